@@ -1,6 +1,7 @@
 /**
- * From the order to the work: `examples/web.yaml` is given to an idle cluster, and the clock runs until its three pods are
- * Running, until they are Ready, and until its service answers. Given by kubectl (the process's start included) and by the API.
+ * Measures how long a deployment takes. It applies `examples/web.yaml` to an idle cluster and records the time until
+ * its three pods are Running, until they are Ready, and until its Service responds. The manifest is applied both with
+ * kubectl (including kubectl's startup time) and directly through the API.
  */
 import type { ApiClient } from '@flotilla/api-client';
 import { exampleManifest, startCluster } from '#e2e/support/cluster.js';
@@ -17,12 +18,15 @@ interface Moments {
   readonly allAnsweredMs: number;
 }
 
-/** Milliseconds after the order. */
+/**
+ * Applies the manifest by calling `give`, and returns the milliseconds from that call to each milestone of the rollout.
+ */
 async function measure(api: ApiClient, give: () => Promise<void>): Promise<Moments> {
   const over = new AbortController();
-  // A hang is a finding: it must end by itself, with words.
+  // Abort after a timeout, so that a hung rollout ends the benchmark with an explanatory error instead of blocking
+  // forever.
   const { signal } = over;
-  const late = setTimeout(() => over.abort(new Error('web.yaml was not at work after 120 s')), 120_000);
+  const late = setTimeout(() => over.abort(new Error('the pods of web.yaml were not serving after 120 s')), 120_000);
   try {
     const { ready } = await watchWeb(api, signal);
     const startMs = performance.now();
@@ -35,7 +39,7 @@ async function measure(api: ApiClient, give: () => Promise<void>): Promise<Momen
       allAnsweredMs: answers.allMs - startMs,
     };
   } catch (error) {
-    // Too late is the reason, whatever the end of the calls looked like.
+    // If the timeout has fired, report the timeout rather than the error with which the aborted requests failed.
     signal.throwIfAborted();
     throw error;
   } finally {

@@ -1,6 +1,7 @@
 /**
- * What a scheduled backup costs: how much a second backup adds to the repository, and how much Flotilla's own processes grow meanwhile.
- * The volumes are on a worker, so their files pass through its kubelet and the server's API server to restic.
+ * Measures the cost of a scheduled backup: how much a second backup adds to the repository, and how much the memory of
+ * Flotilla's processes grows during a backup. The volumes are on a worker, so their files are streamed to restic
+ * through the worker's kubelet and the server's API server.
  */
 import { writeFileSync } from 'node:fs';
 import { eventually, printedJoinString, startMachine } from '#e2e/machines/machines.js';
@@ -19,7 +20,9 @@ import type { Benchmark, Row } from './benchmark.ts';
 import { memoryOfRunning, runsNode } from './proc.ts';
 import { Samples } from './samples.ts';
 
-/** Takes a sample. `bound` is the row's goal, if it has one. */
+/**
+ * Records one sample for a result row. `bound` is the largest value that meets the row's goal, if the row has a goal.
+ */
 type Note = (row: Pick<Row, 'name' | 'unit'> & { readonly bound?: number }, sample: number) => void;
 
 interface Setting {
@@ -31,7 +34,7 @@ interface Setting {
   readonly note: Note;
 }
 
-/** The goal: our processes grow by less than 100 MB during a backup. */
+/** The goal for the memory growth of Flotilla's processes during a backup: less than 100 MB, converted to MiB. */
 const maxGrowthMiB = 100e6 / 2 ** 20;
 const loadSeconds = 20;
 
@@ -40,7 +43,7 @@ export const benchmark: Benchmark = {
   async run({ runs, scale = 1, say }) {
     const missing = hostsMissing() || postgresMissing || missingTools('restic');
     if (missing !== false) {
-      say(`left out: ${missing}`);
+      say(`skipped: ${missing}`);
       return [];
     }
     const samples = new Samples();
@@ -68,12 +71,16 @@ async function startCluster(hosts: Hosts): Promise<Omit<Setting, 'scale' | 'note
   const [repository, password] = [`${hosts.directory}/repository`, `${hosts.directory}/password`];
   writeFileSync(password, 'benchmark\n', { mode: 0o600 });
   await server.sh('flotilla backup schedule --repository "$1" --password-file "$2"', repository, password);
-  // The image and the store are in the repository before anything is measured.
+  // Take an initial backup, so that the image and the store are already in the repository and do not distort the
+  // measurements.
   await server.sh('flotilla backup now');
   return { server, worker, repository, kubectl: kubectlOn(server, 'default') };
 }
 
-/** The volume has one file of random bytes, which neither compression nor deduplication can shrink. */
+/**
+ * Measures a first backup of a volume, and a second one after 1 % of the data has changed. The volume contains one file
+ * of random bytes, which neither compression nor deduplication can shrink.
+ */
 async function measureChangedFile(setting: Setting): Promise<void> {
   const { kubectl, note } = setting;
   const megabytes = Math.max(100, Math.round(1000 * setting.scale));
@@ -99,7 +106,10 @@ async function measureChangedFile(setting: Setting): Promise<void> {
   await kubectl('delete', 'statefulset/file', 'pvc/data-file-0');
 }
 
-/** pgbench updates random rows during both backups and between them, so its changes are spread over the whole table. */
+/**
+ * Measures the incremental backup of a PostgreSQL volume under load. pgbench updates random rows during and between the
+ * two backups, so the changes are spread over the whole table.
+ */
 async function measureDatabase(setting: Setting): Promise<void> {
   const { kubectl, note } = setting;
   const shell = await startDatabase(kubectl, 'pg');
@@ -128,9 +138,12 @@ async function startDatabase(kubectl: Kubectl, name: string): Promise<(script: s
 
 interface BackupCost {
   readonly seconds: number;
-  /** The growth of the repository. It includes a new snapshot of the store. */
+  /** The number of bytes that the backup added to the repository, including a new snapshot of the store. */
   readonly addedBytes: number;
-  /** The peak of the summed anonymous memory of our processes, the command's included, above its value before the backup. */
+  /**
+   * The peak increase, during the backup, of the total anonymous memory of Flotilla's processes, including the
+   * `flotilla backup` command.
+   */
   readonly growthMiB: number;
 }
 
@@ -144,7 +157,10 @@ async function backUp({ server, worker, repository }: Setting): Promise<BackupCo
   return { seconds, addedBytes: (await repositoryBytes()) - before.bytes, growthMiB: peakMiB - before.memoryMiB };
 }
 
-/** Our processes are those that run Node. restic, tar and the pods are not counted. */
+/**
+ * Returns the total anonymous memory of Flotilla's processes on the hosts, which are all processes that run Node.js.
+ * restic, tar and the pods are not counted.
+ */
 function ownMemoryMiB(hosts: readonly Host[]): number {
   return hosts
     .flatMap((host) => host.pids())

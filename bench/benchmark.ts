@@ -1,16 +1,25 @@
-/** The interface of a benchmark: a file that exports one of these, and a line in `catalog.ts`. */
+/**
+ * Defines the interface of a benchmark. To add a benchmark, write a file that exports a `Benchmark` and list it in
+ * `catalog.ts`.
+ */
 
-/** A bound for the median, for the largest sample, or for the median of the ratios to the other side. */
+/**
+ * The performance goal of a result row: a bound on the median sample, on the largest sample, or on the median ratio
+ * between Flotilla and the system it is compared with.
+ */
 export interface Goal {
   readonly of: 'median' | 'max' | 'ratio';
   readonly is: 'at least' | 'at most';
   readonly bound: number;
 }
 
-/** One measured quantity of one side. Raw samples only: what they amount to is the report's business. */
+/** The raw samples of one metric for one measured system. Statistics are computed later, by the report. */
 export interface Row {
   readonly name: string;
-  /** Which side was measured. Rows of the same name and different sides are compared, sample by sample. */
+  /**
+   * The system or configuration that was measured. Rows with the same name and different sides are compared sample by
+   * sample.
+   */
   readonly side:
     | 'flotilla'
     | 'etcd'
@@ -26,19 +35,19 @@ export interface Row {
     | '10 services'
     | 'without the flag';
   readonly unit: 'µs' | 'ms' | 'times' | 's' | 'MiB' | '%' | '% of a core' | '/s' | 'MB/s';
-  /** The goal of the row. Default: nothing. */
+  /** The performance goal that the samples should meet. Default: no goal. */
   readonly goal?: Goal;
-  /** A figure that others have published for the same, with its source. */
+  /** A result for the same metric that a third party has published, together with its source. */
   readonly published?: string;
-  /** In the order in which they were taken. */
+  /** The measured values, in the order in which they were taken. */
   readonly samples: readonly number[];
 }
 
 export interface BenchmarkContext {
   readonly runs: number;
-  /** The part of the full size to measure, for benchmarks that have a size. Default: 1. */
+  /** The fraction of the full workload size to run. Benchmarks without an adjustable size ignore it. Default: 1. */
   readonly scale?: number;
-  /** A line for whoever waits. */
+  /** Prints a line of progress output. */
   readonly say: (line: string) => void;
 }
 

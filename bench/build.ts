@@ -1,6 +1,7 @@
 /**
- * One source file of a small project is changed: the time of the rebuild, in turns with buildah, and the time from the edit
- * until the new pod answers. The cluster is that of `flotilla up` without a config. buildah needs root, and `make tools`.
+ * Measures the edit-build-run cycle after one source file of a small project changes: the rebuild time, alternating
+ * with buildah for comparison, and the time from the edit until the new pod responds. It uses the default cluster of
+ * `flotilla up`. Measuring buildah requires root and `make tools`.
  */
 import { cpSync } from 'node:fs';
 import { join } from 'node:path';

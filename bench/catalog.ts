@@ -1,4 +1,6 @@
-/** The benchmarks by name, in the order of their runs. Each is loaded when its turn comes. */
+/**
+ * Lists all benchmarks by name, in the order in which they run. Each module is imported only when its benchmark starts.
+ */
 import type { Benchmark } from './benchmark.ts';
 
 export const catalog: Readonly<Record<string, () => Promise<{ readonly benchmark: Benchmark }>>> = {

@@ -1,6 +1,7 @@
 /**
- * How soon the DNS of a whole cluster answers with the newest state: from before a slice is written until a client on this machine
- * gets the new endpoint. The time includes the write through the API server and three members.
+ * Measures how quickly cluster DNS reflects a change: the time from sending an EndpointSlice update until a DNS client
+ * on this machine resolves the new endpoint. The time includes the write through the API server to a three-member
+ * store.
  */
 import { Resolver } from 'node:dns/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -11,9 +12,11 @@ import { withScope } from '#e2e/support/scope.js';
 import { until } from '#e2e/support/until.js';
 
 const namespace = 'default';
-/** Above 1024, so that an ordinary user gets this very port. */
+/**
+ * The port of the LoadBalancer Service that exposes cluster DNS. It is above 1024 so that it can be bound without root.
+ */
 const port = 5353;
-/** The two servers behind 10.96.0.10. */
+/** The addresses of the two DNS servers that back the cluster DNS address 10.96.0.10. */
 const servers = ['10.243.0.2', '10.243.0.3'];
 
 function sliceOf(name: string, addresses: readonly string[]): EndpointSlice {
@@ -27,7 +30,10 @@ function sliceOf(name: string, addresses: readonly string[]): EndpointSlice {
   };
 }
 
-/** @returns the milliseconds of each change */
+/**
+ * Starts a cluster and updates an EndpointSlice `changes` times.
+ * @returns for each update, the milliseconds until DNS returned the new address
+ */
 export function freshnessMs(changes: number): Promise<readonly number[]> {
   return withScope(async (scope) => {
     const cluster = await startCluster(scope, { runtime: 'sandbox', kubelets: 1, schedulers: 1, controllers: 1 });
@@ -39,7 +45,7 @@ export function freshnessMs(changes: number): Promise<readonly number[]> {
     scope.teardown(() => client.close());
     const [allServices, allSlices] = [client.resource(services), client.resource(endpointSlices)];
     const common = { apiVersion: 'v1', kind: 'Service' };
-    // A load balancer is the way from this machine to the servers.
+    // Expose the DNS servers through a LoadBalancer Service, because this machine cannot reach them directly.
     const door = { name: 'door', namespace };
     await allServices.create({
       ...common,

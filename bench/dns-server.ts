@@ -1,4 +1,7 @@
-/** The cluster's DNS server alone in a process, for `dns.ts`: it says its port, and on each message the CPU time that it has used. */
+/**
+ * Runs only the cluster DNS server, as a child process of the `dns.ts` benchmark. It sends its port to the parent, and
+ * replies to every IPC message with the CPU time it has used.
+ */
 import { endpointSlices, namespaces, services } from '@flotilla/api';
 import { createMemoryServer } from '@flotilla/api-client';
 import { silentLogger } from '@flotilla/base';

@@ -1,6 +1,7 @@
 /**
- * Questions that the cluster's DNS answers for one second of CPU time, which is what it answers a second where it has a core for itself. Clients ask
- * as pods do: a name of some service, by A and AAAA. And how soon a client gets the newest answer, in a whole cluster (`dns-freshness.ts`).
+ * Benchmarks cluster DNS. It measures queries answered per second of CPU time, which equals the throughput on a
+ * dedicated core. Like pods, the clients send A and AAAA queries for Service names. It also measures how quickly DNS
+ * reflects a change in a full cluster (see `dns-freshness.ts`).
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { type Socket, createSocket } from 'node:dgram';
@@ -13,19 +14,19 @@ import { Samples } from './samples.ts';
 const fullQuestions = 100_000;
 const changesPerRun = 20;
 const clients = 16;
-/** Questions on the way at a time, of each client: few enough that none is lost. */
+/** The number of queries that each client keeps in flight. It is small enough that no UDP packet is dropped. */
 const windowSize = 8;
-/** Most names are asked again and again. */
+/** The number of distinct names queried. It is small because in a real cluster most queries repeat the same names. */
 const names = 200;
 
-/** A and AAAA, as RFC 1035 numbers them. */
+/** The DNS record type codes for A and AAAA. */
 const types = [1, 28];
 
 const questions = Array.from({ length: names }, (_, i) =>
   types.map((type) => encodeQuestion(`web-${i}.shop.svc.cluster.local`, type)),
 ).flat();
 
-/** One question, with the wish for recursion that every resolver has. */
+/** Encodes a DNS query with one question. It sets the "recursion desired" flag, as every resolver does. */
 function encodeQuestion(name: string, type: number): Buffer {
   const header = Buffer.from([0, 1, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0]);
   const labels = name.split('.').map((label) => Buffer.from([label.length, ...Buffer.from(label)]));

@@ -1,7 +1,8 @@
 /**
- * How long `startBrain` of `flotilla/brain` takes until the store serves, inside this process: one member and three, in memory
- * and on an empty directory. The first call of a process also loads and warms the code, and is a row of its own. And how long a
- * test waits for `startCluster` of `flotilla/cluster`, from before the import, each time in a new process.
+ * Measures startup times of the embedded APIs. First, how long `startBrain` of `flotilla/brain` takes until an
+ * in-process store is ready, with one and three members, in memory and on an empty directory. The first call in a
+ * process also loads and warms up the code, so it is reported separately. Second, how long a test waits for
+ * `startCluster` of `flotilla/cluster`, including the import, measured in a new process each time.
  */
 import { execFile } from 'node:child_process';
 import { mkdtemp, rm } from 'node:fs/promises';

@@ -1,6 +1,7 @@
 /**
- * How long an operator's suite in Go waits for `Environment.Start` of envtest, its definition of a custom resource included. Where
- * `KUBEBUILDER_ASSETS` names a directory with the real `kube-apiserver`, `etcd` and `kubectl`, those are measured too, in alternating rounds.
+ * Measures how long a Go operator's test suite waits for envtest's `Environment.Start`, including the installation of
+ * its CustomResourceDefinition. If `KUBEBUILDER_ASSETS` names a directory with the real `kube-apiserver`, `etcd` and
+ * `kubectl`, those binaries are measured too, in alternating rounds.
  */
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';

@@ -1,11 +1,11 @@
 /**
- * The gap in acknowledged writes when the leader goes: one client of all endpoints, one write in flight, and the leading member
- * is killed (kill -9) or told to stop (SIGTERM). The gap is the longest time between two acknowledgements, from the last one
- * before the signal until writes flow and the process has ended. A write that nobody answers is given up after 100 ms, by the
- * same client on both sides.
+ * Measures how long writes stall when the store's leader is killed (kill -9) or stopped gracefully (SIGTERM). One
+ * client, configured with all endpoints, keeps one write in flight. The "gap" is the longest time between two
+ * acknowledgments, from the last one before the signal until the process has exited and writes succeed again. Flotilla
+ * and etcd are measured with the same client, which times out a write after 100 ms.
  *
- * First the members of a whole cluster, then three bare members in alternating rounds with three of a real etcd, where one is installed:
- * there the rows have ratios.
+ * The benchmark runs first against the store of a full cluster, and then against a standalone three-member store. If
+ * etcd is installed, the standalone store alternates with a three-member etcd, and those rows report ratios.
  */
 import { type EtcdClient, createEtcdClient } from '@flotilla/etcd-client';
 import { type Cluster, startCluster } from '#e2e/support/cluster.js';
@@ -24,21 +24,24 @@ const blows = [
 ] as const;
 
 const writeTimeoutMs = 100;
-/** Acknowledged writes before the blow and after it. */
+/** The number of acknowledged writes to wait for before the signal is sent, and again after the leader has exited. */
 const writesAround = 200;
 
-/** A store that is struck. */
+/** A store whose leader the benchmark kills, with the labels for its result rows. */
 export interface Subject {
   readonly side: Row['side'];
-  /** In the name of its rows. */
+  /** The prefix of this store's row names, such as "whole cluster". */
   readonly of: string;
   readonly store: Store;
 }
 
 interface Gaps {
-  /** Around the signal. */
+  /** The longest time between two acknowledged writes while the leader was being stopped and replaced. */
   readonly gapMs: number;
-  /** The longest before it: what the machine alone does to a stream of writes. */
+  /**
+   * The longest time between two acknowledged writes before the signal. This baseline shows the stalls that the machine
+   * itself causes.
+   */
   readonly undisturbedMs: number;
 }
 
@@ -78,7 +81,10 @@ async function gapsAround(client: EtcdClient, { pid, signal }: Blow): Promise<Ga
   }
 }
 
-/** Strikes each in its turn. @returns rows for each blow: the gap, and the longest gap before it */
+/**
+ * Repeatedly stops the leader of each store, first with SIGKILL and then with SIGTERM, alternating between the stores.
+ * @returns rows with the write gap after each signal, and with the longest gap before the signal
+ */
 export async function strikeInRounds(
   subjects: readonly Subject[],
   { runs, say }: BenchmarkContext,
@@ -102,7 +108,7 @@ function storeOf(cluster: Cluster): Store {
   return {
     ...cluster.store,
     pidOf: (index) => cluster.pidOf(nameOf(index)),
-    // The supervisor starts it.
+    // The cluster's supervisor restarts the member, so this only waits until the member is running again.
     async bringBack(index, oldPid) {
       const startMs = performance.now();
       await cluster.untilBack(nameOf(index), oldPid);

@@ -1,6 +1,7 @@
 /**
- * The cost of 110 idle pods on a node of the sandbox runtime: CPU time and memory of the kubelet, and the memory of all our processes on the
- * node: once with the kubelet, the proxy and the DNS server as three processes, and once on a worker of `flotilla join`.
+ * Measures the cost of 110 idle pods on a node with the sandbox runtime: the kubelet's CPU time and memory, and the
+ * total memory of Flotilla's processes on the node. The total is measured twice: with the kubelet, the proxy and the
+ * DNS server as three processes, and on a worker created by `flotilla join`.
  */
 import { readFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -17,10 +18,13 @@ import { Samples } from './samples.ts';
 
 const fullCount = 110;
 const fullSettleMs = 60_000;
-/** The kubelet looks at each pod once a minute. */
+/**
+ * The duration of one sample at full scale. It covers one full period of the kubelet, which syncs each pod once a
+ * minute.
+ */
 const fullMeasuredMs = 60_000;
 const cpuGoal = { of: 'median', is: 'at most', bound: 2 } as const;
-/** 90 MB, in MiB. */
+/** The goal for the kubelet's resident memory: at most 90 MB, converted to MiB. */
 const memoryGoal = { of: 'median', is: 'at most', bound: 90e6 / 2 ** 20 } as const;
 const nodeMemoryGoal = { of: 'median', is: 'at most', bound: 150e6 / 2 ** 20 } as const;
 
@@ -59,7 +63,7 @@ export const benchmark: Benchmark = {
       }
     });
     const missing = hostsMissing();
-    if (missing !== false) say(`the worker is left out: ${missing}`);
+    if (missing !== false) say(`skipped the worker measurement: ${missing}`);
     else {
       const row = { name: 'a worker: PSS alone', side: 'flotilla', unit: 'MiB', goal: nodeMemoryGoal } as const;
       await withScope(async (scope) => {
@@ -96,7 +100,10 @@ async function fill(kubeconfig: string, podCount: number): Promise<void> {
   }
 }
 
-/** The worker runs `flotilla resume`, as its systemd unit does. */
+/**
+ * Starts a server and a worker, and runs `podCount` idle pods on the worker, which it returns. After joining, the
+ * worker is restarted with `flotilla resume`, the command that its systemd unit runs.
+ */
 async function fullWorker(hosts: Hosts, podCount: number): Promise<Host> {
   const [a, w] = await Promise.all([hosts.add('a'), hosts.add('w')]);
   const joining = startMachine(w, 'join', await printedJoinString(startMachine(a, 'init')));

@@ -1,6 +1,6 @@
 /**
- * The cost of an idle cluster: the CPU time of all its processes, and how often their main threads wake. The benchmark first waits some
- * minutes, because V8 still compiles rarely used code until then.
+ * Measures the cost of an idle cluster: the CPU time of all its processes, and how often their main threads wake up.
+ * The benchmark first waits several minutes, because V8 keeps compiling rarely used code during that time.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { startCluster } from '#e2e/support/cluster.js';

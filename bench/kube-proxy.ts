@@ -1,4 +1,7 @@
-/** The figures that Kubernetes' developers have published for kube-proxy. They are from other machines and loads, and we have not repeated them. */
+/**
+ * Performance figures that Kubernetes developers have published for kube-proxy, shown next to Flotilla's results. They
+ * come from different machines and workloads, and have not been reproduced here.
+ */
 const pulls = 'https://github.com/kubernetes/kubernetes/pull';
 
 export const kubeProxy = {

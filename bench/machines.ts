@@ -1,6 +1,7 @@
 /**
- * A cluster of `flotilla init` and `flotilla join` with default settings, on test hosts that share this machine's cores: how long
- * it takes to come up, what it costs at rest, and what faults cost its workload. Each run has a new cluster.
+ * Benchmarks a cluster created with `flotilla init` and `flotilla join` and default settings, on simulated hosts that
+ * share this machine's cores. It measures startup time, idle resource use, and how faults affect a workload. Each run
+ * uses a new cluster.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import {
@@ -34,10 +35,13 @@ import { memoryOfRunning } from './proc.ts';
 import { Samples } from './samples.ts';
 
 const settleMs = 60_000;
-/** A multiple of the periods of all frequent tasks. */
+/**
+ * How long idle CPU use is measured. It is a multiple of the period of every frequently running task, so that samples
+ * are comparable.
+ */
 const measuredMs = 60_000;
 
-/** Takes a sample of a row whose goal is "at most `bound`". */
+/** Records one sample for a result row whose goal is "at most `bound`". */
 type Note = (row: Pick<Row, 'name' | 'unit' | 'published'> & { readonly bound: number }, sample: number) => void;
 
 export const benchmark: Benchmark = {
@@ -45,7 +49,7 @@ export const benchmark: Benchmark = {
   async run({ runs, scale = 1, say }) {
     const missing = hostsMissing();
     if (missing !== false) {
-      say(`left out: ${missing}`);
+      say(`skipped: ${missing}`);
       return [];
     }
     const samples = new Samples();
@@ -67,10 +71,14 @@ export const benchmark: Benchmark = {
   },
 };
 
-/** The worker joins after the clock has stopped. */
+/**
+ * Starts a cluster of three servers and records how long that takes. It then joins a worker, which is not included in
+ * the measured time.
+ */
 async function measureStart(hosts: Hosts, note: Note): Promise<MachineCluster> {
   const [a, b, c, w] = await Promise.all([hosts.add('a'), hosts.add('b'), hosts.add('c'), hosts.add('w')]);
-  // An empty machine has no code cache, and the hosts share /tmp.
+  // Mount an empty code cache on each host to simulate a fresh machine. The hosts share /tmp, so they would otherwise
+  // reuse an existing cache.
   const emptyCache = 'mkdir -p -m 700 "$1"; mount -t tmpfs -o mode=700 tmpfs "$1"';
   await Promise.all([a, b, c, w].map((host) => host.sh(emptyCache, '/tmp/flotilla-code-0')));
   const startMs = performance.now();
@@ -78,7 +86,8 @@ async function measureStart(hosts: Hosts, note: Note): Promise<MachineCluster> {
   const workerToken = await printedJoinString(first);
   const join = async (host: Host): Promise<Machine> => startMachine(host, 'join', await createToken(first, 'server'));
   const servers = [first, ...(await Promise.all([join(b), join(c)] as const))] as const;
-  // A command says that it is done when its node is Ready.
+  // `ready()` waits for the success message of `flotilla init` or `flotilla join`, which is printed once the machine's
+  // node is Ready.
   await Promise.all(servers.map((server) => server.ready()));
   await eventually(
     'the store has three voters',
@@ -91,7 +100,10 @@ async function measureStart(hosts: Hosts, note: Note): Promise<MachineCluster> {
   return { hosts, servers, worker, api: await adminClient(hosts, first) };
 }
 
-/** The figures of servers are those of the busiest and the largest. */
+/**
+ * Records the idle CPU and memory use of a server and of a worker. For the servers, it reports the highest value among
+ * the three.
+ */
 async function measureRest({ servers, worker }: MachineCluster, scale: number, note: Note): Promise<void> {
   await delay(settleMs * scale);
   const roles = [
@@ -119,7 +131,11 @@ async function cpuPercentOf(host: Host, forMs: number): Promise<number> {
   return (100_000 * (host.cpuSeconds() - before.seconds)) / (performance.now() - before.atMs);
 }
 
-/** The hosts share the pages of Node's binary, which flatters their PSS. A machine of its own has them all once. */
+/**
+ * Returns the total memory of a host's processes. `pssMiB` is too low, because the simulated hosts share the pages of
+ * the Node.js binary. `aloneMiB` estimates the use on a separate machine, by counting the file-backed pages once in
+ * full.
+ */
 function memoryOn(host: Host): { readonly pssMiB: number; readonly aloneMiB: number } {
   const processes = host.pids().flatMap((pid) => memoryOfRunning(pid) ?? []);
   const filesMiB = Math.max(...processes.map(({ rssMiB, anonymousMiB }) => rssMiB - anonymousMiB));
@@ -185,7 +201,10 @@ async function measureFaults(cluster: MachineCluster, note: Note): Promise<void>
   );
 }
 
-/** A loss of power costs most on the server that leads both the controllers and the store. */
+/**
+ * Transfers the store's leadership to the member on the given machine. This sets up the worst case for a power loss:
+ * one server that leads both the controllers and the store.
+ */
 async function leadStore({ host }: Machine): Promise<void> {
   await host.sh(
     `. ${stateDirectory}/etcdctl.env

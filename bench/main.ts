@@ -1,6 +1,7 @@
 /**
- * The one runner of all benchmarks: `node bench/dist/main.js [--runs N] [--scale X] [names…]`. Runs them one after the other, with lines
- * of progress on stderr, and prints the table on stdout. A run of all of them is kept in `results/`, with every sample.
+ * The command that runs the benchmarks: `node bench/dist/main.js [--runs N] [--scale X] [names…]`. It runs them
+ * sequentially, prints progress to stderr and the result table to stdout. When all benchmarks are run, it saves every
+ * sample in `results/`.
  */
 import { spawnSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
@@ -21,7 +22,10 @@ interface Order {
   readonly scale: number;
 }
 
-/** @throws OperatingError `BENCH_USAGE` */
+/**
+ * Parses the command-line arguments.
+ * @throws OperatingError `BENCH_USAGE` if an option or a benchmark name is invalid
+ */
 function parseOrder(args: readonly string[]): Order {
   const known = Object.keys(catalog);
   const usage = `usage: main.js [--runs N] [--scale X] [${known.join('|')}]…`;
@@ -34,9 +38,9 @@ function parseOrder(args: readonly string[]): Order {
     const unknown = positionals.filter((name) => !known.includes(name));
     if (unknown.length > 0) throw new Error(`there is no benchmark ${unknown.join(', ')}`);
     if (values.runs !== undefined && !/^[1-9]\d{0,3}$/.test(values.runs))
-      throw new Error('--runs wants a number from 1 on');
+      throw new Error('--runs must be an integer from 1 to 9999');
     const scale = Number(values.scale ?? 1);
-    if (!(scale > 0)) throw new Error('--scale wants a number above 0, such as 0.1');
+    if (!(scale > 0)) throw new Error('--scale must be a number above 0, such as 0.1');
     return {
       scale,
       names: positionals.length === 0 ? known : positionals,
@@ -47,7 +51,10 @@ function parseOrder(args: readonly string[]): Order {
   }
 }
 
-/** @throws OperatingError when nothing could be measured here, and why */
+/**
+ * Checks that the benchmarks can run on this machine.
+ * @throws OperatingError if the platform is not Linux or Flotilla has not been built
+ */
 function checkMachine(): void {
   if (process.platform !== 'linux')
     throw new OperatingError('BENCH_PLATFORM', 'the benchmarks read /proc: run them on Linux');
@@ -56,9 +63,13 @@ function checkMachine(): void {
 }
 
 function notBuilt(cause?: unknown): OperatingError {
-  return new OperatingError('BENCH_NOT_BUILT', 'Flotilla is not built, or not wholly: run `make build` first', {
-    cause,
-  });
+  return new OperatingError(
+    'BENCH_NOT_BUILT',
+    'Flotilla is not built, or the build is incomplete: run `make build` first',
+    {
+      cause,
+    },
+  );
 }
 
 async function runOne(name: string, { runs, scale }: Order): Promise<Measured> {
@@ -69,7 +80,7 @@ async function runOne(name: string, { runs, scale }: Order): Promise<Measured> {
   return { benchmark: name, rows: await benchmark.run({ runs: count, scale, say: (line) => say(`  ${line}`) }) };
 }
 
-/** Runs what was ordered; one that fails does not keep the others from theirs. */
+/** Runs the selected benchmarks in order. If one fails, the error is printed and the remaining benchmarks still run. */
 async function runAll(order: Order): Promise<readonly Measured[]> {
   const measured: Measured[] = [];
   for (const name of order.names) {
@@ -94,14 +105,15 @@ async function main(): Promise<void> {
   checkMachine();
   const machine = describeMachine();
   say(titleOf(machine));
-  if (machine.loadBefore > 0.5) say('The machine is busy: times will be too long. CPU seconds suffer least.');
+  if (machine.loadBefore > 0.5)
+    say('The machine is busy, so the measured times will be too high. CPU times are affected least.');
   const measured = await runAll(order);
   if (measured.length === 0) return;
   process.stdout.write(`\n${titleOf(machine)}\n\n${table(measured)}\n`);
   if (order.scale !== 1 || measured.length < Object.keys(catalog).length)
-    return say('\nNot kept: only a whole run without failures is.');
+    return say('\nThe results were not saved: only a full-scale run of all benchmarks without failures is saved.');
   writeJson(resultsFile, machine, measured);
-  say(`\nkept in ${resultsFile}`);
+  say(`\nSaved the results in ${resultsFile}`);
 }
 
 endWithScopes(say);

@@ -1,6 +1,7 @@
 /**
- * Three members of a store and nothing else, as plain processes: ours or a real etcd's, with the same flags. On addresses of
- * their own in 127.0.0.0/8, so that fixed ports are free and no port is lost between its choice and its use.
+ * Runs a standalone store (three members by default) as plain processes, either Flotilla's or real etcd, with identical
+ * flags. Each member listens on a separate random address in 127.0.0.0/8. That allows fixed port numbers, and avoids
+ * the race between choosing a free port and binding it.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -11,39 +12,47 @@ import { type EtcdClient, createEtcdClient } from '@flotilla/etcd-client';
 import { type StoreAccess, type Teardown, flotillaCommand } from '#e2e/support/cluster.js';
 import { until } from '#e2e/support/until.js';
 
-/** The command that runs a member; etcd's flags follow. */
+/** The command that starts a store member. etcd-style flags are appended to `args`. */
 export interface MemberCommand {
   readonly command: string;
   readonly args: readonly string[];
 }
 
-/** @param node the binary that runs it. Default: this process's own */
+/**
+ * Returns the command that starts a member of Flotilla's store.
+ * @param node the path of the Node.js binary to use. Default: the one that runs this process.
+ */
 export function flotillaBrain(node: string = process.execPath): MemberCommand {
   return { command: node, args: [flotillaCommand, 'brain'] };
 }
 
-/** @param path of the binary. Default: the one on the PATH */
+/**
+ * Returns the command that starts a member of real etcd.
+ * @param path the path of the etcd binary. Default: `etcd`, found through PATH.
+ */
 export function etcd(path = 'etcd'): MemberCommand {
   return { command: path, args: [] };
 }
 
-/** A store that can be struck: three bare members, or those of a whole cluster. */
+/**
+ * A running store whose members a benchmark can kill and restart. It is either standalone or part of a full cluster.
+ */
 export interface Store {
   readonly endpoints: readonly string[];
-  /** The credential for members that speak TLS. */
+  /** The TLS client credentials, if the members require TLS. */
   readonly tls?: StoreAccess['tls'];
-  /** @param index of the member's endpoint */
+  /** Returns the process ID of the member at `endpoints[index]`. */
   pidOf(index: number): number;
   /**
-   * Sees to it that the member runs again, after its process `oldPid` has ended.
-   * @returns when it was started at the earliest, on the clock of `performance.now()`
+   * Makes sure that the member at `endpoints[index]` runs again after its process `oldPid` has exited.
+   * @returns the earliest time at which the new process can have started, as a `performance.now()` value
    */
   bringBack(index: number, oldPid: number): Promise<number>;
 }
 
 const defaultSize = 3;
 
-/** Starts members and waits until all follow one leader. */
+/** Starts the members of a store and waits until they all follow the same leader. */
 export async function startMembers(scope: Teardown, command: MemberCommand, size = defaultSize): Promise<Store> {
   const store = spawnMembers(scope, command, size);
   const client = createEtcdClient({ endpoints: store.endpoints });
@@ -52,7 +61,7 @@ export async function startMembers(scope: Teardown, command: MemberCommand, size
   return store;
 }
 
-/** Starts members and waits for nothing. */
+/** Spawns the members of a store and returns immediately, without waiting for them to become ready. */
 export function spawnMembers(scope: Teardown, { command, args }: MemberCommand, size = defaultSize): Store {
   const directory = mkdtempSync(join(tmpdir(), 'flotilla-bench-'));
   const network = `127.${64 + Math.floor(Math.random() * 190)}.${Math.floor(Math.random() * 256)}`;
@@ -61,7 +70,7 @@ export function spawnMembers(scope: Teardown, { command, args }: MemberCommand, 
   const children: ChildProcess[] = [];
   let closed = false;
   const start = (index: number): void => {
-    if (closed) throw new Error('the members were stopped for good');
+    if (closed) throw new Error('cannot start a member: the store has been shut down');
     const { name, host } = places[index] ?? { name: '', host: '' };
     const flags = [
       `--name=${name}`,
@@ -110,12 +119,15 @@ async function killed(child: ChildProcess): Promise<void> {
   await ended(child);
 }
 
-/** Waits until every member answers and all name one leader. @returns the index of the leader's endpoint */
+/**
+ * Waits until every member responds and all members report the same leader.
+ * @returns the index of the leader in `client.endpoints`
+ */
 export async function untilWhole(client: EtcdClient): Promise<number> {
   let leader = -1;
   await until('all members follow one leader', async () => {
     const statuses = await Promise.all(
-      // One that does not answer yet has no leader.
+      // Treat a member that does not respond yet as having no leader, so that the wait continues.
       client.endpoints.map((endpoint) =>
         client.maintenance.status(endpoint, { timeoutMs: 1_000 }).catch(() => undefined),
       ),

@@ -1,4 +1,4 @@
-/** The memory of each process of an idle cluster, by component, after it had time to settle; and of all together. */
+/** Measures the memory use of an idle cluster after it has settled, for each process and in total. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { startCluster } from '#e2e/support/cluster.js';
 import type { Benchmark } from './benchmark.ts';
@@ -6,7 +6,10 @@ import { readProcessMemory } from './proc.ts';
 import { Samples } from './samples.ts';
 import { withScope } from '#e2e/support/scope.js';
 
-/** Garbage of the start is collected when it pleases V8: what is read sooner says more about that than about us. */
+/**
+ * How long to wait after startup before reading memory use. V8 collects the garbage from startup at an unpredictable
+ * time, so an earlier reading would mostly reflect that timing.
+ */
 const settleMs = 15_000;
 
 export const benchmark: Benchmark = {

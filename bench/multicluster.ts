@@ -1,7 +1,7 @@
 /**
- * A default `flotilla up` as the parent of 100 children. The children's API servers are in this process's memory; their agents,
- * credentials and connections are real. A change is a new image in the template of a Deployment, timed from before its write until the
- * last child has stored it.
+ * Benchmarks a default `flotilla up` cluster as the parent of 100 child clusters. The children's API servers are
+ * in-memory fakes in this process, but their agents, credentials and connections are real. The measured change sets a
+ * new image in a Deployment's pod template, and is timed from just before the write until the last child has stored it.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { deployments } from '@flotilla/api';
@@ -14,10 +14,16 @@ import { until } from '#e2e/support/until.js';
 import type { Benchmark } from './benchmark.ts';
 import { cpuSecondsBelow } from './proc.ts';
 
-/** Between the arrival of a change and the next one. The children report meanwhile. */
+/**
+ * The pause between one change reaching all children and the next change. The children report their status during this
+ * pause.
+ */
 const pauseMs = 1000;
 const settleMs = 15_000;
-/** One whole period of the children's status reports: a shorter window has all of them or none. */
+/**
+ * How long the parent's idle CPU use is measured. It is one full period of the children's status reports, because a
+ * shorter window would contain either all of the reports or none.
+ */
 const restMs = 180_000;
 const metadata = { namespace: 'default', name: 'web' };
 
@@ -83,7 +89,7 @@ export const benchmark: Benchmark = {
       const before = cpuSecondsBelow(process.pid);
       await delay(restMs);
       const cpuPercent = (100_000 * (cpuSecondsBelow(process.pid) - before)) / restMs;
-      if (!(await areConnected())) throw new Error('a child was lost at rest');
+      if (!(await areConnected())) throw new Error('a child cluster disconnected during the idle measurement');
 
       const row = (what: string, samples: readonly number[]) =>
         ({ name: `${count} children: ${what}`, side: 'flotilla', unit: 'ms', samples }) as const;

@@ -1,7 +1,8 @@
 /**
- * Measures the start of 20 pods at once on one node, until all run. Their small image is already on the node. The sandbox and containerd
- * with runc and CNI alternate, each under our kubelet. The CPU time is that of the kubelet, the runtime and everything that starts the
- * pods. `pods.ts` runs this program with the number of runs and the scale, and reads the rows from its output.
+ * Measures how long it takes to start 20 pods at once on one node, until all are Running. Their small image is already
+ * on the node. It alternates between the sandbox runtime and containerd with runc and CNI, both under Flotilla's
+ * kubelet. The CPU time covers the kubelet, the runtime and all their child processes. `pods.ts` runs this program with
+ * the number of runs and the scale as arguments, and reads the result rows from its stdout.
  */
 import { join } from 'node:path';
 import { pods } from '@flotilla/api';
@@ -36,7 +37,7 @@ async function measure({ runs, scale = 1, say }: BenchmarkContext): Promise<read
       { side: 'flotilla', node: await openSandboxKubelet(scope, containerd.archive) },
       { side: 'containerd', node: await openKubelet(scope, { openRuntime }) },
     ];
-    // The first start of each side fills caches and unpacks the image.
+    // Start one unmeasured pod on each runtime first, to fill caches and unpack the image.
     for (const { node } of sides) await startPods(node, { count: 1, name: 'first' });
     for (let run = 0; run < runs; run++) {
       for (const { side, node } of sides) {
@@ -78,7 +79,10 @@ interface Start {
   readonly name: string;
 }
 
-/** Starts pods, and removes them after the measurement. */
+/**
+ * Starts `count` pods at once and returns the wall time and CPU time until all are Running. The pods are deleted before
+ * it returns.
+ */
 async function startPods(node: KubeletBench, { count, name }: Start) {
   const names = Array.from({ length: count }, (_, i) => `${name}-${i}`);
   const startedAtMs = performance.now();
@@ -92,7 +96,7 @@ async function startPods(node: KubeletBench, { count, name }: Start) {
   return measured;
 }
 
-/** CPU seconds of this process, which contains the kubelets, and of all processes that it started. */
+/** Returns the CPU seconds used by this process, in which the kubelets run, and by all its descendants. */
 function cpuSeconds(): number {
   return readCpuSeconds(process.pid) + cpuSecondsBelow(process.pid);
 }

@@ -1,4 +1,7 @@
-/** Runs `pod-starts.ts` in a network namespace of its own, because containerd's CNI plugins change links, routes and sysctls. */
+/**
+ * The pod startup benchmark. It runs `pod-starts.ts` in a separate network namespace, because containerd's CNI plugins
+ * modify network interfaces, routes and sysctls.
+ */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { text } from 'node:stream/consumers';
@@ -11,7 +14,7 @@ const program = fileURLToPath(new URL('./pod-starts.js', import.meta.url));
 export const benchmark: Benchmark = {
   runs: 5,
   async run({ runs, scale = 1 }) {
-    if (withContainerd.skip !== false) throw new Error(`there is nothing to measure beside: ${withContainerd.skip}`);
+    if (withContainerd.skip !== false) throw new Error(`cannot compare with containerd: ${withContainerd.skip}`);
     const argv = ['setpriv', '--pdeathsig=TERM', process.execPath, program, String(runs), String(scale)];
     const child = spawn('unshare', ['--net', 'sh', '-c', 'ip link set lo up && exec "$@"', 'sh', ...argv], {
       stdio: ['ignore', 'pipe', 'inherit'],

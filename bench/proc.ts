@@ -1,17 +1,20 @@
 /** Reads the CPU seconds and the memory of processes from /proc. Linux only. */
 import { closeSync, openSync, readFileSync, readSync, readdirSync, statSync, writeFileSync } from 'node:fs';
 
-/** `USER_HZ`: the unit of the times in /proc/<pid>/stat, the same on every Linux that Node runs on. */
+/**
+ * `USER_HZ`, the number of clock ticks per second for the times in /proc/<pid>/stat. It is the same on every Linux
+ * platform that Node.js supports.
+ */
 const ticksPerSecond = 100;
 
 interface Stat {
   readonly pid: number;
   readonly parent: number;
-  /** CPU time of the process and of its children that have ended. */
+  /** The CPU time of the process, including that of its children that have exited. */
   readonly cpuSeconds: number;
 }
 
-/** Undefined when the process has ended. */
+/** Reads the file `/proc/<pid>/<file>`. Returns undefined if the process has exited. */
 function readProc(pid: number, file: string): string | undefined {
   try {
     return readFileSync(`/proc/${pid}/${file}`, 'utf8');
@@ -24,13 +27,14 @@ function readProc(pid: number, file: string): string | undefined {
 function statOf(pid: number): Stat | undefined {
   const text = readProc(pid, 'stat');
   if (text === undefined) return undefined;
-  // The name, in parentheses, may hold anything; from behind it the fields count from the third, the state.
+  // The command name (field 2, in parentheses) may contain spaces and parentheses, so split only the text after the
+  // last `)`. That text starts with field 3, the process state.
   const fields = text.slice(text.lastIndexOf(')') + 2).split(' ');
   const field = (number: number): number => Number(fields[number - 3]);
   return { pid, parent: field(4), cpuSeconds: (field(14) + field(15) + field(16) + field(17)) / ticksPerSecond };
 }
 
-/** CPU seconds, user and system, of everything that `ancestor` started, itself not counted. */
+/** Returns the total CPU seconds (user and system) of all descendants of `ancestor`, excluding `ancestor` itself. */
 export function cpuSecondsBelow(ancestor: number): number {
   const stats = readdirSync('/proc')
     .filter((name) => /^\d+$/.test(name))
@@ -42,60 +46,73 @@ export function cpuSecondsBelow(ancestor: number): number {
   return secondsBelow(ancestor);
 }
 
-/** CPU seconds, user and system, of a process and of its children that have ended. @throws Error when it has ended */
+/**
+ * Returns the CPU seconds (user and system) of a process, including those of its children that have exited.
+ * @throws Error if the process has exited
+ */
 export function readCpuSeconds(pid: number): number {
   const stat = statOf(pid);
-  if (!stat) throw new Error(`process ${pid} has ended`);
+  if (!stat) throw new Error(`process ${pid} has exited`);
   return stat.cpuSeconds;
 }
 
-/** CPU seconds of this process's children that have ended. */
+/** Returns the total CPU seconds of the current process's children that have exited. */
 export function cpuSecondsOfEnded(): number {
   const text = readFileSync('/proc/self/stat', 'utf8');
   const fields = text.slice(text.lastIndexOf(')') + 2).split(' ');
   return (Number(fields[13]) + Number(fields[14])) / ticksPerSecond;
 }
 
-/** The data that the process has written to file systems on a disk, pages that are not written out yet included. */
+/**
+ * Returns the MiB that a process has written to disk-backed file systems, including dirty pages that have not been
+ * flushed yet.
+ */
 export function writtenMiB(pid: number): number {
   const [, bytes] = /^write_bytes: (\d+)$/m.exec(readProc(pid, 'io') ?? '') ?? [];
-  if (bytes === undefined) throw new Error(`process ${pid} has ended, or the kernel does not tell what it wrote`);
+  if (bytes === undefined)
+    throw new Error(`process ${pid} has exited, or the kernel does not report its I/O statistics`);
   return Number(bytes) / 2 ** 20;
 }
 
-/** From now on the peak is counted anew. */
+/** Resets the kernel's record of a process's peak RSS, so that `peakRssMiB` reports the peak since this call. */
 export function resetPeakRss(pid: number): void {
   writeFileSync(`/proc/${pid}/clear_refs`, '5');
 }
 
 export function peakRssMiB(pid: number): number {
   const [, kibibytes] = /^VmHWM:\s+(\d+) kB$/m.exec(readProc(pid, 'status') ?? '') ?? [];
-  if (kibibytes === undefined) throw new Error(`process ${pid} has ended`);
+  if (kibibytes === undefined) throw new Error(`process ${pid} has exited`);
   return Number(kibibytes) / 1024;
 }
 
-/** Whether the process runs the same Node as this one. False when it has ended. */
+/** Returns true if the process runs the same Node.js binary as the current process. Returns false if it has exited. */
 export function runsNode(pid: number): boolean {
   return statSync(`/proc/${pid}/exe`, { throwIfNoEntry: false })?.ino === statSync(process.execPath).ino;
 }
 
 export interface Memory {
-  /** Resident: shared pages count in each process that maps them. */
+  /** The resident set size. Shared pages are counted in full for every process that maps them. */
   readonly rssMiB: number;
-  /** Proportional: shared pages are split among those who map them, so that a sum makes sense. */
+  /**
+   * The proportional set size. Shared pages are divided among the processes that map them, so the values of several
+   * processes can be added up.
+   */
   readonly pssMiB: number;
-  /** The part of `rssMiB` that no file backs. */
+  /** The part of `rssMiB` that is anonymous memory, which is not backed by a file. */
   readonly anonymousMiB: number;
 }
 
-/** @throws Error when the process has ended */
+/**
+ * Reads the memory use of a process.
+ * @throws Error if the process has exited
+ */
 export function readProcessMemory(pid: number): Memory {
   const memory = memoryOfRunning(pid);
-  if (!memory) throw new Error(`process ${pid} has ended, or the kernel does not tell its memory`);
+  if (!memory) throw new Error(`process ${pid} has exited, or the kernel does not report its memory use`);
   return memory;
 }
 
-/** Undefined when the process has ended. */
+/** Reads the memory use of a process. Returns undefined if the process has exited. */
 export function memoryOfRunning(pid: number): Memory | undefined {
   const text = readProc(pid, 'smaps_rollup');
   if (!text) return undefined;
@@ -106,15 +123,18 @@ export function memoryOfRunning(pid: number): Memory | undefined {
 const pageBytes = 4096;
 
 /**
- * The PSS that the processes would have together on a machine of their own. Their real PSS is less, because any other
- * Node process takes a share of the binary.
+ * Returns the total PSS that the given processes would have if nothing else ran on the machine. Their actual PSS is
+ * lower, because other Node.js processes share the pages of the binary.
  */
 export function pssAloneMiB(pids: readonly number[]): number {
   const filePages = new Set(pids.flatMap(filePagesOf));
   return pids.reduce((sum, pid) => sum + readProcessMemory(pid).anonymousMiB, (filePages.size * pageBytes) / 2 ** 20);
 }
 
-/** The resident pages of files that a process maps, each as device, inode and index. */
+/**
+ * Returns an ID for each resident file-backed page of a process, made of the file's device and inode and the page's
+ * index in the file.
+ */
 function filePagesOf(pid: number): readonly string[] {
   const mappings = (readProc(pid, 'maps') ?? '').matchAll(/^(\w+)-(\w+) \S+ (\w+) (\S+ [1-9]\d*) /gm);
   const pagemap = openSync(`/proc/${pid}/pagemap`, 'r');
@@ -122,7 +142,8 @@ function filePagesOf(pid: number): readonly string[] {
     const [first = 0, last = 0, skipped = 0] = [start, end, offset].map((hex) => Number(`0x${hex}`) / pageBytes);
     const entries = new BigUint64Array(last - first);
     readSync(pagemap, entries, 0, entries.byteLength, first * 8);
-    // Bit 63: resident. Bit 61: not a private copy.
+    // Select the pagemap entries with bit 63 (page is resident) and bit 61 (page is file-backed or shared, not a
+    // private copy) set.
     return [...entries].flatMap((entry, page) => (entry >> 61n === 0b101n ? `${file} ${skipped + page}` : []));
   });
   closeSync(pagemap);

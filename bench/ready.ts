@@ -1,10 +1,11 @@
 /**
- * How long `flotilla up` takes until the cluster is ready: in an empty directory, and again on the state that it left.
- * Three figures each: the time that the command prints; the time on the wall from its spawn, which adds the start of Node;
- * and the CPU seconds of all its processes until then, which a busy machine changes least.
+ * Measures how long `flotilla up` takes until the cluster is ready, first in an empty directory and then again with the
+ * state of the first run. Each start yields three figures: the time that the command prints; the wall time since it was
+ * spawned, which includes Node.js startup; and the CPU seconds of all its processes, which are least affected by a busy
+ * machine.
  *
- * "no config" is a user's first contact: `npx flotilla up` with the package at hand. Its first start has no compiled code of an earlier
- * run, and its time from the spawn includes the start of npm.
+ * The "no config" rows represent a new user's first run: `npx flotilla up` with the package already installed. The
+ * first of these starts has no V8 code cache, and the wall time includes npm's startup.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -24,7 +25,9 @@ interface Start {
   readonly cpuSeconds: number;
 }
 
-/** Watches the output of `flotilla up` for its line about being ready. */
+/**
+ * Watches the output of `flotilla up` for its "ready" line, and records the timings of the start when the line appears.
+ */
 class StartWatch {
   #spawnedMs = 0;
   #printed = '';
@@ -44,7 +47,10 @@ class StartWatch {
     this.#start = { printedSeconds: Number(printed), wallSeconds, cpuSeconds: cpuSecondsBelow(process.pid) };
   };
 
-  /** Returns the figures of the last start. The line may come just after the file that says the same. */
+  /**
+   * Waits for the "ready" line and returns the timings of the most recent start. It has to wait because the line may
+   * arrive slightly after the state file already reports the cluster as ready.
+   */
   async start(): Promise<Start> {
     await until('flotilla up says that it is ready', () => this.#start !== undefined);
     return this.#start as Start;
@@ -56,7 +62,10 @@ interface Place {
   readonly env: NodeJS.ProcessEnv;
 }
 
-/** Returns an empty directory in which npx finds the command, with a temporary directory of its own. */
+/**
+ * Creates an empty working directory from which npx can find the `flotilla` command. Returns it with an environment
+ * that has fresh temporary and state directories.
+ */
 function emptyPlace(scope: Teardown): Place {
   const project = mkdtempSync(join(tmpdir(), 'flotilla-ready-'));
   scope.teardown(() => rmSync(project, { recursive: true, force: true }));

@@ -20,10 +20,10 @@ export interface Machine {
   readonly memoryGiB: number;
   readonly kernel: string;
   readonly node: string;
-  /** The version of the peer, where one is installed. */
+  /** The version of the etcd binary used for comparison. Undefined if etcd is not installed. */
   readonly etcd: string | undefined;
   readonly date: string;
-  /** Processes that wanted the CPU in the last minute, before the first benchmark. */
+  /** The one-minute load average before the first benchmark started. */
   readonly loadBefore: number;
 }
 
@@ -35,7 +35,10 @@ function describeCommit(): string | undefined {
   return head.stdout.trim() + (changes === '' ? '' : '-dirty');
 }
 
-/** @param peer the etcd beside us */
+/**
+ * Returns a description of this machine's hardware, software versions and current load.
+ * @param peer the etcd binary whose version is recorded
+ */
 export function describeMachine(peer = 'etcd'): Machine {
   const { stdout } = spawnSync(peer, ['--version'], { encoding: 'utf8' });
   return {
@@ -52,18 +55,21 @@ export function describeMachine(peer = 'etcd'): Machine {
 }
 
 interface ReportedRow extends Row, Summary {
-  /** Ours by the peer's, over the rounds; only in our row, where the peer has one of the same name. */
+  /**
+   * The summary of the per-round ratios of Flotilla's samples to those of the compared system. Set only on a Flotilla
+   * row for which another side has a row of the same name.
+   */
   readonly ratio?: Summary;
 }
 
-/** Rows of one name stand together. */
+/** Adds summary statistics and ratios to the rows, and orders them so that rows with the same name are adjacent. */
 function reportedRows(rows: readonly Row[]): readonly ReportedRow[] {
   const names = [...new Set(rows.map(({ name }) => name))];
   const grouped = names.flatMap((wanted) => rows.filter(({ name }) => name === wanted));
   return grouped.map((row) => {
     const peer = rows.find(({ name, side }) => name === row.name && side !== row.side);
     const summary = summarizeSamples(row.samples);
-    // Nothing can be divided by a count of zero.
+    // Omit the ratio if a sample of the compared system is zero, to avoid dividing by zero.
     if (row.side !== 'flotilla' || !peer || peer.samples.includes(0)) return { ...row, ...summary };
     return { ...row, ...summary, ratio: summarizeSamples(pairwiseRatios(row.samples, peer.samples)) };
   });
@@ -111,7 +117,7 @@ export function writeJson(file: string, machine: Machine, measured: readonly Mea
   writeFileSync(file, `${JSON.stringify({ machine, benchmarks }, rounded, 1)}\n`);
 }
 
-/** A millionth of a millisecond is nobody's business. */
+/** A `JSON.stringify` replacer that rounds numbers to three decimal places, since further digits are noise. */
 function rounded(_key: string, value: unknown): unknown {
   return typeof value === 'number' ? Math.round(value * 1000) / 1000 : value;
 }

@@ -1,9 +1,10 @@
 /**
- * The client of `rollout.ts`, which runs in a pod. Arguments: the address of the service, then those of its pods. It asks until the file
- * /tmp/stop is there, and prints its counts as JSON.
+ * The load client of the `rollout.ts` benchmark, which runs in a pod. Its arguments are the address of the Service,
+ * followed by the addresses of the Service's pods. It sends requests until the file /tmp/stop exists, and then prints
+ * its counts as JSON.
  *
- * New connections begin by the clock, however many are still under way. The client writes HTTP by hand, because Node's own client of HTTP
- * would take most of a slow core at this rate.
+ * New connections are opened at a fixed rate, regardless of how many are still in progress. The client writes raw HTTP,
+ * because at this rate Node's HTTP client would use most of a slow CPU core.
  */
 import { existsSync, rmSync, writeFileSync } from 'node:fs';
 import { type Socket, connect } from 'node:net';
@@ -13,13 +14,16 @@ export interface Counts {
   perSecond: number;
   /** The client's own CPU time, in percent of a core. */
   busyPercent: number;
-  /** The errors of new connections that no pod has taken. */
+  /** The error messages of new connections that no pod accepted. */
   readonly lost: string[];
-  /** The errors of new connections that a pod has taken and not answered. */
+  /** The error messages of new connections that a pod accepted but did not respond on. */
   readonly unanswered: string[];
-  /** New connections that took so long that their first packet must have been sent again. */
+  /** The number of new connections that took so long to establish that their SYN must have been retransmitted. */
   late: number;
-  /** Requests that failed on a connection which had served before. */
+  /**
+   * The number of requests that failed on an established keep-alive connection, counted separately for connections
+   * through the Service and directly to a pod.
+   */
   readonly resets: Record<Side, number>;
 }
 
@@ -46,7 +50,10 @@ function open(host: string): Socket {
   return socket.on('timeout', () => socket.destroy(new Error('silence'))).on('error', () => socket.destroy());
 }
 
-/** @returns the name of the pod that has answered; undefined when the connection has ended first */
+/**
+ * Sends one HTTP request on the socket.
+ * @returns the name of the pod that responded, or undefined if the connection closed before a response arrived
+ */
 function ask(socket: Socket, connection: 'close' | 'keep-alive'): Promise<string | undefined> {
   return new Promise((resolve) => {
     const ended = (): void => resolve(undefined);
@@ -66,12 +73,16 @@ async function connectOnce(): Promise<void> {
     if (performance.now() - startMs >= resendMs) counts.late++;
   });
   if ((await ask(socket, 'close')) !== undefined) return;
-  // A reset can overtake the news that the connection is made. A refusal has another code.
+  // ECONNRESET means that a pod accepted the connection, even if the reset arrived before the `connect` event fired. A
+  // refused connection has a different error code.
   const error = socket.errored?.message ?? 'closed';
   counts[isTaken || error.includes('ECONNRESET') ? 'unanswered' : 'lost'].push(error);
 }
 
-/** Begins one connection for each millisecond. After a pause of this process, it catches up. */
+/**
+ * Opens one new connection per millisecond until the client is stopped. If this process stalls, it opens the missed
+ * connections afterwards.
+ */
 async function keepConnecting(): Promise<void> {
   const startMs = performance.now();
   const startUsage = process.cpuUsage();
@@ -85,7 +96,10 @@ async function keepConnecting(): Promise<void> {
   await Promise.all(all);
 }
 
-/** Opens connections to the hosts in turn, until each pod has its share. So the end of a pod meets as many connections on both sides. */
+/**
+ * Opens keep-alive connections to `hosts` in rotation until exactly `keptPerPod` of them lead to each pod. A
+ * terminating pod therefore affects as many connections through the Service as direct ones.
+ */
 async function keptConnections(hosts: readonly string[]): Promise<readonly Socket[]> {
   const kept: { readonly pod: string; readonly socket: Socket }[] = [];
   for (let turn = 0; kept.length < keptPerPod * pods.length; turn++) {
@@ -97,7 +111,10 @@ async function keptConnections(hosts: readonly string[]): Promise<readonly Socke
   return kept.map(({ socket }) => socket);
 }
 
-/** Asks until the pod ends the connection. An end between two requests is no reset. All connections ask at the same moments. */
+/**
+ * Sends periodic requests on a keep-alive connection until the pod closes it or the client is stopped. Only a close
+ * during a request counts as a reset. All connections send their requests at the same instants.
+ */
 async function keepAsking(socket: Socket, side: Side): Promise<void> {
   for (; goesOn && socket.writable; await sleep(keptPauseMs - (performance.now() % keptPauseMs))) {
     if ((await ask(socket, 'keep-alive')) === undefined) counts.resets[side]++;
@@ -106,7 +123,8 @@ async function keepAsking(socket: Socket, side: Side): Promise<void> {
 }
 
 async function untilStopped(): Promise<void> {
-  // The pods change only after this sign: a client that starts late would lose nothing.
+  // The benchmark changes the pods only after /tmp/started exists. Otherwise a client that started late would miss the
+  // disruption and report no losses.
   await sleep(500);
   writeFileSync('/tmp/started', '');
   while (!existsSync('/tmp/stop')) await sleep(50);

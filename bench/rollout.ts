@@ -1,4 +1,7 @@
-/** The losses of a client that opens 1,000 connections a second to a service, while its pods are rolled, deleted or killed; and `kubectl exec`. */
+/**
+ * Measures how many connections fail for a client that opens 1,000 connections per second to a Service while the
+ * Service's pods are rolled, deleted or killed. It also measures the latency of `kubectl exec`.
+ */
 import { readFileSync, readdirSync } from 'node:fs';
 import { errorCodeOf } from '@flotilla/base';
 import { exampleManifest, startCluster } from '#e2e/support/cluster.js';
@@ -10,25 +13,34 @@ import type { Counts } from './rollout-client.ts';
 import { Samples } from './samples.ts';
 
 const client = readFileSync(new URL('./rollout-client.js', import.meta.url), 'utf8');
-/** As in every cluster, a pod must serve on until the proxies have heard of its end. */
+/**
+ * A Deployment patch that adds a one-second preStop sleep. As in any Kubernetes cluster, a terminating pod must keep
+ * serving until the proxies have removed its endpoint.
+ */
 const lingering = {
   spec: { template: { spec: { containers: [{ name: 'web', lifecycle: { preStop: { sleep: { seconds: 1 } } } }] } } },
 };
 
 const goals = {
-  /** The client begins 1,000 a second, and counts its last pause too. */
+  /**
+   * The goal for new connections per second. The client opens 1,000 per second, but its measured rate is slightly lower
+   * because the elapsed time includes its final sleep.
+   */
   rate: { of: 'median', is: 'at least', bound: 990 },
   lost: { of: 'max', is: 'at most', bound: 0 },
   resets: { of: 'median', is: 'at most', bound: 0 },
 } as const satisfies Record<string, Goal>;
 
-/** Sends SIGKILL to the server of a pod of the example, which has the pod's name in its environment. */
+/**
+ * Sends SIGKILL to the server process of one of the example's pods. The process is found by the `POD_NAME` variable in
+ * its environment.
+ */
 function killServer(podName: string): void {
   const environmentOf = (pid: string): readonly string[] => {
     try {
       return readFileSync(`/proc/${pid}/environ`, 'utf8').split('\0');
     } catch (error) {
-      // The process has ended, or is another user's.
+      // Skip a process that has exited or that belongs to another user.
       if (['ENOENT', 'ESRCH', 'EACCES', 'EPERM'].includes(errorCodeOf(error) ?? '')) return [];
       throw error;
     }
@@ -58,7 +70,11 @@ function record(samples: Samples, change: string, counts: Counts): void {
   );
 }
 
-/** The last one is the floor: what kubectl takes with no server at all. Some builds ask for the server's version if they have a kubeconfig. */
+/**
+ * The kubectl commands whose latency is measured. The last is the baseline: the time that kubectl takes without
+ * contacting a server. It gets an empty kubeconfig because some kubectl builds would otherwise request the server's
+ * version.
+ */
 const commands = [
   { argv: 'exec client -- true', goal: { of: 'median', is: 'at most', bound: 100 } },
   { argv: 'get pod client' },

@@ -1,4 +1,4 @@
-/** Collects the samples of several rows while they come. */
+/** Collects benchmark samples as they are measured, and groups them into result rows by side and name. */
 import type { Row } from './benchmark.ts';
 
 export class Samples {

@@ -1,6 +1,8 @@
 /**
- * The cost of a service in the kernel: exchanges through its address and directly with its endpoint, in alternating rounds; new connections among 10,000
- * services and among 10; and how soon 10,000 services are in force. The client is a pod, and its endpoint is on another node.
+ * Benchmarks the nftables Service dataplane. It compares request/response exchanges through a cluster IP with exchanges
+ * sent directly to the endpoint, in alternating rounds. It also compares the rate of new connections with 10,000
+ * Services and with 10, and measures how long the rules for 10,000 Services take to become effective. The client is a
+ * pod, and the endpoint is on another node.
  */
 import { tryClusterNamespaces } from '@flotilla/runtime';
 import { OperatingError } from '@flotilla/base';
@@ -23,7 +25,10 @@ const serviceCount = 10_000;
 const fewServices = 10;
 const port = 9000;
 const clusterIP = '10.96.0.7';
-/** The speed of a shared machine changes within a second. So rounds are short, and both sides meet the same changes. */
+/**
+ * The duration of one measurement round. The speed of a shared machine varies within a second, so rounds are kept short
+ * to expose both compared setups to the same variation.
+ */
 const roundMs = 20;
 const roundsPerRun = 81;
 
@@ -77,7 +82,8 @@ export const benchmark: Benchmark = {
       }
       for (const comparison of comparisons({ pod: large.pod, small: small.pod, count })) {
         const { row, peer, goal, published } = comparison;
-        // Neither process has served such a load yet.
+        // Run unmeasured warm-up rounds first, because neither the client nor the server process has handled this type
+        // of load yet.
         await inRounds(comparison, rounds);
         for (let run = 0; run < runs; run++) {
           const { ours, theirs } = await inRounds(comparison, rounds);
@@ -95,14 +101,14 @@ interface Comparison {
   readonly peer: Row['side'];
   readonly goal: Goal;
   readonly published: string;
-  /** Measures one round of a side. */
+  /** Runs one measurement round for one of the two compared setups, and returns the measured value. */
   round(side: keyof Pair): Promise<number>;
 }
 
 interface Clients {
-  /** A pod of the node with `count` services. */
+  /** A client pod on the node that has `count` Services. */
   readonly pod: Actor;
-  /** A pod of the node with few services. */
+  /** A client pod on the node that has only a few Services, for comparison. */
   readonly small: Actor;
   readonly count: number;
 }
@@ -113,10 +119,12 @@ function comparisons({ pod, small, count }: Clients): readonly Comparison[] {
     return pod.follow({ what: 'exchange', place, clients, lastsMs: roundMs }) as Promise<Exchanged>;
   };
   const direct = { peer: 'direct', published: kubeProxy.exchanges } as const;
-  // Only the first packet of a connection is looked up among the services.
+  // Use new connections to measure the effect of the number of Services, because only the first packet of a connection
+  // is matched against the Service rules.
   const connect = { what: 'connect', place: { host: clusterIP, port }, clients: 16, lastsMs: roundMs } as const;
   return [
-    // This comparison goes first, while Node has compiled as much in one pod as in the other.
+    // This comparison must run first, while V8 is equally warmed up in both client pods. The later comparisons use only
+    // one of the pods.
     {
       row: { name: `new connections among ${count} services`, unit: '/s' },
       peer: '10 services',
@@ -141,7 +149,10 @@ function comparisons({ pod, small, count }: Clients): readonly Comparison[] {
 
 type Pair = Record<'ours' | 'theirs', number>;
 
-/** The sides go in the order A B B A, so that neither is always the first. @returns the pair of rounds with the median ratio */
+/**
+ * Measures both setups `rounds` times, in the order A B B A so that neither always goes first.
+ * @returns the pair of measurements that has the median ratio
+ */
 async function inRounds({ round }: Comparison, rounds: number): Promise<Pair> {
   const pairs: Pair[] = [];
   for (let i = 0; i < rounds; i++) {
@@ -154,7 +165,10 @@ async function inRounds({ round }: Comparison, rounds: number): Promise<Pair> {
   return pairs[Math.floor(rounds / 2)] ?? { ours: NaN, theirs: NaN };
 }
 
-/** Cluster namespaces with so many services, whose endpoint echoes. @returns the node for the proxy, and a pod on it */
+/**
+ * Sets up an isolated test network with `count` Services, whose endpoint is an echo server.
+ * @returns the node on which to run the proxy, and a client pod on that node
+ */
 async function openNode(scope: Teardown, count: number): Promise<Record<'node' | 'pod', Actor>> {
   const trial = await tryClusterNamespaces();
   if (!trial.works) throw new OperatingError('BENCH_PLATFORM', `${trial.reason}; ${trial.remedy}`);
@@ -166,7 +180,10 @@ async function openNode(scope: Teardown, count: number): Promise<Record<'node' |
   return { node, pod: await addPod(scope, trial.namespaces, { name: 'client', nodeName: 'n0', addresses }) };
 }
 
-/** Gives a service another endpoint. @returns milliseconds until that one answers */
+/**
+ * Changes the EndpointSlice of the Service at `index` to point to a different port.
+ * @returns the milliseconds until the new endpoint responds through the Service's cluster IP
+ */
 async function moveEndpoint(node: Actor, index: number): Promise<number> {
   const { services, slices } = objectsOf(index + 1);
   const place = { transport: 'TCP', host: services[index]?.spec.clusterIP ?? '', port } as const;
@@ -184,7 +201,9 @@ interface Exchanged {
   readonly medianMs: number;
 }
 
-/** The one that is measured, and many others. */
+/**
+ * Builds `count` Services and their EndpointSlices. The first Service is the one that the benchmark sends traffic to.
+ */
 function objectsOf(count: number) {
   const names = Array.from({ length: count }, (_, i) => ({ name: `s${i}`, namespace: 'default' }));
   return {

@@ -1,4 +1,7 @@
-/** How long Ctrl-C takes: from SIGINT until `flotilla up`, with the example's pods at work, has ended and everything with it. */
+/**
+ * Measures how long Ctrl-C takes to stop a cluster that runs the example's pods: the time from SIGINT until
+ * `flotilla up` and all its child processes have exited.
+ */
 import { startCluster } from '#e2e/support/cluster.js';
 import { isAlive } from '#e2e/support/processes.js';
 import type { Benchmark } from './benchmark.ts';
@@ -21,7 +24,7 @@ export const benchmark: Benchmark = {
         const tookMs = performance.now() - startMs;
         if (code !== 0) throw new Error(`flotilla up ended with code ${code}:\n${cluster.printed()}`);
         const left = processes.filter(({ pid }) => pid !== undefined && isAlive(pid)).map(({ name }) => name);
-        if (left.length > 0) throw new Error(`still there after the stop: ${left.join(', ')}`);
+        if (left.length > 0) throw new Error(`processes still running after the stop: ${left.join(', ')}`);
         samples.push(tookMs);
         say(`stopped after ${Math.round(tookMs)} ms`);
       });

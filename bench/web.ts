@@ -1,4 +1,7 @@
-/** `examples/web.yaml` on a cluster under measurement, seen through the API directly: no process starts between us and it. */
+/**
+ * Deploys and observes `examples/web.yaml` for the benchmarks. It calls the API directly, so that the startup time of a
+ * kubectl process is not measured.
+ */
 import { readFileSync } from 'node:fs';
 import { type Deployment, type Pod, type Service, deployments, pods, services } from '@flotilla/api';
 import { type ApiClient, createApiClient, loadKubeconfig } from '@flotilla/api-client';
@@ -19,7 +22,7 @@ export async function openApi(scope: Teardown, cluster: Cluster): Promise<ApiCli
   return api;
 }
 
-/** Creates what the manifest holds. */
+/** Creates the Deployment and the Service of `examples/web.yaml` in the default namespace. */
 export async function createWeb(api: ApiClient): Promise<void> {
   const [deployment, service] = [...parseAllDocuments(readFileSync(exampleManifest, 'utf8'))].map(
     (document) => document.toJS() as Deployment | Service,
@@ -35,7 +38,7 @@ function inDefault<T extends Deployment | Service>(object: T): T {
   return { ...object, metadata: { ...object.metadata, namespace: at.namespace } };
 }
 
-/** Deletes it and waits until no pod is left. */
+/** Deletes the example's Deployment and Service, and waits until all its pods have been removed. */
 export async function deleteWeb(api: ApiClient): Promise<void> {
   await api.resource(deployments).delete(at);
   await api.resource(services).delete(at);
@@ -51,19 +54,19 @@ export async function untilWebReady(api: ApiClient): Promise<void> {
 }
 
 export interface PodMoments {
-  /** When all were Running, and Ready; on the clock of `performance.now()`. */
+  /** The `performance.now()` time at which all pods were Running. `readyMs` is the time at which all were Ready. */
   readonly runningMs: number;
   readonly readyMs: number;
 }
 
 /**
- * Watches the pods from now on, until all are Ready.
- * @returns once the watch is under way
+ * Starts watching the example's pods, and resolves as soon as the watch has been started.
+ * @returns an object whose `ready` promise resolves when all pods are Ready
  */
 export async function watchWeb(api: ApiClient, signal: AbortSignal): Promise<{ readonly ready: Promise<PodMoments> }> {
   const { resourceVersion } = await api.resource(pods).list(selection);
   const ready = followPods(api, { resourceVersion, signal });
-  // The caller awaits `ready` later, and gets the error there.
+  // Prevent an unhandled rejection. The caller awaits `ready` later and receives any error then.
   markHandled(ready);
   return { ready };
 }
@@ -87,14 +90,17 @@ async function followPods(
 }
 
 export interface AnswerMoments {
-  /** When the service's address answered for the first time, and when each replica had answered. */
+  /**
+   * The `performance.now()` time of the Service's first response. `allMs` is the time by which every replica had
+   * responded.
+   */
   readonly firstMs: number;
   readonly allMs: number;
 }
 
 const askAgainMs = 10;
 
-/** Asks the service's address until each replica has answered. */
+/** Sends requests to the Service's load balancer address until every replica has responded at least once. */
 export async function untilAnswered(api: ApiClient, signal: AbortSignal): Promise<AnswerMoments> {
   let url = '';
   await until('the service has an address', async () => {
@@ -106,7 +112,7 @@ export async function untilAnswered(api: ApiClient, signal: AbortSignal): Promis
   const answers = new Set<string>();
   let firstMs: number | undefined;
   while (!signal.aborted) {
-    // Refused, or closed without an answer: no replica is behind the address yet.
+    // Ignore errors and retry: a refused or closed connection means that the Service has no ready endpoint yet.
     const answer = await fetchText(url).catch(() => undefined);
     if (answer !== undefined) {
       const now = performance.now();

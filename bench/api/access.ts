@@ -1,6 +1,8 @@
 /**
- * The cost of RBAC, how soon changes of rights and definitions hold, and what a flood of lists does to others. All are measured on our
- * servers alone. `BINDINGS`, `DEFINITIONS` and `LISTS` choose other sizes.
+ * Measures the cost of RBAC authorization, how fast RBAC and CustomResourceDefinition changes take effect, and how a
+ * flood of list requests affects other clients. These benchmarks run only against Flotilla's API servers, with no
+ * comparison to kube-apiserver. The environment variables `BINDINGS`, `DEFINITIONS` and `LISTS` override the default
+ * sizes.
  */
 import type { Teardown } from '#e2e/support/cluster.js';
 import { withScope } from '#e2e/support/scope.js';
@@ -20,13 +22,19 @@ const lists = Number(process.env['LISTS'] ?? 10_000);
 
 type Rounds = Readonly<Record<'runs' | 'seconds', number>>;
 
-/** Prints the rows. The collection of `plain` must be filled. */
+/**
+ * Runs the access benchmarks and prints their results. The caller must first fill the ConfigMap collection of
+ * `sides.plain`.
+ */
 export async function measureAccess(sides: Sides, rounds: Rounds): Promise<void> {
   await measureDecisions(sides, rounds);
   await withScope((scope) => measureOnOwnServers(scope, rounds));
 }
 
-/** The users `reader-0`, `reader-1`, … may read config maps, each by a binding of its own to the role `reader`. */
+/**
+ * Creates the ClusterRole `reader`, which allows reading ConfigMaps, and one ClusterRoleBinding to it for each of the
+ * users `reader-0`, `reader-1`, ….
+ */
 async function bindReaders(connect: () => Promise<Connection>, count: number): Promise<void> {
   const rules = [{ apiGroups: [''], resources: ['configmaps'], verbs: ['get', 'list'] }];
   await fill({ connect, path: `/apis/${rbac}/v1/clusterroles` }, 1, () =>
@@ -47,13 +55,16 @@ async function measureDecisions({ plain: { ours: plain }, plainAs }: Sides, roun
   await bindReaders(plain.connect, bindings);
   const reader = await plainAs({ commonName: 'reader-0' });
 
-  // A get is the cheapest call, so the decision's share is the largest there. No role is looked at for an administrator.
+  // Measure GET because it is the cheapest request, so authorization makes up the largest share of its cost. The
+  // administrator is the baseline, because its requests are authorized without evaluating any role.
   const get = (connection: Connection): Promise<void> => checked(connection.send('GET', `${plain.path}/listed-0`));
-  // More than 12 clients of one user would wait in the fair queues, which are not measured here.
+  // Use only 10 clients, because more than 12 concurrent clients of one user would wait in the fair queues, which this
+  // benchmark is not meant to measure.
   const rates = new Map([reader, plain].map((side): [ApiSide, number[]] => [side, []]));
   const load = { clients: 10, seconds: rounds.seconds / 4 };
   for (const side of rates.keys()) await measureCallRate(side.connect, get, { ...load, seconds: rounds.seconds });
-  // The difference is smaller than the noise of one round: so there are many short rounds, and the sides alternate to be first.
+  // The difference between the two users is smaller than the noise of one round, so run many short rounds and alternate
+  // which user goes first.
   for (let run = 0; run < 8 * rounds.runs; run++) {
     const order = run % 2 === 0 ? [...rates] : [...rates].toReversed();
     for (const [side, samples] of order) samples.push(await measureCallRate(side.connect, get, load));

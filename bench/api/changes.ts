@@ -1,4 +1,7 @@
-/** How soon a change of rights or a new definition holds on all servers, and what definitions cost the start of a server. */
+/**
+ * Measures how long an RBAC change or a new CustomResourceDefinition takes to become effective on all API servers, and
+ * how much CustomResourceDefinitions slow down the startup of an API server.
+ */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
@@ -20,13 +23,14 @@ const timeoutMs = 60_000;
 async function until(what: string, condition: () => Promise<boolean>): Promise<void> {
   const endMs = performance.now() + timeoutMs;
   while (!(await condition())) {
-    if (performance.now() > endMs) throw new Error(`waited in vain until ${what}`);
-    // The pause of `#e2e/support/until.js` is half of the smallest goal here.
+    if (performance.now() > endMs) throw new Error(`timed out waiting until ${what}`);
+    // Poll every 2 ms. The shared `until` of `#e2e/support/until.js` is too coarse: its polling interval is half of the
+    // smallest latency goal in this file.
     await sleep(2);
   }
 }
 
-/** Milliseconds from before `change` until the condition holds on every connection. */
+/** Runs `change` and returns the milliseconds from its start until `holds` returns true for every connection. */
 async function spreadMs(
   change: () => Promise<void>,
   connections: readonly Connection[],
@@ -38,7 +42,9 @@ async function spreadMs(
   return performance.now() - startMs;
 }
 
-/** The slowest sample must meet the goal. */
+/**
+ * Prints the median and the maximum of the samples. The result is PASS only if the slowest sample is within `goalMs`.
+ */
 function report(name: string, timesMs: readonly number[], goalMs: number): void {
   const { median, max } = summarizeSamples(timesMs);
   const verdict = `at most ${goalMs} ms: ${max <= goalMs ? 'PASS' : 'short'}`;
@@ -48,7 +54,11 @@ function report(name: string, timesMs: readonly number[], goalMs: number): void 
 const connectAll = ({ endpoints }: OwnServers, { connect }: Caller) =>
   Promise.all(endpoints.map((one) => connect(one)));
 
-/** @param role a ClusterRole that may list config maps. */
+/**
+ * Measures and prints how long it takes until all API servers enforce the creation, and then the deletion, of a
+ * ClusterRoleBinding.
+ * @param role the name of an existing ClusterRole that allows listing ConfigMaps
+ */
 export async function measureRightsSpread(servers: OwnServers, role: string, samples: number): Promise<void> {
   const admin = await servers.admin.connect();
   const connections = await connectAll(servers, await servers.callerAs({ commonName: 'changing' }));
@@ -74,7 +84,10 @@ export async function measureRightsSpread(servers: OwnServers, role: string, sam
 const groupOf = (index: number): string => `group${index}.bench.flotilla.dev`;
 const thingsOf = (index: number): string => `/apis/${groupOf(index)}/v1/namespaces/default/things`;
 
-/** A definition of some 60 KB, most of it descriptions, as generated ones are. No two schemas are equal. */
+/**
+ * Returns the JSON of a CustomResourceDefinition of about 60 KB. As in generated CRDs, most of that is field
+ * descriptions. Each index gives a different schema.
+ */
 function definitionOf(index: number): string {
   const description =
     `A setting of the thing ${index}, described at the length that is usual for generated fields. `.repeat(2);
@@ -108,7 +121,10 @@ async function serves(connection: Connection, paths: readonly string[]): Promise
   return true;
 }
 
-/** Leaves `count` definitions in the cluster. The first `samples` of them are timed, one after the other. */
+/**
+ * Creates `count` CustomResourceDefinitions and leaves them in the cluster. For the first `samples` of them, which are
+ * created one at a time, it measures and prints the time until all API servers serve the new resource.
+ */
 export async function measureDefinitionSpread(
   servers: OwnServers,
   { count, samples }: Readonly<Record<'count' | 'samples', number>>,
@@ -129,7 +145,10 @@ export async function measureDefinitionSpread(
   for (const connection of [admin, ...connections]) connection.close();
 }
 
-/** Starts one more server with the flags of the first. @returns the milliseconds from its spawn until it answers at all paths. */
+/**
+ * Starts an additional API server with the same flags as the first one, and kills it afterwards.
+ * @returns the milliseconds from spawning the process until it responds with 200 on all `paths`
+ */
 function startMs({ cluster, admin }: OwnServers, paths: readonly string[]): Promise<number> {
   return withScope(async (scope) => {
     const argv = readFileSync(`/proc/${cluster.pidOf('apiserver-1')}/cmdline`, 'utf8').split('\0');
@@ -157,7 +176,10 @@ function startMs({ cluster, admin }: OwnServers, paths: readonly string[]): Prom
   });
 }
 
-/** @param defined has `count` definitions, `bare` none. */
+/**
+ * Measures and prints how much longer an API server takes to start in a cluster with `count` CustomResourceDefinitions
+ * (`defined`) than in a cluster with none (`bare`).
+ */
 export async function measureStart(
   { bare, defined }: Readonly<Record<'bare' | 'defined', OwnServers>>,
   { count, runs }: Readonly<Record<'count' | 'runs', number>>,

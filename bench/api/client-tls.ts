@@ -1,4 +1,4 @@
-/** Credentials for a caller of a cluster, signed by the cluster's own authority. */
+/** Issues TLS client certificates for the benchmarks, signed by the cluster's CA. */
 import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { type Subject, makeCertificate } from '@flotilla/base/certificate';

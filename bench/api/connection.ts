@@ -1,17 +1,23 @@
-/** One connection of HTTP/1.1 over TLS that does little more than count: the load generator must not be the limit. */
+/**
+ * A minimal HTTP/1.1 client over TLS for generating load. It barely parses responses, so that the load generator is not
+ * the bottleneck of a benchmark.
+ */
 import { once } from 'node:events';
 import { type ConnectionOptions, type TLSSocket, connect } from 'node:tls';
 
 export interface Answer {
   readonly code: number;
-  /** Joins the bytes, which takes as long as to receive them. So only a caller that reads them asks. */
+  /**
+   * Returns the response body. It is a method because concatenating the chunks takes as long as receiving them, and
+   * most callers do not need the body.
+   */
   body(): Buffer;
 }
 
-/** How the line of an event ends, which nothing else in a watch does. */
+/** The byte sequence that ends each JSON event in a watch response. It occurs nowhere else in the stream. */
 const eventEnd = Buffer.from('}\n');
 
-/** Opens a watch; calls back with each event that has come whole. */
+/** Opens a watch and calls `onEvent` once for each complete event received. */
 export async function openWatch(
   options: ConnectionOptions,
   path: string,
@@ -25,7 +31,7 @@ export async function openWatch(
     socket.on('error', reject);
     socket.on('data', (chunk: Buffer) => {
       if (!isOpen && !chunk.toString('latin1').startsWith('HTTP/1.1 200'))
-        reject(new Error(`a watch: ${chunk.toString()}`));
+        reject(new Error(`the watch request failed: ${chunk.toString()}`));
       isOpen = true;
       resolve();
       if (last === eventEnd[0] && chunk[0] === eventEnd[1]) onEvent();
@@ -45,7 +51,7 @@ export class Connection {
   readonly #socket: TLSSocket;
   #chunks: Buffer[] = [];
   #size = 0;
-  /** The answer that comes; undefined until its head is there. */
+  /** The status code and body offsets of the response being received. Undefined until its headers have arrived. */
   #expected: { readonly start: number; readonly end: number; readonly code: number } | undefined;
   #resolve: ((answer: Answer) => void) | undefined;
   #reject: ((error: Error) => void) | undefined;
@@ -64,7 +70,7 @@ export class Connection {
     return new Connection(socket);
   }
 
-  /** One at a time. */
+  /** Sends a request and resolves with the response. Only one request may be in flight on a connection at a time. */
   send(method: string, path: string, body = '', type = 'application/json'): Promise<Answer> {
     const fields = body === '' ? '' : `content-type: ${type}\r\ncontent-length: ${Buffer.byteLength(body)}\r\n`;
     this.#socket.write(
@@ -76,7 +82,7 @@ export class Connection {
     });
   }
 
-  /** Fails the call in flight. */
+  /** Destroys the connection, so that the request in flight rejects with `error`. */
   abort(error: Error): void {
     this.#socket.destroy(error);
   }

@@ -1,16 +1,25 @@
-/** The requests that cost the API server most for their size: the shortest items that still get defaults, owners or errors. */
+/**
+ * Defines the requests that take the API server the most CPU time relative to their size. Each is filled with the
+ * shortest possible items that still trigger defaulting, field ownership tracking or validation errors.
+ */
 import { grownKind } from '#growth/apiserver/custom-kind.js';
 import { type KnownCase, keyed, knownCases, many, objectWith, podWith } from '#growth/apiserver/known-cases.js';
 import { type Kind, type KubeObject, configMaps, networkPolicies, pods, services } from '@flotilla/api';
 
 export interface CostlyRequest extends KnownCase {
-  /** The most items, where another limit comes before that of the body. */
+  /**
+   * The maximum number of items in the request. Set when the request would hit another limit before the body size
+   * limit.
+   */
   readonly maxSize?: number;
-  /** Whether the namespace's LimitRange and quota are removed first, because they would reject the request. These come last. */
+  /**
+   * If true, the namespace's LimitRange and ResourceQuota are deleted before the request is sent, because they would
+   * reject it. Such requests must be last in the list.
+   */
   readonly hasNoLimits?: boolean;
 }
 
-/** The reference for `JSON.parse`. */
+/** A typical pod. The time that `JSON.parse` takes for 3 MB of these pods is the baseline for the costly requests. */
 export const ordinaryPod = podWith(
   {
     containers: many(2, (id) => ({
@@ -47,7 +56,10 @@ const nested = (size: number, value: number) =>
   custom({
     free: many(900, () => 0).reduce<object>((inner) => ({ a: inner }), { ...keyed(size, '', 0), last: value }),
   });
-/** The store takes 1.5 MB, which includes the managed fields. */
+/**
+ * Returns the option that makes an object with `size` items exist before the request is sent. The size must keep the
+ * object, including its managed fields, under the store's limit of 1.5 MB.
+ */
 const stored = (objectAt: (size: number) => KubeObject, size: number) => ({ storedAt: () => objectAt(size) });
 
 export const costlyRequests: readonly CostlyRequest[] = [

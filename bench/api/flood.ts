@@ -1,4 +1,7 @@
-/** The effect of one user's flood of lists on the renewals of a node's lease and of an election, on the same server. */
+/**
+ * Measures how a flood of list requests from one user affects the latency of node Lease renewals and leader election
+ * renewals on the same API server.
+ */
 import { PassThrough } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { createApiClient } from '@flotilla/api-client';
@@ -18,7 +21,10 @@ interface Renewer {
   close(): void;
 }
 
-/** @param reader may list config maps. */
+/**
+ * Floods an API server with list requests, and prints the renewal latencies without and during the flood.
+ * @param reader the user who sends the flood; must be allowed to list ConfigMaps
+ */
 export async function measureFlood(
   servers: OwnServers,
   reader: Caller,
@@ -63,7 +69,10 @@ async function nodeLease(servers: OwnServers): Promise<Renewer> {
   };
 }
 
-/** A scheduler that leads, and keeps its lease alive over one stream. */
+/**
+ * Wins the leader election as kube-scheduler, and returns a Renewer that renews the election lease over a single gRPC
+ * stream.
+ */
 async function election(servers: OwnServers): Promise<Renewer> {
   const { tls } = await servers.callerAs({ commonName: 'system:kube-scheduler' });
   const client = createApiClient({
@@ -92,7 +101,7 @@ async function election(servers: OwnServers): Promise<Renewer> {
   };
 }
 
-/** Renews until `work` ends, and says how long a renewal took. */
+/** Renews the lease repeatedly until `work` resolves. Returns the median and maximum renewal latency as text. */
 async function renewalsDuring(renewer: Renewer, work: Promise<unknown>): Promise<string> {
   const ended = work.then(() => true);
   const times: number[] = [];

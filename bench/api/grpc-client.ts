@@ -1,4 +1,7 @@
-/** The measured process of `grpc-engines.ts`: `grpc-client.js ENGINE KUBECONFIG CALLS`. Prints its figures as JSON. */
+/**
+ * The client process that `grpc-engines.ts` spawns and measures. Usage: `grpc-client.js ENGINE KUBECONFIG CALLS`. It
+ * prints its measurements as JSON.
+ */
 import type { Row } from '../benchmark.ts';
 
 export interface Figure extends Pick<Row, 'name' | 'unit'> {
@@ -28,7 +31,7 @@ async function load(inFlight: number): Promise<void> {
   await Promise.all(Array.from({ length: inFlight }, caller));
 }
 
-// Warms up the JIT.
+// Run one unmeasured round first to warm up the JIT compiler.
 await load(20);
 for (const inFlight of [1, 20]) {
   const [startMs, startCpu] = [performance.now(), process.cpuUsage()];

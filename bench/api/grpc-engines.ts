@@ -1,7 +1,7 @@
 /**
- * What `@grpc/grpc-js` costs a client. `flotilla/client` reads one ConfigMap from a real API server over TLS, on each
- * engine in turn and each time in a new process (`grpc-client.ts`). The ratio is the built-in engine's figure over
- * grpc-js's.
+ * Compares the client-side cost of the built-in gRPC engine with that of `@grpc/grpc-js`. `flotilla/client` reads one
+ * ConfigMap from a real API server over TLS, alternating between the engines, with a new process (`grpc-client.ts`) for
+ * each run. The reported ratio is the built-in engine's result divided by that of grpc-js.
  */
 import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';

@@ -1,9 +1,15 @@
-/** The two ways to load a server: a number of calls, or as many as fit into a time. */
+/**
+ * Generates load on an API server in two ways: a fixed number of requests, or as many requests as possible in a fixed
+ * time.
+ */
 import type { Answer, Connection } from './connection.ts';
 
 type Connect = () => Promise<Connection>;
 
-/** @throws Error for an answer that is no success. */
+/**
+ * Waits for a response and checks that it is successful.
+ * @throws Error if the HTTP status is 300 or higher
+ */
 export async function checked(answer: Promise<Answer>): Promise<void> {
   const { code, body } = await answer;
   if (code >= 300) throw new Error(`${code}: ${body().toString().slice(0, 300)}`);
@@ -24,7 +30,10 @@ export async function fill(
   await Promise.all(Array.from({ length: Math.min(20, count) }, work));
 }
 
-/** Calls a second, of clients that each make one call after the other. */
+/**
+ * Runs `clients` concurrent clients for `seconds`, each sending one request at a time. Returns the total number of
+ * requests per second.
+ */
 export async function measureCallRate(
   connect: Connect,
   call: (connection: Connection) => Promise<unknown>,

@@ -1,8 +1,9 @@
 /**
- * How long one request of legal size can hold the API server's thread: the longest turn of its event loop, in CPU time of that thread, as a
- * multiple of what `JSON.parse` needs for 3 MB of pods. Both are measured in this process.
+ * Measures how long a single request within the size limit can block the API server's event loop. The result is the
+ * longest event loop iteration, in CPU time of the main thread, as a multiple of the time that `JSON.parse` takes for 3
+ * MB of pods. Both times are measured in this process.
  *
- *     node bench/dist/api/longest-turn.js [WORD…]      only the requests whose names contain a word
+ *     node bench/dist/api/longest-turn.js [WORD…]      runs only the requests whose names contain one of the words
  */
 import { readFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -14,7 +15,11 @@ import { type CostlyRequest, costlyRequests, ordinaryPod } from './costly-reques
 const bodyMaxBytes = 3 * 1024 * 1024;
 const ratioMax = 50;
 
-/** `process.cpuUsage` would count the threads that collect garbage and compile. Reading it makes the kernel update this thread's time. */
+/**
+ * Returns the CPU time of the current thread in milliseconds. The result of `process.cpuUsage()` is not used because it
+ * includes V8's garbage collector and compiler threads. It is called only to make the kernel update this thread's
+ * `schedstat`.
+ */
 function threadCpuMs(): number {
   process.cpuUsage();
   return Number(readFileSync('/proc/thread-self/schedstat', 'utf8').split(' ')[0]) / 1e6;
@@ -31,7 +36,11 @@ function parseMs(): number {
   return threadCpuMs() - startMs;
 }
 
-/** A timer fires between turns, so the CPU time between two firings is at least that of the turn between them. */
+/**
+ * Sends a request and returns its status code, its total CPU time, and the CPU time of the longest event loop
+ * iteration. Timers fire only between iterations, so the CPU time between two timer callbacks is an upper bound for the
+ * iteration between them.
+ */
 async function measure(server: GrowthServer, call: Call) {
   const startMs = threadCpuMs();
   let [lastMs, longestMs] = [startMs, 0];
@@ -46,14 +55,15 @@ async function measure(server: GrowthServer, call: Call) {
   return { code, longestMs, totalMs: lastMs - startMs };
 }
 
-/** Returns the request with about as many items as fit into a body. */
+/** Prepares the request with about as many items as fit within the body size limit. `end` cleans up afterwards. */
 async function largestCall(
   server: GrowthServer,
   request: CostlyRequest,
 ): Promise<{ call: Call; end(): Promise<void> }> {
   const probeSize = 2_000;
   const bytesAt = (size: number): number => JSON.stringify(request.objectAt(size)).length;
-  // Later items have longer names, so this is a little too many.
+  // This estimate is slightly too high, because later items have longer names. The loop below reduces it until the body
+  // fits.
   let size = request.maxSize ?? Math.floor((probeSize * bodyMaxBytes) / bytesAt(probeSize));
   for (let bytes = bytesAt(size); bytes > bodyMaxBytes - 1024; bytes = bytesAt(size))
     size = Math.floor((0.995 * size * bodyMaxBytes) / bytes);

@@ -1,7 +1,8 @@
 /**
- * `make bench-api [RUNS=5] [SECONDS=2]`: our API server beside kube-apiserver, the same load of 1 KB objects on
- * both, in alternating rounds. Arguments (`memory`, `pods`, `calls`, `watches`, `access`) choose parts of it.
- * Prints each row with its ratio; a row counts when both have managed fields, validation and authorization on, which they have.
+ * The entry point of `make bench-api [RUNS=5] [SECONDS=2]`. It compares Flotilla's API server with kube-apiserver under
+ * the same load of 1 KB objects, in alternating rounds, and prints each result with the ratio between the two. The
+ * arguments `memory`, `pods`, `calls`, `watches` and `access` select parts of the benchmark. For a fair comparison,
+ * managed fields, validation and authorization are enabled on both servers.
  */
 import { loadavg } from 'node:os';
 import type { Teardown } from '#e2e/support/cluster.js';
@@ -29,7 +30,7 @@ const listed = 5_000;
 interface Row {
   readonly name: string;
   readonly clients: number;
-  /** One call of a client. */
+  /** Sends one request of the type that this row measures. */
   call(side: ApiSide, connection: Connection): Promise<unknown>;
 }
 
@@ -80,11 +81,11 @@ async function measureSpeed(scope: Teardown): Promise<void> {
   for (const side of [all.plain.ours, all.plain.real]) await makeNamespace(side);
   for (const side of sides) {
     await fill(side, listed, (index) => side.body(nameOf(index), text));
-    process.stderr.write(`${side.name}: ${listed} objects are there\n`);
+    process.stderr.write(`${side.name}: created ${listed} objects\n`);
   }
   for (const row of wants('calls') ? rows : []) {
     const rates = new Map(sides.map((side): [ApiSide, number[]] => [side, []]));
-    // The first round of a row is not counted: caches fill, and V8 compiles.
+    // Run one unmeasured round first, so that caches are filled and V8 has compiled the hot code.
     for (const side of sides) await measure(row, side);
     for (let run = 0; run < runs; run++) for (const [side, samples] of rates) samples.push(await measure(row, side));
     for (const pair of pairs) {

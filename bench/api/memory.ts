@@ -1,4 +1,7 @@
-/** The resident memory of API servers that hold many objects. Each figure is taken on new servers, right after the last write. */
+/**
+ * Measures the resident memory of API servers that store many objects. Each measurement uses freshly started servers
+ * and is taken right after the last write.
+ */
 import { withScope } from '#e2e/support/scope.js';
 import { readProcessMemory } from '../proc.ts';
 import { checked, fill } from './load.ts';
@@ -6,7 +9,8 @@ import { type ApiSide, startSides } from './sides.ts';
 import { printResult } from './printed-results.ts';
 
 async function memoryWith(side: ApiSide, count: number, bodyOf: (index: number) => string): Promise<number> {
-  // A list makes sure that the server has a cache of the collection, and that the cache is up to date.
+  // A list request ensures that the API server has an up-to-date watch cache for the collection, so that the cache is
+  // included in the measurement.
   const list = async (): Promise<void> => {
     const connection = await side.connect();
     await checked(connection.send('GET', `${side.path}?labelSelector=none`));

@@ -1,4 +1,7 @@
-/** A cluster of our API servers with no other clients, and the ways to reach each of them. */
+/**
+ * Starts a cluster that has only Flotilla API servers and their store, so that the benchmark is the only client, and
+ * provides connections to each API server.
+ */
 import type { Subject } from '@flotilla/base/certificate';
 import { type Cluster, type Teardown, startCluster } from '#e2e/support/cluster.js';
 import { type Tls, readClientTls } from './client-tls.ts';
@@ -6,13 +9,16 @@ import { Connection } from './connection.ts';
 
 export interface Caller {
   readonly tls: Tls;
-  /** @param endpoint `host:port`. Default: the first server. */
+  /**
+   * Opens a connection to an API server as this user.
+   * @param endpoint the `host:port` of the API server. Default: the first API server.
+   */
   readonly connect: (endpoint?: string) => Promise<Connection>;
 }
 
 export interface OwnServers {
   readonly cluster: Cluster;
-  /** `host:port` of each server. */
+  /** The `host:port` of each API server. */
   readonly endpoints: readonly string[];
   readonly admin: Caller;
   callerAs(subject: Subject): Promise<Caller>;

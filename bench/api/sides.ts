@@ -1,6 +1,7 @@
 /**
- * The two API servers that are compared, ours and kube-apiserver, each on three members of its own store and with no other component
- * beside it. Both speak TLS to their clients. Both stores speak clear text, to their server and among their members.
+ * Starts the two API servers that are compared ("sides"): Flotilla's and kube-apiserver. Each has a separate
+ * three-member store, and no other components run. Both API servers use TLS with their clients. Both stores use plain
+ * text, with the API server and between members.
  */
 import type { ConnectionOptions } from 'node:tls';
 import type { Subject } from '@flotilla/base/certificate';
@@ -12,14 +13,14 @@ import { Connection, openWatch } from './connection.ts';
 
 export interface ApiSide {
   readonly name: string;
-  /** The server's process. */
+  /** The process ID of the API server. */
   readonly pid: number;
-  /** The collection that is written and read. */
+  /** The URL path of the collection that the benchmark reads and writes. */
   readonly path: string;
-  /** An object of it. */
+  /** Returns the JSON of an object for the collection at `path`, with the given name and with `text` as its data. */
   body(name: string, text: string): string;
   connect(): Promise<Connection>;
-  /** A watch on the collection from a revision on. */
+  /** Watches the collection from `resourceVersion` and calls `onEvent` for each event. */
   watch(resourceVersion: string, onEvent: () => void): Promise<{ close(): void }>;
 }
 
@@ -29,11 +30,11 @@ interface Pair {
 }
 
 export interface Sides {
-  /** With ConfigMaps. */
+  /** Both API servers, with ConfigMaps as the benchmarked resource. */
   readonly plain: Pair;
-  /** With custom resources of the same shape. */
+  /** Both API servers, with a custom resource that has the same fields as a ConfigMap as the benchmarked resource. */
   readonly custom: Pair;
-  /** Ours with ConfigMaps, for another user than the administrator. */
+  /** Returns the equivalent of `plain.ours` that authenticates as `subject` instead of as the administrator. */
   plainAs(subject: Subject): Promise<ApiSide>;
 }
 

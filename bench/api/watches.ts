@@ -1,6 +1,7 @@
 /**
- * 200 watches on one collection, each change going to all: how many events arrive a second while changes are made as fast as they are
- * delivered, and how long an event takes from the sending of its change, one change at a time.
+ * Benchmarks 200 watches on one collection, where every change is delivered to all of them. It measures the throughput
+ * in events per second when changes are made as fast as they can be delivered, and the latency from sending a change to
+ * receiving its event when changes are made one at a time.
  */
 import { pairwiseRatios, summarizeSamples } from '../statistics.ts';
 import type { Connection } from './connection.ts';
@@ -8,7 +9,7 @@ import type { ApiSide } from './sides.ts';
 import { printResult } from './printed-results.ts';
 
 const watchers = 200;
-/** Changes whose events have not all arrived. */
+/** The number of concurrent writers, and the limit on changes whose events have not yet reached all watchers. */
 const inFlight = 8;
 
 interface Measured {
@@ -16,13 +17,15 @@ interface Measured {
   readonly p99Ms: number;
 }
 
-/** Prints the two rows. @param suffix of their names */
+/**
+ * Measures watch throughput and p99 latency, and prints one table row for each. `suffix` is appended to the row names.
+ */
 export async function measureWatches(
   sides: readonly ApiSide[],
   { runs, seconds, suffix }: { readonly runs: number; readonly seconds: number; readonly suffix: string },
 ): Promise<void> {
   const results = sides.map((): Measured[] => []);
-  // The first round is not counted, as in the other rows.
+  // Run one unmeasured warm-up round first, as the other API benchmarks do.
   for (const side of sides) await measure(side, seconds);
   for (let run = 0; run < runs; run++) {
     for (const [i, side] of sides.entries()) results[i]?.push(await measure(side, seconds));
@@ -40,7 +43,7 @@ export async function measureWatches(
   }
 }
 
-/** Counts events, and tells when so many are there. */
+/** Counts received watch events, and lets callers wait until the count reaches a given number. */
 class Arrivals {
   count = 0;
   readonly #waiting: { readonly count: number; resolve(): void }[] = [];
@@ -50,7 +53,7 @@ class Arrivals {
     while (this.#waiting[0] && this.#waiting[0].count <= this.count) this.#waiting.shift()?.resolve();
   }
 
-  /** To be asked for rising counts. */
+  /** Resolves when at least `count` events have arrived. Successive calls must not pass a lower count. */
   reach(count: number): Promise<void> {
     if (this.count >= count) return Promise.resolve();
     return new Promise((resolve) => this.#waiting.push({ count, resolve }));
@@ -79,7 +82,7 @@ async function measure(side: ApiSide, seconds: number): Promise<Measured> {
     const patch = JSON.stringify({ data: { change: `${metadata.resourceVersion}-${number}` } });
     const path = `${side.path}/listed-${number % 100}`;
     const { code } = await connection.send('PATCH', path, patch, 'application/merge-patch+json');
-    if (code !== 200) throw new Error(`a change was answered with ${code}`);
+    if (code !== 200) throw new Error(`a PATCH request failed with status ${code}`);
   };
 
   const startMs = performance.now();

@@ -1,6 +1,7 @@
 /**
- * The add-on `capacity` on Google's usage trace: `main.js TRACE [tuning]`. The results depend on no machine. Jobs at even positions, by
- * id, are for tuning; the others are for the report, and `tuning` leaves them unseen. Exits with 1 if a goal is missed.
+ * Evaluates the `capacity` add-on against Google's cluster usage trace. Usage: `main.js TRACE [tuning]`. The results do
+ * not depend on the machine that runs it. With the jobs sorted by ID, those at even positions are used for tuning and
+ * the rest for the report; a `tuning` run never uses the report's jobs. Exits with 1 if a goal is missed.
  */
 import { type ResourceName, perResource } from '@flotilla/capacity';
 import { runCell } from './reclamation.ts';
@@ -30,7 +31,8 @@ const ours = scoreRow('memory', 'our target', ourTarget);
 scoreRow('memory', 'our request', ourRequest);
 scoreRow('cpu', 'upstream', upstream({ hasBuckets: true }));
 scoreRow('cpu', 'our request', ourRequest);
-// The goal compares targets: how upstream's pods lag behind their target is not modeled.
+// The goal compares recommended targets rather than actual requests, because the simulation does not model how pod
+// requests lag behind the target in the upstream Vertical Pod Autoscaler.
 const isRightSized = peers.every((peer) => ours.slack < peer.slack && ours.overrunDays <= peer.overrunDays);
 
 const cellJobs = half === 'tuning' ? jobs : all;

@@ -1,7 +1,8 @@
 /**
- * A cell on the trace. All jobs run as production, each with a request of its peak × 1.15, packed by first fit decreasing. An endless
- * queue of batch tasks fills the rest: each is six hours of one of the same jobs, with the same request. Work is the usage of production
- * and of the tasks that finish; an evicted task counts for nothing.
+ * Simulates resource reclamation in a cluster, using the usage trace. Every job runs as a production workload that
+ * requests 1.15 × its peak usage, and is placed with first-fit-decreasing bin packing. An endless queue of batch tasks
+ * fills the remaining capacity; each task replays six hours of one of the same jobs, with the same request. "Work" is
+ * the total usage of the production jobs and of the batch tasks that finish. Evicted tasks contribute no work.
  */
 import {
   type BatchPod,
@@ -31,9 +32,12 @@ const fits = (all: readonly Sized[], within: PerResource): boolean => {
 };
 
 export interface Cell {
-  /** The size of a node, in machines of the trace. */
+  /** The capacity of a simulated node, as a multiple of one machine in the trace. */
   readonly nodeSize: number;
-  /** If false, batch tasks get only what production has not requested. */
+  /**
+   * If true, batch tasks may also use capacity that production jobs have requested but do not use. If false, they get
+   * only unrequested capacity.
+   */
   readonly reclaims: boolean;
 }
 
@@ -85,7 +89,7 @@ function runNode(
     evicted.push(...victims);
     finished.push(...done);
     batch = batch.filter((task) => !victims.includes(task) && !done.includes(task));
-    // The first task that fits starts, and its job goes to the end of the queue.
+    // Start the first waiting task that fits and move its job to the end of the queue. Repeat until no task fits.
     const next = () => waiting.find((one) => fits([...batch, one], reclaims ? plan.offer : unrequested));
     for (let one = next(); one; one = next()) {
       batch.push({ ...one, start: now, createdMs: atMs, priority: 0 });

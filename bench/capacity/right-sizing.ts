@@ -1,4 +1,7 @@
-/** Recommenders on the trace. Each amount is chosen from earlier samples only; the first two days are for learning. */
+/**
+ * Simulates and scores resource recommenders on the usage trace. Each recommendation uses only earlier samples. The
+ * first two days are a learning period and are not scored.
+ */
 import {
   type PerResource,
   type ResourceName,
@@ -8,7 +11,10 @@ import {
 } from '@flotilla/capacity';
 import { type Job, sampleMs, samplesPerDay, sum } from './trace.ts';
 
-/** Returns, for each sample, the amount that was chosen right after it. */
+/**
+ * A function that returns, for each usage sample of a job, the amount of the resource recommended right after that
+ * sample.
+ */
 export type Recommender = (job: Job, resource: ResourceName) => readonly number[];
 
 function estimatesOf(job: Job, resource: ResourceName) {
@@ -18,7 +24,10 @@ function estimatesOf(job: Job, resource: ResourceName) {
 
 export const ourTarget: Recommender = (job, resource) => estimatesOf(job, resource).map(({ target }) => target);
 
-/** What a pod really has: it is resized only when its request leaves the bounds. */
+/**
+ * Returns the request that a pod actually has under Flotilla's recommender. The pod is resized to the target only when
+ * its current request falls outside the recommended bounds.
+ */
 export const ourRequest: Recommender = (job, resource) => {
   let request = 0;
   return estimatesOf(job, resource).map(({ target, lowerBound, upperBound }) =>
@@ -29,8 +38,9 @@ export const ourRequest: Recommender = (job, resource) => {
 const firstBucket: PerResource = { cpu: 10, memory: 1e7 };
 
 /**
- * Upstream's target: the 90th percentile, with a half-life of a day, plus 15 %. CPU counts each sample, and memory one peak a day.
- * Upstream keeps them in buckets that grow by 5 %, and answers with a bucket's end.
+ * Returns a model of the upstream Vertical Pod Autoscaler's recommender. Its target is the 90th percentile of usage,
+ * weighted with a half-life of one day, plus 15 %. It uses every CPU sample but only one memory peak per day. With
+ * `hasBuckets`, values are rounded up to the end of their histogram bucket, as upstream does; bucket sizes grow by 5 %.
  */
 export function upstream({ hasBuckets }: { readonly hasBuckets: boolean }): Recommender {
   return (job, resource) => {

@@ -1,16 +1,22 @@
-/** The usage of Borg jobs in May 2011: a line for each job and resource, with a sample every five minutes. */
+/**
+ * Reads Google's trace of the resource usage of Borg jobs in May 2011. The file has one line per job and resource, with
+ * a sample every five minutes.
+ */
 import { readFileSync } from 'node:fs';
 import { gunzipSync } from 'node:zlib';
 import { type PerResource, perResource } from '@flotilla/capacity';
 
 export const sampleMs = 5 * 60_000;
 export const samplesPerDay = 288;
-/** The trace counts in hundredths of a percent of a machine. Its size matters only for the recommender's minimum. */
+/**
+ * The assumed capacity of one machine, in millicores and bytes. The trace gives usage in hundredths of a percent of a
+ * machine. The chosen capacity only affects when the recommender's minimum applies.
+ */
 export const machine: PerResource = { cpu: 16_000, memory: 64 * 2 ** 30 };
 
 export type Job = readonly PerResource[];
 
-/** The jobs in the order of their ids. */
+/** Reads a gzipped trace file and returns its jobs, sorted by ID. */
 export function readTrace(file: string): readonly Job[] {
   const lines = gunzipSync(readFileSync(file))
     .toString()

@@ -1,6 +1,7 @@
 /**
- * SIGTERM and kill -9 of the leading controller manager: the time until the standby has written its name into the Lease, and until it has
- * given a namespace that was created after that its service account. The goals are 100 ms, and the 15 s of the lease.
+ * Measures leader failover of the controller manager after SIGTERM and after kill -9. It records the time until the
+ * standby holds the Lease, and until the standby has created the default ServiceAccount in a namespace created after
+ * the takeover. The goals are 100 ms for SIGTERM and the lease duration, 15 s, for kill -9.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { type KubeObject, leases, namespaces, serviceAccounts } from '@flotilla/api';
@@ -11,7 +12,7 @@ import { Samples } from '../samples.ts';
 import { startSimulatedCluster } from './simulated-cluster.ts';
 
 const election = { namespace: 'kube-system', name: 'kube-controller-manager' };
-/** The time that a new standby gets to fill its caches. */
+/** How long a restarted standby is given to sync its informer caches before the leader is stopped. */
 const warmUpMs = 3000;
 const endings = [
   ['SIGTERM', 'SIGTERM'],

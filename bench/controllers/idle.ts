@@ -1,4 +1,7 @@
-/** The cost of controllers that have nothing to do, with 100 nodes and 3,000 pods. The goals: under 2 % of a core, and heartbeats only. */
+/**
+ * Measures the cost of idle controllers in a cluster with 100 nodes and 3,000 pods. The goals are less than 2 % of a
+ * CPU core, and no writes other than Lease renewals.
+ */
 import { setTimeout as delay } from 'node:timers/promises';
 import { deployments } from '@flotilla/api';
 import { type EtcdClient, createEtcdClient } from '@flotilla/etcd-client';
@@ -12,9 +15,15 @@ import { numbered } from '../scheduler/copies.ts';
 import { startSimulatedCluster } from './simulated-cluster.ts';
 
 const podsPerDeployment = 15;
-/** The events about the rollout are written some time after it. */
+/**
+ * How long to wait after the rollout before measuring. The Events of the rollout are written with a delay and must not
+ * be counted.
+ */
 const settleMs = 120_000;
-/** As long as the period of discovery, so that each sample has one. */
+/**
+ * The duration of one sample. It equals the interval at which the controllers refresh API discovery, so that every
+ * sample includes one refresh.
+ */
 const measuredMs = 30_000;
 
 export const benchmark: Benchmark = {
@@ -50,7 +59,7 @@ export const benchmark: Benchmark = {
     }),
 };
 
-/** `key@revision` of all objects but leases. */
+/** Returns `key@revision` for every object in the store except Leases. */
 async function versionsIn(store: EtcdClient): Promise<readonly string[]> {
   const { kvs } = await store.kv.range({ key: '/registry/', rangeEnd: '/registry0', keysOnly: true });
   return kvs

@@ -1,4 +1,7 @@
-/** The time from the deletion of a namespace with 10,000 ConfigMaps until the namespace is gone. The goal is 10 s. */
+/**
+ * Measures the time from requesting the deletion of a namespace with 10,000 ConfigMaps until the namespace no longer
+ * exists. The goal is 10 s.
+ */
 import { configMaps, namespaces } from '@flotilla/api';
 import { withScope } from '#e2e/support/scope.js';
 import { until } from '#e2e/support/until.js';

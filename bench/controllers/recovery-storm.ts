@@ -1,7 +1,8 @@
 /**
- * The shipped cell and 2,000 simulated nodes with 4,000 pods return at once, as after a power failure. Like a kubelet after a reboot, each
- * node connects with a certificate of its own, lists and watches its Node, its pods and the Services, renews its Lease, and reports its own
- * status and that of each pod. Meanwhile an administrator reads and writes with curl, on a new connection each time.
+ * Simulates recovery from a power failure: a cluster with the shipped `cell` configuration and 2,000 simulated nodes
+ * with 4,000 pods all start at the same time. Like a kubelet after a reboot, each node connects with its own
+ * certificate, lists and watches its Node, its pods and the Services, renews its Lease, and reports the status of the
+ * node and of each pod. Meanwhile an administrator reads and writes with curl, using a new connection for each request.
  */
 import { spawn } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
@@ -30,7 +31,10 @@ import { Samples } from '../samples.ts';
 
 const podsPerNode = 2;
 const namePrefix = 'machine-';
-/** Longer than the cell's election TTL and node grace period together. */
+/**
+ * How long to observe the cluster after the restart. It exceeds the sum of the cluster's election TTL and node grace
+ * period, so that any node wrongly marked NotReady is noticed.
+ */
 const observedMs = 75_000;
 
 interface Machine {
@@ -56,7 +60,8 @@ export const benchmark: Benchmark = {
       const atMost = (bound: number) => ({ of: 'max', is: 'at most', bound }) as const;
       for (let run = 0; run < runs; run++) {
         await Promise.all([fleet.close(), cluster.stop()]);
-        // Loading a key takes milliseconds, which real machines do not spend one after the other.
+        // Create the clients before the timed part. Loading a private key takes milliseconds, which real machines spend
+        // in parallel but this process spends sequentially.
         const clients = new Map(machines.map((machine) => [machine, createApiClient(machine.access)]));
         const started = cluster.start();
         await until('the API server answers', () =>
@@ -87,7 +92,10 @@ export const benchmark: Benchmark = {
     }),
 };
 
-/** Spread over the API servers: a real machine has a load balancer of its own, and does not use that of `flotilla up`. */
+/**
+ * Returns the name, credentials and API server address of `count` simulated machines. They are spread over the API
+ * servers, because a real machine runs its own API load balancer and does not use the one in `flotilla up`.
+ */
 async function machinesOf(cluster: Cluster, count: number): Promise<readonly Machine[]> {
   const read = (file: string): string => readFileSync(join(dirname(cluster.kubeconfig), 'pki', file), 'utf8');
   const authority = { certificate: read('ca.crt'), key: read('ca.key') };
@@ -105,7 +113,10 @@ async function machinesOf(cluster: Cluster, count: number): Promise<readonly Mac
   );
 }
 
-/** Registers the nodes and runs their pods, over one connection, which is faster. */
+/**
+ * Registers the nodes, creates their pods and waits until no pod is Pending. All nodes share one connection here to
+ * make the setup faster.
+ */
 async function populate(cluster: Cluster, machines: readonly Machine[]): Promise<void> {
   const access = await loadKubeconfig(cluster.kubeconfig);
   const client = createApiClient({ ...access, transport: 'grpc', grpcEngine: 'builtin' }).withBatchedWrites();
@@ -131,7 +142,10 @@ function podsOf({ name }: Machine): readonly Pod[] {
   }));
 }
 
-/** Resolves when the node has reported its status and that of its pods. It runs until `fleet` is closed. */
+/**
+ * Starts one simulated node, which runs until `fleet` is closed. Resolves once the node has reported its own status and
+ * that of its pods.
+ */
 function boot(machine: Machine, client: ApiClient, fleet: TaskGroup): Promise<void> {
   const { ordinal, name } = machine;
   const node = startSimulatedNodes({ client, count: 1, namePrefix, firstOrdinal: ordinal });
@@ -157,7 +171,10 @@ function boot(machine: Machine, client: ApiClient, fleet: TaskGroup): Promise<vo
   });
 }
 
-/** In batches: a node that has connected must get a turn of this process for its ClientHello. */
+/**
+ * Starts all simulated nodes. It yields to the event loop after every 100 nodes, so that nodes that have already
+ * connected can send their TLS ClientHello.
+ */
 async function bootAll(clients: ReadonlyMap<Machine, ApiClient>, fleet: TaskGroup): Promise<void> {
   const booted: Promise<void>[] = [];
   for (const [machine, client] of clients) if (booted.push(boot(machine, client, fleet)) % 100 === 0) await nextTurn();
@@ -165,8 +182,10 @@ async function bootAll(clients: ReadonlyMap<Machine, ApiClient>, fleet: TaskGrou
 }
 
 /**
- * Lists and writes in turns, from another process, since this one is busy.
- * @returns a function that stops it, and gives the milliseconds of each call; Infinity for one that failed
+ * Starts a shell loop that alternates list and patch requests as an administrator. It runs in a separate process
+ * because this one is busy simulating nodes.
+ * @returns a function that stops the loop and returns the duration of each request in milliseconds, or Infinity for a
+ *   failed request
  */
 async function startAdministrator(scope: Teardown, cluster: Cluster): Promise<() => Promise<readonly number[]>> {
   const { server, tls } = await loadKubeconfig(cluster.kubeconfig);

@@ -1,4 +1,7 @@
-/** The cluster on which controllers are measured: a real control plane, one process a component, and simulated nodes. */
+/**
+ * Starts the cluster that the controller benchmarks use: a real control plane, with each component in a separate
+ * process, and simulated nodes.
+ */
 import { nodes } from '@flotilla/api';
 import { type ApiClient, createApiClient, loadKubeconfig } from '@flotilla/api-client';
 import { type Cluster, type Teardown, flotillaCommand, smallCluster, startCluster } from '#e2e/support/cluster.js';
@@ -20,7 +23,7 @@ export async function startSimulatedCluster(
     env = {},
   }: { readonly nodeCount: number; readonly managers?: number; readonly env?: NodeJS.ProcessEnv },
 ): Promise<SimulatedCluster> {
-  // The times are the defaults of Kubernetes, which the heartbeats of simulated nodes are made for.
+  // Use Kubernetes' default timings, because the heartbeat interval of the simulated nodes assumes them.
   const times = { monitorGraceSeconds: 50, electionTtlSeconds: 15 };
   const cluster = await startCluster(scope, {
     ...smallCluster,

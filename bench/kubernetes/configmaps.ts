@@ -1,4 +1,7 @@
-/** ConfigMaps of 1 KB, by 20 clients, on a whole control plane that has just started. */
+/**
+ * Benchmarks creating, patching and reading 1 KB ConfigMaps with 20 clients on a freshly started, complete control
+ * plane.
+ */
 import { Connection } from '../api/connection.ts';
 import { checked, fill, measureCallRate } from '../api/load.ts';
 import { readConnectionOptions, startControlPlane } from './control-planes.ts';
@@ -42,7 +45,7 @@ export const configMaps: Row<'first' | 'create' | 'patch' | 'get'> = {
           clients: 20,
           seconds: scaled(ms) / 1000,
         });
-      // A warm-up: caches fill, and V8 compiles.
+      // Run one unmeasured round first, so that caches are filled and V8 has compiled the hot code.
       await measure(4_000);
       const meter = startMeter(plane.processes());
       sample.figures[verb] = await measure(3_000);

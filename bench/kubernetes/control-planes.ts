@@ -1,4 +1,7 @@
-/** The two control planes that are compared: ours by `flotilla up`, and the real Kubernetes. Both are used through a kubeconfig. */
+/**
+ * Starts the two control planes that are compared: Flotilla (with `flotilla up`) and upstream Kubernetes. The
+ * benchmarks access both through a kubeconfig.
+ */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -17,7 +20,7 @@ import type { Process } from './usage.ts';
 
 export interface Side {
   readonly name: string;
-  /** The binary that runs Flotilla; undefined for Kubernetes. */
+  /** The path of the Node.js binary that runs Flotilla. Undefined if this side is upstream Kubernetes. */
   readonly node: string | undefined;
 }
 
@@ -34,19 +37,19 @@ export const leaseSeconds = 15;
 export const startControlPlane = (scope: Teardown, { node }: Side): Promise<ControlPlane> =>
   node === undefined ? startKubernetes(scope) : startFlotilla(scope, { node });
 
-/** The address and the credential of a kubeconfig, for a {@link Connection}. */
+/** Reads the server address and TLS credentials from a kubeconfig, as options for opening a {@link Connection}. */
 export async function readConnectionOptions(kubeconfig: string): Promise<ConnectionOptions> {
   const { server, tls } = await loadKubeconfig(kubeconfig);
   const { hostname: host, port } = new URL(server);
   return { host, port: Number(port), ca: tls?.ca, cert: tls?.cert, key: tls?.key };
 }
 
-/** Each count is 1 by default. */
+/** The Node.js binary to use, and the number of replicas of each control plane component. Each count defaults to 1. */
 type Shape = { readonly node: string } & Partial<
   Record<'members' | 'apiServers' | 'schedulers' | 'controllers', number>
 >;
 
-/** A process for each component, and Kubernetes' default timings. */
+/** Starts a Flotilla control plane with each component in a separate process, and with Kubernetes' default timings. */
 export async function startFlotilla(scope: Teardown, shape: Shape): Promise<ControlPlane & { cluster: Cluster }> {
   const { node, members = 1, apiServers = 1, schedulers = 1, controllers = 1 } = shape;
   const named = (prefix: string, length: number) => Array.from({ length }, (_, i) => ({ name: `${prefix}-${i + 1}` }));
@@ -74,7 +77,10 @@ export async function startFlotilla(scope: Teardown, shape: Shape): Promise<Cont
   return { cluster, kubeconfig: cluster.kubeconfig, store: cluster.store, processes };
 }
 
-/** For a real component: protobuf, in effect no rate limit, and a lease that an overloaded API server can't make it lose. */
+/**
+ * Flags that give kube-scheduler and kube-controller-manager their best performance: protobuf, effectively no client
+ * rate limit, and a leader election lease so long that an overloaded API server cannot make it expire.
+ */
 export const bestComponentFlags = [
   '--kube-api-content-type=application/vnd.kubernetes.protobuf',
   '--kube-api-qps=1000000',
@@ -84,8 +90,8 @@ export const bestComponentFlags = [
 ];
 
 /**
- * Kubernetes at its best: etcd speaks clear text, and the components are in `system:masters`, which neither RBAC nor API Priority and
- * Fairness holds up. Needs {@link enterOwnNetwork}.
+ * Starts an upstream Kubernetes control plane tuned for speed: etcd runs without TLS, and the components are in
+ * `system:masters`, so neither RBAC nor API Priority and Fairness slows them down. Call {@link enterOwnNetwork} first.
  */
 export async function startKubernetes(
   scope: Teardown,
@@ -123,7 +129,7 @@ export async function startKubernetes(
         ...common,
         `--root-ca-file=${ca}`,
         `--service-account-private-key-file=${key}`,
-        // By default this directory is made in `/usr`.
+        // Without this flag, kube-controller-manager would create the plugin directory under `/usr`.
         `--flex-volume-plugin-dir=${directory}/flex`,
       ]),
     ]);
@@ -131,7 +137,10 @@ export async function startKubernetes(
   return { kubeconfig, store: { endpoints: store.endpoints }, processes: () => processes };
 }
 
-/** @returns the paths of an administrator's kubeconfig, of the CA, and of the server's certificate and key */
+/**
+ * Generates certificates and an administrator's kubeconfig for kube-apiserver, and writes them to `directory`.
+ * @returns the paths of the kubeconfig, of the CA certificate, and of the server's certificate and key
+ */
 async function writeCredentials(directory: string): Promise<Record<'kubeconfig' | 'ca' | keyof KeyPair, string>> {
   const write = (name: string, text: string): string => {
     writeFileSync(join(directory, name), text);
@@ -171,12 +180,15 @@ async function isServed(options: ConnectionOptions, path: string): Promise<boole
 
 export interface Program {
   readonly pid: number;
-  /** @throws Error, with the end of its log, if it has exited */
+  /**
+   * Checks that the process is still running.
+   * @throws Error if the process has exited; the message includes the last part of its output
+   */
   assertRunning(): void;
   stop(): Promise<void>;
 }
 
-/** Runs a program until the scope ends. */
+/** Spawns a program, and kills it when `scope` is torn down. */
 export function startProgram(
   scope: Teardown,
   [command = '', ...args]: readonly string[],
@@ -205,7 +217,10 @@ export function startProgram(
   };
 }
 
-/** Runs this program again in a network namespace that has only loopback, and exits with it. Returns only in that copy. */
+/**
+ * Re-executes the current program in a new network namespace that has only a loopback interface. The function returns
+ * only in the re-executed process; the original process waits and exits with the same code.
+ */
 export async function enterOwnNetwork(): Promise<void> {
   const marker = 'FLOTILLA_BENCH_OWN_NETWORK';
   if (process.env[marker] !== undefined) return;

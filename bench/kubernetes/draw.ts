@@ -1,4 +1,7 @@
-/** Draws the cost at rest of the kept load test as `bench/results/cost.svg`: CPU and memory, against nodes and against pods. */
+/**
+ * Draws `bench/results/cost.svg` from the saved load test results: the idle CPU and memory use of the control plane,
+ * plotted against the number of nodes and of pods.
+ */
 import { writeFileSync } from 'node:fs';
 import { keptResults } from './report.ts';
 import type { CurvePoint } from './row.ts';
@@ -8,7 +11,7 @@ const panel = { width: 440, height: 250, left: 56, right: 36, top: 36, bottom: 4
 type Axis = Exclude<keyof CurvePoint, 'processes'>;
 const titles = { nodes: 'nodes, without pods', cpuPercent: 'CPU at rest, % of a core', pssMiB: 'memory (PSS), MiB' };
 
-/** Round values from 0 to at least `max`. */
+/** Returns evenly spaced, round axis tick values from 0 to at least `max`. */
 function ticksTo(max: number): readonly number[] {
   const power = 10 ** Math.floor(Math.log10(max / 5));
   const step = [1, 2, 5, 10].map((factor) => factor * power).find((one) => 5 * one >= max) ?? power;
@@ -37,7 +40,7 @@ function plot(points: readonly CurvePoint[], across: 'nodes' | 'pods', up: 'cpuP
 }
 
 const curve = Object.values(keptResults()['load']?.samples ?? {})[0]?.[0]?.curve;
-if (!curve) throw new Error('no load test is kept: make bench-kubernetes ROWS=load');
+if (!curve) throw new Error('there are no saved load test results: run make bench-kubernetes ROWS=load first');
 const byNodes = curve.filter(({ pods }) => pods === 0);
 const byPods = curve.slice(byNodes.length - 1);
 const panels = (['cpuPercent', 'pssMiB'] as const).flatMap((up, row) =>

@@ -1,6 +1,7 @@
 /**
- * The objects of clusterloader2's load test. A namespace for 100 nodes has 3,000 pods: half in groups of 5, and a quarter each in groups
- * of 30 and of 250. One DaemonSet takes the place of 20 small groups in each namespace.
+ * Builds the objects of clusterloader2's load test. There is one namespace with 3,000 pods for every 100 nodes. Half of
+ * the pods belong to workloads with 5 replicas, a quarter to workloads with 30, and a quarter to workloads with 250.
+ * One DaemonSet replaces 20 of the small workloads in each namespace.
  */
 import {
   type KubeObject,
@@ -58,7 +59,10 @@ function statefulSetOf(at: Name, replicas: number): Planned {
   return planned(statefulSets, at, { spec }, replicas);
 }
 
-/** The first group of each size is a Job, the second a StatefulSet unless it is big. The others are Deployments. */
+/**
+ * Returns the objects for one workload of a size class. Index 0 is a Job, and index 1 is a StatefulSet unless it has
+ * 250 pods. All other workloads are Deployments with a ConfigMap and a Secret, and every second one also has a Service.
+ */
 function groupOf(at: Name, { index, pods }: Readonly<Record<'index' | 'pods', number>>): readonly Planned[] {
   if (index === 0) return [jobOf(at, pods)];
   if (index === 1 && pods < 250) return [statefulSetOf(at, pods)];

@@ -1,6 +1,7 @@
 /**
- * The load test. One cluster grows to 5,000 nodes and then to 150,000 pods, and its cost at rest is sampled on the way. At that size, or
- * at the size reached in time, it is held to Kubernetes' objectives, and loses three processes at once.
+ * The load test. It grows one cluster to 5,000 nodes and then to 150,000 pods, and samples the idle resource use at
+ * several sizes. At the final size, or the size reached within the time limit, it checks Kubernetes' scalability SLOs
+ * and then kills three control plane processes at the same time.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { deployments, leases, namespaces, nodes, pods } from '@flotilla/api';
@@ -49,7 +50,7 @@ interface Test extends Turn<keyof typeof quantities> {
   readonly api: ApiClient;
   readonly simulator: Nodes;
   readonly ready: ReadyPods;
-  /** `namespace/name` of each workload that is not deleted → its number of pods. */
+  /** The desired number of pods of each existing workload, keyed by `namespace/name`. */
   readonly wanted: Map<string, number>;
 }
 
@@ -88,7 +89,10 @@ function samplePss({ plane, sample: { figures, usage } }: Test): number {
   return pssMiB;
 }
 
-/** Lets one period of the nodes' leases pass, and measures the next. */
+/**
+ * Records the CPU and memory use of the idle cluster. It waits one node Lease renewal period for the cluster to settle,
+ * and measures during the next period.
+ */
 async function sampleRest(test: Test, nodeCount: number): Promise<void> {
   const { plane, simulator, ready, sample, scaled, say } = test;
   await sleep(scaled(10_000));
@@ -111,7 +115,10 @@ function create({ api, wanted }: Test, { type, object, pods: count }: Planned): 
   return api.resource(type).create(object);
 }
 
-/** Fills one namespace after the other, as soon as fewer than 1,500 pods are outstanding. */
+/**
+ * Creates the workloads one namespace at a time. It starts on the next namespace when at most 1,500 of the pods
+ * requested so far are not yet Ready.
+ */
 async function growPods(test: Test): Promise<void> {
   const { ready, wanted, sample, scaled, limitSeconds = 1_500 } = test;
   const total = (): number => [...wanted.values()].reduce((sum, count) => sum + count, 0);
@@ -140,8 +147,9 @@ const p99 = (values: readonly number[]): number =>
   values.toSorted((a, b) => a - b)[Math.ceil(0.99 * values.length) - 1] ?? NaN;
 
 /**
- * 20 changes a second: ten Deployments of one pod are created, and each is deleted once it reports its pod Ready. That time counts as
- * the pod's start. Ten Nodes a second are read beside.
+ * Generates 20 writes per second and returns their p99 latencies and failures. Each second it creates ten single-pod
+ * Deployments, and deletes each one as soon as it reports its pod Ready. The time from creation to Ready is recorded as
+ * pod startup latency. It also reads ten Nodes per second.
  */
 async function churn(test: Test, { name: prefix, seconds }: { readonly name: string; readonly seconds: number }) {
   const { api, ready, wanted, scaled } = test;
@@ -172,7 +180,10 @@ async function churn(test: Test, { name: prefix, seconds }: { readonly name: str
   return { call: Math.max(...[times.create, times.delete, times.get].map(p99)), start: p99(times.start), failures };
 }
 
-/** One call without pages. The answer is not parsed. @returns seconds; Infinity, with a problem noted, if it fails */
+/**
+ * Times one unpaginated list request, without parsing the response.
+ * @returns the duration in seconds, or Infinity if the request fails, which is also recorded in `sample.problems`
+ */
 async function timeList({ plane, sample }: Test, path: string): Promise<number> {
   const connection = await Connection.open(await readConnectionOptions(plane.kubeconfig));
   const startMs = performance.now();
@@ -205,7 +216,10 @@ async function measureObjectives(test: Test): Promise<void> {
   if (failures.length > 0) sample.problems.push(`${failures.length} calls failed before the kills: ${failures[0]}`);
 }
 
-/** The kills come while the controllers are creating the pods of a big Deployment. */
+/**
+ * Kills the store's leader, one API server and the leading controller manager while the controllers are creating the
+ * pods of a large Deployment. It then records latencies, evictions and duplicate pods.
+ */
 async function measureKills(test: Test): Promise<void> {
   const { plane, api, simulator, ready, sample, say } = test;
   const store = createEtcdClient(plane.cluster.store);
@@ -218,7 +232,8 @@ async function measureKills(test: Test): Promise<void> {
   await reach(test, { what: 'pods exist', count: () => history.made.get('churn/big') ?? 0, total: 1, seconds: 30 });
   for (const name of victims) plane.cluster.kill(name);
   say(`killed ${victims.join(', ')}`);
-  // Longer than the election's lease of 15 s and the nodes' grace period of 50 s together.
+  // Run for 75 s, which is longer than the leader election lease (15 s) plus the node grace period (50 s), so that any
+  // resulting evictions are observed.
   const { call, start, failures } = await churn(test, { name: 'after', seconds: 75 });
   const count = (): number => ready.byWorkload.get('churn/big')?.ready ?? 0;
   await reach(test, { what: 'pods of the big Deployment are Ready', count, total: 250, seconds: 60 });
@@ -229,16 +244,19 @@ async function measureKills(test: Test): Promise<void> {
 }
 
 interface PodHistory {
-  /** The new pods of each workload. */
+  /** The number of pods created since the watch started, keyed by the workload's `namespace/name`. */
   readonly made: Map<string, number>;
-  /** New pods beyond those that their workload lacked. */
+  /** The number of duplicate pods: pods created beyond the number that their workload was missing. */
   twice: number;
-  /** The uids of deleted pods whose workload still exists. */
+  /** The UIDs of pods that were deleted although their workload still exists. */
   readonly evicted: Set<string | undefined>;
   gap?: string;
 }
 
-/** Watches all pods from now on, across the loss of an API server. */
+/**
+ * Starts watching all pods and returns a history that is updated as events arrive. The watch reconnects if its API
+ * server is killed.
+ */
 async function followPods({ scope, api, ready, wanted }: Test): Promise<PodHistory> {
   const history: PodHistory = { made: new Map(), twice: 0, evicted: new Set() };
   const before = new Map(ready.byWorkload);

@@ -1,4 +1,7 @@
-/** `make bench-kubernetes`: Flotilla and the real Kubernetes under the same load, in turns. `bench/README.md` has the variables. */
+/**
+ * The entry point of `make bench-kubernetes`. It runs Flotilla and upstream Kubernetes alternately under the same load.
+ * `bench/README.md` documents the environment variables.
+ */
 import { existsSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { errorMessageOf } from '@flotilla/base';
@@ -71,7 +74,9 @@ async function measure(name: string, row: Row): Promise<Result> {
 }
 
 const mistakes = [
-  ...wanted.filter((name) => !(name in rows)).map((name) => `${name} is none of ${Object.keys(rows).join(', ')}`),
+  ...wanted
+    .filter((name) => !(name in rows))
+    .map((name) => `unknown row ${name}; the rows are ${Object.keys(rows).join(', ')}`),
   ...ours.filter(({ node }) => !existsSync(node)).map(({ node }) => `${node} is missing`),
   ...(scale > 0 && scale <= 1 ? [] : ['SCALE must be above 0 and at most 1']),
 ];
@@ -81,7 +86,10 @@ if (mistakes.length > 0) {
 }
 await enterOwnNetwork();
 endWithScopes(console.error);
-if (scale < 1) console.log(`At ${scale} of the size: the verdicts mean nothing, and no result is kept.\n`);
+if (scale < 1)
+  console.log(
+    `Running at ${scale} of the full size: the verdicts are not meaningful, and the results are not saved.\n`,
+  );
 for (const [name, row] of Object.entries(rows).filter(([name]) => wanted.includes(name))) {
   const result = await measure(name, row);
   results[name] = result;

@@ -1,4 +1,4 @@
-/** Prints the result of a row, and keeps it in `bench/results/kubernetes.json`. */
+/** Formats the results of a `make bench-kubernetes` benchmark, and saves them in `bench/results/kubernetes.json`. */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import type { Machine } from '../report.ts';
 import { pairwiseRatios, summarizeSamples } from '../statistics.ts';
@@ -7,7 +7,10 @@ import type { ProcessUsage } from './usage.ts';
 
 export interface Result {
   readonly machine: Machine;
-  /** By side, in the order of the turns. The first side is judged. */
+  /**
+   * The samples of each compared system, keyed by its name, in the order of the runs. Goals are checked against the
+   * first system.
+   */
   readonly samples: Readonly<Record<string, readonly Sample[]>>;
 }
 
@@ -25,7 +28,10 @@ export function keep(row: string, result: Result): void {
 const valuesOf = (samples: readonly Sample[] | undefined, key: string): readonly number[] =>
   (samples ?? []).map(({ figures }) => figures[key] ?? NaN);
 
-/** Turns without the figure are left out; NaN if none has it. */
+/**
+ * Returns the median of the figure `key` over the samples. Samples without that figure are ignored. Returns NaN if no
+ * sample has it.
+ */
 export const medianOfFigure = (samples: readonly Sample[] | undefined, key: string): number =>
   summarizeSamples(valuesOf(samples, key).filter(Number.isFinite)).median;
 
@@ -64,7 +70,10 @@ function usageText(processes: readonly ProcessUsage[]): string {
   return processes.map(formatProcessUsage).join('; ');
 }
 
-/** A Markdown table of medians; below it, each side's problems, and CPU time and PSS by process in its last turn. */
+/**
+ * Formats a benchmark's results as a Markdown table of medians. Below the table it lists, for each compared system, the
+ * problems that occurred and the CPU time and PSS of each process in the last run.
+ */
 export function formatRowReport(name: string, { quantities, peer }: Row, result: Result): string {
   const sides = Object.keys(result.samples);
   const ratios = peer === undefined ? [] : sides.slice(0, -1).map((side) => `${side} ÷ ${peer}`);

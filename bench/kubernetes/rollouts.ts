@@ -1,4 +1,4 @@
-/** The rows in which many Deployments are created at once, timed until all their pods are Ready. */
+/** Defines the benchmarks that create many Deployments at once and measure the time until all their pods are Ready. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { deployments } from '@flotilla/api';
 import { errorMessageOf } from '@flotilla/base';
@@ -33,7 +33,10 @@ type Size = Readonly<Record<'nodes' | 'count' | 'replicas' | 'seconds', number>>
 
 interface Outcome {
   readonly processes: readonly Process[];
-  /** For each Deployment in order, the share of the whole time after which it was Ready. Undefined unless all are. */
+  /**
+   * For each Deployment, in creation order, the time at which it became Ready, as a fraction of the total rollout time.
+   * Undefined if some pods did not become Ready in time.
+   */
   readonly readyAfter: readonly number[] | undefined;
 }
 
@@ -127,7 +130,7 @@ export const large: Row<Common | 'rest'> = {
   async run(turn) {
     const { processes, readyAfter } = await rollOut(turn, { nodes: 5_000, count: 2_000, replicas: 15, seconds: 200 });
     if (!readyAfter) return;
-    // Each node renews its lease twice.
+    // Measure the idle cluster for 20 s, during which each node renews its Lease twice.
     const meter = startMeter(processes);
     await sleep(20_000);
     const usage = meter();
@@ -147,7 +150,8 @@ export const burst: Row<Common | 'share' | 'early'> = {
   },
   async run(turn) {
     const { figures } = turn.sample;
-    // The limit is what half of 450 pods a second allows.
+    // The time limit of 667 s is how long 150,000 pods take at 225 pods per second, which is half of the goal of the
+    // `large` benchmark.
     const { readyAfter } = await rollOut(turn, { nodes: 5_000, count: 5_000, replicas: 30, seconds: 667 });
     figures.share = (figures.rate ?? NaN) / (turn.earlier('large', 'rate') ?? NaN);
     if (readyAfter) figures.early = Math.max(...readyAfter.slice(0, Math.ceil(readyAfter.length / 10)));

@@ -1,4 +1,7 @@
-/** The interface of a row of `make bench-kubernetes`, and the helpers with which it keeps to its time. */
+/**
+ * Defines the interface of one benchmark (a "row") of `make bench-kubernetes`, and helpers for its goals and time
+ * limits.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Teardown } from '#e2e/support/cluster.js';
 import type { Goal } from '../benchmark.ts';
@@ -7,11 +10,14 @@ import type { ProcessUsage } from './usage.ts';
 
 export interface Quantity {
   readonly title: string;
-  /** `ratio` is ours divided by Kubernetes' of the same turn. */
+  /**
+   * The goal for this quantity. A `ratio` goal applies to Flotilla's value divided by Kubernetes' value from the same
+   * round.
+   */
   readonly goal?: Goal;
 }
 
-/** The cost of a cluster at rest. */
+/** The CPU and memory use of an idle cluster at one size. */
 export interface CurvePoint {
   readonly nodes: number;
   readonly pods: number;
@@ -20,13 +26,16 @@ export interface CurvePoint {
   readonly processes: readonly ProcessUsage[];
 }
 
-/** The result of one turn. It is filled as the turn goes on, so a turn that fails still has what it measured. */
+/**
+ * The result of one run of a benchmark against one system. It is filled in during the run, so a run that fails keeps
+ * its partial measurements.
+ */
 export interface Sample<Key extends string = string> {
   readonly figures: Partial<Record<Key, number>>;
-  /** By phase. */
+  /** The CPU and memory use of each process, keyed by the name of the benchmark phase. */
   readonly usage: Record<string, readonly ProcessUsage[]>;
   readonly curve: CurvePoint[];
-  /** Time limits that were reached, and errors. */
+  /** Messages about timeouts and errors that occurred during the run. */
   readonly problems: string[];
 }
 
@@ -35,17 +44,20 @@ export interface Turn<Key extends string = string> {
   readonly side: Side;
   readonly sample: Sample<Key>;
   readonly scale: number;
-  /** Applies the scale to a count. */
+  /** Multiplies a count by `scale` and rounds up. */
   readonly scaled: (count: number) => number;
-  /** Replaces the row's time limit. */
+  /** If set, overrides the benchmark's default time limit. */
   readonly limitSeconds: number | undefined;
-  /** This side's median in another row, from this run or the kept results. */
+  /**
+   * Returns the median of figure `key` that the same system achieved in another benchmark, taken from this invocation
+   * or from the saved results.
+   */
   readonly earlier: (row: string, key: string) => number | undefined;
   readonly say: (line: string) => void;
 }
 
 export interface Row<Key extends string = string> {
-  /** The default number of turns for each side. */
+  /** The default number of runs for each compared system. */
   readonly runs: number;
   /** The name of the side that runs Kubernetes' programs, as the table shows it. Undefined if Flotilla is measured alone. */
   readonly peer: string | undefined;
@@ -59,14 +71,17 @@ export const atMost = (bound: number, of: Goal['of'] = 'median'): Goal => ({ of,
 export const secondsSince = (startMs: number): number => (performance.now() - startMs) / 1000;
 
 interface Awaited {
-  /** Such as "pods are Ready". */
+  /** Describes the counted condition in progress messages, for example "pods are Ready". */
   readonly what: string;
   readonly count: () => number;
   readonly total: number;
   readonly seconds: number;
 }
 
-/** Waits until the count reaches its total, and says how far it is. @returns false, with a problem noted, if time runs out */
+/**
+ * Waits until `count()` reaches `total`, and prints the progress every 15 s.
+ * @returns false if `seconds` pass first; the timeout is also recorded in `sample.problems`
+ */
 export async function reach(
   { sample, say }: Pick<Turn, 'sample' | 'say'>,
   { what, count, total, seconds }: Awaited,

@@ -1,11 +1,14 @@
-/** The CPU time and memory of a control plane, and of the load beside it, by process. */
+/** Measures the CPU time and memory of each process of a control plane and of the load generators. */
 import { readCpuSeconds, memoryOfRunning } from '../proc.ts';
 import { secondsSince } from './row.ts';
 
 export interface Process {
   readonly name: string;
   readonly pid: number;
-  /** True for the simulated nodes and the load client, which are no part of the control plane. */
+  /**
+   * True for load generators (the simulated nodes and the load client), which are not counted as part of the control
+   * plane.
+   */
   readonly isLoad?: true;
 }
 
@@ -16,12 +19,15 @@ export interface ProcessUsage extends Omit<Process, 'pid'> {
 
 export interface Usage {
   readonly seconds: number;
-  /** The sum for the control plane. */
+  /** The total CPU time of the control plane's processes, excluding load generators. */
   readonly cpuSeconds: number;
   readonly processes: readonly ProcessUsage[];
 }
 
-/** @returns a function that reads the usage since this call, and throws if one of the processes has ended */
+/**
+ * Starts measuring the CPU time of the given processes and of the current process.
+ * @returns a function that reports the usage since this call, and throws if any of the processes has exited
+ */
 export function startMeter(measured: readonly Process[]): () => Usage {
   const all: readonly Process[] = [...measured, { name: 'load client', pid: process.pid, isLoad: true }];
   const before = all.map((one) => ({ ...one, cpuBefore: readCpuSeconds(one.pid) }));

@@ -1,4 +1,7 @@
-/** The load that both sides get, over REST: simulated nodes, and workloads whose Ready pods are counted. */
+/**
+ * Generates the load that is applied, over REST, to both Flotilla and Kubernetes: simulated nodes, and workloads whose
+ * Ready pods are counted.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Deployment, type KubeObject, type Node, type PodTemplateSpec, nodes as nodeKind } from '@flotilla/api';
 import {
@@ -24,7 +27,7 @@ export async function connect(scope: Teardown, { kubeconfig }: ControlPlane): Pr
   return api;
 }
 
-/** Calls the handlers until the scope ends. */
+/** Runs an informer for `type` that calls `handlers` on each change, until `scope` is torn down. */
 function follow<T extends KubeObject>(
   { scope, api }: { readonly scope: Teardown; readonly api: ApiClient },
   type: ResourceType<T>,
@@ -38,10 +41,13 @@ function follow<T extends KubeObject>(
 }
 
 export interface Nodes {
-  /** Starts the simulator, or restarts it with more nodes. @throws Error unless all take pods in time */
+  /**
+   * Starts the node simulator with `count` nodes, or restarts it with that number if it is already running.
+   * @throws Error if the nodes do not all become schedulable within the time limit
+   */
   growTo(count: number): Promise<void>;
   process(): Process;
-  /** The nodes that were ever seen not Ready. */
+  /** The names of all nodes that were observed not Ready at any time. */
   readonly notReady: ReadonlySet<string>;
 }
 
@@ -73,7 +79,10 @@ interface Workload extends KubeObject {
 
 export interface ReadyPods {
   readonly count: () => number;
-  /** `namespace/name` of a workload → its Ready pods, and when that number last changed. */
+  /**
+   * The number of Ready pods of each workload and the time at which that number last changed, keyed by
+   * `namespace/name`.
+   */
   readonly byWorkload: ReadonlyMap<string, { readonly ready: number; readonly sinceMs: number }>;
 }
 
@@ -106,7 +115,7 @@ export function buildDeployment(metadata: { namespace: string; name: string }, r
   return { apiVersion: 'apps/v1', kind: 'Deployment', metadata, spec };
 }
 
-/** Makes the calls in order, 20 at a time. */
+/** Calls `call` for each item in order, with up to 20 calls in flight. */
 export async function callAll<T>(items: readonly T[], call: (item: T) => Promise<unknown>): Promise<void> {
   const rest = items.values();
   const work = async (): Promise<void> => {
@@ -115,7 +124,10 @@ export async function callAll<T>(items: readonly T[], call: (item: T) => Promise
   await Promise.all(Array.from({ length: 20 }, work));
 }
 
-/** Tries a create up to five times, as a busy server may time out. Each retry is counted. */
+/**
+ * Calls `create`, making up to five attempts because an overloaded API server may time out. Each retry increments the
+ * `retries` figure.
+ */
 export async function withRetries(
   { sample: { figures } }: Turn<'retries'>,
   create: () => Promise<unknown>,

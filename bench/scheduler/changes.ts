@@ -1,4 +1,4 @@
-/** Changes that a workload makes to its cluster while the scheduler works. */
+/** Defines the cluster changes (churn) that a benchmark workload makes while the scheduler is running. */
 import { nodes, pods, services } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
 import {
@@ -12,7 +12,7 @@ import {
 } from './templates.ts';
 
 export interface Changes {
-  /** How many changes there are; `Infinity` for as many as there is time for. */
+  /** The total number of changes to make. `Infinity` keeps making changes until the benchmark ends. */
   readonly count: number;
   readonly perSecond: number;
   make(client: ApiClient, index: number): Promise<unknown>;
@@ -24,7 +24,8 @@ const mergePatch = (body: unknown) => ({ type: 'application/merge-patch+json', b
 
 async function createNode(client: ApiClient, name: string, draft: NodeDraft = {}): Promise<void> {
   await client.resource(nodes).create(buildNode(name, 0, draft));
-  // A new node is tainted as not ready; the controller that takes the taint away does not run here.
+  // Remove the not-ready taint that every new Node gets, because the controller that normally removes it does not run
+  // in this benchmark.
   await client.resource(nodes).patch({ name }, mergePatch({ spec: { taints: null } }));
 }
 
@@ -34,7 +35,7 @@ export const newPods = (template: PodTemplate, { count = Infinity, perSecond = 5
   make: (client, i) => client.resource(pods).create(buildPod(`churn-${i}`, initialNamespace, template)),
 });
 
-/** A node, a pod that fits nowhere and a service come in one second, and go in the next. */
+/** Churn that creates a Node, an unschedulable pod and a Service in one second, and deletes them in the next. */
 export const mixedChurn: Changes = {
   count: Infinity,
   perSecond: 1,

@@ -1,6 +1,8 @@
 /**
- * Cell compaction on Alibaba's trace of 2023: `node bench/dist/scheduler/compaction.js DIRECTORY [SIDE]…`. The directory has the
- * `openb_*.csv` files. Every fifth pod is packed onto two copies of all nodes, by CPU and memory. All sides get the same shuffles.
+ * Runs the cell compaction benchmark, which finds the fewest nodes on which a scheduler can fit a workload, on
+ * Alibaba's 2023 cluster trace. Usage: `node bench/dist/scheduler/compaction.js DIRECTORY [SIDE]…`, where the directory
+ * contains the `openb_*.csv` files. Every fifth pod of the trace is packed, by CPU and memory, onto two copies of the
+ * trace's nodes. All schedulers get the same random shuffles.
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -15,7 +17,10 @@ import { endWithScopes } from '#e2e/support/scope.js';
 const packingFile = fileURLToPath(new URL('../../../cluster-configs/schedulers/packing.yaml', import.meta.url));
 const say = (line: string): void => void process.stdout.write(`${line}\n`);
 
-/** Both files begin with the columns name, millicores and MiB. */
+/**
+ * Reads the trace's node list or pod list. In both CSV files, the first columns are name, CPU in millicores and memory
+ * in MiB.
+ */
 function rowsOf(file: string) {
   const [, ...lines] = readFileSync(file, 'utf8').trim().split('\n');
   return lines.map((line) => {

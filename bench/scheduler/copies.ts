@@ -1,6 +1,7 @@
 /**
- * Many objects that differ in little but their names. The API server completes one model in a dry run: defaults, admission, managed
- * fields. Its copies go straight into the store, which takes a tenth of the time of one request for each.
+ * Quickly creates many objects that differ in little more than their names. One model object goes through a dry-run
+ * create, in which the API server applies defaults, admission and managed fields. Copies of the result are written
+ * directly to the store, which is ten times faster than one API request per object.
  */
 import { randomUUID } from 'node:crypto';
 import type { Kind, KubeObject } from '@flotilla/api';
@@ -13,10 +14,13 @@ export interface Clients {
 }
 
 export interface Series<T> {
-  /** Makes the model. A copy has its own name wherever the model has the given one. */
+  /**
+   * Builds the model object with a placeholder name. In each copy, every occurrence of the placeholder is replaced with
+   * the copy's name.
+   */
   readonly model: (name: string) => T;
   readonly names: readonly string[];
-  /** Gives a copy whatever else is its own. */
+  /** Customizes an individual copy beyond its name and UID. */
   readonly adjust?: (copy: T, index: number) => T;
 }
 
@@ -41,7 +45,8 @@ export async function storeCopies<T extends KubeObject>(
   const puts = (first: number) =>
     names.slice(first, first + copiesPerTransaction).map((name, i) => put(name, first + i));
   for (let first = 0; first < names.length; first += copiesAheadMax) {
-    // A list waits until the API server's cache has all copies so far. A server that is far behind would answer nobody in time.
+    // Include a list request in each batch as backpressure: it waits until the API server's watch cache has all earlier
+    // copies. If the cache fell far behind, all requests to the API server would time out.
     const writes: Promise<unknown>[] = [client.resource(kind).list({ limit: 1 })];
     for (let at = first; at < Math.min(names.length, first + copiesAheadMax); at += copiesPerTransaction) {
       writes.push(store.kv.txn({ compare: [], success: puts(at) }));
@@ -50,7 +55,7 @@ export async function storeCopies<T extends KubeObject>(
   }
 }
 
-/** @param prefix of `namespace/name` */
+/** Deletes, directly in the store, all objects of a kind whose `namespace/name` starts with `prefix`. */
 export async function removeCopies<T extends KubeObject>(
   { store }: Clients,
   kind: Kind<T>,
@@ -59,6 +64,6 @@ export async function removeCopies<T extends KubeObject>(
   await store.kv.deleteRange(prefixRange(kind.resource.storagePrefix + prefix));
 }
 
-/** `prefix-0`, `prefix-1`, … */
+/** Returns `count` names of the form `prefix-0`, `prefix-1`, …, with the numbers starting at `first`. */
 export const numbered = (prefix: string, count: number, first = 0): readonly string[] =>
   Array.from({ length: count }, (_none, i) => `${prefix}-${first + i}`);

@@ -1,4 +1,4 @@
-/** Makes the objects of a workload, before its scheduler starts. */
+/** Creates the nodes, pods and other objects of a scheduler benchmark workload before the scheduler starts. */
 import {
   type KubeObject,
   type Pod,
@@ -32,7 +32,8 @@ async function storeNodes(clients: Clients, names: readonly string[], draft: Nod
     names,
     model: (name) => buildNode(name, 0, draft),
     adjust(copy, index) {
-      // The spec of the draft lacks the taint of a node that is not ready yet.
+      // Use the spec from `buildNode` instead of the copy's, because admission has added the not-ready taint to the
+      // copy.
       const { metadata, spec } = buildNode(copy.metadata.name, index, draft);
       return { ...copy, metadata: { ...copy.metadata, ...metadata }, spec };
     },

@@ -1,9 +1,11 @@
 /**
- * `make bench-scheduler [ROWS="SchedulingBasic TopologySpreading"] [SCALE=0.1]`: pods a second beside the thresholds of
- * scheduler_perf. A row passes when it reaches its threshold, and its goals for the decision alone and for memory. The program ends with 1
- * when a row fails. Each row that was run replaces its entry in `bench/results/scheduler.json`.
+ * The entry point of `make bench-scheduler [ROWS="SchedulingBasic TopologySpreading"] [SCALE=0.1]`. It measures pods
+ * scheduled per second and compares the results with the thresholds of scheduler_perf. A workload passes if it reaches
+ * its threshold and meets its goals for scheduling algorithm latency and for memory. The program exits with 1 if any
+ * workload fails. Each workload that ran replaces its entry in `bench/results/scheduler.json`.
  *
- * `SCALE` makes every count smaller, to try the program out. Such figures say nothing: they are neither judged nor kept.
+ * `SCALE` reduces all object counts, for a quick trial run. Such results are not meaningful, so they are neither
+ * checked against the goals nor saved.
  */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { errorMessageOf } from '@flotilla/base';
@@ -17,9 +19,9 @@ const scale = Number(process.env['SCALE'] ?? 1);
 const wanted = process.argv.slice(2);
 
 interface Result {
-  /** Undefined for a row that did not complete. */
+  /** The measurements of the workload. Undefined if its run failed with an error. */
   readonly measured: Measured | undefined;
-  /** Empty for a row that passes. */
+  /** The missed goals, or the error that ended the run. Empty if the workload passed. */
   readonly failures: readonly string[];
 }
 
@@ -39,7 +41,7 @@ async function resultOf(whole: Workload): Promise<Result> {
     threshold,
     measured: { count },
   } = workload;
-  // Twice the time that the threshold allows, and a minute.
+  // The time limit is one minute plus twice the time that the workload would take at its threshold rate.
   const limitSeconds = threshold === undefined ? 600 : 60 + (2 * count) / threshold;
   const side = { name: 'Flotilla', node: process.execPath };
   try {
@@ -91,7 +93,10 @@ function keep({ name, threshold, decisionGoalMicros }: Workload, result: Result,
   writeFileSync(resultsFile, `${JSON.stringify({ ...kept, [name]: entry }, undefined, 2)}\n`);
 }
 
-/** @returns the exit code */
+/**
+ * Runs the selected workloads and prints a table of results.
+ * @returns the exit code of the process
+ */
 async function main(): Promise<number> {
   const names = workloads.map(({ name }) => name);
   const problems = wanted.filter((name) => !names.includes(name)).map((name) => `there is no row ${name}`);

@@ -1,6 +1,7 @@
 /**
- * Packs with the real kube-scheduler. A compaction takes over a hundred packings of the whole workload, so each gets a fresh process
- * and a stub of an API server, which lists the nodes and pods and counts the scheduler's verdicts.
+ * Packs pods onto nodes with the real kube-scheduler, for the cell compaction benchmark. One compaction packs the whole
+ * workload over a hundred times, so each packing uses a new kube-scheduler process and a stub API server, which lists
+ * the nodes and pods and counts the bound and unschedulable pods.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -13,7 +14,10 @@ import type { Packer } from '@flotilla/scheduler';
 import { withScope } from '#e2e/support/scope.js';
 import { kubernetesProgram } from '#tools/programs.js';
 
-/** @param profiles those of a KubeSchedulerConfiguration; none for the default */
+/**
+ * Returns a Packer that runs kube-scheduler.
+ * @param profiles the `profiles` field of a KubeSchedulerConfiguration. Default: kube-scheduler's default profile.
+ */
 export function realPacker(profiles?: unknown): Packer {
   return (machines, pods, tolerated) =>
     withScope(async (scope) => {
@@ -28,7 +32,8 @@ export function realPacker(profiles?: unknown): Packer {
         const list = { metadata: { resourceVersion: '1' }, items: lists[last] ?? [] };
         response.end(JSON.stringify(request.method === 'GET' ? list : {}));
         if (last === 'binding') bound.add(name);
-        // The scheduler writes a pod's status only to say that it is unschedulable.
+        // A status write means that the pod is unschedulable, because the scheduler writes pod status for no other
+        // reason.
         if (last === 'status') pending.add(name);
         if (pending.size > tolerated || bound.size + pending.size === pods.length) server.emit('packed');
       }).listen(0, '127.0.0.1');

@@ -1,6 +1,7 @@
 /**
- * One workload on a cluster of its own, as upstream has it: a store of one member, one API server, one scheduler, and nodes that exist as
- * objects. All pods are there before the scheduler starts. The clock runs from the moment when the scheduler leads to the last binding.
+ * Runs one scheduler benchmark workload in a new cluster that is set up as in upstream's scheduler_perf: a
+ * single-member store, one API server, one scheduler, and Node objects without kubelets. All pods are created before
+ * the scheduler starts. The measured time runs from the scheduler becoming leader to the last binding.
  */
 import { setMaxListeners } from 'node:events';
 import { dirname, join } from 'node:path';
@@ -24,26 +25,35 @@ import type { Workload } from './workloads.ts';
 export type Server = 'flotilla' | 'kube-apiserver';
 
 export interface Measured {
-  /** Fewer than the measured pods if time ran out. */
+  /**
+   * The number of measured pods that were bound. It is less than the workload's count if the time limit was reached.
+   */
   readonly bound: number;
-  /** Pods a second. The time in which the new leader builds its node table and its queue counts too. */
+  /**
+   * The throughput in pods per second over the whole measured time, including the time that the new leader spends
+   * building its node table and queue.
+   */
   readonly scheduled: number;
-  /** Pods a second from the first binding to the last, as upstream counts. */
+  /** The throughput in pods per second from the first binding to the last, which is how scheduler_perf measures it. */
   readonly steady: number;
-  /** CPU time of the scheduler for a pod while the clock runs, microseconds. */
+  /** The scheduler's CPU time per bound pod during the measured time, in microseconds. */
   readonly cpuMicros: number;
-  /** The same of the API server. */
+  /** The API server's CPU time per bound pod during the measured time, in microseconds. */
   readonly serverCpuMicros: number;
   /** The peak of the scheduler's resident memory. */
   readonly peakMiB: number;
-  /** The mean time of a decision, including the time in which other processes had the CPU. */
+  /**
+   * The mean wall time of one scheduling decision, in microseconds. It includes time in which other processes were
+   * using the CPU.
+   */
   readonly decisionMicros: number;
 }
 
-/** Makes every count smaller. */
+/** Returns a copy of the workload with its node, pod and change counts scaled down by `scale`. */
 export function resized(workload: Workload, scale: number): Workload {
   const { nodes, initial, waiting, measured, meanwhile } = workload;
-  // The number of pods for each node stays the same: some rows need nodes that are full.
+  // Scale all counts by the same factor as the rounded node count, to preserve the number of pods per node. Some
+  // workloads depend on the nodes being full.
   const whole = Math.max(...nodes.map(({ count }) => count));
   const [part, of] = whole === 1 ? [scale, 1] : [Math.ceil(whole * scale), whole];
   const smaller = <T extends { readonly count: number }>(set: T): T => ({
@@ -60,7 +70,10 @@ export function resized(workload: Workload, scale: number): Workload {
   };
 }
 
-/** An API server that has bound nothing yet runs code that is not compiled. Upstream's has bound the initial pods by now. */
+/**
+ * Warms up the API server by binding `count` throwaway pods, so that V8 has compiled the binding code before the
+ * measurement. In upstream's benchmark, the API server has already bound the initial pods at this point.
+ */
 async function warmUp(clients: Clients, count: number): Promise<void> {
   const [names, namespace] = [numbered('warm-up', count), measuredNamespace];
   await storeCopies(clients, pods, { names, model: (name) => buildPod(name, namespace, templates.plain) });
@@ -70,7 +83,10 @@ async function warmUp(clients: Clients, count: number): Promise<void> {
   await removeCopies(clients, pods, `${namespace}/warm-up-`);
 }
 
-/** Ends victims of preemption at once, as kubelets would after a while. */
+/**
+ * Watches for pods that preemption has marked for deletion and force-deletes them immediately. In a real cluster, their
+ * kubelets would do this after a delay.
+ */
 async function buryVictims(client: ApiClient, resourceVersion: string, signal: AbortSignal): Promise<void> {
   for await (const { type, object } of client
     .resource(pods)
@@ -80,13 +96,14 @@ async function buryVictims(client: ApiClient, resourceVersion: string, signal: A
     try {
       await client.resource(pods).delete({ namespace, name }, { gracePeriodSeconds: 0 });
     } catch (error) {
-      // Its status and its deletion are two changes of one victim.
+      // Ignore NotFound, because a victim can produce two watch events (its status update and its deletion) and so be
+      // deleted twice here.
       if (!isNotFound(error)) throw error;
     }
   }
 }
 
-/** One change after the other; a change that is late is made at once. */
+/** Makes the changes sequentially at the rate `perSecond`. A change that is behind schedule is made immediately. */
 async function change(client: ApiClient, { count, perSecond, make }: Changes, signal: AbortSignal): Promise<void> {
   const startMs = performance.now();
   for (let i = 0; i < count; i++) {
@@ -95,7 +112,7 @@ async function change(client: ApiClient, { count, perSecond, make }: Changes, si
   }
 }
 
-/** Rejects when the work fails, and never resolves. */
+/** Returns a promise that rejects if `work` rejects, and otherwise never settles. */
 const failureOf = (work: Promise<unknown>): Promise<never> => work.then(() => new Promise<never>(() => undefined));
 
 /** Starts a store and an API server. @returns them, with the path of the kubeconfig for a scheduler */
@@ -108,7 +125,10 @@ async function startServer(scope: Teardown, server: Server): Promise<ControlPlan
   return { ...plane, schedulerKubeconfig: join(dirname(plane.kubeconfig), 'kubeconfigs/scheduler') };
 }
 
-/** @throws Error when the scheduler ends */
+/**
+ * Starts a cluster, runs one workload against the scheduler of `side`, and returns the measurements.
+ * @throws Error if the scheduler exits
+ */
 export async function measure(
   scope: Teardown,
   workload: Workload,
@@ -133,7 +153,7 @@ export async function measure(
   const { measured, meanwhile, blocked } = workload;
   await fill(clients, workload);
   await warmUp(clients, Math.min(measured.count, 5_000));
-  // The API server's cache shows all pods once this has answered.
+  // This list request returns only after the API server's watch cache contains all the pods.
   const { resourceVersion } = await client.resource(pods).list({ namespace: measuredNamespace, limit: 1 });
 
   const bound = new Set<string>();

@@ -5,13 +5,16 @@ import { kubernetesProgram } from '#tools/programs.js';
 import { type Program, type Side, bestComponentFlags, startProgram } from '../kubernetes/control-planes.ts';
 
 export interface SchedulerProcess extends Program {
-  /** When its log said that it leads, which both do after their first lists. On the clock of `performance.now()`. */
+  /**
+   * The `performance.now()` time at which the scheduler logged that it had become leader. Both schedulers log this
+   * after their initial lists.
+   */
   readonly leadsMs: number;
-  /** A value from `/metrics`; NaN for kube-scheduler. */
+  /** Fetches the value of a metric from the scheduler's `/metrics`. Always returns NaN for kube-scheduler. */
   metric(name: string): Promise<number>;
 }
 
-/** Resolves once the scheduler leads. */
+/** Starts the scheduler process and resolves once it has become leader. */
 export async function startScheduler(
   scope: Teardown,
   kubeconfigPath: string,

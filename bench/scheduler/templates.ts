@@ -1,4 +1,7 @@
-/** The nodes and pods of scheduler_perf, Kubernetes' own benchmark of its scheduler: their sizes, labels and rules. */
+/**
+ * Templates for the nodes and pods of scheduler_perf, the upstream Kubernetes scheduler benchmark: their sizes, labels
+ * and scheduling constraints.
+ */
 import {
   type CSINode,
   type Node,
@@ -11,7 +14,7 @@ import {
 
 export const zoneLabel = 'topology.kubernetes.io/zone';
 const hostname = 'kubernetes.io/hostname';
-/** The namespaces of the pods that exist before the measurement, and of the measured pods. */
+/** Pods that exist before the measurement are in `initialNamespace`. The measured pods are in `measuredNamespace`. */
 export const initialNamespace = 'sched-0';
 export const measuredNamespace = 'sched-1';
 const bothNamespaces = [initialNamespace, measuredNamespace];
@@ -19,11 +22,14 @@ const bothNamespaces = [initialNamespace, measuredNamespace];
 export interface NodeDraft {
   readonly zones?: readonly string[];
   readonly tainted?: boolean;
-  /** The most pods that the node takes. Default: 110. */
+  /** The node's pod capacity. Default: 110. */
   readonly pods?: number;
-  /** The node has a CSI driver; a `migrated` one also serves the built-in kind of volumes. */
+  /**
+   * If set, the node has a CSI driver. With `migrated`, the driver also handles in-tree AWS EBS volumes through CSI
+   * migration.
+   */
   readonly csi?: 'plain' | 'migrated';
-  /** Extended resources. */
+  /** Extended resources to add to the node's capacity, as quantities by resource name. */
   readonly extended?: Readonly<Record<string, string>>;
 }
 
@@ -60,7 +66,10 @@ export function buildCsiNode(name: string, csi: NonNullable<NodeDraft['csi']>): 
   };
 }
 
-/** A volume and a claim with the name of their pod, bound to each other. */
+/**
+ * Builds a PersistentVolume and a PersistentVolumeClaim that are bound to each other. Both are named after the pod that
+ * uses them.
+ */
 export function buildBoundVolumeAndClaim(
   name: string,
   namespace: string,
@@ -87,13 +96,16 @@ export function buildBoundVolumeAndClaim(
 
 export interface PodTemplate {
   readonly finalizers?: readonly string[];
-  /** The pod has a claim and a volume of its own, of this kind. */
+  /** If set, each pod gets its own PersistentVolumeClaim and PersistentVolume, of this volume type. */
   readonly volume?: 'inTree' | 'csi';
   readonly hostPort?: number;
   readonly limits?: Readonly<Record<string, string>>;
   readonly labels?: Readonly<Record<string, string>>;
   readonly spec?: Partial<PodSpec>;
-  /** The requests of the pod's one container; `{}` requests nothing. Default: 100m of CPU and 500Mi of memory. */
+  /**
+   * The resource requests of the pod's only container. Use `{}` for no requests. Default: 100m of CPU and 500Mi of
+   * memory.
+   */
   readonly requests?: Readonly<Record<string, string>>;
 }
 
@@ -114,7 +126,7 @@ export function buildPod(name: string, namespace: string, template: PodTemplate)
   };
 }
 
-/** The priority class of the pods that others have to make room for. */
+/** The name of the PriorityClass for pods that preempt other pods. */
 export const highClass = 'high';
 
 export const oneDevice = { 'example.com/device': '1' };

@@ -1,6 +1,6 @@
 /**
- * The workloads of scheduler_perf, under their names, with their counts and the pods a second that upstream demands of
- * kube-scheduler. `bench/README.md` says where they differ.
+ * Defines the workloads of scheduler_perf, with upstream's names, object counts and throughput thresholds for
+ * kube-scheduler. `bench/README.md` lists the differences from upstream.
  */
 import {
   type Changes,
@@ -22,24 +22,30 @@ interface PodSet {
 export interface Workload {
   readonly name: string;
   readonly nodes: readonly (NodeDraft & { readonly count: number; readonly name?: string })[];
-  /** Pods that have their nodes before. */
+  /** Pods that are already bound to nodes before the measurement starts. */
   readonly initial?: readonly PodSet[];
-  /** Namespaces over which the initial pods are spread. Default: one. */
+  /** The number of namespaces over which the initial pods are spread. Default: 1. */
   readonly initialNamespaces?: number;
-  /** Pods without a node that are not measured. */
+  /** Unscheduled pods that exist during the run but are not measured. */
   readonly waiting?: PodSet;
   readonly measured: PodSet;
-  /** These changes begin when the clock starts. */
+  /** Cluster changes that are made during the measurement, beginning when timing starts. */
   readonly meanwhile?: Changes;
-  /** The measured pods fit nowhere before the changes. The clock starts once the scheduler has rejected them all. */
+  /**
+   * If true, the measured pods are unschedulable until the `meanwhile` changes are made, and timing starts once the
+   * scheduler has rejected all of them.
+   */
   readonly blocked?: boolean;
-  /** A service selects the measured pods. */
+  /** If true, a Service that selects the measured pods is created. */
   readonly service?: boolean;
-  /** Pods a second that upstream demands; undefined where it demands nothing. */
+  /**
+   * The minimum throughput in pods per second that scheduler_perf requires. Undefined if upstream sets no threshold for
+   * the workload.
+   */
   readonly threshold: number | undefined;
-  /** The mean decision must take less, microseconds. */
+  /** The goal for the mean time of one scheduling decision: it must be below this many microseconds. */
   readonly decisionGoalMicros?: number;
-  /** The scheduler's resident memory must stay below. */
+  /** The goal for the scheduler's peak resident memory: it must be below this many MiB. */
   readonly peakGoalMiB?: number;
 }
 
@@ -54,7 +60,9 @@ interface Usual {
   readonly threshold: number;
 }
 
-/** 5,000 nodes of one kind, some pods before, some measured. */
+/**
+ * Builds the most common type of workload: 5,000 identical nodes, optional initial pods, and one set of measured pods.
+ */
 const usual = (name: string, draft: NodeDraft, { measured, initial, threshold }: Usual): Workload => ({
   name,
   nodes: [{ ...draft, count: 5_000 }],
@@ -64,14 +72,17 @@ const usual = (name: string, draft: NodeDraft, { measured, initial, threshold }:
 });
 
 interface InTeams {
-  /** Default: 5,000. */
+  /** The number of nodes. Default: 5,000. */
   readonly nodes?: number;
   readonly initial: number;
   readonly measured: number;
   readonly threshold: number;
 }
 
-/** The initial pods are in 100 namespaces, which the pods' terms select by a label. */
+/**
+ * Builds a workload whose initial pods are spread over 100 namespaces, which the pods' affinity terms match with a
+ * namespace selector.
+ */
 const inTeams = (
   name: string,
   template: PodTemplate,
@@ -317,7 +328,9 @@ const withoutThreshold: readonly Workload[] = [
   },
 ];
 
-/** The decision alone may take a tenth of the time that the threshold leaves for a pod. */
+/**
+ * Adds a goal for the mean time of a scheduling decision: a tenth of the time per pod at the workload's threshold rate.
+ */
 const withDecisionGoal = (workload: Workload): Workload => ({
   ...workload,
   decisionGoalMicros: 1e5 / (workload.threshold ?? 0),

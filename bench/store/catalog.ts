@@ -1,4 +1,7 @@
-/** The benchmarks of the store by name, in the order of their runs. Each is loaded when its turn comes. */
+/**
+ * Lists the store benchmarks by name, in the order in which they run. Each module is imported only when its benchmark
+ * starts.
+ */
 import type { StoreBenchmark } from './row.ts';
 
 export const catalog: Readonly<Record<string, () => Promise<StoreBenchmark>>> = {

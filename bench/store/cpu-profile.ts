@@ -1,4 +1,6 @@
-/** A CPU profile as `node --cpu-prof` writes it, as a tree of the calls within a span of time. */
+/**
+ * Reads a CPU profile written by `node --cpu-prof` and builds a call tree from the samples within a given time span.
+ */
 import { readFileSync } from 'node:fs';
 import { type Place, type Stage, classifyStage } from './stages.ts';
 
@@ -8,7 +10,9 @@ interface ProfileNode {
   readonly children?: readonly number[];
 }
 
-/** Times are microseconds of the monotonic clock, the one of `process.hrtime`. */
+/**
+ * The format of a `.cpuprofile` file. Times are in microseconds on the monotonic clock that `process.hrtime` also uses.
+ */
 interface ProfileFile {
   readonly nodes: readonly ProfileNode[];
   readonly startTime: number;
@@ -24,19 +28,25 @@ export interface Span {
 export interface Call {
   readonly place: Place;
   readonly stage: Stage;
-  /** Microseconds in it, and in what it called. */
+  /**
+   * `selfMicros` is the time spent in this function itself, and `totalMicros` also includes its callees. Both are in
+   * microseconds.
+   */
   readonly selfMicros: number;
   readonly totalMicros: number;
   readonly calls: readonly Call[];
 }
 
-/** @returns the root: everything within the span */
+/**
+ * Reads a profile and builds the call tree, counting only the samples within the time span.
+ * @returns the root of the tree
+ */
 export function readProfile(file: string, { fromMicros, toMicros }: Span): Call {
   const { nodes, startTime, samples, timeDeltas } = JSON.parse(readFileSync(file, 'utf8')) as ProfileFile;
   const selfMicros = new Map<number, number>();
   let at = startTime;
   for (const [i, id] of samples.entries()) {
-    // A sample stands for the time until the next one.
+    // Attribute the time from this sample until the next one to this sample's function.
     at += timeDeltas[i] ?? 0;
     const lasted = timeDeltas[i + 1] ?? 0;
     if (at >= fromMicros && at < toMicros) selfMicros.set(id, (selfMicros.get(id) ?? 0) + Math.max(0, lasted));
@@ -44,7 +54,7 @@ export function readProfile(file: string, { fromMicros, toMicros }: Span): Call 
   const byId = new Map(nodes.map((node) => [node.id, node]));
   const callOf = (id: number, above: Stage): Call => {
     const node = byId.get(id);
-    if (!node) throw new Error(`${file} names a node ${id} that it does not hold`);
+    if (!node) throw new Error(`${file} refers to node ${id}, which it does not contain`);
     const stage = classifyStage(node.callFrame) ?? above;
     const calls = (node.children ?? [])
       .map((child) => callOf(child, stage))
@@ -56,7 +66,7 @@ export function readProfile(file: string, { fromMicros, toMicros }: Span): Call 
   return callOf(nodes[0]?.id ?? 0, 'other');
 }
 
-/** Microseconds of each stage. */
+/** Returns the total self time of the call tree for each stage, in microseconds. */
 export function microsByStage(root: Call): ReadonlyMap<Stage, number> {
   const sums = new Map<Stage, number>();
   const add = ({ stage, selfMicros, calls }: Call): void => {

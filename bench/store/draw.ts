@@ -1,7 +1,9 @@
 /**
- * Draws the store's results as one SVG, and prints them as one table: `node bench/dist/store/draw.js [FILE.json…] [--out FILE.svg]`. Without files, all passes
- * in `bench/results/`. Each row is a bar from 1 (as etcd) to its median ratio, on a logarithmic scale and turned so that right
- * is better for us; a thin line spans the rounds, a mark shows what is asked.
+ * Draws the store benchmark results as an SVG chart and prints them as a table. Usage:
+ * `node bench/dist/store/draw.js [FILE.json…] [--out FILE.svg]`. Without file arguments, it uses all saved results in
+ * `bench/results/`. Each row is a bar from 1 (equal to etcd) to its median ratio, on a logarithmic scale that is
+ * oriented so that right is better for Flotilla. A thin line shows the range over all rounds, and a mark shows the
+ * target.
  */
 import { readFileSync, readdirSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
@@ -19,19 +21,25 @@ const figuresWidth = 280;
 const rowHeight = 22;
 const headHeight = 86;
 const legendHeight = 34;
-/** The scale ends here, on both sides: what is beyond is cut, and its number says so. */
+/**
+ * The largest ratio that the chart's scale shows, in either direction. Longer bars are clipped, but their label still
+ * gives the true ratio.
+ */
 const extremeRatio = 8;
 
 const plot = { from: labelWidth, to: width - figuresWidth };
 const middle = (plot.from + plot.to) / 2;
 
-/** Right of the middle is better for us. */
+/**
+ * Converts Flotilla's advantage over etcd (a ratio, where above 1 is better) to an x coordinate. Positions right of the
+ * middle are better for Flotilla.
+ */
 function xOf(advantage: number): number {
   const share = Math.log(Math.min(extremeRatio, Math.max(1 / extremeRatio, advantage))) / Math.log(extremeRatio);
   return middle + share * ((plot.to - plot.from) / 2);
 }
 
-/** Times, memory: the less the better. */
+/** Returns true if the row measures time or memory, for which a lower value is better. */
 const lessIsBetter = ({ unit }: ReportedRow): boolean => ['ms', 's', 'MiB'].includes(unit);
 const advantageOf = (row: ReportedRow, ratio: number): number => (lessIsBetter(row) ? 1 / ratio : ratio);
 
@@ -116,13 +124,16 @@ function draw(passes: readonly Pass[]): string {
     `<text class="faint" x="8" y="43">${escapeXml(subtitle)}</text>`,
     ...axis(height),
     ...bars,
-    `<text class="faint" x="8" y="${legendY}">Bar: median ratio over the rounds. Thin line: smallest to largest. Blue mark: what is asked. Right: ratio Flotilla ÷ etcd, then both medians.</text>`,
+    `<text class="faint" x="8" y="${legendY}">Bar: median ratio over the rounds. Thin line: smallest to largest. Blue mark: the target. Right: ratio Flotilla ÷ etcd, then both medians.</text>`,
     '</svg>',
     '',
   ].join('\n');
 }
 
-/** The newest Node first: it is the one that is judged. */
+/**
+ * Returns the paths of the saved result files, newest Node.js version first. The first file is the one whose results
+ * are checked against the targets.
+ */
 function storedPasses(): readonly string[] {
   return readdirSync(resultsDirectory)
     .filter((name) => /^store-node\d+\.json$/.test(name))

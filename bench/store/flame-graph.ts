@@ -1,4 +1,7 @@
-/** A flame graph as one SVG: callers below, callees above, as wide as their time, coloured by stage. Readable in light and dark. */
+/**
+ * Renders a call tree as an SVG flame graph. Callees are drawn above their callers, the width of a box is proportional
+ * to its time, and its color shows its stage. The SVG supports light and dark color schemes.
+ */
 import type { Call } from './cpu-profile.ts';
 import { type Stage, stages } from './stages.ts';
 import { escapeXml } from './svg.ts';
@@ -6,7 +9,7 @@ import { escapeXml } from './svg.ts';
 const width = 1_400;
 const rowHeight = 17;
 const headHeight = 84;
-/** Narrower calls are left out: nobody can see them. */
+/** The minimum width of a box in pixels. Narrower calls are omitted because they would be invisible. */
 const leastPixels = 0.4;
 const characterPixels = 6.4;
 
@@ -22,7 +25,9 @@ interface Box {
   readonly width: number;
 }
 
-/** Idle time is left out, and each level's calls stand widest first. */
+/**
+ * Lays out the boxes of the flame graph. Idle time is omitted, and sibling calls are ordered from widest to narrowest.
+ */
 function boxesOf(root: Call): readonly Box[] {
   const boxes: Box[] = [];
   const awake = root.calls.filter(({ stage }) => stage !== 'idle');

@@ -1,8 +1,11 @@
 /**
- * How long a turn of a member's event loop gets, and whether the leader ever changes, while puts go on and something large is
- * asked for: `node bench/dist/store/long-turns.js [--node PATH] [--out FILE]`. Three members with a million keys of 256 B; the
- * puts overwrite them, 100 in flight. What is asked for: all keys (linearizably, serializably, without values, counted at an old
- * revision), a hash, a snapshot, a compaction of a million versions, and a follower that catches up by a snapshot.
+ * Measures the longest event loop iteration ("turn") of each store member, and whether the leader changes, while an
+ * expensive operation runs during a steady load of puts. Usage: `node bench/dist/store/long-turns.js [--node PATH]
+ * [--out FILE]`.
+ *
+ * The store has three members and a million keys with 256-byte values, which the puts overwrite with 100 in flight. The
+ * expensive operations are: a range over all keys (linearizable, serializable, keys only, and count only at an old
+ * revision), HashKV, a snapshot, a compaction of a million versions, and a follower catching up from a snapshot.
  */
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -30,13 +33,16 @@ import { shortNumber } from './rounds.ts';
 const connectionCount = 10;
 const inFlightOnEach = 10;
 const quietMs = 5_000;
-/** More entries than a leader keeps for a member that lags. */
+/**
+ * The number of writes that the stopped follower misses. It exceeds the log entries that a leader retains for a lagging
+ * member, which forces a snapshot transfer.
+ */
 const entriesMissed = 20_000;
 const meterFile = new URL('turn-meter.js', import.meta.url);
 
 const say = (line: string): void => void process.stderr.write(`${line}\n`);
 
-/** Puts of random keys, until they are told to end. */
+/** A background load that continuously puts random keys until `end` is called. */
 class Puts {
   done = 0;
   #ending = false;
@@ -55,11 +61,14 @@ class Puts {
     };
     const workers = connections.flatMap((connection) => Array.from({ length: inFlightOnEach }, () => put(connection)));
     this.#running = Promise.all(workers);
-    // `end` throws the error.
+    // Prevent an unhandled rejection if a put fails. `end()` rethrows the error later.
     markHandled(this.#running);
   }
 
-  /** @throws Error when a put failed */
+  /**
+   * Stops the puts and closes their connections.
+   * @throws Error if any put failed
+   */
   async end(): Promise<void> {
     this.#ending = true;
     try {
@@ -74,7 +83,7 @@ async function startPuts(endpoint: string): Promise<Puts> {
   return new Puts(await Promise.all(Array.from({ length: connectionCount }, () => connectLean(endpoint))));
 }
 
-/** Runs a call to its end and counts the bytes of its answers. */
+/** Makes a gRPC call, waits until it ends, and returns the total size of its response messages in bytes. */
 async function bytesOfCall(endpoint: string, path: string, request: Buffer): Promise<number> {
   const connection = await connectLean(endpoint);
   const { promise, resolve, reject } = deferred<number>();
@@ -94,7 +103,7 @@ interface Measured {
   readonly seconds: number;
   readonly putsPerSecond: number;
   readonly leader: Turns;
-  /** The longest of each. */
+  /** The event loop statistics of the followers. Each value is the maximum over all followers. */
   readonly followers: Turns;
   readonly leaderChanged: boolean;
 }
@@ -109,7 +118,10 @@ class Bench {
     this.#directory = directory;
   }
 
-  /** Runs something beside the puts. */
+  /**
+   * Runs `run` while a background load of puts is active, and records the event loop statistics and whether the leader
+   * changed.
+   */
   async phase(name: string, run: (endpoint: string, puts: Puts) => Promise<unknown>): Promise<void> {
     const before = await this.#leadership();
     const puts = await startPuts(before.endpoint);
@@ -140,7 +152,9 @@ class Bench {
     return { index, endpoint, term: raftTerm };
   }
 
-  /** The turns of each member since this was last asked. */
+  /**
+   * Returns each member's event loop statistics since the previous call. SIGUSR2 makes a member write them to a file.
+   */
   async #takeTurns(): Promise<readonly Turns[]> {
     const { store } = this.side;
     return await Promise.all(
@@ -166,7 +180,10 @@ function rangeOfAll(options: Omit<RangeOf, 'key' | 'rangeEnd'>): Buffer {
   return rangeFrame({ key: prefix, rangeEnd: prefixEnd, ...options });
 }
 
-/** All keys, as often as is needed to be sure of it. */
+/**
+ * Returns a phase that reads all keys three times, for a more reliable measurement. The phase throws if a response is
+ * smaller than `leastBytes`.
+ */
 function rangePhase(
   options: Omit<RangeOf, 'key' | 'rangeEnd'>,
   leastBytes: number,
@@ -179,7 +196,10 @@ function rangePhase(
   };
 }
 
-/** A follower is told to stop, misses more than the leader keeps of the log, and comes back. */
+/**
+ * Kills a follower, waits until it has missed more log entries than the leader retains, restarts it, and waits until it
+ * has caught up.
+ */
 async function catchUp({ side }: Bench, puts: Puts): Promise<void> {
   const { store, client } = side;
   const leader = await findLeader(side);
@@ -190,7 +210,7 @@ async function catchUp({ side }: Bench, puts: Puts): Promise<void> {
   const missedFrom = puts.done;
   await until('the follower has missed enough', () => puts.done >= missedFrom + entriesMissed);
   await store.bringBack(index, pid);
-  // The puts leave it little of the machine.
+  // Wait a second time if the first wait times out, because the put load leaves the restarted follower little CPU.
   await untilServes(endpoint).catch(() => untilServes(endpoint));
   await until('the follower has caught up', async () => {
     const [own, first] = await Promise.all([
@@ -263,7 +283,7 @@ async function main(): Promise<void> {
   const file = values.out ?? join(results, `turns-node${parseNodeMajorVersion(node)}.json`);
   mkdirSync(dirname(file), { recursive: true });
   writeFileSync(file, `${JSON.stringify({ machine, measured }, undefined, 1)}\n`);
-  say(`kept in ${file}`);
+  say(`Saved the results in ${file}`);
   if (measured.some(({ leaderChanged }) => leaderChanged)) throw new Error('the leader changed');
 }
 

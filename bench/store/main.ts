@@ -1,7 +1,8 @@
 /**
- * The runner of the store's benchmarks, beside a real etcd: `node bench/dist/store/main.js [options] [names…]`. A pass for each
- * `--node`; progress on stderr, tables on stdout. A pass over all benchmarks without a failure is kept in
- * `bench/results/store-nodeNN.json`, any other only where `--out` says.
+ * The command that runs the store benchmarks against both Flotilla and real etcd:
+ * `node bench/dist/store/main.js [options] [names…]`. It makes one pass for each `--node`, and prints progress to
+ * stderr and tables to stdout. A pass over all benchmarks without failures is saved in
+ * `bench/results/store-nodeNN.json`. Any other pass is saved only if `--out` is given.
  */
 import { spawnSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
@@ -29,13 +30,16 @@ interface Order {
 }
 
 const usage = `usage: main.js [options] [${Object.keys(catalog).join('|')}]…
-  --runs N          rounds of each side (default: 5)
-  --seconds S       of load in a round (default: 3)
-  --node PATH       the Node that runs our members (default: this one); given again: another pass with that one
-  --peer-etcd PATH  the etcd beside it (default: etcd 3.7, which \`make bench\` builds)
-  --out FILE        keep the samples of this pass there, also when it is not a whole one`;
+  --runs N          number of rounds for each store (default: 5)
+  --seconds S       duration of the load in each round (default: 3)
+  --node PATH       Node.js binary for Flotilla's members (default: the current one); repeat for more passes
+  --peer-etcd PATH  etcd binary to compare with (default: etcd 3.7, which \`make bench\` builds)
+  --out FILE        save the samples to this file, even if only some benchmarks are run`;
 
-/** @throws OperatingError `BENCH_USAGE` */
+/**
+ * Parses the command-line arguments.
+ * @throws OperatingError `BENCH_USAGE` if an option or a benchmark name is invalid
+ */
 function parseOrder(args: readonly string[]): Order {
   const known = Object.keys(catalog);
   try {
@@ -53,11 +57,12 @@ function parseOrder(args: readonly string[]): Order {
     const unknown = positionals.filter((name) => !known.includes(name));
     if (unknown.length > 0) throw new Error(`there is no benchmark ${unknown.join(', ')}`);
     const wholeNumber = (name: 'runs' | 'seconds'): number => {
-      if (!/^[1-9]\d{0,3}$/.test(values[name])) throw new Error(`--${name} wants a whole number from 1 on`);
+      if (!/^[1-9]\d{0,3}$/.test(values[name])) throw new Error(`--${name} must be an integer from 1 to 9999`);
       return Number(values[name]);
     };
     const nodes = values.node ?? [process.execPath];
-    if (values.out !== undefined && nodes.length > 1) throw new Error('--out is for one pass, with one --node');
+    if (values.out !== undefined && nodes.length > 1)
+      throw new Error('--out cannot be combined with more than one --node');
     return {
       names: positionals.length === 0 ? known : positionals,
       runs: wholeNumber('runs'),
@@ -71,7 +76,10 @@ function parseOrder(args: readonly string[]): Order {
   }
 }
 
-/** @throws OperatingError when nothing could be measured here, and why */
+/**
+ * Checks that the store benchmarks can run on this machine.
+ * @throws OperatingError if the platform is not Linux, or if etcd or h2load is missing
+ */
 function checkMachine({ peerEtcd }: Order): void {
   if (process.platform !== 'linux')
     throw new OperatingError('BENCH_PLATFORM', 'the benchmarks read /proc: run them on Linux');
@@ -80,19 +88,25 @@ function checkMachine({ peerEtcd }: Order): void {
     throw new OperatingError('BENCH_TOOLS', `${missing}: apt-get install etcd-server nghttp2-client`);
 }
 
-/** @throws OperatingError `BENCH_NODE` */
+/**
+ * Returns the version that a Node.js binary reports.
+ * @throws OperatingError `BENCH_NODE` if the binary cannot be run
+ */
 function versionOf(node: string): string {
   const { stdout, status } = spawnSync(node, ['--version'], { encoding: 'utf8' });
-  if (status !== 0) throw new OperatingError('BENCH_NODE', `${node} does not run as a Node`);
+  if (status !== 0) throw new OperatingError('BENCH_NODE', `${node} is not a working Node.js binary`);
   return stdout.trim();
 }
 
-/** Results are kept by major version: a second Node of the same would only overwrite the first. */
+/**
+ * Returns the first of the given Node.js binaries for each major version. Results are saved by major version, so a
+ * second binary of the same version would overwrite the results of the first.
+ */
 function oneOfEachMajor(nodes: readonly string[]): readonly string[] {
   const byMajor = new Map<string, string>();
   for (const node of nodes) {
     const major = parseNodeMajorVersion(versionOf(node));
-    if (byMajor.has(major)) say(`${node} is left out: another Node ${major} is measured`);
+    if (byMajor.has(major)) say(`skipping ${node}: another Node ${major} binary is already being measured`);
     else byMajor.set(major, node);
   }
   return [...byMajor.values()];
@@ -122,9 +136,9 @@ function keep({ names, out }: Order, pass: Pass): void {
   const whole = names.length === Object.keys(catalog).length && process.exitCode === undefined;
   const file =
     out ?? (whole ? `${resultsDirectory}store-node${parseNodeMajorVersion(pass.machine.node)}.json` : undefined);
-  if (file === undefined) return say('Not kept: only a whole pass without failures is, or what --out names.');
+  if (file === undefined) return say('The results were not saved: use --out, or run all benchmarks without failures.');
   writePass(file, pass);
-  say(`kept in ${file}`);
+  say(`Saved the results in ${file}`);
 }
 
 async function main(): Promise<void> {

@@ -1,7 +1,8 @@
 /**
- * Shows where the leader's CPU time goes under puts of 256 B with 100 in flight: `node bench/dist/store/profile.js [--node PATH]
- * [--seconds S]`. A flame graph goes to `bench/results/`, the table of stages to stdout, as Markdown. The members run from the
- * packages' own files, not from the bundle, so that each function can be told apart; the profiler itself costs a little.
+ * Profiles the CPU use of the store's leader under 256-byte puts with 100 in flight. Usage:
+ * `node bench/dist/store/profile.js [--node PATH] [--seconds S]`. It writes a flame graph to `bench/results/` and
+ * prints a Markdown table of the time per stage. The members run from the unbundled package files, so that each
+ * function can be attributed to its source file. The profiler itself adds a little overhead.
  */
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
@@ -79,7 +80,7 @@ async function main(): Promise<void> {
     options: { node: { type: 'string', default: process.execPath }, seconds: { type: 'string', default: '10' } },
   });
   const seconds = Number(values.seconds);
-  if (!Number.isInteger(seconds) || seconds < 1) throw new Error('--seconds wants a whole number from 1 on');
+  if (!Number.isInteger(seconds) || seconds < 1) throw new Error('--seconds must be a positive integer');
   const version = spawnSync(values.node, ['--version'], { encoding: 'utf8' }).stdout.trim();
   const profiled = await withScope((scope) => profileLeader(scope, values.node, seconds));
   const rate = Math.round(profiled.calls / seconds);

@@ -1,4 +1,7 @@
-/** Prints the measurements of the store as a table with a verdict for each row, and writes all samples as JSON. */
+/**
+ * Formats the store benchmark results as tables that show whether each row meets its target, and writes all samples as
+ * JSON.
+ */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import type { Machine } from '../report.ts';
@@ -12,20 +15,24 @@ export interface ReportedRow extends StoreRow {
   readonly benchmark: string;
   readonly flotilla: Summary;
   readonly etcd: Summary;
-  /** Ours by the peer's, round by round. */
+  /** The summary of the per-round ratios of Flotilla's result to etcd's. */
   readonly ratio: Summary;
   readonly target?: Target;
-  /** Whether the target is met; absent where none is set. */
+  /** True if the row meets its target. Absent if the row has no target. */
   readonly met?: boolean;
 }
 
-/** One pass over the benchmarks, with one Node. */
+/** The results of running the store benchmarks once, with one Node.js version. */
 export interface Pass {
   readonly machine: Machine;
   readonly rows: readonly ReportedRow[];
 }
 
-/** @param nodeMajor of the members: the rows are judged on 24, some are asked of 20 too */
+/**
+ * Summarizes a row's samples and checks them against the row's target.
+ * @param nodeMajor the major Node.js version that ran the members. The main targets apply from version 24; on older
+ *   versions, only some rows have a target.
+ */
 export function reportedRow(benchmark: string, row: StoreRow, nodeMajor: number): ReportedRow {
   const flotilla = summarizeSamples(row.samples.flotilla);
   const ratio = summarizeSamples(pairwiseRatios(row.samples.flotilla, row.samples.etcd));
@@ -37,7 +44,10 @@ export function reportedRow(benchmark: string, row: StoreRow, nodeMajor: number)
   return { ...row, benchmark, flotilla, etcd: summarizeSamples(row.samples.etcd), ratio, ...verdict };
 }
 
-/** A latency at a rate that was not kept says nothing good. */
+/**
+ * Returns false if the row has a fixed request rate that Flotilla did not sustain in a majority of the rounds.
+ * Latencies measured below the offered rate must not count as meeting a target.
+ */
 function keptUp({ offered, samples }: StoreRow): boolean {
   return !offered || offered.keptRounds.flotilla * 2 > samples.flotilla.length;
 }
@@ -46,7 +56,7 @@ function targetOnOldNode(row: string): Target | undefined {
   return rowsOnNode20.has(row) ? { of: 'ratio', atLeast: targetOnNode20 } : undefined;
 }
 
-/** Returns one table for all passes; rows of one name stand below each other. */
+/** Returns one Markdown table with the results of all passes. Rows with the same name are adjacent. */
 export function storeTable(passes: readonly Pass[]): string {
   const head = ['row', 'Node', 'Flotilla', 'etcd', 'unit', 'ratio (min to max)', 'target', ''];
   const names = [...new Set(passes.flatMap(({ rows }) => rows.map(({ name }) => name)))];
@@ -60,7 +70,10 @@ export function storeTable(passes: readonly Pass[]): string {
   return markdown([head, ...lines], new Set([2, 3]));
 }
 
-/** One line a row: the figures of the first pass, which is the one that is judged, and the ratios of the others beside them. */
+/**
+ * Returns a Markdown table with one line per row. It shows the full results of the first pass, which is the one checked
+ * against the targets, and only the ratios of the other passes.
+ */
 export function comparedTable([judged, ...others]: readonly [Pass, ...Pass[]]): string {
   const nodes = others.map(({ machine }) => `ratio on Node ${parseNodeMajorVersion(machine.node)}`);
   const head = ['row', 'Flotilla', 'etcd', 'unit', 'ratio (min to max)', 'target', '', ...nodes];
@@ -97,7 +110,10 @@ function formatTarget(target: Target | undefined, unit: string): string {
   return target.of === 'ratio' ? bound : `${bound} ${unit}`;
 }
 
-/** Returns the cost of each row: all members together, but for the leader's memory and syncs. */
+/**
+ * Returns a Markdown table of each row's resource use. CPU time and written data are totals over all members; peak
+ * memory and disk syncs are the leader's only.
+ */
 export function costTable({ rows }: Pass): string {
   const head = ['row', 'side', 'CPU s', 'of the generator', "leader's peak RSS MiB", 'written MiB', "leader's syncs/s"];
   const lines = rows.flatMap((row) =>
@@ -113,7 +129,9 @@ function generatorOf({ generatorCpuSeconds }: StoreRow, side: SideName): string 
   return generatorCpuSeconds ? summarizeSamples(generatorCpuSeconds[side]).median.toFixed(2) : '';
 }
 
-/** Medians over the rounds. */
+/**
+ * Returns the table cells for CPU time, peak memory, written data and disk syncs, each as the median over the rounds.
+ */
 function costsOf(rounds: readonly (readonly Usage[])[]): readonly string[] {
   const median = (of: (members: readonly Usage[]) => number): number => summarizeSamples(rounds.map(of)).median;
   const sum = (of: (member: Usage) => number) => (members: readonly Usage[]) =>

@@ -1,4 +1,7 @@
-/** Rounds: one side after the other, again and again, each checked; what disturbed a round is said, and the round repeated. */
+/**
+ * Runs a store benchmark in rounds that alternate between Flotilla and etcd. Each round is validated. If a round is
+ * invalid, the reason is printed and the round is repeated.
+ */
 import { errorMessageOf } from '@flotilla/base';
 import type { Teardown } from '#e2e/support/cluster.js';
 import { withScope } from '#e2e/support/scope.js';
@@ -8,7 +11,7 @@ import { type Side, findLeader, sideNames } from './sides.ts';
 import { type Metered, type Usage, metered } from './usage.ts';
 
 export interface Sample {
-  /** One for each of the rows. */
+  /** The values measured in this round, one for each result row. */
   readonly values: readonly number[];
   readonly generatorCpuSeconds: number;
 }
@@ -19,13 +22,16 @@ export interface RoundsOfBoth {
   readonly say: (line: string) => void;
 }
 
-/** Beyond these a round hangs: that is a finding, and must end by itself. */
+/**
+ * The time limits for one round, with shared members and with freshly started members. They make a hung round fail
+ * instead of blocking forever.
+ */
 const roundTimeoutMs = 120_000;
 const freshRoundTimeoutMs = 900_000;
 
 async function within<T>(timeoutMs: number, round: Promise<T>): Promise<T> {
   const { promise: late, reject } = deferred<never>();
-  const timer = setTimeout(() => reject(new Error(`no end after ${timeoutMs / 1000} s`)), timeoutMs);
+  const timer = setTimeout(() => reject(new Error(`the round did not finish within ${timeoutMs / 1000} s`)), timeoutMs);
   try {
     return await Promise.race([round, late]);
   } finally {
@@ -33,9 +39,9 @@ async function within<T>(timeoutMs: number, round: Promise<T>): Promise<T> {
   }
 }
 
-/** A round with members of its own. */
+/** The result of a round that ran on a freshly started store. */
 interface FreshRound {
-  /** One for each of the rows. */
+  /** The values measured in this round, one for each result row. */
   readonly values: readonly number[];
   readonly generatorCpuSeconds?: number;
   readonly usage?: readonly Usage[];
@@ -48,7 +54,10 @@ export interface FreshRoundOptions {
   readonly measure: (scope: Teardown, side: SideName) => Promise<FreshRound>;
 }
 
-/** Like `inRounds`, where each round starts and ends its own members. A round that fails fails the row. */
+/**
+ * Runs alternating rounds like `inRounds`, but each round starts and stops its own store members. A failed round is not
+ * repeated, and fails the benchmark.
+ */
 export async function inFreshRounds({ rows, runs, say, measure }: FreshRoundOptions): Promise<readonly StoreRow[]> {
   const rounds: Record<SideName, FreshRound[]> = { flotilla: [], etcd: [] };
   for (let run = 0; run < runs; run++) {
@@ -77,13 +86,16 @@ export async function inFreshRounds({ rows, runs, say, measure }: FreshRoundOpti
 }
 
 export interface RoundOptions extends RoundsOfBoth {
-  /** The rows that one round measures. */
+  /** The result rows for which each round produces a value. */
   readonly rows: readonly Pick<StoreRow, 'name' | 'unit' | 'note'>[];
-  /** One round of load on a side. Throws when anything was not as it must be: then nothing of it counts. */
+  /**
+   * Runs one round of load against one store. It must throw if the round is invalid, in which case the round's results
+   * are discarded.
+   */
   readonly load: (side: Side) => Promise<Sample>;
 }
 
-/** Rejected rounds of one row, on both sides together, until the row is given up. */
+/** The number of rejected rounds, counted over both stores, at which a benchmark fails. */
 const maxAttempts = 4;
 
 interface Round extends Sample {
@@ -91,8 +103,9 @@ interface Round extends Sample {
 }
 
 /**
- * @returns a row for each that was asked for; what the load cost stands in the first
- * @throws Error when too many rounds were rejected: the last reason
+ * Runs `runs` rounds of `load` against each store, alternating between them, and repeats any round that throws.
+ * @returns one result for each entry of `rows`; the resource use of the load is attached to the first
+ * @throws Error the last round's error, if too many rounds were rejected
  */
 export async function inRounds({ rows, runs, sides, say, load }: RoundOptions): Promise<readonly StoreRow[]> {
   const what = rows[0]?.name ?? '';
@@ -130,7 +143,10 @@ export async function inRounds({ rows, runs, sides, say, load }: RoundOptions): 
   }));
 }
 
-/** Runs a load with its costs, the leader's first. @throws Error when the leader changed meanwhile */
+/**
+ * Runs a load and returns its result together with each member's resource use, with the leader first.
+ * @throws Error if the leader changed during the load
+ */
 export async function meteredRound<T>(side: Side, load: () => Promise<T>): Promise<Metered<T>> {
   const before = await findLeader(side);
   const { result, usage } = await metered(side, load);
@@ -153,7 +169,10 @@ export function shortNumber(value: number): string {
   return value >= 1_000 ? Math.round(value).toLocaleString('en') : value.toPrecision(3);
 }
 
-/** @param sorted ascending, at least one */
+/**
+ * Returns the percentile given by `fraction`, such as 0.99 for p99.
+ * @param sorted the samples in ascending order; must not be empty
+ */
 export function percentile(sorted: ArrayLike<number>, fraction: number): number {
   return sorted[Math.min(sorted.length - 1, Math.ceil(fraction * sorted.length) - 1)] ?? NaN;
 }

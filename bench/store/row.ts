@@ -1,4 +1,7 @@
-/** One measured row of the store: raw samples of both sides, round by round, and what they cost. */
+/**
+ * Defines the result of a store benchmark (the raw per-round samples and resource use of Flotilla and etcd), and the
+ * interface that such a benchmark implements.
+ */
 import type { Row } from '../benchmark.ts';
 import type { Commands } from './sides.ts';
 import type { Usage } from './usage.ts';
@@ -8,32 +11,38 @@ export type SideName = Extract<Row['side'], 'flotilla' | 'etcd'>;
 export interface StoreRow {
   readonly name: string;
   readonly unit: string;
-  /** In the order of the rounds; those of one index were taken after each other. */
+  /**
+   * The samples of each store, in round order. Flotilla's and etcd's samples with the same index were taken back to
+   * back.
+   */
   readonly samples: Readonly<Record<SideName, readonly number[]>>;
-  /** The cost in each round, for each member, the leader first. */
+  /** The resource use of each store, indexed by round and then by member, with the leader first. */
   readonly usage?: Readonly<Record<SideName, readonly (readonly Usage[])[]>>;
-  /** CPU seconds of the generator in each round. */
+  /** The CPU seconds that the load generator used in each round. */
   readonly generatorCpuSeconds?: Readonly<Record<SideName, readonly number[]>>;
   readonly offered?: Offered;
-  /** A remark for the reader. */
+  /** A remark that is printed next to the row in the result table. */
   readonly note?: string;
 }
 
-/** The rate of a row of latencies, and how many rounds of each side kept up with it. */
+/**
+ * The fixed request rate at which a latency row was measured, and the number of rounds in which each store sustained
+ * that rate.
+ */
 export interface Offered {
   readonly perSecond: number;
   readonly keptRounds: Readonly<Record<SideName, number>>;
 }
 
-/** The interface of a benchmark of the store: it measures one or more rows. */
+/** A store benchmark, which measures one or more result rows. */
 export interface StoreBenchmark {
   run(context: StoreContext): Promise<readonly StoreRow[]>;
 }
 
 export interface StoreContext {
-  /** Rounds of each side. */
+  /** The number of rounds to run against each store. */
   readonly runs: number;
-  /** Seconds of load in a round. */
+  /** The duration of the load in each round, in seconds. */
   readonly seconds: number;
   readonly commands: Commands;
   readonly say: (line: string) => void;

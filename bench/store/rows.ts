@@ -1,4 +1,4 @@
-/** The rows of unary calls: what is sent, and how much at once. */
+/** Defines the unary gRPC benchmarks of the store: the request that each one sends, and its concurrency. */
 import { keyAt, keyPrefix, keySpace } from './load/key-rotation.ts';
 import { paths, putExistingFrame, putFrame, rangeFrame } from './load/messages.ts';
 import { generateValue } from './load/preload.ts';
@@ -61,5 +61,5 @@ const reads: readonly UnaryRow[] = [
   },
 ];
 
-/** The rows of each benchmark. */
+/** The result rows of the unary benchmarks, keyed by benchmark name. */
 export const unaryRows = { puts, txns, reads } as const;

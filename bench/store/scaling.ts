@@ -1,8 +1,10 @@
 /**
- * How puts and linearizable reads grow: with 1, 3, 5 members, 10 to 10,000 clients, 1,000 to 1,000,000 keys and values of 100 B
- * to 1 MB. `node bench/dist/store/scaling.js [--node PATH] [--peer-etcd PATH] [--seconds S] [--out FILE] [axes…]`. Coarse: one
- * short round of each side at each point, checked like those of the rows; a point that cannot be taken says why. A client is
- * a connection.
+ * Measures how the throughput of puts and linearizable reads scales along four axes: 1, 3 or 5 members; 10 to 10,000
+ * clients (one connection each); 1,000 to 1,000,000 keys; and values of 100 B to 1 MB. Usage: `node
+ * bench/dist/store/scaling.js [--node PATH] [--peer-etcd PATH] [--seconds S] [--out FILE] [axes…]`.
+ *
+ * The results are coarse: each data point is one short round per store, validated like the rounds of the other store
+ * benchmarks. If a point cannot be measured, the reason is printed.
  */
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, writeFileSync } from 'node:fs';
@@ -25,7 +27,7 @@ import { shortNumber } from './rounds.ts';
 interface Point {
   readonly members: number;
   readonly connections: number;
-  /** On each connection. */
+  /** The number of concurrent calls on each connection. */
   readonly inFlight: number;
   readonly keyCount: number;
   readonly valueBytes: number;
@@ -67,10 +69,16 @@ const axes: Readonly<Record<string, Axis>> = {
   },
 };
 
-/** Reads first: as long as nothing was put, all answers are alike, and an error among them shows. */
+/**
+ * The loads measured at each data point. Reads run first: before any puts, all responses have nearly the same size, so
+ * the byte count check can detect failed calls.
+ */
 const loads = ['linearizable range', 'put'] as const;
 const warmUpSeconds = 1;
-/** So many connections take longer to be opened than a short round lasts. */
+/**
+ * From this many connections on, rounds run `longerForMany` times as long, because opening the connections would take
+ * longer than a normal round.
+ */
 const manyConnections = 1_000;
 const longerForMany = 5;
 
@@ -78,14 +86,15 @@ interface Measured {
   readonly axis: string;
   readonly at: number;
   readonly load: (typeof loads)[number];
-  /** Calls a second; absent where the point could not be taken. */
+  /** The throughput of each store. A store's entry is absent if its measurement failed. */
   readonly callsPerSecond: Readonly<Partial<Record<SideName, number>>>;
 }
 
 function rowOf(load: Measured['load'], point: Point): UnaryRow {
   const key = keyAt(0);
   const common = { ...point, name: load, keys: 'different' } as const;
-  // etcd refuses puts while it is more than 5,000 entries behind with applying them.
+  // Expect rejected calls above 5,000 in flight, because etcd rejects puts while more than 5,000 committed entries are
+  // waiting to be applied.
   const overload = point.connections * point.inFlight > 5_000;
   return load === 'put'
     ? {
@@ -136,7 +145,10 @@ function secondsAt({ connections }: Point, seconds: number): number {
   return connections >= manyConnections ? seconds * longerForMany : seconds;
 }
 
-/** @returns calls a second, or why there are none */
+/**
+ * Runs a warm-up round and then a measured round against one store.
+ * @returns the calls per second, or the error message if a round failed
+ */
 async function rateOf({ side, generator, point, seconds }: Attempt): Promise<number | string> {
   try {
     await generator.load(side, { seconds: secondsAt(point, warmUpSeconds) });
@@ -178,9 +190,10 @@ async function main(): Promise<void> {
     allowPositionals: true,
   });
   const seconds = Number(values.seconds);
-  if (!Number.isInteger(seconds) || seconds < 1) throw new Error('--seconds wants a whole number from 1 on');
+  if (!Number.isInteger(seconds) || seconds < 1) throw new Error('--seconds must be a positive integer');
   const unknown = positionals.filter((name) => !axes[name]);
-  if (unknown.length > 0) throw new Error(`there is no axis ${unknown.join(', ')}: ${Object.keys(axes).join(', ')}`);
+  if (unknown.length > 0)
+    throw new Error(`unknown axis ${unknown.join(', ')}; the axes are ${Object.keys(axes).join(', ')}`);
   const names = positionals.length > 0 ? positionals : Object.keys(axes);
   const node = spawnSync(values.node, ['--version'], { encoding: 'utf8' }).stdout.trim();
   const machine: Machine = { ...describeMachine(values['peer-etcd']), node };
@@ -200,7 +213,7 @@ async function main(): Promise<void> {
   if (file === undefined) return;
   mkdirSync(dirname(file), { recursive: true });
   writeFileSync(file, `${JSON.stringify({ machine, measured }, undefined, 1)}\n`);
-  say(`kept in ${file}`);
+  say(`Saved the results in ${file}`);
 }
 
 endWithScopes(say);

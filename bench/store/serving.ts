@@ -1,13 +1,19 @@
-/** When a member serves: it knows a leader, and a linearizable read through it is answered. */
+/**
+ * Waits for a store member to start serving. A member counts as serving when it reports a leader and completes a
+ * linearizable read.
+ */
 import { setTimeout as delay } from 'node:timers/promises';
 import { type LeanConnection, callLean, connectLean } from './load/lean-client.ts';
 import { emptyFrame, hasLeader, paths, rangeFrame } from './load/messages.ts';
 
 const askAgainMs = 5;
-/** A hang is a finding: it must end by itself. */
+/** How long to wait for a member to serve, so that a hung member fails the benchmark instead of blocking it forever. */
 const timeoutMs = 120_000;
 
-/** @throws Error when it does not serve in two minutes */
+/**
+ * Polls the member at `endpoint` until it reports a leader and completes a linearizable read.
+ * @throws Error if that does not happen within two minutes
+ */
 export async function untilServes(endpoint: string): Promise<void> {
   const deadline = performance.now() + timeoutMs;
   const asker = new Asker(endpoint);
@@ -21,7 +27,10 @@ export async function untilServes(endpoint: string): Promise<void> {
   }
 }
 
-/** On one connection as long as it lasts: to take one after the other would be work for a member that is starting. */
+/**
+ * Probes whether a store member is serving. It reuses one connection for as long as possible, because accepting a new
+ * connection for each probe would slow down the starting member.
+ */
 class Asker {
   readonly #endpoint: string;
   #connection: LeanConnection | undefined;
@@ -33,12 +42,13 @@ class Asker {
   async isServed(): Promise<boolean> {
     try {
       this.#connection ??= await connectLean(this.#endpoint);
-      // A read that begins without a leader is answered late: by a retry of the member, or by its time-out.
+      // Check for a leader before reading. A read sent while there is no leader completes late, after the member's
+      // retry or timeout, and would inflate the measured time.
       if (!hasLeader(await callLean(this.#connection, paths.status, emptyFrame()))) return false;
       await callLean(this.#connection, paths.range, rangeFrame({ key: 'bench' }));
       return true;
     } catch {
-      // It does not listen yet, or refuses: not yet.
+      // The member is not listening yet or rejected the call, so it is not serving. The next probe reconnects.
       this.close();
       return false;
     }

@@ -1,7 +1,7 @@
 /**
- * The two sides of a measurement: bare members of ours and of a real etcd, with the same flags, beside each other on the same
- * disk. The side whose turn it is not stays up and idle: its heartbeats cost next to nothing, while a stopped process would
- * come back to an election.
+ * Starts the two stores that are compared ("sides"): standalone members of Flotilla's store and of real etcd, with the
+ * same flags and on the same disk. The store that is not being measured keeps running idle. Its heartbeats cost almost
+ * nothing, whereas pausing its processes would trigger an election when they resume.
  */
 import { type EtcdClient, createEtcdClient } from '@flotilla/etcd-client';
 import type { Teardown } from '#e2e/support/cluster.js';
@@ -11,11 +11,11 @@ import type { SideName } from './row.ts';
 export interface Side {
   readonly name: SideName;
   readonly store: Store;
-  /** A client of all members, for what surrounds a measurement. */
+  /** A client connected to all members. It is used for setup and verification, not for the measured load. */
   readonly client: EtcdClient;
 }
 
-/** The command for a member of each side. */
+/** The commands that start a member of Flotilla's store and a member of etcd. */
 export interface Commands {
   readonly flotilla: MemberCommand;
   readonly etcd: MemberCommand;
@@ -25,7 +25,7 @@ export function memberCommands({ node, peerEtcd }: { readonly node: string; read
   return { flotilla: flotillaBrain(node), etcd: etcd(peerEtcd) };
 }
 
-/** In the order of their turns. */
+/** The names of the compared stores, in the order in which each round measures them. */
 export const sideNames = ['flotilla', 'etcd'] as const;
 
 export async function startSides(scope: Teardown, commands: Commands, size?: number): Promise<readonly Side[]> {
@@ -51,7 +51,7 @@ export async function findLeader({ client, store }: Side): Promise<Leader> {
   return { index, endpoint: store.endpoints[index] ?? '' };
 }
 
-/** The store's revision, read linearizably. */
+/** Returns the store's current revision, using a linearizable read. */
 export async function readStoreRevision({ client }: Side): Promise<number> {
   const { header } = await client.kv.range({ key: 'bench', countOnly: true });
   return header.revision;

@@ -1,9 +1,12 @@
 /**
- * Which stage of a write each place of the code belongs to, by its file: where the CPU seconds of a leader go. The members must
- * run unbundled for that.
+ * Maps each function in a CPU profile to a stage of the write path, mainly by its source file, to show where the leader
+ * spends its CPU time. This requires the members to run from the unbundled package files.
  */
 
-/** In the order in which a write passes them; what belongs to none comes last. */
+/**
+ * The stages of the write path, in the order in which a write passes through them, followed by categories for time that
+ * belongs to no stage.
+ */
 export const stages = [
   'transport: HTTP/2 and gRPC',
   'decode',
@@ -25,7 +28,7 @@ export type Stage = (typeof stages)[number];
 
 export interface Place {
   readonly functionName: string;
-  /** As V8 names it: a file URL, `node:…`, or empty for its own. */
+  /** The function's script URL as V8 reports it: a file URL, `node:…`, or an empty string for V8's built-ins. */
   readonly url: string;
 }
 
@@ -36,7 +39,7 @@ const byFunction: Readonly<Record<string, Stage>> = {
   '(root)': 'other',
 };
 
-/** The first that matches. */
+/** Patterns that map a script URL to a stage. The first matching pattern wins. */
 const byUrl: readonly (readonly [RegExp, Stage])[] = [
   [/\/packages\/state-store\/raft\//, 'raft'],
   [/\/packages\/state-store\/store\//, 'apply'],
@@ -57,13 +60,19 @@ const byUrl: readonly (readonly [RegExp, Stage])[] = [
   [/^node:/, "Node's event loop and streams"],
 ];
 
-/** The generated messages and their runtime do both ways in one file. */
+/**
+ * Returns true for generated protobuf code and its runtime. These files both encode and decode, so the URL alone does
+ * not determine the stage.
+ */
 const isMessageCode = (url: string): boolean =>
   /\/(packages\/foundation\/wire\/gen|node_modules\/(protobufjs|long|@protobufjs))\//.test(url);
 const isEncoding = ({ functionName, url }: Place): boolean =>
   /writer/.test(url) || /encode|write|finish|fork|ldelim/i.test(functionName);
 
-/** @returns undefined when the code serves whoever calls it, and belongs to its stage */
+/**
+ * Returns the stage of the write path that a function belongs to. Returns undefined for shared utility code, whose time
+ * is attributed to its caller's stage.
+ */
 export function classifyStage(place: Place): Stage | undefined {
   const { functionName, url } = place;
   const special = byFunction[functionName];

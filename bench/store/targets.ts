@@ -1,7 +1,13 @@
-/** The target of each row of the store: the table that decides between PASS and short. */
+/**
+ * Defines the performance target of each store benchmark row. The report prints PASS if a row meets its target, and
+ * "short" if it does not.
+ */
 
 export interface Target {
-  /** How our figure stands to the peer's, or `absolute`: ours alone, whatever the peer does. */
+  /**
+   * `ratio` applies the bounds to Flotilla's result divided by etcd's. `absolute` applies them to Flotilla's result
+   * alone.
+   */
   readonly of: 'ratio' | 'absolute';
   readonly atLeast?: number;
   readonly atMost?: number;
@@ -38,7 +44,10 @@ export const targets: Readonly<Record<string, Target>> = {
   'ready time of a fresh cluster': ratioAtMost(1.0),
 };
 
-/** Latencies carry the name of the row whose load they were taken under. */
+/**
+ * The targets of latency rows, keyed by name suffix. A latency row is named after its throughput row, followed by one
+ * of these suffixes.
+ */
 const latencySuffixes: Readonly<Record<string, Target>> = {
   ': p99 at 70 % of etcd': ratioAtMost(1.0),
   ': event latency p50': ratioAtMost(0.8),
@@ -50,7 +59,10 @@ export function findTarget(row: string): Target | undefined {
   return targets[row] ?? (suffix === undefined ? undefined : latencySuffixes[suffix]);
 }
 
-/** Node 20 beside the judged Node 24: these rows are asked of it too. */
+/**
+ * The minimum ratio to etcd that the rows in `rowsOnNode20` must reach on Node.js 20. The other targets apply only from
+ * Node.js 24 on.
+ */
 export const targetOnNode20 = 1.2;
 export const rowsOnNode20: ReadonlySet<string> = new Set([
   'put 256 B, 100 in flight',

@@ -1,15 +1,16 @@
 /**
- * Measures the cost of a load for the members, by the kernel and by their own metrics: CPU, peak memory, bytes written, syncs of the log.
+ * Measures the resources that store members use during a load: CPU time, peak memory and bytes written (from the
+ * kernel), and write-ahead log syncs (from the members' metrics).
  */
 import { readCpuSeconds, peakRssMiB, resetPeakRss, writtenMiB } from '../proc.ts';
 import type { Side } from './sides.ts';
 
-/** The cost of one member over one round. */
+/** The resource use of one store member during one round. */
 export interface Usage {
   readonly cpuSeconds: number;
-  /** The highest within the round. */
+  /** The member's peak resident memory during the round. */
   readonly peakRssMiB: number;
-  /** Given to the file system, whether or not it has reached the disk. */
+  /** The data written to the file system during the round, whether or not it has been flushed to disk. */
   readonly writtenMiB: number;
   readonly syncsPerSecond: number;
 }
@@ -19,13 +20,13 @@ interface Reading {
   readonly members: readonly { readonly cpuSeconds: number; readonly writtenMiB: number; readonly syncs: number }[];
 }
 
-/** Both name it alike: it counts the syncs of the write-ahead log. */
+/** The metric that counts fsyncs of the write-ahead log. Flotilla's store and etcd export it under the same name. */
 const syncMetric = 'etcd_disk_wal_fsync_duration_seconds_count';
 
 async function syncsOf(endpoint: string): Promise<number> {
   const response = await fetch(`http://${endpoint}/metrics`);
   const [, count] = new RegExp(`^${syncMetric}(?:\\{[^}]*\\})? (\\S+)$`, 'm').exec(await response.text()) ?? [];
-  if (count === undefined) throw new Error(`${endpoint} does not tell ${syncMetric}`);
+  if (count === undefined) throw new Error(`${endpoint} does not export the metric ${syncMetric}`);
   return Number(count);
 }
 
@@ -45,7 +46,7 @@ export interface Metered<T> {
   readonly usage: readonly Usage[];
 }
 
-/** Runs a round of load between two readings. */
+/** Runs `load` and returns its result together with each member's resource use during that time. */
 export async function metered<T>(side: Side, load: () => Promise<T>): Promise<Metered<T>> {
   const before = await readingOf(side);
   for (const index of side.store.endpoints.keys()) resetPeakRss(side.store.pidOf(index));

@@ -1,4 +1,5 @@
-// Preloaded into each measured process. V8 never gets the flags whose text matches the pattern in DROPPED_V8_FLAGS.
+// This script is preloaded into each process that the V8 flags benchmark measures. It patches `v8.setFlagsFromString`
+// to ignore flags that match the regular expression in DROPPED_V8_FLAGS.
 const v8 = require('node:v8');
 
 const dropped = process.env.DROPPED_V8_FLAGS;

@@ -1,7 +1,8 @@
 /**
- * Shows what each of our V8 flags gains on the Node that runs this benchmark. A workload runs with all flags, and once without each
- * flag. These sides run at the same time, because a shared machine's speed changes by more between two turns than most flags gain.
- * A ratio below 1 is the flag's gain. `FLAGS` and `WORKLOADS` are patterns that choose some of them.
+ * Measures the benefit of each V8 flag that Flotilla sets, on the Node.js version that runs this benchmark. Each
+ * workload runs once with all flags and once without each flag. These variants run concurrently, because the speed of a
+ * shared machine varies more between consecutive runs than most flags gain. A ratio below 1 means that the flag helps.
+ * The environment variables `FLAGS` and `WORKLOADS` are regular expressions that select a subset.
  */
 import { fileURLToPath } from 'node:url';
 import { withScope } from '#e2e/support/scope.js';
@@ -9,7 +10,10 @@ import type { Benchmark, Row } from '../benchmark.ts';
 import { Samples } from '../samples.ts';
 import { type Figure, type Workload, controlPlaneRollout, kubeletBurst, puts } from './workloads.ts';
 
-/** Each workload, with a pattern for each flag, or group of related flags, that its processes set. */
+/**
+ * The workloads to run. Each lists regular expressions for the V8 flags, or groups of related flags, that its processes
+ * set and that are dropped in turn.
+ */
 const experiments: Readonly<Record<string, { readonly workload: Workload; readonly flags: readonly string[] }>> = {
   'first puts': {
     workload: puts({ count: 2000, valueBytes: 256 }),

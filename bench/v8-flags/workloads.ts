@@ -1,4 +1,7 @@
-/** The short workloads under which V8's flags are compared. Each starts fresh processes, and adds `env` to their environment. */
+/**
+ * Defines the short workloads with which V8 flags are compared. Each workload starts new processes and adds `env` to
+ * their environment.
+ */
 import { setTimeout as delay } from 'node:timers/promises';
 import { deployments } from '@flotilla/api';
 import { type ApiClient, createApiClient, loadKubeconfig } from '@flotilla/api-client';
@@ -13,7 +16,7 @@ import { flotillaBrain, startMembers } from '../members.ts';
 import { readProcessMemory } from '../proc.ts';
 import { numbered } from '../scheduler/copies.ts';
 
-/** One measured quantity. Less is better for all of them. */
+/** One measured value of a workload. Lower is always better. */
 export type Figure = Pick<Row, 'name' | 'unit'> & { readonly value: number };
 export type Workload = (scope: Teardown, env: Readonly<Record<string, string>>) => Promise<readonly Figure[]>;
 
@@ -30,7 +33,7 @@ async function measureCost(pids: readonly number[], work: () => Promise<unknown>
   ];
 }
 
-/** Puts values into three fresh members, one at a time. */
+/** Returns a workload that starts a new three-member store and sends it `count` sequential puts. */
 export function puts({ count, valueBytes }: { readonly count: number; readonly valueBytes: number }): Workload {
   return async (scope, env) => {
     const { command, args } = flotillaBrain();
@@ -69,7 +72,10 @@ async function rollOut(
   await until('all pods are Ready', () => ready.count() === podCount);
 }
 
-/** Rolls 200 Deployments of 15 pods out on 100 simulated nodes, and measures the four processes of the control plane. */
+/**
+ * Rolls out 200 Deployments of 15 pods each on 100 simulated nodes, and measures the CPU time and memory of the four
+ * control plane processes.
+ */
 export const controlPlaneRollout: Workload = async (scope, env) => {
   const { cluster, api } = await startSimulatedCluster(scope, { nodeCount: 100, env });
   const pids = cluster
@@ -81,7 +87,9 @@ export const controlPlaneRollout: Workload = async (scope, env) => {
   return measureCost(pids, () => rollOut(scope, api, objects));
 };
 
-/** Starts 110 real pods on one node, and measures its kubelet until 5 s after they are Ready. */
+/**
+ * Starts 110 real pods on one node, and measures the kubelet's CPU time and memory up to 5 s after the pods are Ready.
+ */
 export const kubeletBurst: Workload = async (scope, env) => {
   const cluster = await startCluster(scope, { ...smallCluster, ...longTimeouts, processes: 'separate', env });
   const api = createApiClient({ ...(await loadKubeconfig(cluster.kubeconfig)), transport: 'rest' });

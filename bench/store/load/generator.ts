@@ -1,9 +1,9 @@
 /**
- * Unary calls by h2load, each round checked.
+ * Generates unary gRPC load with h2load, and verifies after each round that the calls succeeded.
  *
- * That they took effect: a write raises the revision by one, so after a round it must have risen by the number of answers, give
- * or take those still in flight at the end; and the bytes of all answers together must be those of that many whole answers,
- * which an error (a status without a message) would lack.
+ * There are two checks. Each write increments the revision, so after a round the revision must have risen by the number
+ * of responses, plus at most the calls still in flight at the end. Also, the total response bytes must match that many
+ * complete responses; a gRPC error has no message body, so errors make the total too small.
  */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -18,26 +18,36 @@ import { type Leader, type Side, findLeader, readStoreRevision } from '../sides.
 export interface UnaryRow extends LoadShape {
   readonly name: string;
   readonly path: string;
-  /** A frame with `keyAt(0)`. */
+  /** The gRPC frame of the request. It must use `keyAt(0)` as its key, which the generator replaces with other keys. */
   readonly frame: Buffer;
   readonly keys: 'different' | 'one';
-  /** Whether each call raises the revision by one. */
+  /** True if each call is a write that increments the store's revision by one. */
   readonly writes: boolean;
-  /** So much is asked at once that a server refuses some of it: only what took effect counts. */
+  /**
+   * True if the load is so high that the server is expected to reject some calls. Only the writes that took effect are
+   * then counted.
+   */
   readonly overload?: boolean;
-  /** In the store when it begins: keys, and the bytes of each value. */
+  /**
+   * The number of keys that the store is filled with before the load starts. `valueBytes` is the size of each value.
+   */
   readonly keyCount: number;
   readonly valueBytes: number;
 }
 
 interface Round {
   readonly seconds: number;
-  /** As fast as answers come unless given; only with it are latencies taken. */
+  /**
+   * The request rate per second. Default: as fast as responses arrive. Latencies are recorded only if a rate is set.
+   */
   readonly rate?: number;
 }
 
 export interface Generator {
-  /** @throws Error when any call failed or did not take effect */
+  /**
+   * Runs one round of load against the leader of the given store.
+   * @throws Error if any call failed or did not take effect
+   */
   load(side: Side, round: Round): Promise<LoadResult>;
 }
 
@@ -49,7 +59,7 @@ export function openGenerator(scope: Teardown, row: UnaryRow): Generator {
   return {
     async load(side, round) {
       writeFileSync(bodyFile, row.frame);
-      // h2load appends.
+      // Delete the previous round's log, because h2load appends to an existing file.
       rmSync(logFile, { force: true });
       const stopRotation = row.keys === 'different' ? rotateKeys(bodyFile, row) : undefined;
       try {
@@ -62,7 +72,10 @@ export function openGenerator(scope: Teardown, row: UnaryRow): Generator {
   };
 }
 
-/** Enough that a rate is offered whatever the answers do, but where one in flight is what the row is about. */
+/**
+ * Returns the per-connection limit on calls in flight for a fixed-rate load. It is ten times the normal limit, so that
+ * slow responses do not reduce the request rate. A benchmark that measures exactly one call in flight keeps that limit.
+ */
 function inFlightAtRate({ connections, inFlight }: LoadShape): number {
   return connections * inFlight === 1 ? 1 : inFlight * 10;
 }
@@ -91,18 +104,23 @@ async function checkedLoad(scope: Teardown, { side, row, bodyFile, ...load }: Ch
   }
   const [least, most] = row.writes ? [result.answered, result.answered + open] : [0, 0];
   if (risen < least || risen > most)
-    throw new Error(`${result.answered} answers, but the revision rose by ${risen} (${least} to ${most} were right)`);
+    throw new Error(
+      `got ${result.answered} responses, but the revision rose by ${risen} (expected ${least} to ${most})`,
+    );
   const bytes = [...bytesBefore, ...(await wholeAnswerBytes(leader, row))];
   const [smallest, largest] = [Math.min(...bytes), Math.max(...bytes)];
   const { answered, dataBytes } = result;
   if (dataBytes < answered * smallest || dataBytes > (answered + open) * largest)
     throw new Error(
-      `${answered} answers of ${smallest} to ${largest} bytes cannot make ${dataBytes} bytes: some were errors`,
+      `${answered} responses of ${smallest} to ${largest} bytes cannot add up to ${dataBytes} bytes, so some must have been errors`,
     );
   return result;
 }
 
-/** Makes the call as the generator does, with its status checked: for the first and the last key, which differ in revisions. */
+/**
+ * Returns the sizes in bytes of successful responses to the benchmark's request, by sending it and checking the gRPC
+ * status. It uses both the first and the last key, because their revisions, and so their response sizes, differ.
+ */
 async function wholeAnswerBytes({ endpoint }: Leader, { path, frame, keys, keyCount }: UnaryRow): Promise<number[]> {
   const connection = await connectLean(endpoint);
   try {

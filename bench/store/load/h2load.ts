@@ -1,9 +1,10 @@
 /**
- * One run of h2load: unary calls over several connections, each with several in flight or at a fixed rate, all with the body
- * of one file. h2load reads that file anew for each request, so whoever rewrites a key in it meanwhile (`key-rotation.ts`)
- * makes it write different keys.
+ * Runs h2load once. It sends unary gRPC calls over several connections, either with a fixed number in flight or at a
+ * fixed rate, and takes the request body from a file. h2load rereads that file for each request, so `key-rotation.ts`
+ * can vary the key by rewriting the file during the run.
  *
- * It only looks at HTTP: whether the calls took effect is checked from outside, by what is returned here and by revisions.
+ * h2load checks only the HTTP status. The caller verifies that the calls took effect, using the counts returned here
+ * and the store's revision.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -13,7 +14,7 @@ import { cpuSecondsOfEnded } from '../../proc.ts';
 
 export interface LoadShape {
   readonly connections: number;
-  /** On each connection, at most. */
+  /** The maximum number of concurrent requests on each connection. */
   readonly inFlight: number;
 }
 
@@ -22,30 +23,36 @@ export interface Load extends LoadShape {
   readonly path: string;
   readonly bodyFile: string;
   readonly seconds: number;
-  /** Requests a second over all connections; as fast as answers come unless given. */
+  /** The total number of requests per second over all connections. Default: as fast as responses arrive. */
   readonly rate?: number;
-  /** The file that gets a line for each request, for the latencies. */
+  /** If set, h2load logs one line per request to this file, from which the latencies are read. */
   readonly logFile?: string;
 }
 
 export interface LoadResult {
   readonly perSecond: number;
-  /** Answered within the time, with HTTP status 200. */
+  /** The number of requests that received an HTTP 200 response before the run ended. */
   readonly answered: number;
-  /** Bytes of bodies, those of unfinished answers at the end included. */
+  /** The total bytes of response bodies received, including responses that were incomplete when the run ended. */
   readonly dataBytes: number;
-  /** Milliseconds of each call, ascending; only with a log file. */
+  /** The latency of each call in milliseconds, in ascending order. Empty unless `logFile` was set. */
   readonly latenciesMs: readonly number[];
-  /** CPU seconds of the generator. */
+  /** The CPU seconds that h2load itself used. */
   readonly generatorCpuSeconds: number;
 }
 
-/** Within these a run took its time: a share of it, the start and end of the process, and a connection's opening. */
+/**
+ * Tolerances for how much longer than requested an h2load run may take: a factor on its duration, a fixed time for the
+ * process to start and exit, and a time for opening each connection.
+ */
 const lateShare = 1.05;
 const startSeconds = 0.5;
 const connectSeconds = 0.001;
 
-/** @throws Error when any request got no answer or another status, with what h2load said */
+/**
+ * Runs h2load with the given load and returns its results.
+ * @throws Error if any request failed or got a non-2xx status; the message includes h2load's output
+ */
 export async function runH2load(scope: Teardown, load: Load): Promise<LoadResult> {
   const { connections, inFlight, seconds, rate, logFile, endpoint, path, bodyFile } = load;
   const duration = `${Math.round(seconds * 1000)}ms`;
@@ -58,7 +65,8 @@ export async function runH2load(scope: Teardown, load: Load): Promise<LoadResult
   const startMs = performance.now();
   const printed = await outputOf(scope, args, seconds);
   const tookSeconds = (performance.now() - startMs) / 1000;
-  // It divides by the time that it was told, not by the time that it took.
+  // Reject a run that took too long. h2load computes its rate from the requested duration, not the actual one, so the
+  // rate would be too high.
   const longestSeconds = seconds * lateShare + startSeconds + connections * connectSeconds;
   if (tookSeconds > longestSeconds) throw new Error(`h2load took ${tookSeconds.toFixed(1)} s instead of ${seconds} s`);
   return {
@@ -68,7 +76,10 @@ export async function runH2load(scope: Teardown, load: Load): Promise<LoadResult
   };
 }
 
-/** h2load waits for ever for a connection that is never answered: after this time beyond its own it is ended. */
+/**
+ * How long after its requested duration h2load is killed. It would otherwise wait forever on a connection that gets no
+ * response.
+ */
 const timeoutMs = 20_000;
 
 async function outputOf(scope: Teardown, args: readonly string[], seconds: number): Promise<string> {
@@ -79,12 +90,15 @@ async function outputOf(scope: Teardown, args: readonly string[], seconds: numbe
   for (const stream of [child.stdout, child.stderr]) stream.on('data', (text) => (printed += String(text)));
   const code = await closed(child);
   clearTimeout(late);
-  if (code === null) throw new Error(`h2load did not end by itself:\n${printed}`);
+  if (code === null) throw new Error(`h2load did not exit in time and was killed:\n${printed}`);
   if (code !== 0) throw new Error(`h2load ended with ${code}:\n${printed}`);
   return printed;
 }
 
-/** @returns the exit code; null when a signal ended it */
+/**
+ * Waits until a child process has exited and its output streams have closed.
+ * @returns the exit code, or null if a signal killed the process
+ */
 async function closed(child: ChildProcess): Promise<number | null> {
   await once(child, 'close');
   return child.exitCode;
@@ -108,7 +122,10 @@ function parse(printed: string): Pick<LoadResult, 'perSecond' | 'answered' | 'da
   return { perSecond, answered, dataBytes };
 }
 
-/** Lines are "start in microseconds, status, microseconds". */
+/**
+ * Reads an h2load log and returns the latencies in milliseconds, in ascending order. Each line has three tab-separated
+ * fields: start time, HTTP status and duration, with times in microseconds.
+ */
 function latenciesIn(logFile: string): readonly number[] {
   const lines = readFileSync(logFile, 'latin1').trimEnd().split('\n');
   const latencies = lines.map((line) => Number(line.slice(line.lastIndexOf('\t') + 1)) / 1000);

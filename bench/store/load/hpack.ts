@@ -1,7 +1,8 @@
 /**
- * As much of HPACK (RFC 7541) as the lean client needs: it sends a handful of headers, and of what it gets only whether
- * `grpc-status` is 0 matters. Names and values are compared as they come, plain or Huffman-coded, so nothing is decoded. The
- * peer's table is followed by counting: an index counts back from the newest entry, whatever has been evicted since.
+ * Implements the small part of HPACK (RFC 7541) that the benchmark client in `lean-client.ts` needs. The client sends
+ * only a few headers, and from a response it only needs to know whether `grpc-status` is 0. Names and values are
+ * compared in their wire form, plain or Huffman-coded, so nothing is decoded. Evictions from the server's dynamic table
+ * are not tracked, because an index counts back from the newest entry and is not affected by them.
  */
 
 const staticEntries = 61;
@@ -26,13 +27,19 @@ interface Text {
 const isIn = ({ huffman, bytes }: Text, forms: { plain: string; huffman: string }): boolean =>
   bytes === (huffman ? forms.huffman : forms.plain);
 
-/** Reads the status out of the header blocks of one connection, in the order in which they came. */
+/**
+ * Extracts `grpc-status` from the HPACK header blocks of one connection. Blocks must be passed in the order in which
+ * they arrived.
+ */
 export class StatusReader {
   readonly #table: Entry[] = [];
   #block: Buffer = Buffer.alloc(0);
   #at = 0;
 
-  /** @returns whether the status is 0; undefined when the block has none */
+  /**
+   * Reads one header block.
+   * @returns true if `grpc-status` is 0, false if it has another value, and undefined if the block has no `grpc-status`
+   */
   read(block: Buffer): boolean | undefined {
     this.#block = block;
     this.#at = 0;
@@ -82,11 +89,17 @@ export class StatusReader {
   }
 }
 
-/** Header blocks of gRPC requests on one connection; what was sent once is sent as an index. */
+/**
+ * Encodes the HPACK header blocks of gRPC requests on one connection. A header that has been sent before is encoded as
+ * an index into the dynamic table.
+ */
 export class RequestHeaders {
   readonly #authority: string;
   readonly #sent: string[] = [];
-  /** Blocks that are all indexes, until another entry moves these. */
+  /**
+   * A cache, by request path, of header blocks that consist only of indexes. It is cleared whenever an entry is added
+   * to the dynamic table, because that shifts the indexes.
+   */
   readonly #blocks = new Map<string, Buffer>();
 
   constructor(authority: string) {
@@ -114,7 +127,10 @@ export class RequestHeaders {
     ]);
   }
 
-  /** @param name its index in the static table, or the name itself */
+  /**
+   * Encodes one header field: as a dynamic table index if it was sent before, and otherwise as a literal.
+   * @param name the header name, or its index in the HPACK static table
+   */
   #field(name: number | string, value: string): Buffer {
     const key = `${name}\n${value}`;
     const at = this.#sent.indexOf(key);

@@ -1,30 +1,36 @@
-/** Rewrites the key in a request's file all the time, so that a generator which reads the file each time sends different keys. */
+/**
+ * Continuously rewrites the key inside a request body file, so that h2load, which rereads the file for each request,
+ * sends different keys.
+ */
 import { closeSync, openSync, writeSync } from 'node:fs';
 import { findKeyOffsets } from './messages.ts';
 
-/** Keys of all loads: `bench/k/` and six digits. */
+/** The prefix of the keys that the loads use. Each key is this prefix followed by six digits. */
 export const keyPrefix = 'bench/k/';
 export const keyPrefixEnd = 'bench/k0';
-/** How many there are unless a row says otherwise. */
+/** The default number of distinct keys in a load. */
 export const keySpace = 10_000;
 
 export function keyAt(index: number): string {
   return `${keyPrefix}${String(index).padStart(6, '0')}`;
 }
 
-/** Steps by a prime, so that all keys have their turn and neighbours are apart. */
+/**
+ * The step from one key index to the next. It is a prime, so that every key is visited and consecutive keys are far
+ * apart.
+ */
 const stride = 7_919;
 const periodMs = 1;
 
 interface Rotation {
-  /** The file's content; holds `keyAt(0)`. */
+  /** The content of the request file: a gRPC frame that contains the key `keyAt(0)`. */
   readonly frame: Buffer;
   readonly keyCount: number;
 }
 
 /**
- * From now on changes the key in the file, in place.
- * @returns what ends it
+ * Starts overwriting the key in the file, in place, with a different key every `periodMs`.
+ * @returns a function that stops the rotation
  */
 export function rotateKeys(file: string, { frame, keyCount }: Rotation): () => void {
   const offsets = findKeyOffsets(frame, keyAt(0)).map((offset) => offset + keyPrefix.length);

@@ -1,9 +1,10 @@
 /**
- * A gRPC client that costs next to nothing: HTTP/2 frames by hand on a raw socket, for the loads that h2load cannot make
- * (a new key each request, streams, a mix) and for what must be taken at a high rate. Complete only towards the two servers
- * that it measures, and strict: whatever it does not expect ends the connection with an error, and each call with it.
+ * A gRPC client with very low CPU overhead, which writes HTTP/2 frames directly to a TCP socket. It is used for loads
+ * that h2load cannot generate (a new key per request, streams, mixed requests) and for receiving messages at a high
+ * rate. It implements only what is needed to talk to Flotilla's store and etcd. Anything unexpected closes the
+ * connection and fails all its calls.
  *
- * What is sent within a turn of the event loop leaves as one write.
+ * All frames queued during one event loop iteration are sent in a single socket write.
  */
 import { once } from 'node:events';
 import net from 'node:net';
@@ -14,7 +15,10 @@ const flag = { endStream: 1, ack: 1, endHeaders: 4, padded: 8 } as const;
 const initialWindowSetting = 4;
 const defaultWindow = 65_535;
 const ownWindow = 2 ** 31 - 1;
-/** Received bytes are given back to the peer's window in pieces of this size. */
+/**
+ * The number of received bytes after which the client sends a WINDOW_UPDATE to replenish the server's flow-control
+ * window.
+ */
 const windowPiece = 2 ** 28;
 const maxFrameBytes = 16_384;
 const headBytes = 9;
@@ -22,9 +26,9 @@ const grpcHeadBytes = 5;
 const firstOutputBytes = 65_536;
 
 export interface StreamEvents {
-  /** @param message valid only during the call */
+  /** Called for each response message. The buffer is valid only until the callback returns. */
   readonly message: (message: Buffer) => void;
-  /** @param ok whether the status was 0 */
+  /** Called when the stream ends. `ok` is true if the gRPC status was 0 (OK). */
   readonly end: (ok: boolean) => void;
 }
 
@@ -34,21 +38,27 @@ interface Stream {
   unsent: Buffer[];
   unsentEnd: boolean;
   receivedBytes: number;
-  /** The beginning of a message, as it came. */
+  /** The chunks received so far of a gRPC message that is not yet complete. */
   partial: Buffer[];
   partialBytes: number;
 }
 
 export interface LeanConnection {
-  /** Opens a stream with its first message. @param end whether that is all that it will send */
+  /**
+   * Opens a stream, sends its first message, and returns the stream ID.
+   * @param end true if this is the only message, which half-closes the stream
+   */
   open(path: string, request: Buffer, events: StreamEvents, end: boolean): number;
   send(stream: number, request: Buffer): void;
-  /** Resets the stream: no more events. */
+  /** Cancels the stream by sending RST_STREAM. Its callbacks are not called again. */
   cancel(stream: number): void;
   close(): void;
 }
 
-/** @param endpoint `host:port` */
+/**
+ * Opens a plain-text HTTP/2 connection to a gRPC server.
+ * @param endpoint the server's `host:port`
+ */
 export async function connectLean(endpoint: string): Promise<LeanConnection> {
   const [host = '', port = ''] = endpoint.split(':');
   const socket = net.connect({ host, port: Number(port), noDelay: true });
@@ -61,7 +71,10 @@ export async function connectLean(endpoint: string): Promise<LeanConnection> {
   return new Connection(socket, endpoint);
 }
 
-/** One call. @returns the answer's message, a copy */
+/**
+ * Makes one unary gRPC call.
+ * @returns a copy of the response message
+ */
 export async function callLean(connection: LeanConnection, path: string, request: Buffer): Promise<Buffer> {
   const { promise, resolve, reject } = deferred<Buffer>();
   let answer: Buffer | undefined;
@@ -156,7 +169,8 @@ class Connection implements LeanConnection {
 
   #end(): void {
     this.#closed = true;
-    // Those that are opened meanwhile end by themselves.
+    // Iterate over a copy of the stream IDs, because `end` callbacks may open new streams. On a closed connection,
+    // `open` fails those streams itself.
     const open = Array.from(this.#streams.keys());
     for (const id of open) this.#finish(id, false);
   }
@@ -167,7 +181,7 @@ class Connection implements LeanConnection {
     stream?.events.end(ok);
   }
 
-  /** Sends as much as the peer's windows allow. */
+  /** Sends as much of the stream's queued data as the server's flow-control windows allow. */
   #pump(id: number, stream: Stream): void {
     for (let next = stream.unsent[0]; next; next = stream.unsent[0]) {
       const capacity = Math.min(this.#sendWindow, stream.sendWindow, maxFrameBytes);
@@ -197,7 +211,10 @@ class Connection implements LeanConnection {
     this.#outputBytes += headBytes + payload.length;
   }
 
-  /** For bytes that are written at once: they leave at the end of the turn. */
+  /**
+   * Ensures that the output buffer has room for `bytes` more bytes, which the caller must write immediately. It also
+   * schedules a flush for the end of this event loop iteration.
+   */
   #makeRoom(bytes: number): void {
     if (this.#outputBytes === 0) setImmediate(() => this.#flush());
     if (this.#output.length - this.#outputBytes >= bytes) return;
@@ -208,7 +225,7 @@ class Connection implements LeanConnection {
 
   #flush(): void {
     const bytes = this.#output.subarray(0, this.#outputBytes);
-    // The socket may keep these for later.
+    // Allocate a new output buffer, because the socket may still hold a reference to the old one after `write` returns.
     this.#output = Buffer.allocUnsafe(firstOutputBytes);
     this.#outputBytes = 0;
     if (!this.#socket.destroyed) this.#socket.write(bytes);
@@ -233,7 +250,7 @@ class Connection implements LeanConnection {
     this.#rest = bytes.subarray(at);
   }
 
-  /** @param bytes holds the frame at `[at, end)` */
+  /** Handles one received HTTP/2 frame, which occupies the range `[at, end)` of `bytes`. */
   #onFrame(bytes: Buffer, at: number, end: number): void {
     const flags = bytes[at + 4] ?? 0;
     const stream = bytes.readUInt32BE(at + 5);
@@ -256,7 +273,8 @@ class Connection implements LeanConnection {
       case frame.windowUpdate:
         return this.#onWindow(stream, bytes.readUInt32BE(start));
       default:
-        // GOAWAY, or a block of headers in pieces: neither belongs to a measurement.
+        // Close the connection on any other frame type, such as GOAWAY or CONTINUATION. Neither should occur during a
+        // valid measurement.
         return this.close();
     }
   }
@@ -324,7 +342,10 @@ class Connection implements LeanConnection {
   }
 }
 
-/** Bytes from which on more is known of a message that has begun. */
+/**
+ * Returns how many bytes of an incomplete message must be buffered before it is worth parsing again. That is the full
+ * message size once its length prefix is available.
+ */
 function partialNeeds({ partial, partialBytes }: Stream): number {
   const [first] = partial;
   if (first && first.length >= grpcHeadBytes) return grpcHeadBytes + first.readUInt32BE(1);

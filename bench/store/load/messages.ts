@@ -1,6 +1,7 @@
 /**
- * The few etcd messages that the generators send and read, written by hand: the generators patch keys into ready bytes, and
- * read as little of an answer as proves it. A frame here is gRPC's: a flag, the length, the message.
+ * Hand-written encoding and decoding of the few etcd protobuf messages that the load generators use. This lets the
+ * generators patch keys into pre-encoded bytes and parse only as much of a response as they need to verify it. "Frame"
+ * here means a gRPC frame: a compression flag, a length and the message.
  */
 
 const varintOf = (value: number): readonly number[] => {
@@ -18,7 +19,7 @@ function varintField(field: number, value: number): Buffer {
   return Buffer.from([...varintOf(field * 8), ...varintOf(value)]);
 }
 
-/** One uncompressed gRPC message. */
+/** Concatenates the parts and wraps them in an uncompressed gRPC frame. */
 function framed(...parts: readonly Buffer[]): Buffer {
   const message = Buffer.concat(parts);
   const head = Buffer.alloc(5);
@@ -73,12 +74,15 @@ export function rangeFrame({ key, rangeEnd, revision, ...flags }: RangeOf): Buff
   );
 }
 
-/** Answered once what the compaction dropped is gone from the disk too. */
+/**
+ * Encodes a physical compaction request. The server responds only after the compacted revisions have been removed from
+ * disk.
+ */
 export function compactFrame(revision: number): Buffer {
   return framed(varintField(1, revision), varintField(2, 1));
 }
 
-/** If the key's create revision is above 0, that is, if it exists, put it. */
+/** Encodes a transaction that puts the key only if it already exists, that is, if its create revision is above 0. */
 export function putExistingFrame(pair: Pair): Buffer {
   const [greater, createRevision] = [1, 1];
   const compare = [varintField(1, greater), varintField(2, createRevision), bytesField(3, Buffer.from(pair.key))];
@@ -86,12 +90,12 @@ export function putExistingFrame(pair: Pair): Buffer {
   return framed(bytesField(1, Buffer.concat([...compare, varintField(5, 0)])), bytesField(2, requestPut));
 }
 
-/** All of them, unconditionally. */
+/** Encodes a transaction that puts all the key-value pairs unconditionally. */
 export function putAllFrame(pairs: readonly Pair[]): Buffer {
   return framed(...pairs.map((pair) => bytesField(2, bytesField(2, putOf(pair)))));
 }
 
-/** A watch of `[key, rangeEnd)` from now on. */
+/** Encodes a request to watch the key range `[key, rangeEnd)` from the current revision. */
 export function watchFrame(key: string, rangeEnd: string): Buffer {
   return framed(bytesField(1, Buffer.concat([bytesField(1, Buffer.from(key)), bytesField(2, Buffer.from(rangeEnd))])));
 }
@@ -122,12 +126,17 @@ export function findKeyOffsets(frame: Buffer, key: string): readonly number[] {
   return offsets;
 }
 
-/** Reads fields one after the other. Numbers above 2^53 lose their lowest bits: ids are only compared with themselves. */
+/**
+ * Reads the fields of a protobuf message sequentially. Varints above 2^53 lose their lowest bits, which is acceptable
+ * because such values are IDs that are only compared for equality.
+ */
 export class FieldReader {
   field = 0;
-  /** The value of a varint field. */
+  /** The value of the current field, if it is a varint. */
   value = 0;
-  /** The place of a field of bytes: `[start, end)`. */
+  /**
+   * The start offset of the current field, if it is length-delimited. Its bytes are at `[start, end)` in the buffer.
+   */
   start = 0;
   end = 0;
 
@@ -142,7 +151,10 @@ export class FieldReader {
     return this;
   }
 
-  /** @returns whether there was another field */
+  /**
+   * Advances to the next field of the message.
+   * @returns false if there are no more fields
+   */
   next(): boolean {
     if (this.#at >= this.#limit) return false;
     const tag = this.#varint();
@@ -153,7 +165,7 @@ export class FieldReader {
       const length = this.#varint();
       this.start = this.#at;
       this.end = this.#at += length;
-    } else throw new Error(`a field of wire type ${type}`);
+    } else throw new Error(`unsupported protobuf wire type ${type}`);
     return true;
   }
 
@@ -171,12 +183,12 @@ export class FieldReader {
 
 const outer = new FieldReader();
 
-/** A request of which no field is set. */
+/** Encodes a request message with no fields set. */
 export function emptyFrame(): Buffer {
   return framed();
 }
 
-/** Whether the answer to a status names a leader. */
+/** Returns true if an encoded etcd StatusResponse has a nonzero leader ID. */
 export function hasLeader(status: Buffer): boolean {
   outer.reset(status, 0, status.length);
   while (outer.next()) if (outer.field === 4) return outer.value !== 0;

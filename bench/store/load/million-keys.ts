@@ -1,4 +1,7 @@
-/** A million keys of 256 B, loaded through the leader in transactions of 100 puts, 16 in flight. */
+/**
+ * Loads a million keys with 256-byte values into a store. They are sent to the leader in transactions of 100 puts, with
+ * 16 transactions in flight.
+ */
 import { callLean, connectLean } from './lean-client.ts';
 import { paths, putAllFrame } from './messages.ts';
 import { generateValue } from './preload.ts';
@@ -6,7 +9,7 @@ import { type Side, findLeader, readStoreRevision } from '../sides.ts';
 
 export const keyCount = 1_000_000;
 export const valueBytes = 256;
-/** All of them lie in `[prefix, prefixEnd)`. */
+/** The common prefix of the million keys. They are all in the range `[prefix, prefixEnd)`. */
 export const prefix = 'bench/million/';
 export const prefixEnd = 'bench/million0';
 const keysInTxn = 100;
@@ -18,8 +21,8 @@ export function millionKey(index: number): string {
 }
 
 /**
- * Puts all of them, for the first time or again.
- * @returns keys a second
+ * Writes all million keys, overwriting them if they already exist.
+ * @returns the throughput in keys per second
  */
 export async function loadMillion(side: Side): Promise<number> {
   const { endpoint } = await findLeader(side);

@@ -1,14 +1,20 @@
-/** Fills the store before a load: all keys of the load, with values of one size. */
+/** Preloads the store before a benchmark with all the keys that the load will use. All values have the same size. */
 import { keyAt } from './key-rotation.ts';
 import { callLean, connectLean } from './lean-client.ts';
 import { paths, putAllFrame } from './messages.ts';
 import type { Leader } from '../sides.ts';
 
-/** As many operations as one transaction may have, less some. */
+/**
+ * The maximum number of puts per transaction, chosen to be somewhat below the server's limit on operations in a
+ * transaction.
+ */
 const keysInTxn = 100;
 const inFlight = 8;
 
-/** Not zeros and not one letter: a value that compresses like a value. */
+/**
+ * Returns a deterministic pseudo-random value of the given size. Zeros or a repeated letter would compress
+ * unrealistically well.
+ */
 export function generateValue(bytes: number): Buffer {
   const value = Buffer.alloc(bytes);
   for (let i = 0, state = 1; i < bytes; i++) {

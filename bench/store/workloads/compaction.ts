@@ -1,11 +1,11 @@
 /**
- * Measures how a compaction slows clients down: puts and linearizable reads of single keys at a fixed rate, at rest and while
- * a compaction of 200,000 superseded versions runs, in the same round. The figures are the 99th percentiles during compactions
- * divided by those at rest.
+ * Measures how much a compaction slows down clients. Single-key puts and linearizable reads run at a fixed rate, first
+ * without a compaction and then during a compaction of 200,000 superseded versions, in the same round. The result is
+ * the p99 latency during compactions divided by the p99 latency without.
  *
- * Each round: 20,000 keys of 256 B are written ten times over, load at rest, then a compaction (`physical`, so that its answer is its
- * end) under the same load; again until there are enough latencies under compactions. A latency runs from the moment at which
- * the call was due.
+ * Each round writes 20,000 keys of 256 B ten times, runs the baseline load, and then runs a compaction under the same
+ * load. The compaction is `physical`, so its response marks its end. This repeats until enough latencies have been
+ * sampled during compactions. Latency is measured from the time at which a call was scheduled to be sent.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Teardown } from '#e2e/support/cluster.js';
@@ -20,9 +20,9 @@ import { inFreshRounds, percentile } from '../rounds.ts';
 const keyCount = 20_000;
 const versions = 10;
 const valueBytes = 256;
-/** Calls of each kind: far fewer than either side can do. */
+/** The rate of puts, and also of reads, in the steady load. It is far below the capacity of both stores. */
 const callsPerSecond = 400;
-/** Latencies of each kind that a 99th percentile is taken of, at least. */
+/** The minimum number of put latencies, and of read latencies, to collect before computing a 99th percentile. */
 const enoughLatencies = 800;
 const settleMs = 1_500;
 const compactionTimeoutMs = 60_000;
@@ -31,7 +31,10 @@ const value = generateValue(valueBytes);
 const kinds = ['puts', 'reads'] as const;
 type Latencies = Record<(typeof kinds)[number], number[]>;
 
-/** Calls at a fixed rate until told to end; all have been answered then. */
+/**
+ * Sends puts and reads at a fixed rate and records their latencies. `end()` stops sending and waits for all outstanding
+ * responses.
+ */
 class SteadyLoad {
   readonly #connection: LeanConnection;
   readonly #latencies: Latencies = { puts: [], reads: [] };

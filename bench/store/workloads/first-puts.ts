@@ -1,6 +1,6 @@
 /**
- * The first puts after a start, one at a time: what a test, a script or a fresh deployment sees. Members of ours run code then that
- * V8 has not optimised yet.
+ * Measures the first sequential puts after a store has started, which is the performance that a test, a script or a new
+ * deployment sees. At that point V8 has not yet optimized the code of Flotilla's members.
  */
 import { withScope } from '#e2e/support/scope.js';
 import { keyAt } from '../load/key-rotation.ts';

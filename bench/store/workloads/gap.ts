@@ -1,4 +1,7 @@
-/** The gap in acknowledged writes when the leader goes, as `failover.ts` takes it: three members each, in alternating rounds. */
+/**
+ * Measures how long writes stall when the store's leader is killed or stopped, using the method of `failover.ts`.
+ * Three-member Flotilla and etcd stores are measured in alternating rounds.
+ */
 import { type Subject, strikeInRounds } from '../../failover.ts';
 import { startMembers } from '../../members.ts';
 import { withScope } from '#e2e/support/scope.js';
@@ -6,7 +9,10 @@ import type { SideName, StoreBenchmark, StoreRow } from '../row.ts';
 import { sideNames } from '../sides.ts';
 
 const of = 'three members';
-/** Elections are a matter of chance: twice as many as of the loads. */
+/**
+ * The number of leader failures per requested run. Election times are random, so this benchmark takes twice as many
+ * samples as the throughput benchmarks.
+ */
 const strikesPerRun = 2;
 
 export const benchmark: StoreBenchmark = {

@@ -1,7 +1,8 @@
 /**
- * Lease keep-alives of 100 leases over 10 connections, one renewal in flight for each, the next as soon as the last is answered: on a
- * stream for each lease, and, as clients do that renew now and then, on a stream for each renewal, also through a follower. Each answer
- * must give the lease a time to live, and belong to the lease that was asked for.
+ * Measures lease keep-alive throughput for 100 leases over 10 connections. Each lease has one renewal in flight, and
+ * the next is sent as soon as the response arrives. There are three variants: one long-lived stream per lease; a new
+ * stream per renewal, as clients that renew only occasionally do; and a new stream per renewal through a follower. Each
+ * response must have the requested lease ID and a positive TTL.
  */
 import { withScope } from '#e2e/support/scope.js';
 import { type LeanConnection, connectLean } from '../load/lean-client.ts';
@@ -12,7 +13,7 @@ import { type Sample, inRounds } from '../rounds.ts';
 
 const connectionCount = 10;
 const streamsOnEach = 10;
-/** Longer than any measurement. */
+/** The TTL of the leases. It is longer than the whole benchmark, so that no lease expires. */
 const ttlSeconds = 3_600;
 const warmUpSeconds = 1.5;
 
@@ -34,7 +35,10 @@ function renewalIn(message: Buffer): Renewal {
   return { id, ttlSeconds: ttl };
 }
 
-/** As the reader reads it: above 2^53 it rounds, always alike. */
+/**
+ * Returns the lease ID of a keep-alive request, decoded by the same `FieldReader` as the responses. IDs above 2^53 are
+ * thus rounded identically and can be compared.
+ */
 function idIn(request: Buffer): number {
   const grpcHead = 5;
   reader.reset(request, grpcHead, request.length);

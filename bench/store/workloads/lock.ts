@@ -1,6 +1,6 @@
 /**
- * Transactions under the lock service, one client: it takes a lock, reads a key, puts it if it is still there, and lets the lock go.
- * Four calls, each of which waits for the one before.
+ * Benchmarks transactions under the lock service with a single client. Each transaction is four sequential calls:
+ * acquire a lock, read a key, put the key if it still exists, and release the lock.
  */
 import { withScope } from '#e2e/support/scope.js';
 import { keyAt } from '../load/key-rotation.ts';
@@ -19,13 +19,19 @@ import type { StoreBenchmark } from '../row.ts';
 import { type Side, findLeader, readStoreRevision, startSides } from '../sides.ts';
 import { type Sample, inRounds } from '../rounds.ts';
 
-/** Not the beginning of a key: whatever lies below the name stands in the lock's line. */
+/**
+ * The name of the lock. It must not be a prefix of any benchmark key, because the lock service treats every key under
+ * the name as a waiter for the lock.
+ */
 const lockName = 'lock';
 const pair = { key: keyAt(0), value: generateValue(256) };
-/** Longer than any measurement. */
+/** The TTL of the lock's lease. It is longer than the whole benchmark, so that the lease does not expire. */
 const ttlSeconds = 3_600;
 const warmUpSeconds = 6;
-/** Each takes the lock's key, the key itself, and the lock's key away again. */
+/**
+ * The number of revisions that one transaction adds: it creates the lock key, puts the data key, and deletes the lock
+ * key.
+ */
 const revisionsEach = 3;
 
 function lockKeyIn(answer: Buffer): Buffer {

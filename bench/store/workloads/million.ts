@@ -1,9 +1,10 @@
 /**
- * A million keys of 256 B: loaded through the leader in transactions of 100 puts, 16 in flight; then the memory of the leader;
- * then a follower is told to stop and started again, and the clock runs from its spawn until it serves.
+ * Benchmarks a store with a million keys of 256 B. It loads the keys through the leader, in transactions of 100 puts
+ * with 16 in flight, and then reads the leader's memory use. Finally it stops a follower with SIGTERM, restarts it, and
+ * measures the time from its spawn until it serves.
  *
- * Checked: each transaction was answered with status 0 and raised the revision by one, and all keys are there, also through
- * the member that was started again.
+ * It verifies that each transaction succeeded and incremented the revision by one, and that all keys can be counted,
+ * also through the restarted follower.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { createEtcdClient } from '@flotilla/etcd-client';
@@ -16,7 +17,10 @@ import { type Commands, type Side, findLeader, startSide } from '../sides.ts';
 import { inFreshRounds, meteredRound } from '../rounds.ts';
 import type { Usage } from '../usage.ts';
 
-/** Until the memory is read: garbage of the load is collected when it pleases the runtime. */
+/**
+ * How long to wait after loading the keys before reading memory use, because the runtime collects the load's garbage at
+ * an unpredictable time.
+ */
 const settleMs = 3_000;
 const countTimeoutMs = 60_000;
 

@@ -1,7 +1,7 @@
 /**
- * 80 % linearizable reads and 20 % puts of different keys, 100 in flight: ten connections of ten, spread over all members. By
- * the lean client, because h2load cannot mix calls. Each answer is checked: its status, and that it holds a message; and the
- * revision must have risen by the number of puts.
+ * Benchmarks a mix of 80 % linearizable reads and 20 % puts on varying keys, with 100 calls in flight: ten on each of
+ * ten connections, spread over all members. It uses `lean-client.ts` because h2load cannot mix request types. Every
+ * response must have status OK and contain a message, and the revision must rise by the number of puts.
  */
 import type { Teardown } from '#e2e/support/cluster.js';
 import { withScope } from '#e2e/support/scope.js';
@@ -17,13 +17,13 @@ const name = 'mixed 80 % reads, 20 % puts, all members';
 const connectionCount = 10;
 const inFlight = 10;
 const valueBytes = 256;
-/** One call in this many is a put. */
+/** Every `putEvery`-th call is a put. The other calls are reads. */
 const putEvery = 5;
 const stride = 7_919;
 const warmUpSeconds = 1.5;
 const paceMs = 10;
 
-/** A request with another key each time. */
+/** A pre-encoded request. For each call, different key digits are written into a copy of `frame` at `offset`. */
 interface Template {
   readonly path: string;
   readonly frame: Buffer;
@@ -37,13 +37,13 @@ function templateOf(path: string, frame: Buffer): Template {
 const put = templateOf(paths.put, putFrame({ key: keyAt(0), value: generateValue(valueBytes) }));
 const range = templateOf(paths.range, rangeFrame({ key: keyAt(0) }));
 
-/** Sends calls and counts what comes of them. */
+/** Sends the mixed reads and puts, and records their successes, failures and latencies. */
 class MixedLoad {
   calls = 0;
   puts = 0;
   answered = 0;
   failed = 0;
-  /** Seconds until the answers, of calls that were begun within the measured time. */
+  /** The latency in milliseconds of each call that was started during the measured time. */
   readonly latenciesMs: number[] = [];
 
   call(connection: LeanConnection, onEnd: () => void): void {
@@ -64,7 +64,10 @@ class MixedLoad {
   }
 }
 
-/** Keeps as many calls in flight as the row has, for so long. @returns answers within the time */
+/**
+ * Keeps `inFlight` calls in flight on each connection for `seconds`.
+ * @returns the number of successful responses received within that time
+ */
 async function runFreely(load: MixedLoad, connections: readonly LeanConnection[], seconds: number): Promise<number> {
   let over = false;
   let open = 0;
@@ -74,7 +77,7 @@ async function runFreely(load: MixedLoad, connections: readonly LeanConnection[]
       open++;
       load.call(connection, () => {
         open--;
-        // After a failure the round is void.
+        // Stop sending after the first failure, because a failure invalidates the round.
         if (!over && load.failed === 0) return next(connection);
         if (open > 0) return;
         clearTimeout(end);
@@ -91,7 +94,10 @@ async function runFreely(load: MixedLoad, connections: readonly LeanConnection[]
   return answeredInTime;
 }
 
-/** Offers calls at a rate for so long, in the same rhythm as h2load. @returns answers within the time */
+/**
+ * Sends calls at a fixed rate for `seconds`, in bursts at the same interval that h2load uses.
+ * @returns the number of successful responses received within that time
+ */
 async function runAtRate(
   load: MixedLoad,
   connections: readonly LeanConnection[],

@@ -1,10 +1,16 @@
-/** From the spawn of three members in empty directories until each of them serves. Default flags on both sides. */
+/**
+ * Measures the time from spawning three store members in empty directories until all of them serve requests. Flotilla
+ * and etcd both run with default settings.
+ */
 import { spawnMembers } from '../../members.ts';
 import type { StoreBenchmark } from '../row.ts';
 import { untilServes } from '../serving.ts';
 import { inFreshRounds } from '../rounds.ts';
 
-/** It takes a cluster of etcd a quarter of a second or more than a second, by the chance of its election time-outs. */
+/**
+ * The number of starts per requested run. Extra samples are needed because etcd's randomized election timeouts make its
+ * startup vary from a quarter of a second to over a second.
+ */
 const startsPerRun = 3;
 
 export const benchmark: StoreBenchmark = {

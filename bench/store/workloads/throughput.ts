@@ -1,6 +1,7 @@
 /**
- * The two rows of a load of calls: throughput first, then the p99 latency of the same calls at 70 % of what etcd reached, the
- * same rate offered to both. A side that falls behind the rate is said to: its latency is of fewer calls than were asked for.
+ * Measures a load in two steps, which yield two result rows. The first is maximum throughput. The second is p99 latency
+ * at a fixed rate, the same for both stores: 70 % of etcd's throughput. If a store does not sustain that rate, the
+ * report says so, because its latency was then measured under a lighter load.
  */
 import { summarizeSamples } from '../../statistics.ts';
 import type { StoreRow } from '../row.ts';
@@ -10,19 +11,25 @@ import { type RoundsOfBoth, inRounds, percentile } from '../rounds.ts';
 /** The result of one round of calls. */
 export interface Driven {
   readonly perSecond: number;
-  /** Milliseconds of each call, ascending; needed only at a rate. */
+  /** The latency of each call in milliseconds, in ascending order. Required only for fixed-rate rounds. */
   readonly latenciesMs: readonly number[];
   readonly generatorCpuSeconds: number;
 }
 
 export interface Driving extends RoundsOfBoth {
   readonly name: string;
-  /** One round, checked: as fast as answers come, or at a rate. */
+  /**
+   * Runs and validates one round against a store: at `rate` calls per second if given, and otherwise as fast as
+   * responses arrive.
+   */
   readonly drive: (side: Side, rate?: number) => Promise<Driven>;
 }
 
 const offeredShare = 0.7;
-/** Less of the offered rate than this was not a measurement at that rate. */
+/**
+ * The fraction of the offered request rate that a store must achieve for a round to count as having sustained that
+ * rate.
+ */
 const keptShare = 0.97;
 
 export async function throughputThenLatency({ name, drive, ...rounds }: Driving): Promise<readonly StoreRow[]> {

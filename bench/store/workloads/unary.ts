@@ -1,4 +1,6 @@
-/** The rows of unary calls that h2load drives, all towards the leader, with 10,000 keys in the store. */
+/**
+ * Runs the benchmarks of unary gRPC calls. h2load sends all calls to the leader of a store that contains 10,000 keys.
+ */
 import type { Teardown } from '#e2e/support/cluster.js';
 import { withScope } from '#e2e/support/scope.js';
 import { type UnaryRow, openGenerator } from '../load/generator.ts';
@@ -7,11 +9,19 @@ import type { StoreBenchmark, StoreContext, StoreRow } from '../row.ts';
 import { findLeader, startSides } from '../sides.ts';
 import { throughputThenLatency } from './throughput.ts';
 
-/** Until V8 has compiled what a member does for a call. */
+/**
+ * The duration of the unmeasured warm-up load. It is long enough for V8 to compile the member's request handling code.
+ */
 export const warmUpSeconds = 6;
-/** When calls come one at a time: what happens seldom, as a heartbeat, is compiled until then, beside the calls. */
+/**
+ * The longer warm-up for benchmarks with one call in flight. In those, V8 keeps compiling rarely run code, such as
+ * heartbeats, for about this long, which would disturb the measurement.
+ */
 const warmUpSecondsOfOne = 25;
-/** Then it is a matter of chance which processor wakes for what: medians of five rounds are a tenth apart. */
+/**
+ * The number of rounds per requested run for benchmarks with one call in flight. Their results depend on which CPU core
+ * happens to wake up for each step, so medians of only five rounds differ by about 10 %.
+ */
 const roundsOfOnePerRun = 3;
 
 export function unaryBenchmark(rows: readonly UnaryRow[]): StoreBenchmark {

@@ -1,11 +1,11 @@
 /**
- * 1,000 watches on one prefix, in 10 streams and in 1,000 streams, over 10 connections to the leader. Two rows each: events
- * delivered a second while one writer writes as fast as the deliveries let it, and the latency of events, from the sending of
- * the put to its arrival at each watch, at a modest fixed rate of puts.
+ * Benchmarks 1,000 watches on one prefix, both in 10 streams and in 1,000 streams, over 10 connections to the leader.
+ * For each layout it measures events delivered per second while one writer writes as fast as delivery allows. It also
+ * measures event latency, from sending a put to its arrival at each watch, at a low fixed rate of puts.
  *
- * The writer keeps a few puts whose events have not all arrived: more would only fill the servers' buffers, which end in the
- * catching-up of slow watches and not in more events. It is the only writer, so each watch must get the revisions one by one;
- * a gap, a repetition or a missing event rejects the round.
+ * The writer stays only a few puts ahead of event delivery. More would just fill the servers' buffers and turn the
+ * watches into slow, unsynced ones, without increasing throughput. Since there is only one writer, each watch must see
+ * consecutive revisions; a gap, a duplicate or a missing event invalidates the round.
  */
 import { errorMessageOf } from '@flotilla/base';
 import type { Teardown } from '#e2e/support/cluster.js';
@@ -23,7 +23,10 @@ const connectionCount = 10;
 const valueBytes = 256;
 const putsAhead = 16;
 const modestPutsPerSecond = 20;
-/** Long enough for 200 puts: with fewer, a p99 is the latency of the one put that fared worst. */
+/**
+ * The minimum duration of a latency round. It allows for 200 puts; with fewer, the p99 would just be the latency of the
+ * single slowest put.
+ */
 const modestSeconds = 10;
 const warmUpSeconds = 2;
 
@@ -36,21 +39,21 @@ const message = new FieldReader();
 const event = new FieldReader();
 const keyValue = new FieldReader();
 
-/** The decimal digits at `[start, end)`. */
+/** Parses the ASCII decimal digits in the range `[start, end)` of `bytes` as a number. */
 function numberAt(bytes: Buffer, start: number, end: number): number {
   let value = 0;
   for (let at = start; at < end; at++) value = value * 10 + (bytes[at] ?? 0) - 0x30;
   return value;
 }
 
-/** Watches of one round, and what has come on them. */
+/** Opens the watches of one round, counts their events, and checks that each watch sees consecutive revisions. */
 class Watches {
   created = 0;
   delivered = 0;
   fault: string | undefined;
-  /** Called for each event, with the number of its key. */
+  /** Called for each watch event with the numeric suffix of the event's key. */
   onEvent: (key: number) => void = () => undefined;
-  /** Called when something came. */
+  /** Called after each watch response has been processed, and when a watch fails. */
   onProgress: () => void = () => undefined;
 
   /** The last revision that each watch has seen. */
@@ -61,7 +64,9 @@ class Watches {
     this.#seen.fill(revision);
   }
 
-  /** Opens a stream with so many watches, the first of them being number `from` of all. */
+  /**
+   * Opens one watch stream with `count` watches. `from` is the index of its first watch among all watches of the round.
+   */
   open(connection: LeanConnection, { from, count }: { readonly from: number; readonly count: number }): void {
     const request = watchFrame(keyPrefix, keyPrefixEnd);
     const stream = connection.open(
@@ -123,14 +128,14 @@ class Watches {
 
 interface WatchedRound {
   readonly eventsPerSecond: number;
-  /** Ascending. */
+  /** The latency of each event in milliseconds, in ascending order. */
   readonly latenciesMs: Float64Array;
   readonly generatorCpuSeconds: number;
 }
 
 interface Writing {
   readonly seconds: number;
-  /** As fast as deliveries allow unless given. */
+  /** The fixed rate of puts. Default: as fast as the events can be delivered. */
   readonly putsPerSecond?: number;
 }
 
@@ -155,7 +160,10 @@ async function watchedRound(side: Side, streams: number, writing: Writing): Prom
   }
 }
 
-/** Waits, as answers come, until a condition holds. @throws Error when a watch failed */
+/**
+ * Waits until `holds` returns true, checking it again after each watch response.
+ * @throws Error if a watch fails
+ */
 async function progress(open: Watches, holds: () => boolean): Promise<void> {
   const { promise, resolve, reject } = deferred<void>();
   const look = (): void => {
@@ -173,7 +181,7 @@ async function writeAndFollow(
   { seconds, putsPerSecond }: Writing,
 ): Promise<WatchedRound> {
   const value = generateValue(valueBytes);
-  /** When each key was last sent. */
+  /** The time at which the latest put for each key was sent, indexed by key number. */
   const sentMs = new Float64Array(keySpace);
   const latencies: number[] = [];
   open.onEvent = (key) => latencies.push(performance.now() - (sentMs[key] ?? NaN));
