@@ -1,4 +1,4 @@
-/** Keeps `docs/advisories.md` true when a test is moved, renamed or deleted. */
+/** Checks that `docs/advisories.md` stays accurate when a test that it refers to is moved, renamed or deleted. */
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
@@ -16,14 +16,17 @@ const rows = readFileSync(join(root, 'docs/advisories.md'), 'utf8')
     title: title.replaceAll('`', ''),
   }));
 
-void t.test('each advisory names a file that exists, and a test that is in it', async (t) => {
-  for (const { ids, file, title } of rows) {
-    const source = file.endsWith('.ts') && existsSync(join(root, file)) ? readFileSync(join(root, file), 'utf8') : '';
-    const isThere = ["'", '"', '`'].some((quote) => source.includes(quote + title + quote));
-    t.ok(title !== '' && isThere, `${ids}: ${file} has the test "${title}"`);
-  }
-});
+void t.test(
+  'each row of docs/advisories.md names a file that exists and a test title that occurs in that file',
+  async (t) => {
+    for (const { ids, file, title } of rows) {
+      const source = file.endsWith('.ts') && existsSync(join(root, file)) ? readFileSync(join(root, file), 'utf8') : '';
+      const isThere = ["'", '"', '`'].some((quote) => source.includes(quote + title + quote));
+      t.ok(title !== '' && isThere, `${ids}: ${file} has the test "${title}"`);
+    }
+  },
+);
 
-void t.test('at least 50 advisories have a test', async (t) => {
+void t.test('docs/advisories.md lists a test for at least 50 advisories', async (t) => {
   t.ok(new Set(rows.flatMap(({ ids }) => ids.match(advisoryId) ?? [])).size >= 50);
 });

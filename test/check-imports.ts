@@ -1,8 +1,8 @@
 /**
- * A part of `make check`. It enforces the layout:
+ * A script that `make check` runs to enforce the layout of the repository:
  * - packages import each other only as the table in `docs/architecture.md` allows;
  * - the folders of a package form no import cycle;
- * - no folder is crowded.
+ * - no folder has too many files.
  */
 import { existsSync, readFileSync, readdirSync, statSync } from 'node:fs';
 import { posix } from 'node:path';
@@ -10,12 +10,15 @@ import { workspaces } from './workspaces.ts';
 
 const tableFile = 'docs/architecture.md';
 const tableText = readFileSync(tableFile, 'utf8');
-/** Package → the last cell of its row. */
+/** Maps each package to the last cell of its row in the table, which lists the packages that it may import. */
 const table = new Map(
   [...tableText.matchAll(/^\| \[`([\w-]+)`\].*\|(.*)\|$/gm)].map(([, name, cell]) => [name, cell?.trim()]),
 );
 
-/** Both `import … from '@flotilla/NAME/ENTRY'` and `import('…')`; a clause that begins with `type` is captured. */
+/**
+ * Matches both `import … from '@flotilla/NAME/ENTRY'` and `import('…')`. It captures a leading `type`, the package name
+ * and the entry point.
+ */
 const imports = /(?:^(?:import|export) (type )?[^;']*|\bimport\()'@flotilla\/([\w-]+)([^']*)'/gm;
 
 function allows(importer: string, [, type, name = '', entry]: RegExpExecArray): boolean {
@@ -27,7 +30,7 @@ function allows(importer: string, [, type, name = '', entry]: RegExpExecArray): 
   return name === 'base' || cell.includes(`\`${name}\``);
 }
 
-/** All files below `directory`, with paths relative to it. */
+/** Returns all files below `directory`, with paths relative to it. */
 function filesIn(directory: string): readonly string[] {
   if (!existsSync(directory)) return [];
   return readdirSync(directory, { recursive: true, encoding: 'utf8' })
@@ -53,15 +56,19 @@ function forbiddenImports(name: string): readonly string[] {
   );
 }
 
-/** Static, dynamic, side-effect and type-only imports of a relative path. */
+/** Matches static, dynamic, side-effect and type-only imports of a relative path. */
 const relativeImports = /(?:\bfrom |\bimport\(\s*|^import )'(\.\.?\/[^']+)'/gm;
 
-/** Importing folder → imported folder → one import that makes the edge. */
+/**
+ * The import graph of a package's folders. Maps an importing folder to each folder that it imports, with one example
+ * import for that edge.
+ */
 type Graph = Map<string, Map<string, string>>;
 
 /**
- * An import is an edge at the level where its two paths diverge. The nodes of a level are its subfolders (`a/b/`, with
- * everything below them) and its own files taken together (`a/*`). The package's index.ts is exempt.
+ * Builds the import graph between the folders of a package. An import becomes an edge at the directory level where the
+ * two paths diverge. The nodes of a level are its subfolders (`a/b/`, with everything below them) and its own files
+ * taken together (`a/*`). The package's index.ts is exempt.
  */
 function folderGraph(name: string): Graph {
   const graph: Graph = new Map();
@@ -80,7 +87,7 @@ function folderGraph(name: string): Graph {
   return graph;
 }
 
-/** The node that `path` belongs to, at the level where it diverges from `other`. */
+/** Returns the graph node that `path` belongs to, at the directory level where it diverges from `other`. */
 function nodeOf(path: string, other: string): string {
   const folders = path.split('/').slice(0, -1);
   const otherFolders = other.split('/').slice(0, -1);
@@ -88,7 +95,10 @@ function nodeOf(path: string, other: string): string {
   return level === -1 ? [...folders, '*'].join('/') : `${folders.slice(0, level + 1).join('/')}/`;
 }
 
-/** The shortest cycle through `start`, by breadth-first search; it begins and ends with `start`. */
+/**
+ * Returns the shortest cycle through `start`, found by breadth-first search, or undefined if there is none. The cycle
+ * begins and ends with `start`.
+ */
 function cycleThrough(graph: Graph, start: string): readonly string[] | undefined {
   const paths = new Map([[start, [start]]]);
   for (const [node, path] of paths) {
@@ -114,7 +124,7 @@ function folderCycles(name: string): readonly string[] {
 
 const maxFilesPerFolder = 30;
 
-/** Folders that are best left as one flat list, and why. */
+/** The folders that are exempt from the limit on files per folder, each with the reason. */
 const flatFolders: Readonly<Record<string, string>> = {
   'packages/state-store/raft/test/transcripts': "one golden transcript per scenario, named as in etcd's raft",
 };

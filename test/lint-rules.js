@@ -1,11 +1,18 @@
-/** Flotilla's own lint rules, an oxlint plugin. They reject checks that can't fail, scenarios that leave CI silently, and input without a limit. */
+/**
+ * Flotilla's own lint rules, as an oxlint plugin. They reject assertions that cannot fail, tests that silently do not
+ * run in CI, and code that reads input without a size limit.
+ */
 
 const isString = (node) => node.type === 'TemplateLiteral' || typeof node.value === 'string';
 
-/** Returns `match` for the call `t.match(…)`. */
+/**
+ * Returns the method name of a call on tap's `t`, such as `match` for `t.match(…)`. Returns undefined for other calls.
+ */
 const assertionOf = ({ callee }) => (callee.object?.name === 't' ? callee.property.name : undefined);
 
-/** Builds a rule from a function that returns the offending nodes of a call. */
+/**
+ * Builds a lint rule that reports `message` for each node that `offendersOf` returns for a call or `new` expression.
+ */
 const callRule = (message, offendersOf) => ({
   create(context) {
     const check = (call) => {
@@ -20,13 +27,19 @@ function identityHandlers({ callee, arguments: [handler] }) {
   return handler.body.name === handler.params[0]?.name ? [handler] : [];
 }
 
-/** tap takes a string in second place as the assertion's name. */
+/**
+ * Returns the call if it is a `t.throws` or `t.rejects` without an expected error. A string as the second argument does
+ * not count, because tap takes it as the assertion's name.
+ */
 function withoutExpectedError(call) {
   const expected = call.arguments[1];
   return ['throws', 'rejects'].includes(assertionOf(call)) && (!expected || isString(expected)) ? [call] : [];
 }
 
-/** `t.match` looks for a substring, and both it and `t.has` ignore extra elements of an array. */
+/**
+ * Returns the empty strings and empty arrays in the pattern of a `t.match` or `t.has`. They match anything, because
+ * `t.match` looks for a substring, and both assertions ignore extra array elements.
+ */
 function emptyPatterns(call) {
   const assertion = assertionOf(call);
   const search = (node) => {
@@ -41,7 +54,10 @@ const lastName = (node) => node?.name ?? node?.property?.name ?? node?.key?.name
 const isUnlimited = (node) =>
   ['Infinity', 'POSITIVE_INFINITY', 'MAX_SAFE_INTEGER', 'MAX_VALUE'].includes(lastName(node));
 
-/** True for names such as `maxReceiveBytes`, `lineMaxLength` and `maxPayload`. */
+/**
+ * Returns true if a node's name looks like a limit on input, such as `maxReceiveBytes`, `lineMaxLength` or
+ * `maxPayload`.
+ */
 const isInputLimit = (node) =>
   /max/i.test(lastName(node)) && /bytes|size|payload|stream|header|line|body/i.test(lastName(node));
 
@@ -69,7 +85,10 @@ const infiniteLimits = {
 const hasOption = ({ arguments: all }, name) =>
   all.some(({ properties }) => properties?.some((one) => lastName(one) === name));
 
-/** A decompressing stream has no option for a limit, so each use must say in a comment that disables this rule what bounds it. */
+/**
+ * Returns the call if it decompresses without `maxOutputLength`. Decompression streams are always reported, because
+ * they have no such option. Each use of one must disable this rule with a comment that explains what bounds the output.
+ */
 function unboundedDecompression(call) {
   const name = lastName(call.callee);
   const isStream =
@@ -83,7 +102,10 @@ function unboundedWebSockets(call) {
   return hasOption(call, 'maxPayload') && hasOption(call, 'autoPong') ? [] : [call];
 }
 
-/** True if `node` or a node below it is wanted. It does not look into nodes whose type matches `except`. */
+/**
+ * Returns true if `isWanted` holds for `node` or any of its descendants. Nodes whose type matches `except` are skipped
+ * together with their descendants.
+ */
 function contains(node, isWanted, except) {
   if (Array.isArray(node)) return node.some((one) => contains(one, isWanted, except));
   if (typeof node?.type !== 'string' || except?.test(node.type)) return false;
@@ -102,22 +124,32 @@ const printsSkip = (node) => calls(node, /^(plan|skip)$/) || (node.type === 'Pro
 const leavesEarly = (node) =>
   node.type === 'ContinueStatement' ||
   (node.type === 'ReturnStatement' && (node.argument === null || node.argument.name === 'undefined'));
-/** Returns the value of `skip` in an object literal, or its variable in a destructuring pattern. */
+/**
+ * Returns the value of the property `skip` in an object literal, or the variable that it is bound to in a destructuring
+ * pattern.
+ */
 const findSkip = (node) => node?.properties?.find((one) => lastName(one) === 'skip')?.value;
 const readsVariable = (node, name) =>
   lastName(node.object) === 'env' && (node.property.name ?? node.property.value) === name;
 
-/** True for a value that says "nothing", or that can only choose between two pieces of code. */
+/**
+ * Returns true for a boolean, a function, or an empty array or object. As an argument of `sized`, such a value switches
+ * code on or off instead of setting a size.
+ */
 const isSwitch = (node) =>
   typeof node.value === 'boolean' || node.type.includes('Function') || (node.elements ?? node.properties)?.length === 0;
 
-/** Finds the ways in which a scenario neither runs nor prints a skip. It follows values through the variables of a file by their names. */
+/**
+ * The rule `no-hidden-scenario`. It reports code through which a test can fail to run without being reported as
+ * skipped, depending on the suite size, on `CI`, or on a missing program. It tracks these conditions through a file's
+ * variables by name.
+ */
 const hiddenScenarios = {
   create(context) {
     const report = (node, problem) =>
       context.report({
         node,
-        message: `${problem} A scenario runs or is a listed skip: use tap's skip option, with fullSizeOnly or sampledTests.`,
+        message: `${problem} A test must either run or be reported as skipped: use tap's skip option, with fullSizeOnly or sampledTests.`,
       });
     const bySize = new Set(['sized', 'sampled', 'fullSizeOnly', 'fullSizeOnlyUnless']);
     const byProgram = new Set([
@@ -130,31 +162,31 @@ const hiddenScenarios = {
     const byCi = new Set();
     const isSource = (node, names) =>
       (node.type === 'Identifier' && names.has(node.name)) || (names === byCi && readsVariable(node, 'CI'));
-    // A table of scenarios may have sizes in its rows.
+    // Do not look inside objects and functions, because a table of tests may legitimately use `sized` within its rows.
     const uses = (node, names) => contains(node, (one) => isSource(one, names), /Function|Object/);
 
     function checkBranches(condition, branches) {
       const hides = (isLeftOut) => contains(branches, isLeftOut) || contains(branches, leavesEarly, /Function/);
       const tests = (node) => startsScenario(node) || asserts(node) || passesTest(node);
       if (uses(condition, bySize) && hides(tests))
-        report(condition, 'The size decides here whether something is tested.');
+        report(condition, 'This condition skips a test depending on the suite size.');
       else if (uses(condition, byCi) && hides(tests) && !contains(branches, printsSkip))
-        report(condition, 'The variable CI decides here whether something is tested.');
+        report(condition, 'This condition skips a test depending on the environment variable CI.');
       else if (uses(condition, byProgram) && hides(startsScenario) && !contains(branches, printsSkip))
-        report(condition, 'Without the program, nothing says that a scenario did not run.');
+        report(condition, 'This condition silently skips a test if a program is missing.');
     }
     function checkList(list, body) {
       const isFiltered = (node) => calls(node, /^filter$/) && uses(node.arguments[0]?.body, bySize);
       if ((uses(list, bySize) || contains(list, isFiltered)) && contains(body, startsScenario))
-        report(list, 'The size decides which scenarios exist.');
+        report(list, 'This list of tests depends on the suite size.');
     }
 
     return {
       Identifier(node) {
-        if (node.name === 'isFullSize') report(node, 'Tests do not ask for the size.');
+        if (node.name === 'isFullSize') report(node, 'Tests must not read the suite size directly.');
       },
       MemberExpression(node) {
-        if (readsVariable(node, 'SIZE')) report(node, 'Tests do not ask for the size.');
+        if (readsVariable(node, 'SIZE')) report(node, 'Tests must not read the suite size directly.');
       },
       ImportSpecifier({ imported, local }) {
         for (const names of [bySize, byProgram]) if (names.has(imported.name)) names.add(local.name);
@@ -162,10 +194,11 @@ const hiddenScenarios = {
       VariableDeclarator({ id, init }) {
         const variables = (lastName(init) === 'env' && id.properties) || [];
         for (const variable of variables) {
-          if (lastName(variable) === 'SIZE') report(id, 'Tests do not ask for the size.');
+          if (lastName(variable) === 'SIZE') report(id, 'Tests must not read the suite size directly.');
           if (lastName(variable) === 'CI') byCi.add((variable.value.left ?? variable.value).name);
         }
-        // The result of an awaited call, such as a cluster of a certain size, says nothing about the size.
+        // Do not track the result of an awaited call. For example, a cluster that was started with a `sized` option
+        // does not reveal the suite size.
         if (init?.type === 'AwaitExpression') return;
         const { name } = findSkip(id) ?? id;
         for (const names of [bySize, byProgram, byCi]) if (name && uses([init, findSkip(init)], names)) names.add(name);
@@ -175,7 +208,7 @@ const hiddenScenarios = {
         if (callee.name !== 'sized') return;
         for (const { key, value } of given[0]?.properties ?? []) {
           if (value && (isSwitch(value) || (key.name === 'small' && value.value === 0)))
-            report(value, 'This is a switch and not a size.');
+            report(value, 'This value makes sized() turn code on or off instead of choosing a size.');
         }
       },
       IfStatement: ({ test, consequent, alternate }) => checkBranches(test, [consequent, alternate]),
@@ -194,7 +227,7 @@ export default {
       'This drops any error. Assert on it with t.rejects, or use markHandled if the promise is awaited elsewhere.',
       identityHandlers,
     ),
-    'expected-error': callRule('Any error passes this. Name the expected one.', withoutExpectedError),
+    'expected-error': callRule('This assertion passes for any error. Pass the expected error.', withoutExpectedError),
     'no-empty-pattern': callRule('This matches any string or array. Use /^$/ or t.strictSame.', emptyPatterns),
     'no-hidden-scenario': hiddenScenarios,
     'finite-limit': infiniteLimits,

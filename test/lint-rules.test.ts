@@ -1,4 +1,4 @@
-/** The lint rule `no-hidden-scenario`, as oxlint applies it. */
+/** Tests the lint rule `no-hidden-scenario` by running oxlint on small sample programs. */
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -67,16 +67,19 @@ function findRefused(programs: readonly string[]): ReadonlySet<number> {
   return new Set(reported.map(({ filename }) => Number(basename(filename, '.ts'))));
 }
 
-t.test('the rule refuses each way to hide a scenario, and accepts sizes and skips', async (t) => {
-  const cases = Object.entries({ ...refused, ...accepted });
-  const found = findRefused(cases.map(([, program]) => program));
-  t.strictSame(
-    cases.filter((_, index) => found.has(index)).map(([title]) => title),
-    Object.keys(refused),
-  );
-});
+t.test(
+  'no-hidden-scenario reports each way of silently leaving out a test, and allows sizes and explicit skips',
+  async (t) => {
+    const cases = Object.entries({ ...refused, ...accepted });
+    const found = findRefused(cases.map(([, program]) => program));
+    t.strictSame(
+      cases.filter((_, index) => found.has(index)).map(([title]) => title),
+      Object.keys(refused),
+    );
+  },
+);
 
-t.test('the module of sizes exports no flag under another name', async (t) => {
+t.test('the test-run module exports no boolean that would reveal the suite size', async (t) => {
   t.strictSame(
     Object.entries(testRun).filter(([, value]) => typeof value === 'boolean'),
     [],

@@ -34,7 +34,7 @@ const files = suite
   ? selectFiles(allTestFiles(), { suite, only: process.env['ONLY'] })
   : named.map((file) => relative(root, resolve(root, file)));
 const cores = availableParallelism();
-// With more files at once, their clusters miss deadlines on a slow machine.
+// Run at most two files per core. With more, the tests' clusters miss deadlines on a slow machine.
 const maxJobs = suite ? 2 * cores : Number(first);
 if (!(maxJobs >= 1) || files.length === 0) throw new Error('usage: run.js short|all|full, or run.js JOBS FILE…');
 
@@ -70,7 +70,10 @@ function timeoutSeconds(usual: UsualTimes): number {
   return given ? Number(given) || Infinity : usual.timeoutSeconds * slowdown.factor;
 }
 
-/** Under `CI=true` a file must skip exactly what the list says. */
+/**
+ * Returns a file's result. If `CI=true`, it adds a failure for each difference between the tests that the file skipped
+ * and those that `allowed-skips.ts` lists for it.
+ */
 function withCheckedSkips({ name, file }: Unit, outcome: Outcome): FileResult {
   if (process.env['CI'] !== 'true') return { ...outcome, file: name };
   const { failures, skips } = outcome;

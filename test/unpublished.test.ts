@@ -1,4 +1,7 @@
-/** The package is not published, so anybody could register its name: no doc or example may fetch it from a registry. */
+/**
+ * Checks that no document or example fetches a package named `flotilla` from an npm registry. The package is not
+ * published, so anybody could register that name.
+ */
 import { readFileSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -16,20 +19,27 @@ function filesIn(directory: string): readonly string[] {
   });
 }
 
-t.test('the pattern tells a package name from a tarball', (t) => {
-  for (const command of [
-    'npx flotilla up',
-    'npx --yes flotilla@latest',
-    'npm i -D etcd3 flotilla',
-    'yarn add flotilla',
-  ])
-    t.match(command, fetchesByName);
-  for (const command of ['npm install -D ./vendor/flotilla-0.1.0.tgz', 'npm install flotilla-0.1.0.tgz', 'flotilla up'])
-    t.notMatch(command, fetchesByName);
-  t.end();
-});
+t.test(
+  'the pattern for registry installs matches the package name flotilla, but not a tarball or the plain command',
+  (t) => {
+    for (const command of [
+      'npx flotilla up',
+      'npx --yes flotilla@latest',
+      'npm i -D etcd3 flotilla',
+      'yarn add flotilla',
+    ])
+      t.match(command, fetchesByName);
+    for (const command of [
+      'npm install -D ./vendor/flotilla-0.1.0.tgz',
+      'npm install flotilla-0.1.0.tgz',
+      'flotilla up',
+    ])
+      t.notMatch(command, fetchesByName);
+    t.end();
+  },
+);
 
-t.test('no doc or example fetches a package named flotilla', (t) => {
+t.test('no document or example fetches a package named flotilla from an npm registry', (t) => {
   const files = [
     'README.md',
     'CHANGELOG.md',

@@ -1,4 +1,7 @@
-/** The directories of the repository's packages. The root's package.json lists them, each below the folder of its group. */
+/**
+ * Lists the directories of the repository's packages, from the `workspaces` in the root package.json. Each package is
+ * in the directory of its group, such as `packages/state-store`.
+ */
 import { readFileSync } from 'node:fs';
 import { basename } from 'node:path';
 
@@ -13,7 +16,7 @@ export const workspaces: ReadonlyMap<string, string> = new Map(
 
 /**
  * Returns the directory of the package that a developer has named with `PACKAGE=`.
- * @throws if there is no such package
+ * @throws Error if there is no such package
  */
 export function packageDirectory(name: string | undefined): string {
   const directory = workspaces.get(name ?? '');

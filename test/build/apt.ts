@@ -1,4 +1,7 @@
-/** An image with this machine's apt and dpkg, and a repository with one package that gives its file to another user. */
+/**
+ * A build context for testing `apt-get install` in RUN. The image gets this machine's apt and dpkg, and a local
+ * repository with one package, whose install script changes the owner of its file to another user.
+ */
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import type { Files } from '@flotilla/oci/test/support/build-files';

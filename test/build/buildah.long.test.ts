@@ -1,4 +1,7 @@
-/** The same Dockerfiles give the same files, modes, owners and config as under buildah. */
+/**
+ * Checks that Flotilla's builder and buildah produce the same files, modes, owners and image config from the same
+ * Dockerfiles.
+ */
 import { createHash } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -20,7 +23,7 @@ import { baseEntries, openBuilder } from './projects.ts';
 const skip =
   (process.getuid?.() !== 0 && 'needs root') || skipWithout('buildah') || missingTools('umoci', 'skopeo', 'busybox');
 
-/** buildah leaves its mount points in the image. */
+/** Matches the mount points that buildah leaves behind in an image. The comparison ignores them. */
 const mountPoints = /^\/(?:dev|proc|sys|etc\/(?:hosts|hostname|resolv\.conf)|run\/(?:secrets|\.containerenv))(?:\/|$)/;
 
 function filesOf({ files }: ImageContent): Record<string, string> {
@@ -28,7 +31,10 @@ function filesOf({ files }: ImageContent): Record<string, string> {
   return Object.fromEntries([...files].map(([path, { kind, text }]) => [path, `${kind} ${short(text)}`]));
 }
 
-/** Without what is empty. */
+/**
+ * Returns the config of an image in a form that can be compared: without empty fields, `Image` and `Hostname`, and with
+ * `Env` sorted.
+ */
 function configOf({ config }: ImageContent): object {
   const isSet = (value: unknown): boolean => Boolean(value) && !/^(?:\{\}|\[\])$/.test(JSON.stringify(value));
   const { Image: _, Hostname: __, Env, WorkingDir = '', ...rest } = config;
@@ -39,7 +45,7 @@ function configOf({ config }: ImageContent): object {
   );
 }
 
-t.test('beside buildah', { skip }, async (t) => {
+t.test('the image builder produces the same files and image config as buildah', { skip }, async (t) => {
   const builder = await openBuilder(t, 'flotilla-buildah-');
   const buildah = openBuildah(join(builder.directory, 'buildah'));
   const base = `${(await openRegistry(t)).host}/base:1`;

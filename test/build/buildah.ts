@@ -1,11 +1,14 @@
-/** Runs buildah as root, with its storage in a directory and its mounts in a namespace of their own. */
+/** Runs buildah as root, with its storage in a given directory and its mounts in a private mount namespace. */
 import { execFile } from 'node:child_process';
 import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { programPath } from '../tools/programs.ts';
 
-/** It keeps a cache in /var/lib and locks in /run, wherever its storage is. */
+/**
+ * A shell wrapper that mounts a tmpfs on /var/lib and /run, because buildah keeps a cache and locks there regardless of
+ * its storage directory.
+ */
 const isolated = 'mount -t tmpfs none /var/lib && mount -t tmpfs none /run && exec "$@"';
 
 export function openBuildah(directory: string): (command: string, ...args: string[]) => Promise<void> {
@@ -13,10 +16,11 @@ export function openBuildah(directory: string): (command: string, ...args: strin
   mkdirSync(directory, { recursive: true });
   writeFileSync(policy, JSON.stringify({ default: [{ type: 'insecureAcceptAnything' }] }));
   writeFileSync(registries, '');
-  // It wants to find netavark, which conda-forge lacks and `--network=host` never calls.
+  // buildah requires a netavark binary, which conda-forge lacks. A stub is enough, because `--network=host` never calls
+  // netavark.
   symlinkSync('/usr/bin/false', join(directory, 'netavark'));
   const settings = join(directory, 'containers.conf');
-  // Its default limits may be above those that this process can set.
+  // Set explicit ulimits, because buildah's defaults may be higher than this process is allowed to set.
   const limits = '[containers]\ndefault_ulimits = ["nofile=1024:1024", "nproc=4096:4096"]';
   writeFileSync(settings, `${limits}\n[engine]\nhelper_binaries_dir = ${JSON.stringify([directory])}\n`);
   const bin = join(programPath('buildah'), 'bin');

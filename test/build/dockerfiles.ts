@@ -1,9 +1,11 @@
 /**
- * The projects that are built beside buildah. `BASE` is an argument with the name of the image of `baseEntries`.
+ * The projects that are built with both Flotilla and buildah, to compare the results. The build argument `BASE` names
+ * the image that is made from `baseEntries`.
  *
- * They avoid what buildah does otherwise than BuildKit, which we follow: exceptions with `**` in `.dockerignore`, ranges in EXPOSE,
- * symbolic modes, `--chmod` on the destination directory, `--chown` on an archive, `--exclude` below the source, ARG after ENV and in a
- * child stage, SHELL for CMD, and `\$` in the here-documents of COPY. `builder.test.ts` has those.
+ * The projects avoid the features in which buildah differs from BuildKit, because Flotilla follows BuildKit: exceptions
+ * with `**` in `.dockerignore`, ranges in EXPOSE, symbolic modes, `--chmod` on the destination directory, `--chown` on
+ * an archive, `--exclude` below the source, ARG after ENV and in a child stage, SHELL for CMD, and `\$` in the
+ * here-documents of COPY. `builder.test.ts` covers those features.
  */
 import { execFileSync } from 'node:child_process';
 import { gzipSync } from 'node:zlib';
@@ -39,7 +41,7 @@ const archive = await packTar([
 
 export const projects: readonly Project[] = [
   {
-    name: 'sources and destinations',
+    name: 'the builder matches buildah for the sources and destinations of COPY',
     files: sources,
     dockerfile: `FROM $BASE
 WORKDIR /app
@@ -55,7 +57,7 @@ COPY src/a.js /lib/through-link
 COPY src/a.js /var/run/`,
   },
   {
-    name: 'stages',
+    name: 'the builder matches buildah for multi-stage builds',
     files: sources,
     target: 'final',
     dockerfile: `FROM $BASE AS build
@@ -76,7 +78,7 @@ FROM $BASE AS dev-envs
 RUN exit 1`,
   },
   {
-    name: 'owners and modes',
+    name: 'the builder matches buildah for file owners and modes',
     files: sources,
     dockerfile: `FROM $BASE
 COPY --chown=web:staff src /by-name
@@ -90,7 +92,7 @@ USER 55:66
 RUN id -u >/tmp/numeric`,
   },
   {
-    name: 'removed and replaced files',
+    name: 'the builder matches buildah for files that RUN removes or replaces',
     dockerfile: `FROM $BASE
 RUN mkdir -p /d/sub /e /f && touch /d/sub/x /d/y /e/x /f/x /file /gone1 /gone2
 RUN rm -r /var/old /gone1 /gone2 && mkdir /var/old && touch /var/old/new && rm /d/sub/x && mv /e /moved
@@ -98,7 +100,7 @@ RUN rm -r /f /file && touch /f && mkdir /file && touch /file/x && chmod 600 /etc
 RUN find /var/old /d /moved /f /file >/tmp/found && busybox sort -o /tmp/found /tmp/found`,
   },
   {
-    name: 'config',
+    name: 'the builder matches buildah for the instructions that set the image config',
     dockerfile: `FROM $BASE
 ENV A=1 B="two words" C=it\\'s
 ENV OLD style with spaces
@@ -114,7 +116,7 @@ ENTRYPOINT ["/bin/sh", "-c"]
 CMD echo $A`,
   },
   {
-    name: 'arguments',
+    name: 'the builder matches buildah for build arguments',
     args: { GIVEN: 'given', GLOBAL: 'overridden' },
     dockerfile: `ARG GLOBAL=default
 ARG HIDDEN=hidden
@@ -129,7 +131,7 @@ ENV ONE=new BEFORE=$ONE
 RUN echo "$GLOBAL $GIVEN [$HIDDEN] $TARGETOS/$TARGETARCH $BEFORE" >/values`,
   },
   {
-    name: 'here-documents',
+    name: 'the builder matches buildah for here-documents',
     dockerfile: `FROM $BASE
 ENV WHO=world
 RUN <<EOF
@@ -147,7 +149,7 @@ hello "there"
 EOF`,
   },
   {
-    name: 'mounts',
+    name: 'the builder matches buildah for RUN --mount',
     files: sources,
     secret: 'open sesame',
     dockerfile: `FROM $BASE AS tools
@@ -161,7 +163,7 @@ RUN --mount=from=tools,target=/home cat /home/tool >/from-stage
 RUN --mount=type=tmpfs,target=/tmp touch /tmp/dropped /kept`,
   },
   {
-    name: '.dockerignore',
+    name: 'the builder matches buildah for .dockerignore',
     files: {
       ...sources,
       '.dockerignore':
@@ -177,7 +179,7 @@ RUN --mount=type=tmpfs,target=/tmp touch /tmp/dropped /kept`,
     dockerfile: 'FROM scratch\nCOPY . /app/',
   },
   {
-    name: 'ADD',
+    name: 'the builder matches buildah for ADD',
     files: {
       'a.tar': archive,
       'a.tgz': gzipSync(archive),
@@ -193,7 +195,7 @@ ADD text.gz plain /files/
 COPY a.tar /copied/`,
   },
   {
-    name: 'ONBUILD and SHELL',
+    name: 'the builder matches buildah for ONBUILD and SHELL',
     files: sources,
     dockerfile: `FROM $BASE AS parent
 SHELL ["/bin/busybox", "sh", "-ec"]
@@ -207,7 +209,7 @@ SHELL ["/bin/sh", "-c"]
 ENTRYPOINT exec sleep 1`,
   },
   {
-    name: 'continued lines, --parents and --exclude',
+    name: 'the builder matches buildah for continued lines, COPY --parents and COPY --exclude',
     files: sources,
     dockerfile: `from $BASE
 run echo one \\
@@ -220,7 +222,7 @@ COPY --parents src/./deep/*.js /pivot/
 HEALTHCHECK NONE`,
   },
   {
-    name: 'a user and its directories',
+    name: 'the builder matches buildah for directories that are created under a non-root USER',
     files: sources,
     dockerfile: `FROM $BASE AS build
 USER web
@@ -234,7 +236,7 @@ COPY --from=build /lib /copied-lib
 COPY --link --from=build /etc/passwd /etc/group /var/`,
   },
   {
-    name: 'variables in here-documents',
+    name: 'the builder matches buildah for variables in here-documents',
     dockerfile: `FROM $BASE
 ENV WHO=world
 COPY <<EOF /one
@@ -251,7 +253,7 @@ $WHO
 EOF`,
   },
   {
-    name: 'mounts at new paths',
+    name: 'the builder matches buildah for RUN mounts at paths that the image lacks',
     files: sources,
     dockerfile: `FROM $BASE
 WORKDIR /app

@@ -1,4 +1,4 @@
-/** Build contexts, and a builder in this process. */
+/** Test fixtures for image builds: a base image, build contexts, and a builder that runs in the test process. */
 import { mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -20,7 +20,7 @@ import type { Teardown } from '../e2e/support/cluster.ts';
 
 const programs = 'chmod chown dd env grep head hostname ip ln mkdir mount mv nc nslookup rm test timeout unshare wget';
 
-/** A small distribution: BusyBox, the user `web`, and `/lib` as a symlink. */
+/** Returns the layer entries of a minimal base image: BusyBox, the user `web`, and `/lib` as a symlink. */
 export function baseEntries(): readonly LayerEntry[] {
   return [
     ...busyboxEntries(),
@@ -37,7 +37,7 @@ export function baseEntries(): readonly LayerEntry[] {
   ];
 }
 
-/** Writes the image `base`. */
+/** Writes an image archive that contains the image `base`. */
 export async function writeBaseArchive(file: string): Promise<void> {
   await writeImageArchive(file, [{ name: 'base', layers: [await packTar(baseEntries())] }]);
 }
@@ -47,7 +47,7 @@ export interface BuildResult extends ImageContent {
   readonly output: string;
 }
 
-/** A store that has the image `base`. */
+/** Opens a builder with a temporary image store, into which the image `base` is already loaded. */
 export async function openBuilder(t: Teardown, prefix = 'flotilla, build-') {
   const directory = mkdtempSync(join(tmpdir(), prefix));
   const library = openImageLibrary({ directory: join(directory, 'images'), clock: systemClock });
@@ -66,7 +66,10 @@ export async function openBuilder(t: Teardown, prefix = 'flotilla, build-') {
 
   type Options = Partial<BuildRequest> & { readonly signal?: AbortSignal; readonly onLine?: (line: string) => void };
 
-  /** @param source the files of the context, or its directory */
+  /**
+   * Builds an image, and returns its id, its content and the build output.
+   * @param source the files of the build context, or the directory that contains them
+   */
   const buildFrom = async (source: Files | string, options: Options = {}): Promise<BuildResult> => {
     const { signal = new AbortController().signal, onLine, ...request } = options;
     const context = typeof source === 'string' ? source : newContext(source);

@@ -1,4 +1,6 @@
-/** `make chaos` that is told to stop in the middle of a round leaves nothing behind. */
+/**
+ * Tests that `make chaos` leaves no processes or directories behind when a signal stops it in the middle of a round.
+ */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
@@ -20,19 +22,30 @@ const cases = [
 ] as const;
 
 for (const { where, NAMESPACES, signal, skip } of cases) {
-  t.test(`a round ${where} that is ended by ${signal} takes its members and directories along`, { skip }, async (t) => {
-    const directory = mkdtempSync(join(tmpdir(), 'flotilla-interrupted-'));
-    t.teardown(() => rmSync(directory, { recursive: true, force: true }));
-    const env = { ...process.env, TMPDIR: directory, MINUTES: '1', MEMBERS: `${members}`, FAULTS: 'kill', NAMESPACES };
-    const chaos = spawn(process.execPath, [program], { env, stdio: 'ignore' });
-    t.teardown(() => chaos.kill('SIGKILL'));
-    const exited = once(chaos, 'exit');
-    // Its own process and the members: each has the directory from it.
-    const processes = (): number[] => childProcesses((environment) => environment.includes(`TMPDIR=${directory}`));
-    await until('its members run', () => processes().length > members);
-    chaos.kill(signal);
-    t.strictSame(await exited, [130, null]);
-    await until('its processes are gone', () => processes().length === 0);
-    t.strictSame(readdirSync(directory), []);
-  });
+  t.test(
+    `make chaos removes its members and directories when ${signal} stops a round ${where}`,
+    { skip },
+    async (t) => {
+      const directory = mkdtempSync(join(tmpdir(), 'flotilla-interrupted-'));
+      t.teardown(() => rmSync(directory, { recursive: true, force: true }));
+      const env = {
+        ...process.env,
+        TMPDIR: directory,
+        MINUTES: '1',
+        MEMBERS: `${members}`,
+        FAULTS: 'kill',
+        NAMESPACES,
+      };
+      const chaos = spawn(process.execPath, [program], { env, stdio: 'ignore' });
+      t.teardown(() => chaos.kill('SIGKILL'));
+      const exited = once(chaos, 'exit');
+      // Find the chaos process and its store members by the TMPDIR value, which the members inherit.
+      const processes = (): number[] => childProcesses((environment) => environment.includes(`TMPDIR=${directory}`));
+      await until('its members run', () => processes().length > members);
+      chaos.kill(signal);
+      t.strictSame(await exited, [130, null]);
+      await until('its processes are gone', () => processes().length === 0);
+      t.strictSame(readdirSync(directory), []);
+    },
+  );
 }

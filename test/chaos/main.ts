@@ -1,7 +1,11 @@
 /**
- * `make chaos MINUTES=…`: rounds until the time is over, then a deployment that is rolled under kills. `SEED` is the first
- * round's, `MEMBERS` how many each has in the beginning, `FAULTS` what happens (names with commas between them; then nothing is
- * rolled), `NAMESPACES` which rounds are in network namespaces: `all`, `none`, or, by default, every fourth where that can be.
+ * The entry point of `make chaos MINUTES=…`. It runs chaos rounds against the store until the time is up, and then
+ * rolls a Deployment while leaders are killed. Further variables:
+ * - `SEED`: the seed of the first round.
+ * - `MEMBERS`: the initial number of members in each round.
+ * - `FAULTS`: a comma-separated list of the faults and changes to inject. If it is set, the Deployment is not rolled.
+ * - `NAMESPACES`: which rounds run in network namespaces, `all` or `none`. Default: every fourth round, if the machine
+ *   supports it.
  */
 import { endWithScopes, withScope } from '../e2e/support/scope.ts';
 import { happenings } from './faults/counts.ts';
@@ -19,7 +23,7 @@ const missing = NAMESPACES === 'none' ? 'none are wanted' : namespacesMissing();
 const inNamespaces = (round: number): boolean => missing === undefined && (NAMESPACES === 'all' || round % 4 === 3);
 
 endWithScopes(say);
-if (missing !== undefined) say(`No round in network namespaces: ${missing}.`);
+if (missing !== undefined) say(`No round will run in network namespaces: ${missing}.`);
 say(headLine());
 for await (const round of runRounds({ minutes: Number(MINUTES), seed, members, wanted, inNamespaces })) {
   say(roundLine(round));
@@ -28,7 +32,7 @@ for await (const round of runRounds({ minutes: Number(MINUTES), seed, members, w
   if (failures.length > 0) process.exitCode = 1;
 }
 if (FAULTS === undefined) await roll();
-// Clients of a round that did not come to rest have no end.
+// Exit explicitly, because the clients of a round that never settled would keep the process alive.
 process.exit();
 
 async function roll(): Promise<void> {

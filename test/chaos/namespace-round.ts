@@ -1,4 +1,7 @@
-/** The process of a round in namespaces: it has one for itself, and ends with whoever started it. */
+/**
+ * The child process that runs one chaos round in network namespaces. It has its own network namespace, and exits when
+ * its parent does.
+ */
 import { endWithScopes, withScope } from '../e2e/support/scope.ts';
 import { NamespaceNetwork } from './network/namespace-network.ts';
 import type { NamespaceNews } from './namespaces.ts';
@@ -12,5 +15,5 @@ const network = new NamespaceNetwork();
 await tell({ kind: 'begun', hasNetem: network.hasNetem });
 const options = JSON.parse(process.argv[2] ?? '{}') as RoundOptions;
 await tell({ kind: 'done', report: await withScope((scope) => runRound(scope, options, network)) });
-// Clients of a round that did not come to rest have no end.
+// Exit explicitly, because the clients of a round that never settled would keep the process alive.
 process.exit();

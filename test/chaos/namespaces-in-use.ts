@@ -1,7 +1,9 @@
-/** Which network namespaces processes live in, as /proc says it. */
+/** Reads from /proc which network namespace each process is in. */
 import { readFileSync, readdirSync, readlinkSync } from 'node:fs';
 
-/** Returns the namespace of each process, by process id. Processes that end meanwhile are left out. */
+/**
+ * Returns the network namespace of each process, keyed by process id. Processes that exit during the scan are omitted.
+ */
 export function namespacesOfAll(): ReadonlyMap<number, string> {
   const pids = readdirSync('/proc').flatMap((name) => (/^\d+$/.test(name) ? [Number(name)] : []));
   return new Map(
@@ -12,7 +14,7 @@ export function namespacesOfAll(): ReadonlyMap<number, string> {
   );
 }
 
-/** Returns the namespaces of a process and its children, without the caller's own. */
+/** Returns the network namespaces of a process and its children, except the namespace of the calling process. */
 export function namespacesUnder(parent: number): ReadonlySet<string> {
   const all = namespacesOfAll();
   const own = all.get(process.pid);

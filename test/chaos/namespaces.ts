@@ -1,4 +1,7 @@
-/** Rounds whose members live in network namespaces: in a process that has a namespace for itself. Needs root and iproute2. */
+/**
+ * Starts chaos rounds in which each member has its own network namespace. Such a round runs in a child process that
+ * also has its own namespace. Needs root and iproute2.
+ */
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync } from 'node:fs';
@@ -10,36 +13,42 @@ import { markHandled } from '@flotilla/base';
 import type { RoundOptions, RoundReport } from './round.ts';
 
 const program = fileURLToPath(new URL('namespace-round.js', import.meta.url));
-/** A trial of all that a round needs, in a place where it does no harm. */
+/**
+ * A shell command that tries every feature that a round needs. It runs in a throwaway network namespace, where it
+ * cannot affect the host.
+ */
 const trial =
   'ip link add flotilla0 type bridge && ip link add one type veth peer name other && tc qdisc show && nsenter --version';
 
-/** Why there can be no such round on this machine; undefined when there can. */
+/** Returns the reason why this machine cannot run a round in network namespaces, or undefined if it can. */
 export function namespacesMissing(): string | undefined {
   if (process.getuid?.() !== 0) return 'network namespaces need root';
   const { status, stderr, error } = spawnSync('unshare', ['--net', 'sh', '-c', trial], { encoding: 'utf8' });
   return status === 0 ? undefined : `no network namespaces: ${error?.message ?? stderr.trim()}`;
 }
 
-/** Messages of the process: first where everything is, then how the round went. */
+/**
+ * The messages that the round's process sends to its parent: `begun` when the network is set up, and `done` with the
+ * round's report.
+ */
 export type NamespaceNews =
   | { readonly kind: 'begun'; readonly hasNetem: boolean }
   | { readonly kind: 'done'; readonly report: RoundReport };
 
-/** A round under way, in its process. */
+/** A handle for a chaos round that is running in a child process. */
 export interface NamespaceRound {
   readonly begun: Promise<{ readonly hasNetem: boolean }>;
   readonly done: Promise<RoundReport>;
-  /** Its process is gone, and so is its directory. */
+  /** Resolves when the round's process has exited and its directory has been removed. */
   readonly ended: Promise<void>;
   readonly pid: number;
-  /** Lets it end its members and itself. */
+  /** Sends SIGTERM, on which the round's process stops its members and exits. */
   stop(): void;
   kill(): void;
 }
 
 export function startNamespaceRound(options: RoundOptions): NamespaceRound {
-  // Mounts of its own, too: they end with it.
+  // The process also gets its own mount namespace, so that its mounts disappear when it exits.
   const directory = mkdtempSync(join(tmpdir(), 'flotilla-chaos-namespaces-'));
   const argument = JSON.stringify({ keepIn: tmpdir(), ...options });
   const child = spawn('unshare', ['--net', '--mount', process.execPath, program, argument], {
@@ -75,7 +84,10 @@ export function startNamespaceRound(options: RoundOptions): NamespaceRound {
   };
 }
 
-/** Members end a moment after whoever started them. */
+/**
+ * Removes a round's directory. It retries because the members exit shortly after the process that started them, and may
+ * still be writing.
+ */
 async function clean(directory: string): Promise<void> {
   await rm(directory, { recursive: true, force: true, maxRetries: 20, retryDelay: 100 });
 }

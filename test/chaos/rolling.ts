@@ -1,6 +1,6 @@
 /**
- * A deployment is rolled again and again, and while it is, whoever leads is killed: the store's leader, the scheduler's, the
- * controllers'. Each rollout ends, and makes exactly as many pods as it must.
+ * Rolls a Deployment repeatedly, and during each rollout kills the current leaders of the store, the scheduler and the
+ * controller manager in turn. Every rollout must complete, and must create exactly the expected number of pods.
  */
 import type { Pod } from '@flotilla/api';
 import { seededRandomness } from '@flotilla/base';
@@ -17,10 +17,13 @@ export interface RollingOptions {
 }
 
 export interface RollingReport {
-  /** Components that were killed while they led. */
+  /** The names of the components that were killed while they were the leader. */
   readonly killed: readonly string[];
   readonly podsCreated: number;
-  /** From a change of the template until all its pods are ready and the others gone. */
+  /**
+   * The duration of the longest rollout: from the change of the pod template until all new pods are ready and all old
+   * pods are deleted.
+   */
   readonly longestRolloutMs: number;
   readonly wrong: readonly string[];
 }
@@ -59,7 +62,7 @@ export async function runRolling(t: Teardown, { seed, rollouts, killsEach }: Rol
   return { killed, podsCreated, longestRolloutMs, wrong };
 }
 
-/** A command that the API server answers, whoever was killed a moment ago. */
+/** Retries a kubectl command until it succeeds, because it may fail right after a component was killed. */
 async function apply(cluster: Cluster, args: readonly string[]): Promise<void> {
   await until(`kubectl ${args[0] ?? ''} is accepted`, async () => (await cluster.kubectl(...args)).code === 0);
 }
@@ -73,7 +76,7 @@ function isComplete(pods: readonly Pod[], rollout: number): boolean {
   return pods.length === replicas && pods.every((pod) => isNew(pod) && isReady(pod));
 }
 
-/** False when it does not run at the moment: it is being started again. */
+/** Kills a component. Returns false if the component has no process at the moment, because it is being restarted. */
 function killOne(cluster: Cluster, name: string): boolean {
   const process = cluster.running().processes.find((one) => one.name === name);
   if (process?.pid === undefined) return false;

@@ -1,4 +1,7 @@
-/** One round: a cluster, its clients, faults for a while, then peace, in which everything must come to rest; then the verdicts. */
+/**
+ * Runs one chaos round against the store. It starts a cluster and its clients, injects faults for a while, waits
+ * without faults until everything has settled, and then checks the recorded history.
+ */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -21,11 +24,13 @@ import { injectFaults } from './faults/inject.ts';
 export interface RoundOptions {
   readonly seed: number;
   readonly members: number;
-  /** How long faults happen. */
+  /** How many seconds faults are injected for. */
   readonly seconds: number;
   /** The faults to inject. Default: all. */
   readonly wanted?: readonly Happening[] | undefined;
-  /** The directory for the history of a round that went wrong. Default: the system's directory for temporary files. */
+  /**
+   * The directory in which the history of a failed round is saved. Default: the system's directory for temporary files.
+   */
   readonly keepIn?: string;
 }
 
@@ -34,29 +39,37 @@ export interface RoundReport {
   readonly members: number;
   readonly happened: ReadonlyMap<Happening, number>;
   readonly compactedRevision: number;
-  /** Answered writes and reads. */
+  /** The number of reads and writes that got a response. */
   readonly operations: number;
-  /** Writes of which nobody knows. */
+  /** The number of writes whose outcome is unknown. */
   readonly unknown: number;
   readonly events: number;
   readonly leases: number;
   readonly snapshots: number;
-  /** Between two acknowledged writes, over all clients. */
+  /** The longest time between two consecutive acknowledged writes of any clients. */
   readonly longestGapMs: number;
-  /** False: nobody knows whether the history is linearizable. */
+  /** False if the checker gave up before it could decide whether the history is linearizable. */
   readonly isDecided: boolean;
   readonly verdicts: Verdicts & Readonly<Record<'members', readonly string[]>>;
-  /** The path of the kept history, when something is wrong. */
+  /** The path of the saved history if a check failed, and otherwise undefined. */
   readonly kept: string | undefined;
 }
 
-/** In peace a cluster must serve, and its leases must end, within this time, whatever the machine does besides. */
+/**
+ * After the faults end, the cluster must serve and its leases must expire within this many milliseconds, even on a busy
+ * machine.
+ */
 const restMaxMs = 240_000;
 
-/** @param network is closed with `t`, as everything else. */
+/**
+ * Runs one chaos round and returns its report.
+ * @param network the network between the members; the teardown of `t` closes it, like everything else that the round
+ *   starts
+ */
 export async function runRound(t: Teardown, options: RoundOptions, network: Network): Promise<RoundReport> {
   const { seed, members, seconds } = options;
-  // Each its own, so that the same seed brings the same faults, however many calls the clients get done.
+  // Faults, clients and the operator have separate random sources, so that a seed always gives the same faults, however
+  // many calls the clients make.
   const [random, ofClients, ofOperator] = [randomOf(seed), randomOf(~seed), randomOf(seed ^ 0x5eed)];
   const wanted = new Set(options.wanted ?? happenings);
   const changes: ReadonlySet<ChangeName> = new Set(changeNames.filter((name) => wanted.has(name)));
@@ -95,7 +108,8 @@ export async function runRound(t: Teardown, options: RoundOptions, network: Netw
   };
   const cameToRest = await Promise.race([course(), delay(seconds * 1000 + restMaxMs, undefined, { ref: false })]);
   const { memory } = clients;
-  const afterwards = cameToRest === true ? await differences(stage) : ['the cluster did not come to rest in peace'];
+  const afterwards =
+    cameToRest === true ? await differences(stage) : ['the cluster did not settle after the faults ended'];
   const judgement = judge(memory);
   const verdicts = { ...judgement.verdicts, members: [...stage.endings, ...afterwards] };
   await stage.close();
@@ -125,7 +139,10 @@ function randomOf(seed: number): () => number {
   return () => randomness.next();
 }
 
-/** Equal hashes of equal revisions, also of what lies on disk. */
+/**
+ * Compares the `HashKV` of all voters at the latest revision, which also covers their data on disk. Returns a violation
+ * if the hashes differ.
+ */
 async function differences(stage: Stage): Promise<readonly string[]> {
   const clients = stage.voters.map((member) => openClient(stage.endpointOf(member)));
   try {

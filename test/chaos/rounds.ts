@@ -1,4 +1,4 @@
-/** Rounds of three and five members until the time is over. */
+/** Runs chaos rounds with three or five store members until the given time is up. */
 import type { Teardown } from '../e2e/support/cluster.ts';
 import { withScope } from '../e2e/support/scope.ts';
 import type { Happening } from './faults/counts.ts';
@@ -8,15 +8,15 @@ import { type RoundOptions, type RoundReport, runRound } from './round.ts';
 
 export interface RoundsOptions {
   readonly minutes: number;
-  /** The length of a round. Default: 30. */
+  /** How many seconds faults are injected for in each round. Default: 30. */
   readonly seconds?: number;
-  /** The seed of the first round. Each next round takes the next one. */
+  /** The seed of the first round. Each following round adds 1. */
   readonly seed: number;
-  /** Default: three, and every third time five. */
+  /** The initial number of members. Default: three, and five in every third round. */
   readonly members?: number | undefined;
-  /** Default: everything happens. */
+  /** The faults and changes to inject. Default: all. */
   readonly wanted?: readonly Happening[] | undefined;
-  /** Which of its rounds, by number from 0, are in namespaces. Default: none. */
+  /** Returns true if the round with this number, counted from 0, runs in network namespaces. Default: no round does. */
   readonly inNamespaces?: (round: number) => boolean;
 }
 
@@ -25,7 +25,7 @@ export interface Round {
   readonly inNamespaces: boolean;
 }
 
-/** At least one round. */
+/** Runs rounds until `minutes` have passed, and yields the report of each. At least one round always runs. */
 export async function* runRounds(options: RoundsOptions): AsyncGenerator<Round, void> {
   const { minutes, seconds = 30, seed, wanted } = options;
   const endMs = performance.now() + minutes * 60_000;

@@ -1,4 +1,7 @@
-/** A disk that is called slow is slow, for the log and for the state. */
+/**
+ * Tests the slow-disk fault of the chaos testbed: it must really delay the writes of both the Raft log and the state
+ * database.
+ */
 import t from 'tap';
 import { until } from '@flotilla/brain/test/support/cluster';
 import { openClient } from './clients/callers.ts';
@@ -8,7 +11,10 @@ import { Stage } from './testbed/testbed.ts';
 const log = 'etcd_disk_wal_fsync_duration_seconds';
 const state = 'etcd_disk_backend_commit_duration_seconds';
 
-/** Writes, and those of them that took no longer than the bound of a bucket. */
+/**
+ * Reads a latency histogram from a metrics page. Returns the number of all writes, and of the writes that took at most
+ * `bound` seconds.
+ */
 function writesOf(metrics: string, { name, bound }: { readonly name: string; readonly bound: string }) {
   const valueOf = (prefix: string): number => {
     const line = metrics.split('\n').find((text) => text.startsWith(prefix));
@@ -18,7 +24,7 @@ function writesOf(metrics: string, { name, bound }: { readonly name: string; rea
   return { all: valueOf(`${name}_count `), quick: valueOf(`${name}_bucket{le="${bound}"} `) };
 }
 
-t.test('a slow disk holds up each write of the log and of the state', async (t) => {
+t.test('the slow-disk fault delays every write of the Raft log and of the state database', async (t) => {
   const stage = await Stage.open(t, 1, new ProxyNetwork());
   await stage.allServe();
   const endpoint = stage.endpointOf(0);
@@ -30,7 +36,8 @@ t.test('a slow disk holds up each write of the log and of the state', async (t) 
     return [log, state].map((name) => writesOf(metrics, { name, bound: '0.128' }));
   };
   stage.setFaults(0, { diskDelayMs: 150 });
-  // Once a put takes so long the member has heard of it; what was begun before is over with the next.
+  // A slow put shows that the member has picked up the fault. One more put then ensures that all writes that started
+  // before the fault have finished.
   await until(async () => {
     const beganMs = performance.now();
     await put();

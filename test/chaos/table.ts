@@ -1,4 +1,4 @@
-/** Prints the results of rounds as lines of a table. */
+/** Formats the results of chaos rounds as the lines of a table. */
 import type { RollingReport } from './rolling.ts';
 import type { RoundReport } from './round.ts';
 import type { Round } from './rounds.ts';
@@ -41,11 +41,15 @@ export function roundLine({ report, inNamespaces }: Round): string {
 
 function verdictText({ verdicts, isDecided }: RoundReport): string {
   const wrong = Object.entries(verdicts).filter(([, lines]) => lines.length > 0);
-  if (wrong.length === 0 && !isDecided) return 'all else holds, too much unknown to find an order';
+  if (wrong.length === 0 && !isDecided)
+    return 'linearizability undecided (too many unknown outcomes), all other checks hold';
   return wrong.length === 0 ? 'all hold' : `WRONG: ${wrong.map(([question]) => question).join(', ')}`;
 }
 
-/** Describes a failed round, and the command that repeats it. */
+/**
+ * Returns the lines that describe a failed round, including the command that repeats it. Returns no lines if the round
+ * passed.
+ */
 export function failureLines({ report, inNamespaces }: Round): readonly string[] {
   const { seed, members, verdicts, kept } = report;
   const wrong = Object.entries(verdicts).flatMap(([question, lines]) =>

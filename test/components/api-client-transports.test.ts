@@ -1,3 +1,7 @@
+/**
+ * Runs the same API client tests over each transport (gRPC with both engines, and REST) against a real API server, and
+ * against the in-memory server. Also tests leader election and informer hints.
+ */
 import { type ConfigMap, type Pod, configMaps, deployments, leases, nodes, pods, replicaSets } from '@flotilla/api';
 import {
   type ApiClient,
@@ -25,7 +29,7 @@ interface Server {
   restart(): Promise<void>;
 }
 
-/** The in-memory server passes the suite of the real one. */
+/** The in-memory API server. It must pass the same tests as the real API server. */
 const memory = createMemoryServer();
 const servers: Readonly<Record<'grpc' | 'builtin' | 'rest' | 'memory', () => Server>> = {
   grpc: () => ({ client: () => server.client('grpc'), restart: () => server.restart() }),
@@ -59,7 +63,10 @@ t.before(async () => {
 });
 t.teardown(() => server.stop());
 
-/** A connection that was lost with its server is opened again only after a pause; until then calls fail at once. */
+/**
+ * Retries a call while the server is unreachable. After a server restart, the client reconnects only after a backoff,
+ * and until then calls fail immediately.
+ */
 async function onceReachable<T>(call: () => Promise<T>): Promise<T> {
   for (;;) {
     try {
@@ -72,33 +79,36 @@ async function onceReachable<T>(call: () => Promise<T>): Promise<T> {
 }
 
 for (const [name, serverOf] of Object.entries(servers)) {
-  t.test(`${name}: the verbs, and what refuses them`, async (t) => {
-    const client = serverOf().client();
-    const maps = client.resource(configMaps);
-    const at = { namespace: 'default', name: `verbs-${name}` };
-    const created = await maps.create(configMap(at.name));
-    t.equal(created.metadata.namespace, 'default');
-    t.ok(isAlreadyExists(await failure(maps.create(configMap(at.name)))));
-    t.same(await maps.get(at), created);
-    const updated = await maps.update({ ...created, data: { value: '2' } });
-    t.ok(isConflict(await failure(maps.update({ ...created, data: { value: '3' } }))));
-    const patch = { type: 'application/merge-patch+json', body: { data: { more: 'x' } } } as const;
-    t.same((await maps.patch(at, patch)).data, { value: '2', more: 'x' });
-    t.ok(isInvalid(await failure(maps.create(configMap('Not a name')))));
-    const wrongUid = { preconditions: { uid: 'another' } };
-    t.ok(isConflict(await failure(maps.delete(at, wrongUid))));
-    t.equal(await maps.delete(at), undefined, 'nothing is left');
-    t.ok(isNotFound(await failure(maps.get(at))));
-    t.not(updated.metadata.resourceVersion, created.metadata.resourceVersion);
-    const generated = await maps.create({
-      ...configMap(''),
-      metadata: { name: '', namespace: 'default', generateName: 'g-' },
-    });
-    t.match(generated.metadata.name, /^g-.{5}$/);
-    await maps.delete(generated.metadata);
-  });
+  t.test(
+    `${name}: the API client creates, gets, updates, patches and deletes objects, and reports rejected requests as typed errors`,
+    async (t) => {
+      const client = serverOf().client();
+      const maps = client.resource(configMaps);
+      const at = { namespace: 'default', name: `verbs-${name}` };
+      const created = await maps.create(configMap(at.name));
+      t.equal(created.metadata.namespace, 'default');
+      t.ok(isAlreadyExists(await failure(maps.create(configMap(at.name)))));
+      t.same(await maps.get(at), created);
+      const updated = await maps.update({ ...created, data: { value: '2' } });
+      t.ok(isConflict(await failure(maps.update({ ...created, data: { value: '3' } }))));
+      const patch = { type: 'application/merge-patch+json', body: { data: { more: 'x' } } } as const;
+      t.same((await maps.patch(at, patch)).data, { value: '2', more: 'x' });
+      t.ok(isInvalid(await failure(maps.create(configMap('Not a name')))));
+      const wrongUid = { preconditions: { uid: 'another' } };
+      t.ok(isConflict(await failure(maps.delete(at, wrongUid))));
+      t.equal(await maps.delete(at), undefined, 'nothing is left');
+      t.ok(isNotFound(await failure(maps.get(at))));
+      t.not(updated.metadata.resourceVersion, created.metadata.resourceVersion);
+      const generated = await maps.create({
+        ...configMap(''),
+        metadata: { name: '', namespace: 'default', generateName: 'g-' },
+      });
+      t.match(generated.metadata.name, /^g-.{5}$/);
+      await maps.delete(generated.metadata);
+    },
+  );
 
-  t.test(`${name}: each of the writes in a batch has its own result`, async (t) => {
+  t.test(`${name}: the API client returns a separate result or error for each write in a batch`, async (t) => {
     const maps = serverOf().client().withBatchedWrites().resource(configMaps);
     const sent = ['a', 'b'].map((one) => configMap(`batch-${name}-${one}`));
     const made = await Promise.all(sent.map((one) => maps.create(one, { metadataOnly: true })));
@@ -115,7 +125,7 @@ for (const [name, serverOf] of Object.entries(servers)) {
     t.match(await each(async (one) => (await maps.delete(one.metadata)) ?? 'gone'), results('gone'));
   });
 
-  t.test(`${name}: lists with selectors and pages`, async (t) => {
+  t.test(`${name}: the API client lists objects with label selectors, field selectors and pagination`, async (t) => {
     const maps = serverOf().client().resource(configMaps);
     for (let i = 0; i < 5; i++) await maps.create(configMap(`list-${name}-${i}`, String(i)));
     const names = ({ items }: { readonly items: readonly ConfigMap[] }) => items.map(({ metadata }) => metadata.name);
@@ -140,7 +150,7 @@ for (const [name, serverOf] of Object.entries(servers)) {
     for (let i = 0; i < 5; i++) await maps.delete({ namespace: 'default', name: `list-${name}-${i}` });
   });
 
-  t.test(`${name}: status, scale and binding are written through their subresources`, async (t) => {
+  t.test(`${name}: the API client writes status, scale and binding through their subresources`, async (t) => {
     const client = serverOf().client();
     const metadata = { name: `sub-${name}`, namespace: 'default' };
     const selector = { matchLabels: { app: metadata.name } };
@@ -171,7 +181,7 @@ for (const [name, serverOf] of Object.entries(servers)) {
     await client.resource(pods).delete(metadata, { gracePeriodSeconds: 0 });
   });
 
-  t.test(`${name}: an informer follows the server, also over its restart`, async (t) => {
+  t.test(`${name}: an informer keeps its cache up to date, even across a restart of the API server`, async (t) => {
     const client = serverOf().client();
     const maps = client.resource(configMaps);
     const informer = createInformer(client, configMaps, { namespace: 'default', labelSelector: 'parity=even' });
@@ -207,20 +217,23 @@ for (const [name, serverOf] of Object.entries(servers)) {
     await maps.delete({ namespace: 'default', name: `inf2-${name}` });
   });
 
-  t.test(`${name}: a call ends with its signal, and a closed client answers at once`, async (t) => {
-    const client = serverOf().client();
-    const stop = new AbortController();
-    const watching = (async () => {
-      for await (const _ of client.resource(deployments).watch({ signal: stop.signal })) stop.abort();
-    })();
-    stop.abort();
-    t.ok(await failure(watching));
-    client.close();
-    t.ok(isUnreachable(await failure(client.resource(configMaps).list())));
-  });
+  t.test(
+    `${name}: aborting the signal ends a watch of the API client, and calls on a closed client fail immediately`,
+    async (t) => {
+      const client = serverOf().client();
+      const stop = new AbortController();
+      const watching = (async () => {
+        for await (const _ of client.resource(deployments).watch({ signal: stop.signal })) stop.abort();
+      })();
+      stop.abort();
+      t.ok(await failure(watching));
+      client.close();
+      t.ok(isUnreachable(await failure(client.resource(configMaps).list())));
+    },
+  );
 }
 
-t.test('an informer gets all of a list that is longer than a page, and then its changes', async (t) => {
+t.test('an informer receives every page of a long list, and then the changes that follow the list', async (t) => {
   const namespace = 'kube-public';
   const maps = server.client('grpc').withBatchedWrites().resource(configMaps);
   const create = (name: string) => maps.create({ ...configMap(name), metadata: { name, namespace } });
@@ -240,24 +253,28 @@ t.test('an informer gets all of a list that is longer than a page, and then its 
   }
 });
 
-t.test('grpc: a busy watch that asks for it gets its events in fewer messages', async (t) => {
-  const maps = server.client('grpc').resource(configMaps);
-  const { metadata } = await maps.create(configMap('busy'));
-  const { resourceVersion } = metadata;
-  const watch = maps.watch({ fieldSelector: 'metadata.name=busy', resourceVersion, hints: { coalesceMs: 1000 } });
-  const events = watch[Symbol.asyncIterator]();
-  const startMs = performance.now();
-  // Each write waits for its event. The first 20 or so come at once.
-  for (let value = 2; value < 24; value++) {
-    await maps.update(configMap('busy', String(value)));
-    t.match(await events.next(), { value: { object: { data: { value: String(value) } } } });
-  }
-  t.ok(performance.now() - startMs >= 900);
-  await events.return?.();
-  await maps.delete(metadata);
-});
+t.test(
+  'grpc: a busy watch with the coalesceMs hint has its events delayed so that they can share messages',
+  async (t) => {
+    const maps = server.client('grpc').resource(configMaps);
+    const { metadata } = await maps.create(configMap('busy'));
+    const { resourceVersion } = metadata;
+    const watch = maps.watch({ fieldSelector: 'metadata.name=busy', resourceVersion, hints: { coalesceMs: 1000 } });
+    const events = watch[Symbol.asyncIterator]();
+    const startMs = performance.now();
+    // Each write waits for its event. About the first 20 events arrive immediately, and only later ones are delayed for
+    // coalescing.
+    for (let value = 2; value < 24; value++) {
+      await maps.update(configMap('busy', String(value)));
+      t.match(await events.next(), { value: { object: { data: { value: String(value) } } } });
+    }
+    t.ok(performance.now() - startMs >= 900);
+    await events.return?.();
+    await maps.delete(metadata);
+  },
+);
 
-t.test('grpc: a leader that was deposed writes nothing more', async (t) => {
+t.test('grpc: the API server rejects the fenced writes of a leader that was deposed', async (t) => {
   const terms: LeaderTerm[] = [];
   const candidate = (identity: string) => {
     const stop = new AbortController();
@@ -312,7 +329,7 @@ t.test('grpc: a leader that was deposed writes nothing more', async (t) => {
   await b.running;
 });
 
-t.test('rest: without elections a plain Lease decides', async (t) => {
+t.test('rest: leader election falls back to a plain Lease, without a fence', async (t) => {
   const client = server.client('rest');
   const stop = new AbortController();
   const elector = createLeaderElector({
@@ -333,14 +350,14 @@ t.test('rest: without elections a plain Lease decides', async (t) => {
   t.equal(lease.spec?.holderIdentity, '');
 });
 
-t.test('the caches of a winner are at the revision of its victory without a new watch', async (t) => {
+t.test("a new leader's informers reach the revision of its election without opening a new watch", async (t) => {
   const client = server.client('grpc', 'system:kube-controller-manager');
   const group = createTaskGroup();
   t.teardown(() => group.close());
   const informer = createInformer(client, nodes);
   informer.start(group);
   await informer.waitForSync(group.signal);
-  // A version beyond the list shows that the watch stands.
+  // Wait for a change that is newer than the initial list, which proves that the informer's watch is established.
   const node = await server
     .client('grpc')
     .resource(nodes)

@@ -1,4 +1,4 @@
-/** A real API server on a real etcd for a test, with tokens for those who call. */
+/** Starts a real API server on a real etcd for a test, with static tokens for the test users. */
 import 'reflect-metadata';
 import { type ChildProcess, spawn } from 'node:child_process';
 import { webcrypto } from 'node:crypto';
@@ -23,11 +23,14 @@ type TestUser = keyof typeof tokens;
 
 export interface TestApiServer {
   readonly url: string;
-  /** PEM: the authority of the server's certificate, whose name is `localhost`. */
+  /**
+   * The CA certificate, in PEM, that verifies the server's certificate. The server's certificate is issued for
+   * `localhost`.
+   */
   readonly authority: string;
-  /** A client with a connection of its own; `admin` may do everything. */
+  /** Returns a new client with its own connection. The default user, `admin`, has all permissions. */
   client(transport: TransportName, user?: TestUser, grpcEngine?: ApiClientOptions['grpcEngine']): ApiClient;
-  /** Ends the API server and starts another on the same port and store. */
+  /** Stops the API server and starts a new one with the same port and store. */
   restart(): Promise<void>;
   stop(): Promise<void>;
 }
@@ -106,7 +109,10 @@ export async function startEtcd(
 
 const algorithm = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' } as const;
 
-/** A certificate that is its own authority, for a server, or for a client with this name. */
+/**
+ * Creates a self-signed certificate and its key, in PEM. It can serve as a server certificate for `localhost`, or as a
+ * client certificate with the subject `name`.
+ */
 export async function selfSigned(name = 'CN=test'): Promise<{ readonly cert: string; readonly key: string }> {
   const keys = (await webcrypto.subtle.generateKey(algorithm, true, ['sign', 'verify'])) as webcrypto.CryptoKeyPair;
   const certificate = await x509.X509CertificateGenerator.createSelfSigned({

@@ -1,4 +1,6 @@
-/** Our clients against a real server that refuses them with 429: they wait, and try again. */
+/**
+ * Tests that the API client waits and retries when a real API server rejects its requests with 429 Too Many Requests.
+ */
 import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
 import { get } from 'node:https';
@@ -14,7 +16,7 @@ const admin = server.client('rest');
 const user = 'system:kube-controller-manager';
 const apiVersion = 'flowcontrol.apiserver.k8s.io/v1';
 
-/** A request that nobody repeats. */
+/** Sends one GET request without any retry, and returns the response body. */
 async function askOnce(path: string, token: string): Promise<string> {
   const headers = { authorization: `Bearer ${token}` };
   const request = get(server.url + path, { ca: server.authority, servername: 'localhost', agent: false, headers });
@@ -39,27 +41,30 @@ await admin.resource(priorityLevelConfigurations).create({
 });
 
 for (const transport of ['grpc', 'rest'] as const) {
-  await t.test(`over ${transport}`, async (t) => {
-    const resourceRules = [
-      { verbs: ['list'], apiGroups: [''], resources: ['nodes'], namespaces: [], clusterScope: true },
-    ];
-    await admin.resource(flowSchemas).create({
-      apiVersion,
-      kind: 'FlowSchema',
-      metadata: { name: transport },
-      spec: {
-        priorityLevelConfiguration: { name: 'jail' },
-        matchingPrecedence: 50,
-        rules: [{ subjects: [{ kind: 'User', user: { name: user } }], resourceRules }],
-      },
-    });
-    await until('the user is refused', async () =>
-      (await askOnce('/api/v1/nodes', tokens[user])).includes('TooManyRequests'),
-    );
-    const before = await refusals();
-    const listed = server.client(transport, user).resource(nodes).list();
-    await until('the client is refused', async () => (await refusals()) > before);
-    await admin.resource(flowSchemas).delete({ name: transport });
-    t.strictSame((await listed).items, []);
-  });
+  await t.test(
+    `the API client retries a request over ${transport} that was rejected with 429, until it is admitted`,
+    async (t) => {
+      const resourceRules = [
+        { verbs: ['list'], apiGroups: [''], resources: ['nodes'], namespaces: [], clusterScope: true },
+      ];
+      await admin.resource(flowSchemas).create({
+        apiVersion,
+        kind: 'FlowSchema',
+        metadata: { name: transport },
+        spec: {
+          priorityLevelConfiguration: { name: 'jail' },
+          matchingPrecedence: 50,
+          rules: [{ subjects: [{ kind: 'User', user: { name: user } }], resourceRules }],
+        },
+      });
+      await until('the user is refused', async () =>
+        (await askOnce('/api/v1/nodes', tokens[user])).includes('TooManyRequests'),
+      );
+      const before = await refusals();
+      const listed = server.client(transport, user).resource(nodes).list();
+      await until('the client is refused', async () => (await refusals()) > before);
+      await admin.resource(flowSchemas).delete({ name: transport });
+      t.strictSame((await listed).items, []);
+    },
+  );
 }

@@ -1,4 +1,7 @@
-/** User namespaces on containerd 2. CI has containerd 1.6, where the kubelet's `machine-node.long.test.ts` shows the refusal. */
+/**
+ * Tests user namespaces for pods on containerd 2. CI has containerd 1.6, on which the kubelet's
+ * `machine-node.long.test.ts` tests that such pods are rejected.
+ */
 import { chownSync, mkdirSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
@@ -10,7 +13,7 @@ import { programPath, skipWithout } from '../tools/programs.ts';
 
 const skip = fullSizeOnly.skip || withContainerd.skip || skipWithout('containerd') || skipWithout('runc');
 
-await t.test('pods with hostUsers: false get users of their own on containerd 2', { skip }, async (t) => {
+await t.test('pods with hostUsers: false run in their own user namespace on containerd 2', { skip }, async (t) => {
   const directories = [programPath('containerd'), programPath('runc')].map((tool) => join(tool, 'bin'));
   process.env['PATH'] = [...directories, process.env['PATH']].join(':');
   const containerd = await startContainerd();
@@ -29,22 +32,25 @@ await t.test('pods with hostUsers: false get users of their own on containerd 2'
     return runPod(bench, name, { hostUsers: false, ...withHostPaths(container, { '/volume': volume }) });
   };
 
-  await t.test('each pod has its own 65,536 ids', async (t) => {
+  await t.test('each pod with hostUsers: false gets its own range of 65,536 user ids', async (t) => {
     const maps = [await run('one', 'cat /proc/self/uid_map'), await run('two', 'cat /proc/self/uid_map')];
     for (const map of maps) t.match(map, /^ *0 +\d{10} +65536\n$/);
     const [one = 0, two = 0] = maps.map((map) => Number(map.trim().split(/ +/)[1]));
     t.ok(Math.abs(one - two) >= 65_536);
   });
 
-  await t.test('files have the same owners in the pod as on the disk', async (t) => {
+  await t.test("files have the same owners inside a pod with a user namespace as on the host's disk", async (t) => {
     const script = 'touch /file /volume/new; stat -c %u:%g /bin/busybox /file /volume/old';
     t.equal(await run('owners', script), '0:0\n0:0\n7:8\n');
     t.match(statSync(join(volume, 'new')), { uid: 0, gid: 0 });
   });
 
-  await t.test("a capability counts in the pod's namespaces, and not on the machine", async (t) => {
-    const script = `hostname other; busybox mount -t tmpfs none /tmp; busybox ip link set lo mtu 1500; echo allowed
+  await t.test(
+    'the capabilities of a pod with a user namespace apply inside its namespaces, but not on the host',
+    async (t) => {
+      const script = `hostname other; busybox mount -t tmpfs none /tmp; busybox ip link set lo mtu 1500; echo allowed
       mknod /tmp/disk b 7 0 2>&- || echo refused`;
-    t.equal(await run('capable', script), 'allowed\nrefused\n');
-  });
+      t.equal(await run('capable', script), 'allowed\nrefused\n');
+    },
+  );
 });

@@ -1,4 +1,7 @@
-/** The controllers of attachments, devices and policies do their work on a real API server, each as its ServiceAccount. */
+/**
+ * Tests that the controllers for volume attachments, devices and admission policies have the permissions that they
+ * need. Each runs as its own ServiceAccount against a real API server.
+ */
 import {
   type KubeObject,
   configMaps,
@@ -49,7 +52,7 @@ function create<T extends KubeObject>(type: ResourceType<T>, metadata: object, r
   return admin.resource(type).create({ apiVersion, kind: type.kind, metadata, ...rest } as T);
 }
 
-/** Resolves with the objects of the kind once they are as wanted. */
+/** Waits until the list of all objects of a kind satisfies `holds`, and returns that list. */
 async function until<T extends KubeObject>(
   type: ResourceType<T>,
   holds: (objects: readonly T[]) => boolean,
@@ -64,64 +67,74 @@ async function until<T extends KubeObject>(
   }
 }
 
-t.test('a volume is attached, listed and detached', async (t) => {
-  const annotations = { 'volumes.kubernetes.io/controller-managed-attach-detach': 'true' };
-  await create(nodes, { name: 'n1', annotations }, {});
-  const [accessModes, capacity] = [['ReadWriteOnce'], { storage: '1Gi' }];
-  const spec = { accessModes, resources: { requests: capacity }, volumeName: 'disk' };
-  const claim = await create(persistentVolumeClaims, at('data'), { spec });
-  await admin.resource(persistentVolumeClaims).updateStatus({ ...claim, status: { phase: 'Bound' } });
-  const claimRef = { ...at('data'), uid: claim.metadata.uid };
-  const csi = { driver: 'disk.example.com', volumeHandle: '1' };
-  await create(persistentVolumes, { name: 'disk' }, { spec: { accessModes, capacity, claimRef, csi } });
-  const volumes = [{ name: 'data', persistentVolumeClaim: { claimName: 'data' } }];
-  await create(pods, at('db'), { spec: { nodeName: 'n1', containers, volumes } });
+t.test(
+  "the attach-detach controller's ServiceAccount can attach a volume, list it in the node's status, and detach it",
+  async (t) => {
+    const annotations = { 'volumes.kubernetes.io/controller-managed-attach-detach': 'true' };
+    await create(nodes, { name: 'n1', annotations }, {});
+    const [accessModes, capacity] = [['ReadWriteOnce'], { storage: '1Gi' }];
+    const spec = { accessModes, resources: { requests: capacity }, volumeName: 'disk' };
+    const claim = await create(persistentVolumeClaims, at('data'), { spec });
+    await admin.resource(persistentVolumeClaims).updateStatus({ ...claim, status: { phase: 'Bound' } });
+    const claimRef = { ...at('data'), uid: claim.metadata.uid };
+    const csi = { driver: 'disk.example.com', volumeHandle: '1' };
+    await create(persistentVolumes, { name: 'disk' }, { spec: { accessModes, capacity, claimRef, csi } });
+    const volumes = [{ name: 'data', persistentVolumeClaim: { claimName: 'data' } }];
+    await create(pods, at('db'), { spec: { nodeName: 'n1', containers, volumes } });
 
-  for (const attachment of await until(volumeAttachments, (all) => all.length > 0)) {
-    await admin.resource(volumeAttachments).updateStatus({ ...attachment, status: { attached: true } });
-  }
-  await until(nodes, ([node]) => node?.status?.volumesAttached?.length === 1);
-  await admin.resource(pods).delete(at('db'), { gracePeriodSeconds: 0 });
-  await until(volumeAttachments, (all) => all.length === 0);
-  t.same((await admin.resource(nodes).get({ name: 'n1' })).status?.volumesAttached ?? [], []);
-});
+    for (const attachment of await until(volumeAttachments, (all) => all.length > 0)) {
+      await admin.resource(volumeAttachments).updateStatus({ ...attachment, status: { attached: true } });
+    }
+    await until(nodes, ([node]) => node?.status?.volumesAttached?.length === 1);
+    await admin.resource(pods).delete(at('db'), { gracePeriodSeconds: 0 });
+    await until(volumeAttachments, (all) => all.length === 0);
+    t.same((await admin.resource(nodes).get({ name: 'n1' })).status?.volumesAttached ?? [], []);
+  },
+);
 
-t.test('a claim is made, reserved and removed, and its pod leaves a tainted device', async (t) => {
-  const devices = { requests: [{ name: 'gpu', exactly: { deviceClassName: 'gpu' } }] };
-  await create(resourceClaimTemplates, at('gpu'), { spec: { spec: { devices } } });
-  const entries = [{ name: 'gpu', resourceClaimTemplateName: 'gpu' }];
-  // The eviction may be repeated, which removes a failed pod at once. Its claim would then be left to the garbage collector.
-  const kept = { ...at('web'), finalizers: ['example.com/keep'] };
-  await create(pods, kept, { spec: { nodeName: 'n1', containers, resourceClaims: entries } });
-  const driver = 'gpu.example.com';
-  for (const claim of await until(resourceClaims, (all) => all.length > 0)) {
-    const metadata = { ...claim.metadata, finalizers: ['resource.kubernetes.io/delete-protection'] };
-    const held = await admin.resource(resourceClaims).update({ ...claim, metadata });
-    const results = [{ request: 'gpu', driver, pool: 'n1', device: 'gpu-0' }];
-    await admin.resource(resourceClaims).updateStatus({ ...held, status: { allocation: { devices: { results } } } });
-  }
-  await until(resourceClaims, ([claim]) => claim?.status?.reservedFor?.length === 1);
+t.test(
+  "the device controllers' ServiceAccounts can create, reserve and delete a ResourceClaim, and evict a pod from a tainted device",
+  async (t) => {
+    const devices = { requests: [{ name: 'gpu', exactly: { deviceClassName: 'gpu' } }] };
+    await create(resourceClaimTemplates, at('gpu'), { spec: { spec: { devices } } });
+    const entries = [{ name: 'gpu', resourceClaimTemplateName: 'gpu' }];
+    // The finalizer keeps the pod in existence. Without it, a repeated eviction would delete the failed pod immediately,
+    // and its claim would be left to the garbage collector.
+    const kept = { ...at('web'), finalizers: ['example.com/keep'] };
+    await create(pods, kept, { spec: { nodeName: 'n1', containers, resourceClaims: entries } });
+    const driver = 'gpu.example.com';
+    for (const claim of await until(resourceClaims, (all) => all.length > 0)) {
+      const metadata = { ...claim.metadata, finalizers: ['resource.kubernetes.io/delete-protection'] };
+      const held = await admin.resource(resourceClaims).update({ ...claim, metadata });
+      const results = [{ request: 'gpu', driver, pool: 'n1', device: 'gpu-0' }];
+      await admin.resource(resourceClaims).updateStatus({ ...held, status: { allocation: { devices: { results } } } });
+    }
+    await until(resourceClaims, ([claim]) => claim?.status?.reservedFor?.length === 1);
 
-  const pool = { name: 'n1', generation: 1, resourceSliceCount: 1 };
-  const tainted = { name: 'gpu-0', taints: [{ key: 'broken', effect: 'NoExecute' }] };
-  await create(resourceSlices, { name: 'n1' }, { spec: { driver, pool, nodeName: 'n1', devices: [tainted] } });
-  for (const pod of await until(pods, (all) => all.some(isTerminating))) {
-    t.equal(pod.status?.conditions?.at(-1)?.reason, 'DeletionByDeviceTaintManager');
-    const metadata = { ...pod.metadata, resourceVersion: undefined };
-    await admin.resource(pods).updateStatus({ ...pod, metadata, status: { ...pod.status, phase: 'Failed' } });
-  }
-  await until(resourceClaims, (all) => all.length === 0);
-});
+    const pool = { name: 'n1', generation: 1, resourceSliceCount: 1 };
+    const tainted = { name: 'gpu-0', taints: [{ key: 'broken', effect: 'NoExecute' }] };
+    await create(resourceSlices, { name: 'n1' }, { spec: { driver, pool, nodeName: 'n1', devices: [tainted] } });
+    for (const pod of await until(pods, (all) => all.some(isTerminating))) {
+      t.equal(pod.status?.conditions?.at(-1)?.reason, 'DeletionByDeviceTaintManager');
+      const metadata = { ...pod.metadata, resourceVersion: undefined };
+      await admin.resource(pods).updateStatus({ ...pod, metadata, status: { ...pod.status, phase: 'Failed' } });
+    }
+    await until(resourceClaims, (all) => all.length === 0);
+  },
+);
 
-t.test('a policy gets its warnings', async (t) => {
-  const resourceRules = [{ operations: ['CREATE'], apiGroups: [''], apiVersions: ['v1'], resources: ['pods'] }];
-  const spec = { matchConstraints: { resourceRules }, validations: [{ expression: 'object.size == 1' }] };
-  await create(validatingAdmissionPolicies, { name: 'policy' }, { spec });
-  const [policy] = await until(validatingAdmissionPolicies, ([one]) => one?.status?.observedGeneration === 1);
-  t.match(policy?.status?.typeChecking, { expressionWarnings: [{ warning: "undefined field 'size'" }] });
-});
+t.test(
+  "the policy status controller's ServiceAccount can write type-checking warnings to a ValidatingAdmissionPolicy",
+  async (t) => {
+    const resourceRules = [{ operations: ['CREATE'], apiGroups: [''], apiVersions: ['v1'], resources: ['pods'] }];
+    const spec = { matchConstraints: { resourceRules }, validations: [{ expression: 'object.size == 1' }] };
+    await create(validatingAdmissionPolicies, { name: 'policy' }, { spec });
+    const [policy] = await until(validatingAdmissionPolicies, ([one]) => one?.status?.observedGeneration === 1);
+    t.match(policy?.status?.typeChecking, { expressionWarnings: [{ warning: "undefined field 'size'" }] });
+  },
+);
 
-t.test('a ServiceAccount that is deleted is made anew', async (t) => {
+t.test("a controller's client recreates its ServiceAccount after the ServiceAccount is deleted", async (t) => {
   const account = { namespace: 'kube-system', name: 'root-ca-cert-publisher' };
   const client = createServiceAccountClient({ ...connection, account, issuer: admin });
   t.teardown(() => client.close());
@@ -129,7 +142,8 @@ t.test('a ServiceAccount that is deleted is made anew', async (t) => {
   await client.resource(configMaps).create(map('first'));
   await t.rejects(client.resource(configMaps).delete(at('first')), /"system:serviceaccount:kube-system:root-ca/);
   await admin.resource(serviceAccounts).delete(account);
-  // The server may accept the token for a little longer.
+  // Keep writing until the ServiceAccount is recreated, because the API server may accept the old token for a little
+  // longer.
   for (let round = 0; !(await unlessNotFound(admin.resource(serviceAccounts).get(account))); round++)
     await client.resource(configMaps).create(map(`after-${round}`));
 });

@@ -1,4 +1,7 @@
-/** Controllers on a real API server over gRPC get the answers of aggregated servers, and bookmarks on demand. */
+/**
+ * Tests two things that controllers need from a real API server over gRPC: responses from aggregated API servers, and
+ * watch bookmarks on demand.
+ */
 import { once } from 'node:events';
 import { createServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
@@ -56,7 +59,7 @@ t.test('the garbage collector orphans dependents without reopening its watches',
     await until('the owner is gone', async () => !(await unlessNotFound(admin.resource(configMaps).get(at(name)))), 20);
     t.equal((await admin.resource(secrets).get(at(name))).metadata.ownerReferences, undefined);
   };
-  // After the first one, all watches are open.
+  // The first orphaning is a warm-up, after which the garbage collector has opened all its watches.
   await orphan('first');
   const before = await countEndedWatches();
   await orphan('second');
@@ -64,7 +67,10 @@ t.test('the garbage collector orphans dependents without reopening its watches',
   t.ok(ended <= 1, `${ended} watches have ended`);
 });
 
-/** Serves `metrics.k8s.io` as metrics-server words it, with one pod that uses 30 MiB. @returns the port */
+/**
+ * Starts a fake metrics-server that serves `metrics.k8s.io` in the real one's format, with one pod that uses 30 MiB.
+ * @returns the port of the server
+ */
 async function startMetricsServer(t: Test): Promise<number> {
   const [apiVersion, timestamp] = ['metrics.k8s.io/v1beta1', new Date().toISOString()];
   const containers = [{ name: 'web', usage: { cpu: '1234567n', memory: '30720Ki' } }];
@@ -87,42 +93,45 @@ async function startMetricsServer(t: Test): Promise<number> {
   return (metrics.address() as AddressInfo).port;
 }
 
-t.test("an autoscaler asks the server of the metrics' APIService", async (t) => {
-  const port = await startMetricsServer(t);
-  await create(services, at('metrics'), { spec: { ports: [{ name: 'https', port: 443 }] } });
-  await create(
-    endpointSlices,
-    { ...at('metrics'), labels: { 'kubernetes.io/service-name': 'metrics' } },
-    { addressType: 'IPv4', endpoints: [{ addresses: ['127.0.0.1'] }], ports: [{ name: 'https', port }] },
-  );
-  const api = { group: 'metrics.k8s.io', version: 'v1beta1', groupPriorityMinimum: 100, versionPriority: 100 };
-  const name = 'v1beta1.metrics.k8s.io';
-  await create(apiServices, { name }, { spec: { ...api, service: at('metrics'), insecureSkipTLSVerify: true } });
-  const availability = async () => (await admin.resource(apiServices).get({ name })).status?.conditions?.[0]?.status;
-  await until('the APIService is available', async () => (await availability()) === 'True', 20);
+t.test(
+  'the HorizontalPodAutoscaler controller reads metrics from the server that the metrics.k8s.io APIService names',
+  async (t) => {
+    const port = await startMetricsServer(t);
+    await create(services, at('metrics'), { spec: { ports: [{ name: 'https', port: 443 }] } });
+    await create(
+      endpointSlices,
+      { ...at('metrics'), labels: { 'kubernetes.io/service-name': 'metrics' } },
+      { addressType: 'IPv4', endpoints: [{ addresses: ['127.0.0.1'] }], ports: [{ name: 'https', port }] },
+    );
+    const api = { group: 'metrics.k8s.io', version: 'v1beta1', groupPriorityMinimum: 100, versionPriority: 100 };
+    const name = 'v1beta1.metrics.k8s.io';
+    await create(apiServices, { name }, { spec: { ...api, service: at('metrics'), insecureSkipTLSVerify: true } });
+    const availability = async () => (await admin.resource(apiServices).get({ name })).status?.conditions?.[0]?.status;
+    await until('the APIService is available', async () => (await availability()) === 'True', 20);
 
-  const labels = { app: 'web' };
-  const spec = { containers: [{ name: 'web', image: 'web', resources: { requests: { memory: '10Mi' } } }] };
-  const template = { metadata: { labels }, spec };
-  const deployment = await create(deployments, at('web'), { spec: { selector: { matchLabels: labels }, template } });
-  await admin.resource(deployments).updateStatus({ ...deployment, status: { replicas: 1 } });
-  const pod = await create(pods, { ...at('web'), labels }, { spec });
-  await admin.resource(pods).updateStatus({ ...pod, status: { phase: 'Running' } });
-  await create(horizontalPodAutoscalers, at('web'), {
-    spec: {
-      scaleTargetRef: { apiVersion: 'apps/v1', kind: 'Deployment', name: 'web' },
-      maxReplicas: 5,
-      metrics: [
-        { type: 'Resource', resource: { name: 'memory', target: { type: 'Utilization', averageUtilization: 100 } } },
-      ],
-    },
-  });
-  await runControllers(t, 'horizontal-pod-autoscaler-controller');
-  const readStatus = async () => (await admin.resource(horizontalPodAutoscalers).get(at('web'))).status;
-  await until('the autoscaler has reported', async () => (await readStatus())?.conditions !== undefined, 20);
-  t.hasStrict(await readStatus(), {
-    desiredReplicas: 3,
-    currentMetrics: [{ resource: { current: { averageUtilization: 300 } } }],
-  });
-  t.equal((await admin.resource(deployments).get(at('web'))).spec.replicas, 3);
-});
+    const labels = { app: 'web' };
+    const spec = { containers: [{ name: 'web', image: 'web', resources: { requests: { memory: '10Mi' } } }] };
+    const template = { metadata: { labels }, spec };
+    const deployment = await create(deployments, at('web'), { spec: { selector: { matchLabels: labels }, template } });
+    await admin.resource(deployments).updateStatus({ ...deployment, status: { replicas: 1 } });
+    const pod = await create(pods, { ...at('web'), labels }, { spec });
+    await admin.resource(pods).updateStatus({ ...pod, status: { phase: 'Running' } });
+    await create(horizontalPodAutoscalers, at('web'), {
+      spec: {
+        scaleTargetRef: { apiVersion: 'apps/v1', kind: 'Deployment', name: 'web' },
+        maxReplicas: 5,
+        metrics: [
+          { type: 'Resource', resource: { name: 'memory', target: { type: 'Utilization', averageUtilization: 100 } } },
+        ],
+      },
+    });
+    await runControllers(t, 'horizontal-pod-autoscaler-controller');
+    const readStatus = async () => (await admin.resource(horizontalPodAutoscalers).get(at('web'))).status;
+    await until('the autoscaler has reported', async () => (await readStatus())?.conditions !== undefined, 20);
+    t.hasStrict(await readStatus(), {
+      desiredReplicas: 3,
+      currentMetrics: [{ resource: { current: { averageUtilization: 300 } } }],
+    });
+    t.equal((await admin.resource(deployments).get(at('web'))).spec.replicas, 3);
+  },
+);

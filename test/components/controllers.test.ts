@@ -1,3 +1,7 @@
+/**
+ * Runs the controller manager against a real API server, over REST and gRPC, through the whole life of a Deployment.
+ * The scheduler and the kubelet are faked.
+ */
 import { sampledTests } from '@flotilla/base/test/support/test-run';
 import {
   type Deployment,
@@ -18,7 +22,7 @@ import { startControllers } from '@flotilla/controllers';
 import t from 'tap';
 import { startTestApiServer } from './api-server.ts';
 
-/** A Deployment named web whose pods run that image and listen on a port named http. */
+/** Returns a Deployment named `web` whose pods run the given image and have a port named `http`. */
 function webDeployment(replicas: number, image: string): Deployment {
   const labels = { app: 'web' };
   const containers = [{ name: 'web', image, ports: [{ name: 'http', containerPort: 8080 }] }];
@@ -31,7 +35,10 @@ function webDeployment(replicas: number, image: string): Deployment {
   };
 }
 
-/** Stands in for scheduler and kubelet: binds what has no node, runs what is bound, ends what is being deleted. */
+/**
+ * Stands in for the scheduler and the kubelet: binds unscheduled pods, marks bound pods as running, and finishes the
+ * deletion of terminating pods.
+ */
 function startFakeKubelet(client: ApiClient, group: TaskGroup): { readonly created: Set<string> } {
   const informer = createInformer(client, pods);
   const created = new Set<string>();
@@ -59,7 +66,10 @@ function startFakeKubelet(client: ApiClient, group: TaskGroup): { readonly creat
   return { created };
 }
 
-/** Resolves when the condition holds, checked at every change of any of the kinds. */
+/**
+ * Returns a function that waits until a condition holds. The condition is checked again whenever an object of one of
+ * the watched kinds changes.
+ */
 function createWatching(client: ApiClient, group: TaskGroup): (condition: () => Promise<boolean>) => Promise<void> {
   const checks = new Set<() => void>();
   const wake = (): void => {
@@ -86,7 +96,7 @@ function createWatching(client: ApiClient, group: TaskGroup): (condition: () => 
 
 for (const [transport, sample] of sampledTests(['rest', 'grpc'] as const, 2)) {
   t.test(
-    `${transport}: a deployment runs, rolls, survives its leader, and goes, on a real API server`,
+    `${transport}: the controllers run, roll out and delete a Deployment on a real API server, across a change of leader`,
     sample,
     async (t) => {
       const server = await startTestApiServer();
@@ -99,7 +109,8 @@ for (const [transport, sample] of sampledTests(['rest', 'grpc'] as const, 2)) {
         startControllers({
           client: server.client(transport, 'system:kube-controller-manager'),
           identity,
-          // All of it runs in this process, and a start of the controllers may hold it up for seconds.
+          // The TTL is long because everything runs in this one process, and starting the controllers can block it for
+          // seconds.
           leaderElection: { ttlSeconds: 60 },
         });
       const first = await start('first');

@@ -1,4 +1,7 @@
-/** The rules of services, each on both dataplanes: real networks, real sockets, and a proxy of ours on one of two nodes. */
+/**
+ * Tests how Services behave on both dataplanes, nftables and userspace. The tests use real network namespaces and
+ * sockets, with Flotilla's service proxy running on one of two nodes.
+ */
 import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -29,7 +32,7 @@ interface Made {
   readonly annotations?: Readonly<Record<string, string>>;
   readonly spec: ServiceSpec;
   readonly endpoints: readonly (string | Endpoint)[];
-  /** The port of the endpoints, for services whose slices have others than the usual one. */
+  /** The ports of the EndpointSlice. Default: each port of the Service, mapped to `endpointPort`. */
   readonly ports?: EndpointSlice['ports'];
 }
 
@@ -72,12 +75,12 @@ const isFrom =
     addresses.includes(answer.split(' ')[0] ?? '');
 const isRefused = (answer: string): boolean => answer === 'ECONNREFUSED' || answer === 'ECONNRESET';
 
-/** Each of the endpoints answers sooner or later. */
+/** Sends requests to a Service address until each of the given endpoints has responded. */
 async function reachesAll(actor: Actor, host: string, addresses: readonly string[], port = 80): Promise<void> {
   for (const address of addresses) await actor.askUntil(place(host, port), isFrom(address));
 }
 
-/** Returns the answers to many requests. */
+/** Sends eight requests to a Service address, and returns the address of the endpoint that served each request. */
 async function answersOf(actor: Actor, host: string, port = 80): Promise<readonly string[]> {
   const answers = [];
   for (let i = 0; i < 8; i++)
@@ -85,7 +88,7 @@ async function answersOf(actor: Actor, host: string, port = 80): Promise<readonl
   return answers;
 }
 
-/** Returns the value of tap's `skip`. */
+/** Returns the value for tap's `skip` option: the reason why this machine cannot test SCTP, or false. */
 function missingSctp(): string | false {
   const isTracked = existsSync('/proc/sys/net/netfilter/nf_conntrack_sctp_timeout_closed');
   return isTracked ? missingTools('python3') : 'the kernel does not track connections of SCTP';
@@ -95,16 +98,19 @@ type Rule = (t: Test, network: ServiceNetwork) => Promise<void>;
 
 function rulesFor(mode: 'nftables' | 'userspace'): Readonly<Record<string, Rule>> {
   return {
-    async 'a cluster IP leads to every endpoint, on whatever node'(_, { node }) {
+    async "a Service's cluster IP reaches every endpoint, on the local node and on other nodes"(_, { node }) {
       await make(node, { name: 'web', spec: { clusterIP: '10.96.1.1', ports: [tcp()] }, endpoints: [near, ...far] });
       await reachesAll(node, '10.96.1.1', [near, ...far]);
     },
-    async 'an IPv6 cluster IP leads to endpoints of IPv6'(_, { node }) {
+    async "a Service's IPv6 cluster IP reaches its IPv6 endpoints"(_, { node }) {
       const spec = { clusterIP: 'fd00:10:96::7', ipFamilies: ['IPv6'], ports: [tcp()] };
       await make(node, { name: 'web6', spec, endpoints: [near6, far6] });
       await reachesAll(node, 'fd00:10:96::7', [near6, far6]);
     },
-    async 'node ports and external IPs answer those outside, by IPv4 and IPv6'(_, { node, outside }) {
+    async "a Service's node ports and external IPs serve clients outside the cluster, over IPv4 and IPv6"(
+      _,
+      { node, outside },
+    ) {
       const ports = [tcp({ nodePort: 30_080 })];
       const spec = { type: 'NodePort', clusterIP: '10.96.1.2', externalIPs: [externalAddress], ports };
       await make(node, { name: 'np', spec, endpoints: [near, far[0]] });
@@ -119,7 +125,10 @@ function rulesFor(mode: 'nftables' | 'userspace'): Readonly<Record<string, Rule>
       await make(node, { name: 'np6', spec: spec6, endpoints: [near6, far6] });
       await reachesAll(outside, nodeAddress6, [near6, far6], 30_086);
     },
-    async 'all ports of a load balancer admit only the clients in its source ranges'(_, { node, outside }) {
+    async 'all ports of a LoadBalancer Service accept only the clients in its loadBalancerSourceRanges'(
+      _,
+      { node, outside },
+    ) {
       const ports = [tcp({ name: 'a', port: 8101 }), tcp({ name: 'b', port: 8102 })];
       const spec = { type: 'LoadBalancer', allocateLoadBalancerNodePorts: false, clusterIP: '10.96.1.60', ports };
       const status = { loadBalancer: { ingress: [{ ip: externalAddress, ipMode: 'VIP' }] } };
@@ -142,25 +151,31 @@ function rulesFor(mode: 'nftables' | 'userspace'): Readonly<Record<string, Rule>
           await outside.askUntil(place(externalAddress, port), (answer) => isFrom(near)(answer) === isAdmitted);
       }
     },
-    async 'with session affinity a client stays with its endpoint'(t, { node }) {
+    async 'a Service with ClientIP session affinity sends a client to the same endpoint every time'(t, { node }) {
       const spec = { clusterIP: '10.96.1.3', sessionAffinity: 'ClientIP', ports: [tcp()] };
       await make(node, { name: 'affine', spec, endpoints: [near, ...far] });
       t.equal(new Set(await answersOf(node, '10.96.1.3')).size, 1);
     },
-    async 'session affinity holds for clients in the cluster where external traffic is local'(t, { node }) {
+    async 'session affinity applies to in-cluster clients of a Service with externalTrafficPolicy: Local'(t, { node }) {
       const local = { type: 'NodePort', externalTrafficPolicy: 'Local', ports: [tcp({ nodePort: 30_083 })] };
       const spec = { ...local, clusterIP: '10.96.1.17', sessionAffinity: 'ClientIP' };
       await make(node, { name: 'affine-edge', spec, endpoints: [near, ...far] });
       t.equal(new Set(await answersOf(node, nodeAddress, 30_083)).size, 1);
     },
-    async 'internal traffic that is local stays on its node, or is refused'(t, { node }) {
+    async 'a Service with internalTrafficPolicy: Local uses only local endpoints, and refuses connections if there are none'(
+      t,
+      { node },
+    ) {
       const local = { internalTrafficPolicy: 'Local', ports: [tcp()] };
       await make(node, { name: 'local', spec: { ...local, clusterIP: '10.96.1.4' }, endpoints: [near, ...far] });
       t.same(new Set(await answersOf(node, '10.96.1.4')), new Set([near]));
       await make(node, { name: 'away', spec: { ...local, clusterIP: '10.96.1.5' }, endpoints: far });
       await node.askUntil(place('10.96.1.5'), isRefused);
     },
-    async 'external traffic that is local stays on its node, which health checks hear of'(t, { node, outside }) {
+    async 'a Service with externalTrafficPolicy: Local uses only local endpoints, and its health check port reports if any exist'(
+      t,
+      { node, outside },
+    ) {
       const common = { type: 'LoadBalancer', externalTrafficPolicy: 'Local' };
       const spec = {
         ...common,
@@ -179,7 +194,8 @@ function rulesFor(mode: 'nftables' | 'userspace'): Readonly<Record<string, Rule>
         ports: [tcp({ nodePort: 30_082 })],
       };
       await make(node, { name: 'elsewhere', spec: other, endpoints: far });
-      // Clients in the cluster may go to any node.
+      // `externalTrafficPolicy: Local` does not apply to clients inside the cluster, so they still reach the endpoints
+      // on other nodes.
       await reachesAll(node, nodeAddress, far, 30_082);
       for (const [port, status] of [
         [31_001, '200'],
@@ -190,7 +206,7 @@ function rulesFor(mode: 'nftables' | 'userspace'): Readonly<Record<string, Rule>
           await new Promise((resolve) => setTimeout(resolve, 20));
       }
     },
-    async 'endpoints that end serve as the last resort'(t, { node }) {
+    async 'a Service uses terminating endpoints that still serve only when it has no ready endpoint'(t, { node }) {
       const spec = { clusterIP: '10.96.1.8', ports: [tcp()] };
       const ending = (address: string, serving: boolean): Endpoint => ({
         addresses: [address],
@@ -205,7 +221,10 @@ function rulesFor(mode: 'nftables' | 'userspace'): Readonly<Record<string, Rule>
       await make(node, { name: 'ending', spec, endpoints: [ending(near, false)] });
       await node.askUntil(place('10.96.1.8'), isRefused);
     },
-    async 'a connection that an endpoint refuses gets another try, and is refused if all refuse'(t, { node }) {
+    async 'the proxy retries a connection that an endpoint refuses, and refuses the connection if all endpoints do'(
+      t,
+      { node },
+    ) {
       const spec = { clusterIP: '10.96.1.20', ports: [tcp()] };
       const ports = [{ name: '', protocol: 'TCP', port: 9092 }];
       await node.follow({ what: 'serve', place: place(near, 9092) });
@@ -213,7 +232,8 @@ function rulesFor(mode: 'nftables' | 'userspace'): Readonly<Record<string, Rule>
       await node.askUntil(place(spec.clusterIP), isFrom(near));
       const order = { what: 'ask', place: place(spec.clusterIP), timeoutMs: 60_000 } as const;
       const askOften = (count: number) => Promise.all(Array.from({ length: count }, () => node.follow(order)));
-      // With one draw half of the connections are refused, with two draws a quarter. The bound is six deviations away from both.
+      // Without a retry, half of the connections would be refused, and with one retry a quarter. The limit of 185 is
+      // six standard deviations away from both.
       const refused = (await askOften(500)).map(String).filter(isRefused);
       t.ok(refused.length < 185, `${refused.length} of 500 are refused`);
       await make(node, { name: 'dead', spec: { ...spec, clusterIP: '10.96.1.21' }, endpoints: far, ports });
@@ -221,7 +241,10 @@ function rulesFor(mode: 'nftables' | 'userspace'): Readonly<Record<string, Rule>
       await node.askUntil(place('10.96.1.22'), isFrom(near));
       t.ok(isRefused(String(await node.follow({ ...order, place: place('10.96.1.21') }))));
     },
-    async 'a new connection from the port of one that was reset does not follow the old one'(t, { node, otherNode }) {
+    async 'a new connection from the source port of a reset connection is not routed to the old endpoint'(
+      t,
+      { node, otherNode },
+    ) {
       const spec = { clusterIP: '10.96.1.23', ports: [tcp()] };
       const ports = [{ name: '', protocol: 'TCP', port: 9093 }];
       const order = {
@@ -235,11 +258,12 @@ function rulesFor(mode: 'nftables' | 'userspace'): Readonly<Record<string, Rule>
       await node.follow(order);
       await make(node, { name: 'resetting', spec, endpoints: [far[1]] });
       await node.askUntil(place(spec.clusterIP), isFrom(far[1]));
-      // The kernel's clock cannot be advanced, and an earlier question would renew its memory.
+      // Really sleep until the kernel's record of the old connection expires. The kernel's clock cannot be advanced,
+      // and polling would refresh the record.
       if (mode === 'nftables') await sleep(1_100);
       t.ok(isFrom(far[1])(String(await node.follow(order))));
     },
-    async 'ports are found by name, and each leads to its own'(_, { node }) {
+    async "the proxy matches a Service's ports to the EndpointSlice's ports by name"(_, { node }) {
       const ports = [tcp({ name: 'http' }), tcp({ name: '80-8080', port: 81 })];
       await node.follow({ what: 'serve', place: place(near, 9090) });
       await make(node, {
@@ -255,14 +279,17 @@ function rulesFor(mode: 'nftables' | 'userspace'): Readonly<Record<string, Rule>
       await node.askUntil(place('10.96.1.9', 81), isFrom(near));
       await node.askUntil(place('10.96.1.9', 80), isRefused);
     },
-    async 'datagrams find their endpoint and the way back'(_, { node }) {
+    async "UDP datagrams reach each of a Service's endpoints, and the replies reach the client"(_, { node }) {
       const ports = [{ port: 53, protocol: 'UDP' }];
       await make(node, { name: 'udp', spec: { clusterIP: '10.96.1.10', ports }, endpoints: [near, ...far] });
       for (const address of [near, ...far]) {
         await node.askUntil({ transport: 'UDP', host: '10.96.1.10', port: 53 }, isFrom(address));
       }
     },
-    async 'a client of UDP that keeps its port leaves an endpoint that is gone'(t, { node }) {
+    async 'a UDP client with a fixed source port is moved to another endpoint when its endpoint is removed'(
+      t,
+      { node },
+    ) {
       const missing = missingTools('conntrack');
       if (missing) return t.plan(0, `SKIP ${missing}`);
       const spec = { clusterIP: '10.96.1.13', ports: [{ port: 53, protocol: 'UDP' }] };
@@ -273,7 +300,10 @@ function rulesFor(mode: 'nftables' | 'userspace'): Readonly<Record<string, Rule>
         await node.askUntil({ ...service, clientPort: 5_353 }, isFrom(address));
       }
     },
-    async 'a client of UDP that began before its service finds the service'(t, { node, outside }) {
+    async 'a UDP client that started sending before the Service existed reaches the Service once it is created'(
+      t,
+      { node, outside },
+    ) {
       const missing = missingTools('conntrack');
       if (missing) return t.plan(0, `SKIP ${missing}`);
       const early = { transport: 'UDP', host: externalAddress, port: 54, clientPort: 5_354 } as const;
@@ -282,7 +312,7 @@ function rulesFor(mode: 'nftables' | 'userspace'): Readonly<Record<string, Rule>
       await make(node, { name: 'late', spec, endpoints: [far[0]] });
       await outside.askUntil(early, isFrom(far[0]));
     },
-    async 'a cluster IP for all ports follows its healthy endpoints, and no other Service takes a port of it'(
+    async 'an all-ports cluster IP follows its healthy endpoints, and no other Service can take over one of its ports'(
       t,
       { node },
     ) {
@@ -306,7 +336,7 @@ function rulesFor(mode: 'nftables' | 'userspace'): Readonly<Record<string, Rule>
       await write();
       await node.askUntil(service, isRefused);
     },
-    async 'a host port at 127.0.0.1 answers on the node, and a load balancer there takes no port from a program'(
+    async 'a hostPort on 127.0.0.1 is reachable on the node, and a load balancer IP of 127.0.0.1 takes no port from a host program'(
       t,
       { node },
     ) {
@@ -325,7 +355,10 @@ function rulesFor(mode: 'nftables' | 'userspace'): Readonly<Record<string, Rule>
       await node.askUntil(place(nodeAddress, 8083), isRefused);
       t.match(await node.askUntil(place('127.0.0.1', 8084), isFrom(near, '127.0.0.1')), /^127\.0\.0\.1 /);
     },
-    async 'no Service takes a port from a program of the machine, and its owner is told'(t, { node, outside }) {
+    async 'a Service cannot take over a port on which a host program listens, and a PortInUse Event reports the conflict'(
+      t,
+      { node, outside },
+    ) {
       const programs = [
         place(externalAddress, 2222),
         place('0.0.0.0', 2223),
@@ -342,7 +375,7 @@ function rulesFor(mode: 'nftables' | 'userspace'): Readonly<Record<string, Rule>
       }));
       const spec = { type: 'NodePort', clusterIP: '10.96.1.40', externalIPs: [externalAddress], ports };
       await make(node, { name: 'greedy', spec, endpoints: [far[0]] });
-      // A program that listens at another address leaves the port free.
+      // The Service does get port 2226, because the host program listens on that port only at another address.
       await outside.askUntil(place(externalAddress, 2226), isFrom(far[0]));
       for (const program of [...programs, place(nodeAddress, 30_022)]) {
         const host = program.port === 30_022 ? nodeAddress : externalAddress;
@@ -351,11 +384,11 @@ function rulesFor(mode: 'nftables' | 'userspace'): Readonly<Record<string, Rule>
       }
       while (!((await node.follow({ what: 'events' })) as string[]).includes('PortInUse')) await sleep(20);
       if (mode === 'userspace') return;
-      // A program that starts later gets its port.
+      // A host program that starts listening after the Service exists still gets the traffic for its port.
       await node.follow({ what: 'serve', place: place(externalAddress, 2226) });
       await outside.askUntil(place(externalAddress, 2226), isFrom(externalAddress));
     },
-    async "an external IP takes no pod's address and no cluster IP"(t, { node }) {
+    async "a Service's external IP cannot intercept the traffic for a pod IP or a cluster IP"(t, { node }) {
       await make(node, { name: 'victim', spec: { clusterIP: '10.96.1.41', ports: [tcp()] }, endpoints: [far[1]] });
       const spec = {
         clusterIP: '10.96.1.42',
@@ -368,7 +401,7 @@ function rulesFor(mode: 'nftables' | 'userspace'): Readonly<Record<string, Rule>
       t.ok(isRefused(await node.askUntil(place('10.96.1.41', endpointPort), (answer) => answer !== 'silence')));
       while (!((await node.follow({ what: 'events' })) as string[]).includes('ExternalIPNotServed')) await sleep(20);
     },
-    async 'a datagram from port 0 harms nobody'(t, { node }) {
+    async 'a UDP datagram with source port 0 does not break the Service that it is sent to'(t, { node }) {
       const missing = missingTools('python3');
       if (missing) return t.plan(0, `SKIP ${missing}`);
       const spec = { clusterIP: '10.96.1.19', ports: [{ port: 53, protocol: 'UDP' }] };
@@ -379,7 +412,7 @@ function rulesFor(mode: 'nftables' | 'userspace'): Readonly<Record<string, Rule>
       await node.follow({ what: 'run', command: ['python3', '-c', `from socket import *; ${send}`] });
       await node.askUntil(service, isFrom(near));
     },
-    async 'a port or a host address that is none harms no other service'(_, { node }) {
+    async 'an invalid endpoint port or hostIP does not break other Services'(_, { node }) {
       const ports = [{ containerPort: 80, hostPort: 8082, hostIP: 'x }\nflush ruleset\n#' }];
       await node.follow({ what: 'apply', objects: { pods: [podWith('hostile', ports)] } });
       const spec = { clusterIP: '10.96.1.14', ports: [tcp()] };
@@ -387,7 +420,7 @@ function rulesFor(mode: 'nftables' | 'userspace'): Readonly<Record<string, Rule>
       await make(node, { name: 'next', spec: { ...spec, clusterIP: '10.96.1.15' }, endpoints: [near] });
       await node.askUntil(place('10.96.1.15'), isFrom(near));
     },
-    async 'two spellings of one address harm no other service'(_, { node }) {
+    async 'two different spellings of one IPv6 external IP do not break other Services'(_, { node }) {
       const spec = { ipFamilies: ['IPv6'], ports: [tcp()] };
       const externalIPs = ['fd00:10:96::99', 'fd00:10:96::099'];
       for (const [i, address] of externalIPs.entries()) {
@@ -397,7 +430,10 @@ function rulesFor(mode: 'nftables' | 'userspace'): Readonly<Record<string, Rule>
       await make(node, { name: 'next6', spec: { ...spec, clusterIP: 'fd00:10:96::22' }, endpoints: [near6] });
       await node.askUntil(place('fd00:10:96::22'), isFrom(near6));
     },
-    async 'SCTP is served where the kernel has it, and its owner is told otherwise'(t, { node, otherNode }) {
+    async 'the nftables dataplane serves an SCTP Service, and the userspace dataplane emits a ProtocolNotServed Event'(
+      t,
+      { node, otherNode },
+    ) {
       const ports = [{ port: 9, protocol: 'SCTP' }];
       await make(node, { name: 'sctp', spec: { clusterIP: '10.96.1.11', ports }, endpoints: [far[0]] });
       if (mode === 'userspace') {
@@ -409,18 +445,25 @@ function rulesFor(mode: 'nftables' | 'userspace'): Readonly<Record<string, Rule>
       const listing = { what: 'run', command: ['nft', 'list', 'map', 'ip', 'flotilla-services', 'endpoints'] } as const;
       const rule = /10\.96\.1\.11 \. (?:sctp|132) \. 9 \. \w+ : 10\.244\.1\.5 \. 8080/u;
       while (!rule.test(String(await node.follow(listing)))) await sleep(20);
-      await t.test('packets find the endpoint and the way back', { skip: missingSctp() }, async () => {
-        await otherNode.follow({ what: 'serve', place: { transport: 'SCTP', host: far[0], port: endpointPort } });
-        await node.askUntil({ transport: 'SCTP', host: '10.96.1.11', port: 9 }, isFrom(far[0]));
-      });
+      await t.test(
+        "SCTP packets reach a Service's endpoint, and the replies reach the client",
+        { skip: missingSctp() },
+        async () => {
+          await otherNode.follow({ what: 'serve', place: { transport: 'SCTP', host: far[0], port: endpointPort } });
+          await node.askUntil({ transport: 'SCTP', host: '10.96.1.11', port: 9 }, isFrom(far[0]));
+        },
+      );
     },
-    async 'a host port leads to its pod'(_, { node, outside }) {
+    async 'a hostPort forwards connections from outside the node to its pod, over IPv4 and IPv6'(_, { node, outside }) {
       const ports = [{ containerPort: endpointPort, hostPort: 8081, protocol: 'TCP' }];
       await node.follow({ what: 'apply', objects: { pods: [podWith('host', ports)] } });
       await outside.askUntil(place(nodeAddress, 8081), isFrom(near));
       await outside.askUntil(place(nodeAddress6, 8081), isFrom(near6));
     },
-    async 'services in further ranges are served, and a range that holds the pods harms nobody'(_, network) {
+    async 'the proxy serves Services in additional Service CIDRs, and a CIDR that overlaps the pod range breaks nothing'(
+      _,
+      network,
+    ) {
       const { node, routeServiceRanges } = network;
       await make(node, { name: 'further', spec: { clusterIP: '10.200.0.7', ports: [tcp()] }, endpoints: [far[0]] });
       const spec6 = { clusterIP: 'fd00:10:200::7', ipFamilies: ['IPv6'], ports: [tcp()] };
@@ -432,7 +475,7 @@ function rulesFor(mode: 'nftables' | 'userspace'): Readonly<Record<string, Rule>
       await routeServiceRanges(['10.96.0.0/12']);
       await node.askUntil(place('10.200.0.8'), (answer) => !isRefused(answer));
     },
-    async 'a service that is gone is not answered any more'(_, { node }) {
+    async 'connections to the cluster IP of a deleted Service are refused'(_, { node }) {
       const spec = { clusterIP: '10.96.1.12', ports: [tcp()] };
       await make(node, { name: 'gone', spec, endpoints: [near] });
       await node.askUntil(place('10.96.1.12'), isFrom(near));
@@ -442,12 +485,12 @@ function rulesFor(mode: 'nftables' | 'userspace'): Readonly<Record<string, Rule>
   };
 }
 
-// Each dataplane has its own namespaces.
+// The two dataplanes can be tested in parallel, because each has its own network namespaces.
 t.jobs = 2;
 for (const mode of ['nftables', 'userspace'] as const) {
   const trial = await tryClusterNamespaces();
   const skip = trial.works ? false : `${trial.reason}; ${trial.remedy}`;
-  t.test(`services by ${mode}`, { skip }, async (t) => {
+  t.test(`the service proxy implements Services with the ${mode} dataplane`, { skip }, async (t) => {
     assert(trial.works);
     t.teardown(() => trial.namespaces.close());
     const network = await openServiceNetwork(t, trial.namespaces);
@@ -458,12 +501,15 @@ for (const mode of ['nftables', 'userspace'] as const) {
     });
     for (const [name, rule] of Object.entries(rulesFor(mode))) await t.test(name, (t) => rule(t, network));
     if (mode === 'userspace') return;
-    await t.test('a killed proxy leaves its rules in place', async (t) => {
-      const spec = { type: 'NodePort', clusterIP: '10.96.1.16', ports: [tcp({ nodePort: 30_090 })] };
-      await make(network.node, { name: 'lasting', spec, endpoints: far });
-      await reachesAll(network.outside, nodeAddress, far, 30_090);
-      await network.node.kill();
-      t.equal((await answersOf(network.outside, nodeAddress, 30_090)).length, 8);
-    });
+    await t.test(
+      'Services keep working after the nftables proxy is killed, because its rules stay in the kernel',
+      async (t) => {
+        const spec = { type: 'NodePort', clusterIP: '10.96.1.16', ports: [tcp({ nodePort: 30_090 })] };
+        await make(network.node, { name: 'lasting', spec, endpoints: far });
+        await reachesAll(network.outside, nodeAddress, far, 30_090);
+        await network.node.kill();
+        t.equal((await answersOf(network.outside, nodeAddress, 30_090)).length, 8);
+      },
+    );
   });
 }

@@ -1,4 +1,7 @@
-/** Which gRPC engine the clients of the shipped bundle use by default. Only grpc-js sends a user agent. */
+/**
+ * Tests which gRPC engine the API clients in the shipped bundle use by default. The engines are distinguished by the
+ * user agent header, which only grpc-js sends.
+ */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
@@ -9,7 +12,10 @@ import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { flotillaCommand } from '../e2e/support/cluster.ts';
 
-/** Runs Node against a server that never responds. Resolves with the engine of the first call. */
+/**
+ * Runs a Node.js child process against a server that never responds. Resolves with the name of the gRPC engine that
+ * made the first call.
+ */
 async function engineOf(test: Test, argvWith: (kubeconfig: string) => readonly string[]): Promise<string> {
   const server = createServer().listen(0, '127.0.0.1');
   await once(server, 'listening');
@@ -30,7 +36,7 @@ async function engineOf(test: Test, argvWith: (kubeconfig: string) => readonly s
   const headers = await new Promise<IncomingHttpHeaders>((resolve, reject) => {
     child.once('exit', (code) => reject(new Error(`the client exited with ${code} before its first call`)));
     server.on('stream', (stream, received) => {
-      // Killing the client resets its streams.
+      // The stream needs an error listener, because killing the client at teardown resets its streams.
       stream.on('error', reject);
       resolve(received);
     });
@@ -44,7 +50,7 @@ for (const [component, engine] of Object.entries({
   controllers: 'grpc-js',
   ingress: 'builtin',
 })) {
-  t.test(`flotilla ${component} uses ${engine}`, async (t) => {
+  t.test(`flotilla ${component} uses the ${engine} gRPC engine by default`, async (t) => {
     t.equal(await engineOf(t, (kubeconfig) => [flotillaCommand, component, `--kubeconfig=${kubeconfig}`]), engine);
   });
 }
@@ -53,11 +59,14 @@ for (const [options, engine] of [
   [{}, 'grpc-js'],
   [{ grpcEngine: 'builtin' }, 'builtin'],
 ] as const) {
-  t.test(`flotilla/client with ${JSON.stringify(options)} uses ${engine}`, async (t) => {
-    const script = `
+  t.test(
+    `a client from flotilla/client with the options ${JSON.stringify(options)} uses the ${engine} gRPC engine`,
+    async (t) => {
+      const script = `
       import { createApiClient, loadKubeconfig, pods } from 'flotilla/client';
       const access = await loadKubeconfig(process.argv[1]);
       await createApiClient({ ...access, transport: 'grpc', ...${JSON.stringify(options)} }).resource(pods).list();`;
-    t.equal(await engineOf(t, (kubeconfig) => ['--input-type=module', '--eval', script, kubeconfig]), engine);
-  });
+      t.equal(await engineOf(t, (kubeconfig) => ['--input-type=module', '--eval', script, kubeconfig]), engine);
+    },
+  );
 }

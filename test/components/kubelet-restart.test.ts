@@ -1,4 +1,7 @@
-/** `flotilla kubelet` runs in a cgroup like that of a systemd unit. It is stopped as systemd stops a unit, and its pods live on. */
+/**
+ * Tests that pods survive a restart of the kubelet. `flotilla kubelet` runs in a cgroup like that of a systemd unit,
+ * and is stopped the way systemd stops a unit.
+ */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -78,7 +81,11 @@ function openService(t: Test, nodeName: string, own: Flags) {
   return {
     directory,
     slice,
-    /** @returns a function that sends SIGTERM to the kubelet, and then kills what is left in the unit */
+    /**
+     * Starts the kubelet in the unit's cgroup.
+     * @returns a function that sends SIGTERM to the kubelet, and then kills all processes that remain in the unit's
+     *   cgroup
+     */
     start(more: Flags = {}) {
       for (const cgroup of [slice, unit]) createCgroup(cgroup);
       const flags = Object.entries({ ...common, ...more }).map(([flag, value]) => `--${flag}=${value}`);
@@ -102,7 +109,8 @@ async function logOf({ metadata, spec }: Pod): Promise<string> {
   const port = node.status?.daemonEndpoints?.kubeletEndpoint?.Port;
   const url = `https://127.0.0.1:${port}/containerLogs/default/${metadata.name}/main`;
   return new Promise((resolve) => {
-    // The Node may still have the port of the last kubelet.
+    // Return an empty log on a connection error, because the Node's status may still have the port of the previous
+    // kubelet.
     get(url, { ca: pair.cert, agent: false }, (response) => resolve(text(response))).on('error', () => resolve(''));
   });
 }
@@ -111,7 +119,8 @@ async function restart(t: Test, nodeName: string, { image = 'none', ...flags }: 
   const { directory, slice, start } = openService(t, nodeName, flags);
   const shared = join(directory, 'shared');
   mkdirSync(shared);
-  // The process runtime has no mounts, and starts a container in the directory that holds its volumes.
+  // The path is relative for the process runtime, which has no mounts and starts a container in the directory that
+  // holds its volumes.
   const volume = flags['runtime'] === 'process' ? 'shared' : '/shared';
   const create = (name: string, then: string, more: object = {}): Promise<Pod> => {
     const script = `echo before; until [ -e ${volume}/gate ]; do sleep 0.05; done; seq 20000; : > ${volume}/${name}; ${then}`;
@@ -145,14 +154,16 @@ async function restart(t: Test, nodeName: string, { image = 'none', ...flags }: 
   const { containerID } = (await containerOf(stays)) ?? {};
   await stop();
 
-  // Each writes more than a pipe holds, so only a running log process lets it go on.
+  // Release the containers while no kubelet runs. Each writes more output than a pipe can buffer, so it only finishes
+  // if its log process is still running.
   writeFileSync(join(shared, 'gate'), '');
   await until(() => existsSync(join(shared, 'stays')) && existsSync(join(shared, 'exits')));
   stop = start({ 'stop-pods-on-exit': true });
   t.match(await until(async () => (await containerOf(exits))?.state?.terminated), { exitCode: 9, reason: 'Error' });
   await until(async () => (await containerOf(stays))?.ready);
   t.match(await containerOf(stays), { containerID, restartCount: 0 }, 'the next kubelet runs its probe');
-  // containerd 1.6 may drop the last lines of a container that exits.
+  // With containerd, check only the log of the running container, because containerd 1.6 may drop the last lines of a
+  // container that exits.
   for (const pod of flags['runtime'] === 'containerd' ? [stays] : [stays, exits]) {
     const log = await until(() => logOf(pod).then((lines) => lines.endsWith('20000\n') && lines));
     t.equal(log.split('\n').length, 20_002, 'no line is lost');
@@ -166,16 +177,20 @@ async function restart(t: Test, nodeName: string, { image = 'none', ...flags }: 
   );
 }
 
-await t.test('sandbox pods outlive the kubelet and its cgroup', { skip: asRoot || whereAllowed.skip }, (t) =>
-  restart(t, 'sandbox', { runtime: 'sandbox' }),
-);
-
-await t.test('process pods outlive the kubelet and its cgroup', { skip: asRoot }, (t) =>
-  restart(t, 'process', { runtime: 'process' }),
+await t.test(
+  'pods of the sandbox runtime keep running when the kubelet is stopped and its cgroup is killed',
+  { skip: asRoot || whereAllowed.skip },
+  (t) => restart(t, 'sandbox', { runtime: 'sandbox' }),
 );
 
 await t.test(
-  'containerd pods outlive the kubelet and its cgroup',
+  'pods of the process runtime keep running when the kubelet is stopped and its cgroup is killed',
+  { skip: asRoot },
+  (t) => restart(t, 'process', { runtime: 'process' }),
+);
+
+await t.test(
+  'pods of the containerd runtime keep running when the kubelet is stopped and its cgroup is killed',
   { skip: asRoot || withContainerd.skip },
   async (t) => {
     const containerd = await startContainerd();

@@ -1,6 +1,7 @@
 /**
- * The matrix of network policies: packets from every pod to every pod, for random policies, against a model. Many policies are checked as far
- * as the proxy's rules, and some in the kernel. `SEED` draws other policies, and `ROUNDS` more of them for the kernel.
+ * Tests NetworkPolicy enforcement against a model, with random policies and packets from every pod to every other pod.
+ * Many policies are checked by interpreting the proxy's nftables rules, and a few in the real kernel. `SEED` selects
+ * other policies, and `ROUNDS` sets how many sets of policies are tested in the kernel.
  */
 import assert from 'node:assert/strict';
 import { seed, sized } from '@flotilla/base/test/support/test-run';
@@ -27,7 +28,7 @@ const rounds = Number(process.env['ROUNDS'] ?? sized({ small: 2, full: 40 }));
 
 const rulesFor = async (input: PolicyInput) => policyRuleset(await compilePolicies(input), []);
 
-t.test('the rules allow what policies allow, and nothing else', async () => {
+t.test('the generated nftables rules allow exactly the packets that the NetworkPolicies allow', async () => {
   const isAsModel = async (drawn: Scene): Promise<void> => {
     for (const family of ['IPv4', 'IPv6'] as const) {
       const nodes = await Promise.all(
@@ -45,31 +46,43 @@ t.test('the rules allow what policies allow, and nothing else', async () => {
   await fc.assert(fc.asyncProperty(scene, isAsModel), { numRuns: sized({ small: 100, full: 1000 }), seed });
 });
 
-t.test('an address that two pods claim has the rules of the one that stays', async () => {
-  for (const drawn of fc.sample(scene, { numRuns: 20, seed })) {
-    const leaving = drawn.pods.map((pod) => ({
-      ...pod,
-      metadata: { ...pod.metadata, labels: { a: 'x', b: 'y' }, deletionTimestamp: '2025-01-01T00:00:00Z' },
-    }));
-    const input = { ...drawn, nodeName: 'n0', family: 'IPv4' } as const;
-    assert.deepEqual(
-      await rulesFor({ ...input, pods: [...leaving, ...drawn.pods, ...leaving] }),
-      await rulesFor(input),
-    );
-  }
-});
+t.test(
+  'an IP address that a terminating pod and a running pod share gets the NetworkPolicy rules of the running pod',
+  async () => {
+    for (const drawn of fc.sample(scene, { numRuns: 20, seed })) {
+      const leaving = drawn.pods.map((pod) => ({
+        ...pod,
+        metadata: { ...pod.metadata, labels: { a: 'x', b: 'y' }, deletionTimestamp: '2025-01-01T00:00:00Z' },
+      }));
+      const input = { ...drawn, nodeName: 'n0', family: 'IPv4' } as const;
+      assert.deepEqual(
+        await rulesFor({ ...input, pods: [...leaving, ...drawn.pods, ...leaving] }),
+        await rulesFor(input),
+      );
+    }
+  },
+);
 
-/** A dropped packet is silence, and so is a slow one: each try waits longer. A round begins near the timeout that the last one needed. */
+/**
+ * The range of timeouts for a probe packet. A dropped packet cannot be distinguished from a slow one, so the timeout
+ * grows with each try. A round starts near the timeout that the previous round needed.
+ */
 const timeoutRange = { minMs: 50, maxMs: 60_000 };
 let firstTimeoutMs = timeoutRange.minMs;
 
-/** The first try often meets the rules of the scene before, which says nothing about the machine's speed. So the second waits no longer. */
+/**
+ * Yields doubling timeouts. The first timeout is used twice, because the first try often fails only because the
+ * previous round's rules are still active, not because the machine is slow.
+ */
 function* timeoutsToTry(): Generator<number> {
   yield firstTimeoutMs;
   for (let timeoutMs = firstTimeoutMs; timeoutMs <= timeoutRange.maxMs; timeoutMs *= 2) yield timeoutMs;
 }
 
-/** Sends all packets until each one fares as the model says. @returns the packets that still don't in the last try */
+/**
+ * Sends all probe packets, and retries until each packet passes or is dropped as the model predicts.
+ * @returns the packets that still contradict the model in the last try
+ */
 async function wrongPackets(actors: ReadonlyMap<string, Actor>, drawn: Scene): Promise<readonly string[]> {
   let wrong: readonly string[] = [];
   for (const timeoutMs of timeoutsToTry()) {
@@ -88,7 +101,10 @@ async function wrongPackets(actors: ReadonlyMap<string, Actor>, drawn: Scene): P
   return wrong;
 }
 
-/** Two pods of one node. The receiver hears only UDP to port 53, and that only from the sender and from the trusted address. */
+/**
+ * Two pods on the same node. With the policy from `guarded`, the receiver accepts only UDP on port 53, and only from
+ * the sender and from `trustedAddress`.
+ */
 interface Pair {
   readonly sender: Actor;
   readonly receiver: Actor;
@@ -116,7 +132,10 @@ function guarded(drawn: Scene): Scene {
   return { ...drawn, policies: [policy] };
 }
 
-/** The pods in the namespace of the pod at `address` admit only `cidr`. */
+/**
+ * Returns the scene with a single policy, under which the pods in the namespace of the pod at `address` accept ingress
+ * only from `cidr`.
+ */
 function admitting(drawn: Scene, address: string, cidr: string): Scene {
   const namespace = drawn.pods.find(({ status }) => status?.podIP === address)?.metadata.namespace;
   const spec = { podSelector: {}, policyTypes: ['Ingress'], ingress: [{ from: [{ ipBlock: { cidr } }] }] };
@@ -135,7 +154,10 @@ function nodePortTo(address: string): { readonly services: Service[]; readonly s
   };
 }
 
-/** In the real scene, the first pod has no status and the policy selects no pod. In the other one, the policy closes that pod. */
+/**
+ * Returns two scenes that must behave identically. In `real`, the first pod has no IP address in its status yet, and
+ * the deny-all policy selects no pod. In `alike`, the policy selects that pod and isolates it.
+ */
 function withNewPod(drawn: Scene, type: string): Readonly<Record<'real' | 'alike', Scene>> {
   const [first, ...others] = drawn.pods;
   if (!first) throw new Error('the scene has no pods');
@@ -153,11 +175,14 @@ function withNewPod(drawn: Scene, type: string): Readonly<Record<'real' | 'alike
   };
 }
 
-/** Sends one packet by a line of Python. @returns whether the receiver's kernel got it */
+/**
+ * Sends one packet from the sender pod by running a line of Python.
+ * @returns true if the receiver's kernel received the packet
+ */
 async function arrives({ sender, receiver }: Pair, python: string): Promise<boolean> {
   const received = async (): Promise<string | undefined> => {
     const counters = String(await receiver.follow({ what: 'run', command: ['cat', '/proc/net/snmp'] }));
-    // The numbers are InUnknownProtos of IP and InDatagrams of UDP.
+    // The two captured counters are IP's InUnknownProtos and UDP's InDatagrams.
     return [/^Ip:(?: \d+){6} (\d+)/mu.exec(counters)?.[1], /^Udp: (\d+)/mu.exec(counters)?.[1]].join();
   };
   const before = await received();
@@ -171,138 +196,149 @@ const trial = await tryClusterNamespaces();
 const skip = trial.works ? missingTools('nft') : `${trial.reason}; ${trial.remedy}`;
 if (trial.works) t.teardown(() => trial.namespaces.close());
 
-t.test('the kernel lets pass what policies allow, and nothing else', { skip }, async (t) => {
-  assert(trial.works);
-  const { node, otherNode, outside } = await openServiceNetwork(t, trial.namespaces);
-  const actors = new Map([[outsider.name, outside]]);
-  for (const place of podPlaces) actors.set(place.name, await addPod(t, trial.namespaces, place));
-  for (const { name, addresses } of [outsider, ...podPlaces]) {
-    for (const host of Object.values(addresses)) {
-      for (const [transport, port] of askedPorts) {
-        await actors.get(name)?.follow({ what: 'serve', place: { transport, host, port } });
+t.test(
+  "with the proxy's rules in the kernel, exactly the packets that the NetworkPolicies allow are delivered",
+  { skip },
+  async (t) => {
+    assert(trial.works);
+    const { node, otherNode, outside } = await openServiceNetwork(t, trial.namespaces);
+    const actors = new Map([[outsider.name, outside]]);
+    for (const place of podPlaces) actors.set(place.name, await addPod(t, trial.namespaces, place));
+    for (const { name, addresses } of [outsider, ...podPlaces]) {
+      for (const host of Object.values(addresses)) {
+        for (const [transport, port] of askedPorts) {
+          await actors.get(name)?.follow({ what: 'serve', place: { transport, host, port } });
+        }
       }
     }
-  }
-  const nodes = [node, otherNode];
-  const startProxies = (): Promise<unknown> =>
-    Promise.all(
-      nodes.map((actor, i) =>
-        actor.follow({
-          what: 'proxy',
-          options: {
-            nodeName: `n${i}`,
-            mode: 'nftables',
-            clusterRanges: podRanges,
-            nodePortAddresses: [`10.243.0.${11 + i}`],
-          },
+    const nodes = [node, otherNode];
+    const startProxies = (): Promise<unknown> =>
+      Promise.all(
+        nodes.map((actor, i) =>
+          actor.follow({
+            what: 'proxy',
+            options: {
+              nodeName: `n${i}`,
+              mode: 'nftables',
+              clusterRanges: podRanges,
+              nodePortAddresses: [`10.243.0.${11 + i}`],
+            },
+          }),
+        ),
+      );
+    const publish = ({ namespaces, ...objects }: Scene): Promise<unknown> =>
+      Promise.all(
+        nodes.map(async (actor) => {
+          await actor.follow({ what: 'apply', objects: { namespaces } });
+          await actor.follow({ what: 'replace', ...objects });
         }),
-      ),
+      );
+    for (const [i, actor] of nodes.entries()) {
+      const spec = { podCIDRs: [`10.244.${i}.0/24`, `fd00:10:244:${i}::/64`] };
+      const own = { apiVersion: 'v1', kind: 'Node', metadata: { name: `n${i}` }, spec } as const;
+      await actor.follow({ what: 'apply', objects: { nodes: [own] } });
+    }
+    const [sender, receiver] = [actors.get('p0-2'), actors.get('p0-3')];
+    assert(sender !== undefined && receiver !== undefined);
+    const canForge = async (): Promise<boolean> =>
+      !missingTools('python3') && (await arrives({ sender, receiver }, sendForged));
+    if (!missingTools('python3')) while (!(await canForge()));
+    await startProxies();
+    while (await canForge());
+    t.notOk(await canForge(), 'a pod cannot forge its address even while there is no policy');
+
+    // The proxies are not restarted between scenes, so this also tests the incremental updates of the nftables sets.
+    const drawnScenes = fc.sample(scene, { numRuns: rounds, seed, unbiased: true });
+    for (const [round, drawn] of drawnScenes.entries()) {
+      await publish(drawn);
+      const wrong = await wrongPackets(actors, drawn);
+      if (!t.same(wrong, [], `round ${round} of seed ${seed}`, { scene: JSON.stringify(drawn) })) return;
+    }
+    for (const actor of nodes) t.same(await actor.follow({ what: 'warnings' }), [], 'nft took every change');
+    const scenes = drawnScenes.map((drawn) => ({ ...drawn, pods: drawn.pods.slice(0, podPlaces.length) }));
+
+    await t.test(
+      'NetworkPolicy enforcement drops packets that are too short to have a port, and packets with a forged source address',
+      { skip: missingTools('python3') },
+      async (t) => {
+        const [drawn] = scenes.map(guarded);
+        if (!drawn) throw new Error('there is no scene');
+        await publish(drawn);
+        t.same(await wrongPackets(actors, drawn), []);
+        const short = `socket(AF_INET, SOCK_RAW, 253).sendto(b'', ('${receiverAddress}', 0))`;
+        t.notOk(await arrives({ sender, receiver }, short), 'a packet that is too short to have a port');
+        t.notOk(await arrives({ sender, receiver }, sendForged), 'a packet from the address of another pod');
+      },
     );
-  const publish = ({ namespaces, ...objects }: Scene): Promise<unknown> =>
-    Promise.all(
-      nodes.map(async (actor) => {
-        await actor.follow({ what: 'apply', objects: { namespaces } });
-        await actor.follow({ what: 'replace', ...objects });
-      }),
+
+    await t.test(
+      'a pod whose IP address is not yet in its status is isolated in each direction for which a NetworkPolicy exists',
+      async (t) => {
+        const [drawn] = scenes;
+        if (!drawn) throw new Error('there is no scene');
+        for (const type of ['Ingress', 'Egress']) {
+          const { real, alike } = withNewPod(drawn, type);
+          await publish(real);
+          t.same(await wrongPackets(actors, alike), [], type);
+        }
+      },
     );
-  for (const [i, actor] of nodes.entries()) {
-    const spec = { podCIDRs: [`10.244.${i}.0/24`, `fd00:10:244:${i}::/64`] };
-    const own = { apiVersion: 'v1', kind: 'Node', metadata: { name: `n${i}` }, spec } as const;
-    await actor.follow({ what: 'apply', objects: { nodes: [own] } });
-  }
-  const [sender, receiver] = [actors.get('p0-2'), actors.get('p0-3')];
-  assert(sender !== undefined && receiver !== undefined);
-  const canForge = async (): Promise<boolean> =>
-    !missingTools('python3') && (await arrives({ sender, receiver }, sendForged));
-  if (!missingTools('python3')) while (!(await canForge()));
-  await startProxies();
-  while (await canForge());
-  t.notOk(await canForge(), 'a pod cannot forge its address even while there is no policy');
 
-  // The same proxies go from one scene to the next, so the changes of the sets are tested too.
-  const drawnScenes = fc.sample(scene, { numRuns: rounds, seed, unbiased: true });
-  for (const [round, drawn] of drawnScenes.entries()) {
-    await publish(drawn);
-    const wrong = await wrongPackets(actors, drawn);
-    if (!t.same(wrong, [], `round ${round} of seed ${seed}`, { scene: JSON.stringify(drawn) })) return;
-  }
-  for (const actor of nodes) t.same(await actor.follow({ what: 'warnings' }), [], 'nft took every change');
-  const scenes = drawnScenes.map((drawn) => ({ ...drawn, pods: drawn.pods.slice(0, podPlaces.length) }));
+    const [first] = scenes;
+    assert(first !== undefined);
 
-  await t.test('odd packets are dropped too', { skip: missingTools('python3') }, async (t) => {
-    const [drawn] = scenes.map(guarded);
-    if (!drawn) throw new Error('there is no scene');
-    await publish(drawn);
-    t.same(await wrongPackets(actors, drawn), []);
-    const short = `socket(AF_INET, SOCK_RAW, 253).sendto(b'', ('${receiverAddress}', 0))`;
-    t.notOk(await arrives({ sender, receiver }, short), 'a packet that is too short to have a port');
-    t.notOk(await arrives({ sender, receiver }, sendForged), 'a packet from the address of another pod');
-  });
+    await t.test(
+      "NetworkPolicies see the pod's own address, not the node's, when a pod connects through a node port of its own node",
+      async (t) => {
+        const far = '10.244.1.2';
+        await node.follow({ what: 'apply', objects: nodePortTo(far) });
+        const place = { transport: 'TCP', host: nodeAddress, port: 30_080 } as const;
+        await publish(admitting(first, far, `${senderAddress}/32`));
+        t.equal(await sender.askUntil(place, (answer) => answer.startsWith(far)), `${far} ${senderAddress}`);
+        await publish(admitting(first, far, `${nodeAddress}/32`));
+        t.equal(await outside.askUntil(place, (answer) => answer.startsWith(far)), `${far} ${nodeAddress}`);
+        await sender.askUntil(place, (answer) => answer === 'silence');
+      },
+    );
 
-  await t.test(
-    'a pod whose address is not known yet is closed in the directions for which there are policies',
-    async (t) => {
-      const [drawn] = scenes;
-      if (!drawn) throw new Error('there is no scene');
-      for (const type of ['Ingress', 'Egress']) {
-        const { real, alike } = withNewPod(drawn, type);
-        await publish(real);
-        t.same(await wrongPackets(actors, alike), [], type);
-      }
-    },
-  );
+    await t.test(
+      'a new pod does not inherit the tracked connections of the previous pod with the same IP address',
+      { skip: missingTools('conntrack') },
+      async (t) => {
+        const place = { transport: 'UDP', host: receiverAddress, port: 53 } as const;
+        const flow = { ...place, clientPort: 5_353 };
+        await publish(admitting(first, receiverAddress, `${senderAddress}/32`));
+        await sender.askUntil(flow, (answer) => answer.startsWith(receiverAddress));
+        // Publishing deletes the pods, and creates others at the same addresses.
+        await publish(admitting(first, receiverAddress, `${trustedAddress}/32`));
+        await sender.askUntil(place, (answer) => answer === 'silence');
+        await actors.get('p1-2')?.askUntil(place, (answer) => answer.startsWith(receiverAddress));
+        t.equal(await sender.askUntil(flow, (answer) => answer === 'silence'), 'silence');
+      },
+    );
 
-  const [first] = scenes;
-  assert(first !== undefined);
+    await t.test('a NetworkPolicy with a thousand addresses and a thousand ports is enforced exactly', async (t) => {
+      const many = <T>(make: (i: number) => T): T[] => Array.from({ length: 1000 }, (_, i) => make(i));
+      const from = many((i) => ({ ipBlock: { cidr: `10.244.${i >> 7}.${(i & 127) * 2}/32` } }));
+      const ingress = [{ from, ports: many((i) => ({ protocol: 'TCP', port: 2 * i + 1 })) }];
+      const base = guarded(first);
+      const large = {
+        ...base,
+        policies: base.policies.map((policy) => ({ ...policy, spec: { ...policy.spec, ingress } })),
+      };
+      await publish(large);
+      t.same(await wrongPackets(actors, large), []);
+    });
 
-  await t.test('a pod that uses a node port of its own node is not taken for that node', async (t) => {
-    const far = '10.244.1.2';
-    await node.follow({ what: 'apply', objects: nodePortTo(far) });
-    const place = { transport: 'TCP', host: nodeAddress, port: 30_080 } as const;
-    await publish(admitting(first, far, `${senderAddress}/32`));
-    t.equal(await sender.askUntil(place, (answer) => answer.startsWith(far)), `${far} ${senderAddress}`);
-    await publish(admitting(first, far, `${nodeAddress}/32`));
-    t.equal(await outside.askUntil(place, (answer) => answer.startsWith(far)), `${far} ${nodeAddress}`);
-    await sender.askUntil(place, (answer) => answer === 'silence');
-  });
-
-  await t.test(
-    "a pod does not inherit the connections of its address's last owner",
-    { skip: missingTools('conntrack') },
-    async (t) => {
-      const place = { transport: 'UDP', host: receiverAddress, port: 53 } as const;
-      const flow = { ...place, clientPort: 5_353 };
-      await publish(admitting(first, receiverAddress, `${senderAddress}/32`));
-      await sender.askUntil(flow, (answer) => answer.startsWith(receiverAddress));
-      // Publishing deletes the pods, and creates others at the same addresses.
-      await publish(admitting(first, receiverAddress, `${trustedAddress}/32`));
-      await sender.askUntil(place, (answer) => answer === 'silence');
-      await actors.get('p1-2')?.askUntil(place, (answer) => answer.startsWith(receiverAddress));
-      t.equal(await sender.askUntil(flow, (answer) => answer === 'silence'), 'silence');
-    },
-  );
-
-  await t.test('a policy of a thousand addresses and a thousand ports is enforced exactly', async (t) => {
-    const many = <T>(make: (i: number) => T): T[] => Array.from({ length: 1000 }, (_, i) => make(i));
-    const from = many((i) => ({ ipBlock: { cidr: `10.244.${i >> 7}.${(i & 127) * 2}/32` } }));
-    const ingress = [{ from, ports: many((i) => ({ protocol: 'TCP', port: 2 * i + 1 })) }];
-    const base = guarded(first);
-    const large = {
-      ...base,
-      policies: base.policies.map((policy) => ({ ...policy, spec: { ...policy.spec, ingress } })),
-    };
-    await publish(large);
-    t.same(await wrongPackets(actors, large), []);
-  });
-
-  const closed = scenes.find((drawn) => enumeratePackets(drawn).some((packet) => !mayPass(drawn, packet)));
-  if (!closed) throw new Error('no scene forbids anything');
-  await publish(closed);
-  t.same(await wrongPackets(actors, closed), []);
-  const open = { ...closed, policies: [] };
-  await Promise.all(nodes.map((actor) => actor.follow({ what: 'stop' })));
-  await publish(open);
-  t.same(await wrongPackets(actors, closed), [], 'the policies stay in force without a proxy');
-  await startProxies();
-  t.same(await wrongPackets(actors, open), [], 'the next proxy lifts the policies that were deleted meanwhile');
-});
+    const closed = scenes.find((drawn) => enumeratePackets(drawn).some((packet) => !mayPass(drawn, packet)));
+    if (!closed) throw new Error('no scene forbids anything');
+    await publish(closed);
+    t.same(await wrongPackets(actors, closed), []);
+    const open = { ...closed, policies: [] };
+    await Promise.all(nodes.map((actor) => actor.follow({ what: 'stop' })));
+    await publish(open);
+    t.same(await wrongPackets(actors, closed), [], 'the policies stay in force without a proxy');
+    await startProxies();
+    t.same(await wrongPackets(actors, open), [], 'the next proxy lifts the policies that were deleted meanwhile');
+  },
+);

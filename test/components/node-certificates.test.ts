@@ -1,4 +1,7 @@
-/** Certificates of nodes, with a real API server, the controllers and the kubelet's own program. */
+/**
+ * Tests how a node obtains and renews its certificates, with a real API server, the controllers and the real kubelet
+ * component.
+ */
 import { X509Certificate } from 'node:crypto';
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -36,7 +39,7 @@ async function until<T>(ask: () => Promise<T | undefined>): Promise<T> {
   }
 }
 
-/** Lets a group have a role of the whole cluster. */
+/** Creates a ClusterRoleBinding that grants a ClusterRole to a group. */
 async function bind(admin: ApiClient, group: string, role: string): Promise<void> {
   const apiGroup = 'rbac.authorization.k8s.io';
   await admin.resource(clusterRoleBindings).create({
@@ -48,7 +51,7 @@ async function bind(admin: ApiClient, group: string, role: string): Promise<void
   });
 }
 
-/** The certificate that a kubelet serves with; undefined while it has none. */
+/** Returns the serving certificate of the kubelet on `port`, or undefined if the kubelet has no valid one yet. */
 function servedAt(port: number, authority: string): Promise<X509Certificate | undefined> {
   return new Promise((resolve) => {
     const socket = connect({ host: '127.0.0.1', port, ca: authority }, () => {
@@ -59,92 +62,95 @@ function servedAt(port: number, authority: string): Promise<X509Certificate | un
   });
 }
 
-t.test('a machine joins with a bootstrap token, and comes and serves with certificates of its own', async (t) => {
-  const directory = mkdtempSync(join(tmpdir(), 'flotilla-join-'));
-  t.teardown(() => rmSync(directory, { recursive: true, force: true }));
-  const authority = await makeAuthority();
-  const server = await startTestApiServer({ clientCa: authority.certificate, bootstrapTokens: true });
-  const admin = server.client('rest');
-  const secret = { namespace: 'kube-system', name: 'bootstrap-token-abcdef' };
-  await admin.resource(secrets).create({
-    apiVersion: 'v1',
-    kind: 'Secret',
-    metadata: secret,
-    type: 'bootstrap.kubernetes.io/token',
-    stringData: {
-      'token-id': 'abcdef',
-      'token-secret': '0123456789abcdef',
-      'usage-bootstrap-authentication': 'true',
-    },
-  } as Secret);
-  await bind(admin, 'system:bootstrappers', 'system:node-bootstrapper');
-  await bind(admin, 'system:bootstrappers', 'system:certificates.k8s.io:certificatesigningrequests:nodeclient');
-  const controllers = await startControllers({
-    client: server.client('grpc', 'system:kube-controller-manager'),
-    identity: 'one',
-    certificateAuthority: authority,
-  });
-
-  const [bootstrap, kubeconfig, ca] = ['bootstrap', 'kubeconfig', 'ca.crt'].map((name) => join(directory, name));
-  const content = buildKubeconfig({
-    clusterName: 'test',
-    server: server.url,
-    authority: server.authority,
-    tlsServerName: 'localhost',
-    user: 'new',
-    credential: { token: 'abcdef.0123456789abcdef' },
-  });
-  writeFileSync(bootstrap ?? '', JSON.stringify(content));
-  writeFileSync(ca ?? '', authority.certificate);
-  const component = await standardComponents.kubelet.load();
-  const startKubelet = () =>
-    startComponent(
-      component,
-      {
-        argv: [
-          `--bootstrap-kubeconfig=${bootstrap}`,
-          `--kubeconfig=${kubeconfig}`,
-          `--client-ca-file=${ca}`,
-          `--root-dir=${join(directory, 'root')}`,
-          '--rotate-server-certificates',
-          '--hostname-override=new-node',
-          '--port=0',
-          '--shutdown-grace-period=30s',
-        ],
+t.test(
+  'a kubelet joins with a bootstrap token, obtains client and serving certificates, and reuses them after a restart',
+  async (t) => {
+    const directory = mkdtempSync(join(tmpdir(), 'flotilla-join-'));
+    t.teardown(() => rmSync(directory, { recursive: true, force: true }));
+    const authority = await makeAuthority();
+    const server = await startTestApiServer({ clientCa: authority.certificate, bootstrapTokens: true });
+    const admin = server.client('rest');
+    const secret = { namespace: 'kube-system', name: 'bootstrap-token-abcdef' };
+    await admin.resource(secrets).create({
+      apiVersion: 'v1',
+      kind: 'Secret',
+      metadata: secret,
+      type: 'bootstrap.kubernetes.io/token',
+      stringData: {
+        'token-id': 'abcdef',
+        'token-secret': '0123456789abcdef',
+        'usage-bootstrap-authentication': 'true',
       },
-      { env: {}, clock: systemClock, logger: () => silentLogger, shared: {} },
+    } as Secret);
+    await bind(admin, 'system:bootstrappers', 'system:node-bootstrapper');
+    await bind(admin, 'system:bootstrappers', 'system:certificates.k8s.io:certificatesigningrequests:nodeclient');
+    const controllers = await startControllers({
+      client: server.client('grpc', 'system:kube-controller-manager'),
+      identity: 'one',
+      certificateAuthority: authority,
+    });
+
+    const [bootstrap, kubeconfig, ca] = ['bootstrap', 'kubeconfig', 'ca.crt'].map((name) => join(directory, name));
+    const content = buildKubeconfig({
+      clusterName: 'test',
+      server: server.url,
+      authority: server.authority,
+      tlsServerName: 'localhost',
+      user: 'new',
+      credential: { token: 'abcdef.0123456789abcdef' },
+    });
+    writeFileSync(bootstrap ?? '', JSON.stringify(content));
+    writeFileSync(ca ?? '', authority.certificate);
+    const component = await standardComponents.kubelet.load();
+    const startKubelet = () =>
+      startComponent(
+        component,
+        {
+          argv: [
+            `--bootstrap-kubeconfig=${bootstrap}`,
+            `--kubeconfig=${kubeconfig}`,
+            `--client-ca-file=${ca}`,
+            `--root-dir=${join(directory, 'root')}`,
+            '--rotate-server-certificates',
+            '--hostname-override=new-node',
+            '--port=0',
+            '--shutdown-grace-period=30s',
+          ],
+        },
+        { env: {}, clock: systemClock, logger: () => silentLogger, shared: {} },
+      );
+    const kubelet = await startKubelet();
+    await kubelet.ready;
+    t.equal(kubelet.shutdownMs, 30_000, 'its process waits for the pods to end');
+    const shown = new X509Certificate(readFileSync(join(directory, 'root/pki/kubelet-client-current.pem')));
+    t.equal(shown.subject, 'O=system:nodes\nCN=system:node:new-node');
+    t.ok(existsSync(kubeconfig ?? ''));
+
+    const resource = admin.resource(certificateSigningRequests);
+    const port = (await admin.resource(nodes).get({ name: 'new-node' })).status?.daemonEndpoints?.kubeletEndpoint?.Port;
+    t.equal(await servedAt(port ?? 0, authority.certificate), undefined, 'nobody has approved the certificate yet');
+    const pending = await until(async () =>
+      (await resource.list()).items.find(({ spec }) => spec.signerName === 'kubernetes.io/kubelet-serving'),
     );
-  const kubelet = await startKubelet();
-  await kubelet.ready;
-  t.equal(kubelet.shutdownMs, 30_000, 'its process waits for the pods to end');
-  const shown = new X509Certificate(readFileSync(join(directory, 'root/pki/kubelet-client-current.pem')));
-  t.equal(shown.subject, 'O=system:nodes\nCN=system:node:new-node');
-  t.ok(existsSync(kubeconfig ?? ''));
+    const conditions = [{ type: 'Approved', status: 'True' }];
+    const approved = { ...pending, status: { conditions } } as CertificateSigningRequest;
+    await resource.subresource('approval').update({ name: pending.metadata.name }, approved);
+    const served = await until(() => servedAt(port ?? 0, authority.certificate));
+    t.equal(served.subjectAltName, 'DNS:new-node, IP Address:127.0.0.1');
+    await kubelet.close?.();
 
-  const resource = admin.resource(certificateSigningRequests);
-  const port = (await admin.resource(nodes).get({ name: 'new-node' })).status?.daemonEndpoints?.kubeletEndpoint?.Port;
-  t.equal(await servedAt(port ?? 0, authority.certificate), undefined, 'nobody has approved the certificate yet');
-  const pending = await until(async () =>
-    (await resource.list()).items.find(({ spec }) => spec.signerName === 'kubernetes.io/kubelet-serving'),
-  );
-  const conditions = [{ type: 'Approved', status: 'True' }];
-  const approved = { ...pending, status: { conditions } } as CertificateSigningRequest;
-  await resource.subresource('approval').update({ name: pending.metadata.name }, approved);
-  const served = await until(() => servedAt(port ?? 0, authority.certificate));
-  t.equal(served.subjectAltName, 'DNS:new-node, IP Address:127.0.0.1');
-  await kubelet.close?.();
+    await admin.resource(secrets).delete(secret);
+    const before = (await resource.list()).items.length;
+    const again = await startKubelet();
+    await again.ready;
+    t.equal((await resource.list()).items.length, before, 'the certificates that it has are good enough');
+    await again.close?.();
+    await controllers.close();
+    await server.stop();
+  },
+);
 
-  await admin.resource(secrets).delete(secret);
-  const before = (await resource.list()).items.length;
-  const again = await startKubelet();
-  await again.ready;
-  t.equal((await resource.list()).items.length, before, 'the certificates that it has are good enough');
-  await again.close?.();
-  await controllers.close();
-  await server.stop();
-});
-
-t.test('a client that gets a new certificate shows it from then on, and its watches go on', async (t) => {
+t.test('a renewable API client presents its new certificate after a renewal, and its watches continue', async (t) => {
   const authority = await makeAuthority();
   const server = await startTestApiServer({ clientCa: authority.certificate });
   const certificateOf = async (commonName: string): Promise<{ readonly cert: string; readonly key: string }> => {

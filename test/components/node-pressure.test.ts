@@ -1,4 +1,7 @@
-/** Nodes that run out of memory, disk and processes: real pods, a small disk, and thresholds where the machine is. */
+/**
+ * Tests node-pressure eviction for memory, disk space and process ids. The tests use real pods, a small real disk, and
+ * thresholds that this machine is already past.
+ */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -32,7 +35,10 @@ async function nodeUntil(bench: KubeletBench, type: string, status: string): Pro
   });
 }
 
-/** The machine as it is counts as short of this: so the pods are there before the threshold. */
+/**
+ * Starts the given pods, and then restarts the kubelet with an eviction threshold that this machine is already past.
+ * The restart is needed so that the pods are running before the pressure begins.
+ */
 async function startsToLack(t: Parameters<typeof openKubelet>[0], threshold: string, pods: readonly Container[]) {
   const bench = await openKubelet(t, { stopPodsOnClose: false });
   await bench.createPod('needed', { containers: [main(sh('exec sleep 3600'))], ...critical });
@@ -44,39 +50,46 @@ async function startsToLack(t: Parameters<typeof openKubelet>[0], threshold: str
   return bench;
 }
 
-/** Never evicted, so that the node stays under the pressure that the test has set. */
+/**
+ * The priority of a critical pod. Such a pod is never evicted, so the node stays under the pressure that the test has
+ * set up.
+ */
 const critical = { priority: 2_000_000_000 };
 
-t.test('a node without enough memory ends the pod that uses more than it requested', linux, async (t) => {
-  const greedy = { ...main(sh('sleep 3600 & sleep 3600')), name: 'greedy' };
-  const lent = {
-    ...main(sh('exec sleep 3600')),
-    name: 'lent',
-    resources: { limits: { 'kubernetes.io/batch-memory': '64Mi' } },
-  };
-  const bench = await startsToLack(t, 'memory.available<99%', [greedy, lent]);
-  const [pod, batch] = [await bench.podUntil('greedy', isEvicted), await bench.podUntil('lent', isEvicted)];
-  t.ok(Number(batch.metadata.resourceVersion) < Number(pod.metadata.resourceVersion), 'a batch pod goes first');
-  t.match(
-    pod.status?.message,
-    /^The node was low on resource: memory\. Threshold quantity: \w+, available: \w+\. Container greedy was using \w+, request is 0, has larger consumption of memory\. $/,
-  );
-  t.match(
-    pod.status?.conditions?.find(({ type }) => type === 'DisruptionTarget'),
-    { status: 'True', reason: 'TerminationByKubelet' },
-  );
-  await nodeUntil(bench, 'MemoryPressure', 'True');
-  await bench.createPod('late', { containers: [main(sh('exec sleep 3600'))] });
-  const late = await bench.podUntil('late', isEvicted);
-  t.equal(late.status?.message, 'The node had condition: [MemoryPressure]. ');
-  const needed = await bench.pod('needed');
-  t.ok(needed && isReady(needed), 'a critical pod stays');
-  const told = (await bench.client.resource(events).list({ namespace: 'default' })).items.map(({ reason }) => reason);
-  t.ok(told.includes('EvictionThresholdMet'));
-});
+t.test(
+  'under memory pressure, the kubelet evicts batch pods first, and then the pod that uses more memory than it requested',
+  linux,
+  async (t) => {
+    const greedy = { ...main(sh('sleep 3600 & sleep 3600')), name: 'greedy' };
+    const lent = {
+      ...main(sh('exec sleep 3600')),
+      name: 'lent',
+      resources: { limits: { 'kubernetes.io/batch-memory': '64Mi' } },
+    };
+    const bench = await startsToLack(t, 'memory.available<99%', [greedy, lent]);
+    const [pod, batch] = [await bench.podUntil('greedy', isEvicted), await bench.podUntil('lent', isEvicted)];
+    t.ok(Number(batch.metadata.resourceVersion) < Number(pod.metadata.resourceVersion), 'a batch pod goes first');
+    t.match(
+      pod.status?.message,
+      /^The node was low on resource: memory\. Threshold quantity: \w+, available: \w+\. Container greedy was using \w+, request is 0, has larger consumption of memory\. $/,
+    );
+    t.match(
+      pod.status?.conditions?.find(({ type }) => type === 'DisruptionTarget'),
+      { status: 'True', reason: 'TerminationByKubelet' },
+    );
+    await nodeUntil(bench, 'MemoryPressure', 'True');
+    await bench.createPod('late', { containers: [main(sh('exec sleep 3600'))] });
+    const late = await bench.podUntil('late', isEvicted);
+    t.equal(late.status?.message, 'The node had condition: [MemoryPressure]. ');
+    const needed = await bench.pod('needed');
+    t.ok(needed && isReady(needed), 'a critical pod stays');
+    const told = (await bench.client.resource(events).list({ namespace: 'default' })).items.map(({ reason }) => reason);
+    t.ok(told.includes('EvictionThresholdMet'));
+  },
+);
 
 t.test(
-  'a full disk is freed of the pod that filled it, and the node recovers',
+  'under disk pressure, the kubelet evicts the pod that filled the disk, and the node recovers',
   { ...linux, skip: needsMount() },
   async (t) => {
     const dataDirectory = mkdtempSync(join(tmpdir(), 'flotilla-node-pressure-'));
@@ -100,7 +113,7 @@ t.test(
   },
 );
 
-t.test('a node without enough processes ends the pod that has most of them', linux, async (t) => {
+t.test('under PID pressure, the kubelet first evicts the pod with the most processes', linux, async (t) => {
   const crowd = { ...main(sh('for i in 1 2 3 4 5; do sleep 3600 & done; wait')), name: 'crowd' };
   const bench = await startsToLack(t, 'pid.available<100%', [{ ...main(sh('exec sleep 3600')), name: 'few' }, crowd]);
   const pod = await bench.podUntil('crowd', isEvicted);
@@ -111,21 +124,25 @@ t.test('a node without enough processes ends the pod that has most of them', lin
   await nodeUntil(bench, 'PIDPressure', 'True');
 });
 
-t.test('pods keep the limits of their storage, or go', linux, async (t) => {
-  const bench = await openKubelet(t);
-  const volumeMounts = [{ name: 'data', mountPath: '/data' }];
-  const write = (path: string) => sh(`head -c 3000000 /dev/zero > ${path}; exec sleep 3600`);
-  await bench.createPod('volume', {
-    volumes: [{ name: 'data', emptyDir: { sizeLimit: '1Mi' } }],
-    containers: [main(write('data/file'), { volumeMounts })],
-  });
-  const resources = { limits: { 'ephemeral-storage': '2Mi' } };
-  await bench.createPod('container', { containers: [main(write('file'), { resources })] });
-  await bench.createPod('frugal', { containers: [main(sh('exec sleep 3600'), { resources })] });
-  const volume = await bench.podUntil('volume', isEvicted);
-  t.equal(volume.status?.message, 'Usage of EmptyDir volume "data" exceeds the limit "1Mi". ');
-  const container = await bench.podUntil('container', isEvicted);
-  t.equal(container.status?.message, 'Pod ephemeral local storage usage exceeds the total limit of containers 2Mi. ');
-  const frugal = await bench.pod('frugal');
-  t.ok(frugal && isReady(frugal));
-});
+t.test(
+  'the kubelet evicts pods that exceed an emptyDir sizeLimit or their ephemeral-storage limit',
+  linux,
+  async (t) => {
+    const bench = await openKubelet(t);
+    const volumeMounts = [{ name: 'data', mountPath: '/data' }];
+    const write = (path: string) => sh(`head -c 3000000 /dev/zero > ${path}; exec sleep 3600`);
+    await bench.createPod('volume', {
+      volumes: [{ name: 'data', emptyDir: { sizeLimit: '1Mi' } }],
+      containers: [main(write('data/file'), { volumeMounts })],
+    });
+    const resources = { limits: { 'ephemeral-storage': '2Mi' } };
+    await bench.createPod('container', { containers: [main(write('file'), { resources })] });
+    await bench.createPod('frugal', { containers: [main(sh('exec sleep 3600'), { resources })] });
+    const volume = await bench.podUntil('volume', isEvicted);
+    t.equal(volume.status?.message, 'Usage of EmptyDir volume "data" exceeds the limit "1Mi". ');
+    const container = await bench.podUntil('container', isEvicted);
+    t.equal(container.status?.message, 'Pod ephemeral local storage usage exceeds the total limit of containers 2Mi. ');
+    const frugal = await bench.pod('frugal');
+    t.ok(frugal && isReady(frugal));
+  },
+);

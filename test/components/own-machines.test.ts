@@ -1,6 +1,6 @@
 /**
- * `flotilla kubelet` on machines of their own, which are network namespaces on one host. n1 and n2 share a subnet. n3 is behind a router that
- * knows nothing of pods, and has CNI plugins.
+ * Tests pod networking with `flotilla kubelet` on separate machines, which are simulated by network namespaces on one
+ * host. n1 and n2 share a subnet. n3 uses CNI plugins, and is behind a router that has no routes for pods.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -39,7 +39,9 @@ route add default via \${address%.*}.1
 END
 done`;
 
-/** The answer names the caller, and fills many packets. */
+/**
+ * The script of an HTTP server that responds with the client's address, padded so that the response spans many packets.
+ */
 const server = `require('http').createServer(({ socket }, answer) =>
   answer.end(socket.remoteAddress.replace('::ffff:', '').padEnd(100000))).listen(80)`;
 const client = `for host; do
@@ -97,7 +99,10 @@ async function openMachines(t: Test) {
   const [cert, key] = [keep('cert', pair.cert), keep('key', pair.key)];
   const enter = (name: Machine) => enterNetwork({ ...namespaces, network: nodeNetwork(namespaces.identity.pid, name) });
 
-  /** @returns what ends the kubelet */
+  /**
+   * Starts the kubelet on a machine.
+   * @returns a function that sends a signal to the kubelet and waits for it to exit
+   */
   const startKubelet = (
     name: Machine,
     more: Readonly<Record<string, string | boolean>> = { 'end-pods-when-killed': true },
@@ -145,88 +150,93 @@ async function openMachines(t: Test) {
   };
 }
 
-await t.test('pods on machines of their own reach each other', { skip: await obstacle() }, async (t) => {
-  const { admin, startKubelet, on, leases } = await openMachines(t);
-  // The states of links are left out: the kernel reports them late.
-  const traces = `ip -oneline -4 address; nft list tables
+await t.test(
+  'pods on separate machines reach each other over direct routes and VXLAN',
+  { skip: await obstacle() },
+  async (t) => {
+    const { admin, startKubelet, on, leases } = await openMachines(t);
+    // This script lists a machine's network configuration. It omits the link states, because the kernel updates them with
+    // a delay.
+    const traces = `ip -oneline -4 address; nft list tables
     { ip -brief link; ip route; ip -6 route | grep fd00; } | cut -d ' ' -f 1`;
-  const untouched = { n1: await on('n1', traces), n2: await on('n2', traces) };
-  const end = {
-    n1: startKubelet('n1', {}),
-    n2: startKubelet('n2'),
-    n3: startKubelet('n3', { 'pod-routes': 'vxlan', 'end-pods-when-killed': true }),
-  };
-  const readiness = async (name: Machine) => {
-    const node = (await admin.resource(nodes).list()).items.find(({ metadata }) => metadata.name === name);
-    return node?.status?.conditions?.find(({ type }) => type === 'Ready');
-  };
-  t.match(await until(() => readiness('n1')), { status: 'False', message: /may list and watch nodes/ });
-  const apiGroup = 'rbac.authorization.k8s.io';
-  const head = { apiVersion: `${apiGroup}/v1`, metadata: { name: 'node-reader' } } as const;
-  const rules = [{ apiGroups: [''], resources: ['nodes'], verbs: ['list', 'watch'] }];
-  await admin.resource(clusterRoles).create({ ...head, kind: 'ClusterRole', rules });
-  await admin.resource(clusterRoleBindings).create({
-    ...head,
-    kind: 'ClusterRoleBinding',
-    roleRef: { apiGroup, kind: 'ClusterRole', name: 'node-reader' },
-    subjects: [{ apiGroup, kind: 'Group', name: 'system:nodes' }],
-  });
-  const machines = ['n1', 'n2', 'n3'] as const;
-  for (const name of machines) await until(async () => (await readiness(name))?.status === 'True');
-
-  const runPod = async (nodeName: Machine, phase: 'Running' | 'Succeeded', command: readonly string[]) => {
-    const metadata = { namespace: 'default', name: `${phase.toLowerCase()}-${nodeName}` };
-    const containers = [{ name: 'main', image: 'none', imagePullPolicy: 'Never', command }];
-    const spec = { nodeName, restartPolicy: 'Never', terminationGracePeriodSeconds: 0, containers };
-    await admin.resource(pods).create({ apiVersion: 'v1', kind: 'Pod', metadata, spec } as unknown as Pod);
-    const { podIPs = [], containerStatuses } = await until(async () => {
-      const { status } = await admin.resource(pods).get(metadata);
-      return status?.phase === phase && status;
+    const untouched = { n1: await on('n1', traces), n2: await on('n2', traces) };
+    const end = {
+      n1: startKubelet('n1', {}),
+      n2: startKubelet('n2'),
+      n3: startKubelet('n3', { 'pod-routes': 'vxlan', 'end-pods-when-killed': true }),
+    };
+    const readiness = async (name: Machine) => {
+      const node = (await admin.resource(nodes).list()).items.find(({ metadata }) => metadata.name === name);
+      return node?.status?.conditions?.find(({ type }) => type === 'Ready');
+    };
+    t.match(await until(() => readiness('n1')), { status: 'False', message: /may list and watch nodes/ });
+    const apiGroup = 'rbac.authorization.k8s.io';
+    const head = { apiVersion: `${apiGroup}/v1`, metadata: { name: 'node-reader' } } as const;
+    const rules = [{ apiGroups: [''], resources: ['nodes'], verbs: ['list', 'watch'] }];
+    await admin.resource(clusterRoles).create({ ...head, kind: 'ClusterRole', rules });
+    await admin.resource(clusterRoleBindings).create({
+      ...head,
+      kind: 'ClusterRoleBinding',
+      roleRef: { apiGroup, kind: 'ClusterRole', name: 'node-reader' },
+      subjects: [{ apiGroup, kind: 'Group', name: 'system:nodes' }],
     });
-    return { ips: podIPs.map(({ ip }) => ip), words: containerStatuses?.[0]?.state?.terminated?.message };
-  };
-  const servers = await Promise.all(machines.map((name) => runPod(name, 'Running', ['node', '-e', server])));
-  t.same(servers[2]?.ips, ['10.244.3.100', 'fd00:10:244:3::2'], 'the plugins give the addresses');
-  const hosts = servers.flatMap(({ ips: [first = '', second] }) => [first, `[${second}]`]);
-  for (const name of machines) {
-    const { ips, words } = await runPod(name, 'Succeeded', ['sh', '-c', client, 'sh', ...hosts, '192.0.2.1']);
-    const seen = [...ips, ...ips, ...ips, addresses[name]];
-    t.same(words?.trim().split('\n'), seen, `pods see the address of a pod on ${name}, others that of its machine`);
-  }
-  t.match(await on('n1', 'ip route show 10.244.2.0/24'), 'via 192.0.2.12 dev eth0');
-  t.match(await on('n1', 'ip route show 10.244.3.0/24'), 'dev flotilla-vxlan');
-  t.equal(await on('n1', `curl -s --interface ${addresses.n1} 10.244.3.100`), '10.244.1.0', 'a machine reaches pods');
+    const machines = ['n1', 'n2', 'n3'] as const;
+    for (const name of machines) await until(async () => (await readiness(name))?.status === 'True');
 
-  await end.n1('SIGTERM');
-  const served = await on('n3', `curl -s --max-time 60 ${servers[0]?.ips[0]}`);
-  t.not(served, '', 'pods and their routes outlive the kubelet');
-  end.n1 = startKubelet('n1', { 'stop-pods-on-exit': true });
+    const runPod = async (nodeName: Machine, phase: 'Running' | 'Succeeded', command: readonly string[]) => {
+      const metadata = { namespace: 'default', name: `${phase.toLowerCase()}-${nodeName}` };
+      const containers = [{ name: 'main', image: 'none', imagePullPolicy: 'Never', command }];
+      const spec = { nodeName, restartPolicy: 'Never', terminationGracePeriodSeconds: 0, containers };
+      await admin.resource(pods).create({ apiVersion: 'v1', kind: 'Pod', metadata, spec } as unknown as Pod);
+      const { podIPs = [], containerStatuses } = await until(async () => {
+        const { status } = await admin.resource(pods).get(metadata);
+        return status?.phase === phase && status;
+      });
+      return { ips: podIPs.map(({ ip }) => ip), words: containerStatuses?.[0]?.state?.terminated?.message };
+    };
+    const servers = await Promise.all(machines.map((name) => runPod(name, 'Running', ['node', '-e', server])));
+    t.same(servers[2]?.ips, ['10.244.3.100', 'fd00:10:244:3::2'], 'the plugins give the addresses');
+    const hosts = servers.flatMap(({ ips: [first = '', second] }) => [first, `[${second}]`]);
+    for (const name of machines) {
+      const { ips, words } = await runPod(name, 'Succeeded', ['sh', '-c', client, 'sh', ...hosts, '192.0.2.1']);
+      const seen = [...ips, ...ips, ...ips, addresses[name]];
+      t.same(words?.trim().split('\n'), seen, `pods see the address of a pod on ${name}, others that of its machine`);
+    }
+    t.match(await on('n1', 'ip route show 10.244.2.0/24'), 'via 192.0.2.12 dev eth0');
+    t.match(await on('n1', 'ip route show 10.244.3.0/24'), 'dev flotilla-vxlan');
+    t.equal(await on('n1', `curl -s --interface ${addresses.n1} 10.244.3.100`), '10.244.1.0', 'a machine reaches pods');
 
-  await end.n2('SIGKILL');
-  await t.resolves(
-    until(async () => (await on('n2', traces)) === untouched.n2),
-    'with --end-pods-when-killed, a killed kubelet leaves no address, link, route or rule',
-  );
-  await admin.resource(nodes).delete({ name: 'n2' });
-  const ways = String.raw`{ ip route; ip neighbour show nud permanent; bridge fdb; } | grep -E '10\.244\.2\.|dst 192\.0\.2\.12'`;
-  for (const name of ['n1', 'n3'] as const) {
+    await end.n1('SIGTERM');
+    const served = await on('n3', `curl -s --max-time 60 ${servers[0]?.ips[0]}`);
+    t.not(served, '', 'pods and their routes outlive the kubelet');
+    end.n1 = startKubelet('n1', { 'stop-pods-on-exit': true });
+
+    await end.n2('SIGKILL');
     await t.resolves(
-      until(async () => (await on(name, ways)) === ''),
-      `${name} removes its routes to a deleted node`,
+      until(async () => (await on('n2', traces)) === untouched.n2),
+      'with --end-pods-when-killed, a killed kubelet leaves no address, link, route or rule',
     );
-  }
+    await admin.resource(nodes).delete({ name: 'n2' });
+    const ways = String.raw`{ ip route; ip neighbour show nud permanent; bridge fdb; } | grep -E '10\.244\.2\.|dst 192\.0\.2\.12'`;
+    for (const name of ['n1', 'n3'] as const) {
+      await t.resolves(
+        until(async () => (await on(name, ways)) === ''),
+        `${name} removes its routes to a deleted node`,
+      );
+    }
 
-  await end.n3('SIGKILL');
-  t.ok(leases().includes('10.244.3.100'));
-  startKubelet('n3', { 'pod-routes': 'none', 'end-pods-when-killed': true });
-  await t.resolves(
-    until(() => Promise.resolve(!leases().includes('10.244.3.100'))),
-    'the next kubelet gives the addresses of ended pods back to the plugins',
-  );
-  await admin.resource(pods).delete({ namespace: 'default', name: 'succeeded-n1' });
-  await runPod('n1', 'Succeeded', ['sh', '-c', client, 'sh', servers[0]?.ips[0] ?? '']);
-  const { status } = await admin.resource(pods).get({ namespace: 'default', name: 'running-n1' });
-  t.match(status, { phase: 'Running', containerStatuses: [{ restartCount: 0 }] }, 'the next kubelet adopts them');
-  await end.n1('SIGTERM');
-  await until(async () => (await on('n1', traces)) === untouched.n1);
-});
+    await end.n3('SIGKILL');
+    t.ok(leases().includes('10.244.3.100'));
+    startKubelet('n3', { 'pod-routes': 'none', 'end-pods-when-killed': true });
+    await t.resolves(
+      until(() => Promise.resolve(!leases().includes('10.244.3.100'))),
+      'the next kubelet gives the addresses of ended pods back to the plugins',
+    );
+    await admin.resource(pods).delete({ namespace: 'default', name: 'succeeded-n1' });
+    await runPod('n1', 'Succeeded', ['sh', '-c', client, 'sh', servers[0]?.ips[0] ?? '']);
+    const { status } = await admin.resource(pods).get({ namespace: 'default', name: 'running-n1' });
+    t.match(status, { phase: 'Running', containerStatuses: [{ restartCount: 0 }] }, 'the next kubelet adopts them');
+    await end.n1('SIGTERM');
+    await until(async () => (await on('n1', traces)) === untouched.n1);
+  },
+);

@@ -1,6 +1,6 @@
 /**
- * The API server's own tests, and those of its clients, run on a real etcd (`ETCD_PATH`). Here each runs on our store, started as they start
- * etcd: by the same flags.
+ * Runs the tests of the API server and of its clients against Flotilla's store. Those tests normally start a real etcd
+ * from `ETCD_PATH`. Here `ETCD_PATH` points to a wrapper that starts the store with the same flags.
  */
 import { chmodSync, mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -29,18 +29,25 @@ const sources = [
   .filter((file) => file.endsWith('.test.ts') && !file.endsWith('.long.test.ts'))
   .filter((file) => /start(?:Cluster|TestApiServer)\(/u.test(readFileSync(join(root, file), 'utf8')));
 
-/** The small size keeps the files that lean most on the store: transactions and watches. */
+/**
+ * Matches the test files that also run at the small size. They depend most on the store, because they cover
+ * transactions and watches.
+ */
 const core = /\/(writes|watch-resume)\.test\.ts$/u;
 const env = { ETCD_PATH: store };
 
-t.test('on our store', async (t) => {
+t.test("the API server's write and watch-resume tests pass with Flotilla's store in place of etcd", async (t) => {
   const chosen = sources.filter((file) => core.test(file));
   t.ok(chosen.length >= 2, `${chosen.length} files`);
   await spawnTests(t, chosen, { env });
 });
 
-t.test('the other files, on our store', fullSizeOnly, async (t) => {
-  const others = sources.filter((file) => !core.test(file));
-  t.ok(others.length >= 19, `${others.length} files`);
-  await spawnTests(t, others, { env });
-});
+t.test(
+  "the remaining tests of the API server and its clients pass with Flotilla's store in place of etcd",
+  fullSizeOnly,
+  async (t) => {
+    const others = sources.filter((file) => !core.test(file));
+    t.ok(others.length >= 19, `${others.length} files`);
+    await spawnTests(t, others, { env });
+  },
+);

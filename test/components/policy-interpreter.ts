@@ -1,13 +1,19 @@
-/** Runs the proxy's policy rules on a packet as the kernel would, so that many more policies can be tested than in the kernel itself. */
+/**
+ * An interpreter that evaluates the proxy's NetworkPolicy rules for a packet as the kernel would. It allows testing
+ * many more policies than the real kernel does.
+ */
 import assert from 'node:assert/strict';
 import { ipNumber } from '@flotilla/base';
 import type { policyRuleset } from '@flotilla/proxy';
 import type { Packet } from './policy-model.ts';
 
-/** One match of a rule, such as `ip saddr != @set`, `tcp dport 80-90` or `ip daddr . tcp dport @set`. */
+/**
+ * Matches one condition of an nftables rule, such as `ip saddr != @set`, `tcp dport 80-90` or
+ * `ip daddr . tcp dport @set`.
+ */
 const matchPattern = /((?:ip6? [sd]addr|\w+ dport)(?: \. \w+ dport)?) (!= )?(\S+) /guy;
 
-/** @returns whether a node with these rules lets a packet pass */
+/** Returns a function that decides whether a node with the given rules lets a packet pass. */
 export function interpretRules(parts: ReturnType<typeof policyRuleset>): (packet: Packet) => boolean {
   const chains = new Map(parts.flatMap((part) => [...part.chains]));
   const sets = new Map<string, string[]>(parts.flatMap((part) => [...part.sets.keys()].map((name) => [name, []])));

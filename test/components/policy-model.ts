@@ -1,6 +1,7 @@
 /**
- * Random network policies over four pods on two nodes, and a model that says which packets pass. The model follows the sentences of
- * Kubernetes' documentation, one packet at a time, and shares no code with the proxy.
+ * Generates random NetworkPolicies for four pods on two nodes, and provides a model that decides which packets pass.
+ * The model applies the rules in the Kubernetes documentation to one packet at a time, and shares no code with the
+ * proxy.
  */
 import { BlockList } from 'node:net';
 import fc from 'fast-check';
@@ -9,7 +10,7 @@ import type { IpFamily } from '@flotilla/base';
 
 type Labels = Readonly<Record<string, string>>;
 
-/** One end of a packet: a pod, or a machine outside of the cluster. */
+/** The sender or receiver of a packet: a pod, or a machine outside the cluster. */
 export interface Party {
   readonly name: string;
   readonly addresses: Readonly<Record<IpFamily, string>>;
@@ -39,7 +40,10 @@ export const podPlaces = [0, 1].flatMap((node) =>
 );
 export const outsider: Party = { name: 'outside', addresses: { IPv4: '10.243.0.1', IPv6: 'fd00:10:243::1' } };
 
-/** The ports lie at both ends of the range 81 to 8080, and just outside of it. */
+/**
+ * The protocols and ports that the tests probe. The TCP ports lie at both ends of the range 81 to 8080, and just
+ * outside it.
+ */
 export const askedPorts = [
   ['TCP', 80],
   ['TCP', 81],
@@ -68,7 +72,10 @@ const selector = fc.constantFrom<LabelSelector[]>(
 );
 const namespaceName = fc.constantFrom('one', 'two');
 
-/** The proxy writes long lists in another form than short ones. */
+/**
+ * Builds a list of 66 items. The tests need long lists, because the proxy generates different rules for them than for
+ * short lists.
+ */
 const long = <T>(make: (i: number) => T): T[] => Array.from({ length: 66 }, (_, i) => make(i));
 
 const block = fc.constantFrom(
@@ -113,7 +120,7 @@ const policy = fc.record({
 });
 const pod = fc.record({ labels, http: fc.constantFrom(80, 8080), isSidecar: fc.boolean() });
 
-/** Pods that send and receive nothing, and make the lists of selected pods long. */
+/** Extra pods that send and receive nothing. They only make the lists of selected pods long. */
 const bystanders = long((i) => ({
   name: `bystander-${i}`,
   nodeName: 'n0',
@@ -162,7 +169,7 @@ export const scene: fc.Arbitrary<Scene> = fc
     })),
   }));
 
-/** The packets from each party to each other one, in both families, to all of `askedPorts`. */
+/** Returns one packet for each sender, receiver, IP family and entry of `askedPorts`. */
 export function enumeratePackets({ pods }: Scene): readonly Packet[] {
   const parties = [outsider, ...podPlaces.map((place, i) => ({ ...place, ...(pods[i] && { pod: pods[i] }) }))];
   const pairs = parties.flatMap((from) => parties.filter((to) => to !== from).map((to) => ({ from, to })));
@@ -177,7 +184,10 @@ export function packetText({ from, to, family, protocol, port: number }: Packet)
   return `${from.name} to ${to.name}, ${family} ${protocol} ${number}`;
 }
 
-/** A packet passes if its sender may send it and its receiver may receive it. */
+/**
+ * Returns true if the policies allow a packet: both the sender's egress rules and the receiver's ingress rules must
+ * allow it.
+ */
 export function mayPass({ namespaces, policies }: Scene, packet: Packet): boolean {
   return (['Egress', 'Ingress'] as const).every((type) => {
     const [{ pod: subject }, other] = type === 'Egress' ? [packet.from, packet.to] : [packet.to, packet.from];

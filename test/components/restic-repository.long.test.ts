@@ -1,4 +1,4 @@
-/** Flotilla's use of a real restic: the one that PATH names. */
+/** Tests Flotilla's backup code against the real `restic` program that is found in PATH. */
 import { spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
@@ -32,65 +32,87 @@ async function readNewest(restic: backups.Restic): Promise<Buffer> {
   return await buffer(backups.readBackup(restic, newest));
 }
 
-void t.test('a repository in a directory', { skip: missingTools('restic') }, async (t) => {
-  const location = join(t.testdir(), 'repository');
-  const access = { location, password, env: {} };
-  const env = { ...process.env, RESTIC_REPOSITORY: location, RESTIC_PASSWORD: password };
-  const locks = (): readonly string[] => readdirSync(join(location, 'locks')).filter((name) => name.length === 64);
-  await backups.withRestic(access, context, async (restic) => {
-    await t.rejects(backups.openRepository(restic), /has no repository in .*check that its disk is mounted/);
-    await restic.run(['init']);
-    makeRepositoryKeyCheap(location, password);
-    await t.rejects(backups.withRestic({ ...access, password: 'wrong' }, context, backups.readCatalog), {
-      code: 'WRONG_PASSWORD',
-    });
-    await backUp(restic, 1);
+void t.test(
+  'backups are stored in and read from a restic repository in a local directory',
+  { skip: missingTools('restic') },
+  async (t) => {
+    const location = join(t.testdir(), 'repository');
+    const access = { location, password, env: {} };
+    const env = { ...process.env, RESTIC_REPOSITORY: location, RESTIC_PASSWORD: password };
+    const locks = (): readonly string[] => readdirSync(join(location, 'locks')).filter((name) => name.length === 64);
+    await backups.withRestic(access, context, async (restic) => {
+      await t.rejects(backups.openRepository(restic), /has no repository in .*check that its disk is mounted/);
+      await restic.run(['init']);
+      makeRepositoryKeyCheap(location, password);
+      await t.rejects(backups.withRestic({ ...access, password: 'wrong' }, context, backups.readCatalog), {
+        code: 'WRONG_PASSWORD',
+      });
+      await backUp(restic, 1);
 
-    await t.test('an incomplete stream never becomes a backup', async (t) => {
-      async function* broken(): AsyncGenerator<Buffer> {
-        yield content.subarray(0, 2_000_000);
-        await Promise.reject(new Error('the node is gone'));
-      }
-      await t.rejects(backups.storeStream(restic, label(2), broken), /the node is gone/);
-      t.same(locks(), [], 'restic has removed its lock');
-      // This is what restic sees when the process that feeds it is killed: the input just ends.
-      await backups.storeStream(restic, label(3), () => Readable.from([content.subarray(0, 1_000)]));
-      t.match(await backups.readCatalog(restic), { backups: { length: 1 }, leftovers: { length: 1, 0: { run: 3 } } });
-    });
-
-    await t.test("another process's lock lets backups go on, and is removed once it is stale", async (t) => {
-      const other = spawn('restic', ['backup', '--stdin', '--no-cache'], { env, stdio: ['pipe', 'ignore', 'ignore'] });
-      t.teardown(() => void other.kill('SIGKILL'));
-      await until('the other restic has its lock', () => locks().length > 0);
-      await backUp(restic, 4);
-      const { forget } = backups.planRetention(await backups.readCatalog(restic), { keep: 1, run: 4 });
-      await t.rejects(backups.forgetSnapshots(restic, forget), { code: 'REPOSITORY_LOCKED' });
-      other.kill('SIGKILL');
-      await once(other, 'exit');
-      await backups.forgetSnapshots(restic, forget);
-      t.match(await backups.readCatalog(restic), { backups: { length: 1, 0: { run: 4 } }, leftovers: { length: 0 } });
-      t.ok((await readNewest(restic)).equals(content));
-    });
-
-    await t.test('reading a damaged backup fails', async (t) => {
-      const packs = readdirSync(join(location, 'data'), { recursive: true, encoding: 'utf8' }).map((name) =>
-        join(location, 'data', name),
+      await t.test(
+        'a stream that breaks off or is never confirmed does not become a backup in the restic repository',
+        async (t) => {
+          async function* broken(): AsyncGenerator<Buffer> {
+            yield content.subarray(0, 2_000_000);
+            await Promise.reject(new Error('the node is gone'));
+          }
+          await t.rejects(backups.storeStream(restic, label(2), broken), /the node is gone/);
+          t.same(locks(), [], 'restic has removed its lock');
+          // Store a truncated stream without confirming it. This is what restic sees when the process that feeds it is
+          // killed: the input simply ends.
+          await backups.storeStream(restic, label(3), () => Readable.from([content.subarray(0, 1_000)]));
+          t.match(await backups.readCatalog(restic), {
+            backups: { length: 1 },
+            leftovers: { length: 1, 0: { run: 3 } },
+          });
+        },
       );
-      const large = packs.filter((path) => /\w{64}$/.test(path)).filter((path) => readFileSync(path).length > 100_000);
-      for (const path of large)
-        await runProgram([
-          'sh',
-          '-c',
-          'chmod u+w "$1"; printf damage | dd of="$1" bs=1 seek=50000 conv=notrunc',
-          'sh',
-          path,
-        ]);
-      await t.rejects(readNewest(restic), { code: 'RESTIC_FAILED' });
-    });
-  });
-});
 
-void t.test('a machine without restic is told how to get it', async (t) => {
+      await t.test(
+        "another restic process's lock blocks pruning but not backups, and is removed once it is stale",
+        async (t) => {
+          const other = spawn('restic', ['backup', '--stdin', '--no-cache'], {
+            env,
+            stdio: ['pipe', 'ignore', 'ignore'],
+          });
+          t.teardown(() => void other.kill('SIGKILL'));
+          await until('the other restic has its lock', () => locks().length > 0);
+          await backUp(restic, 4);
+          const { forget } = backups.planRetention(await backups.readCatalog(restic), { keep: 1, run: 4 });
+          await t.rejects(backups.forgetSnapshots(restic, forget), { code: 'REPOSITORY_LOCKED' });
+          other.kill('SIGKILL');
+          await once(other, 'exit');
+          await backups.forgetSnapshots(restic, forget);
+          t.match(await backups.readCatalog(restic), {
+            backups: { length: 1, 0: { run: 4 } },
+            leftovers: { length: 0 },
+          });
+          t.ok((await readNewest(restic)).equals(content));
+        },
+      );
+
+      await t.test('reading a backup from a damaged restic repository fails with RESTIC_FAILED', async (t) => {
+        const packs = readdirSync(join(location, 'data'), { recursive: true, encoding: 'utf8' }).map((name) =>
+          join(location, 'data', name),
+        );
+        const large = packs
+          .filter((path) => /\w{64}$/.test(path))
+          .filter((path) => readFileSync(path).length > 100_000);
+        for (const path of large)
+          await runProgram([
+            'sh',
+            '-c',
+            'chmod u+w "$1"; printf damage | dd of="$1" bs=1 seek=50000 conv=notrunc',
+            'sh',
+            path,
+          ]);
+        await t.rejects(readNewest(restic), { code: 'RESTIC_FAILED' });
+      });
+    });
+  },
+);
+
+void t.test('withRestic fails with installation instructions when restic is not installed', async (t) => {
   const access = { location: '/nowhere', password, env: { PATH: t.testdir() } };
   await t.rejects(
     backups.withRestic(access, context, backups.openRepository),
@@ -111,7 +133,7 @@ async function startSftp(t: Test, directory: string): Promise<{ port: number; ss
     'Subsystem sftp internal-sftp',
   ];
   writeFileSync(path('config'), config.join('\n'));
-  // As root, sshd needs /run/sshd, so it gets a /run of its own.
+  // When it runs as root, sshd needs /run/sshd, so start it in a mount namespace with a private /run.
   const ownRun = ['unshare', '--mount', 'sh', '-ec', 'mount -t tmpfs run /run; mkdir /run/sshd; exec "$@"', 'sh'];
   const [file, ...args] = [...(process.getuid?.() === 0 ? ownRun : []), sshd, '-i', '-f', path('config')];
   const server = createServer({ pauseOnConnect: true }, (socket) => {
@@ -127,7 +149,7 @@ async function startSftp(t: Test, directory: string): Promise<{ port: number; ss
 const sshd = '/usr/sbin/sshd';
 
 void t.test(
-  'a repository on SFTP needs only the given key and host key',
+  'backups to a restic repository over SFTP need only the configured SSH key and known host key',
   { skip: missingTools('restic', 'ssh', sshd) },
   async (t) => {
     const directory = t.testdir();

@@ -1,4 +1,4 @@
-/** Members on a disk that is really full, to the last byte: where root may mount one. */
+/** Tests store members on a real disk that is full to the last byte. The tests need the right to mount a tmpfs. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { open } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -16,7 +16,7 @@ import { type SmallDisk, mountSmallDisk, needsMount } from '../chaos/testbed/sma
 
 const skip = needsMount();
 
-t.test('a member outlives a full disk under load, and nothing acknowledged is lost', { skip }, async (t) => {
+t.test('a store member survives a full disk under write load, and loses no acknowledged write', { skip }, async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'flotilla-small-disk-'));
   const disk = mountSmallDisk(directory);
   t.teardown(() => {
@@ -91,7 +91,7 @@ t.test('a member outlives a full disk under load, and nothing acknowledged is lo
 });
 
 t.test(
-  'LevelDB that found no room is given nothing more, and has all that it had when it is opened anew',
+  'the state database rejects all writes after LevelDB hits a full disk, and has all earlier data when it is reopened',
   { skip },
   async (t) => {
     const directory = mkdtempSync(join(tmpdir(), 'flotilla-small-disk-'));
@@ -108,7 +108,7 @@ t.test(
     disk.fillAtOnce();
     await t.rejects(database.batch(rowsOf(5), { sync: true }), { code: 'STATE_SPENT', message: /free some space/ });
     disk.empty();
-    // It would take this one, and lose it.
+    // The write must be rejected although there is space again, because LevelDB would accept it and then lose it.
     await t.rejects(database.batch(rowsOf(6), { sync: true }), { code: 'STATE_SPENT' });
     t.equal(database.get(Buffer.from('4/19'))?.length, 1000, 'it can be read');
     await database.close();
@@ -123,15 +123,18 @@ t.test(
 );
 
 /**
- * When a disk fills at once: before the values of a batch are written, between them and what LevelDB itself is given, or before a
- * compaction.
+ * The moment at which the test fills the disk: before a batch's values are written (`values`), after the values but
+ * before the batch is written to LevelDB (`places`), or before a compaction.
  */
 type Moment = 'values' | 'places' | 'compaction';
 
-/** The state's database on a disk that fills after the member has looked. */
+/**
+ * Wraps the state database so that the disk fills up at a chosen moment, after the member has already checked the free
+ * space.
+ */
 class FillingDatabase {
   awaited: Moment | undefined;
-  /** How often it has filled the disk. */
+  /** The number of times that this wrapper has filled the disk. */
   times = 0;
   readonly #disk: SmallDisk;
 
@@ -175,7 +178,7 @@ class FillingDatabase {
   }
 }
 
-/** Lines of a log, to be counted. */
+/** Returns a logger that appends each message above debug level to `lines`. */
 function linesOf(lines: string[]): Logger {
   const line = (message: string, fields?: LogFields): void =>
     void lines.push(`${message} ${JSON.stringify(fields ?? {})}`);
@@ -184,7 +187,7 @@ function linesOf(lines: string[]): Logger {
 }
 
 t.test(
-  'a disk that fills at once catches the state of one member of three, and costs nothing',
+  "a three-member store loses nothing when one member's disk suddenly fills up during writes to its state database",
   { skip: fullSizeOnly.skip || skip },
   async (t) => {
     const plan = await planCluster(3, { 'snapshot-count': 500 });
@@ -217,7 +220,10 @@ t.test(
     const acknowledged = new Map<string, number>();
     let isOver = false;
     let next = 0;
-    /** Any outcome of a put is one that a client must expect while a disk is full; what is acknowledged counts. */
+    /**
+     * Writes keys in a loop and records the acknowledged ones. Puts may fail or time out while a disk is full, so only
+     * acknowledged writes are checked later.
+     */
     const write = async (writer: number): Promise<void> => {
       while (!isOver) {
         const key = `${writer}/${next % 50}`;
@@ -240,7 +246,10 @@ t.test(
       await Promise.all(writing);
     };
     t.teardown(stop);
-    /** How often LevelDB itself said that it found no room: the name of its folder is in its reason. */
+    /**
+     * Counts the log lines in which LevelDB itself reported a full disk. They are recognized by LevelDB's folder name
+     * in the reason.
+     */
     const caught = (): number =>
       lines.filter((line) => line.includes('applied state is blocked') && line.includes('generation-')).length;
     const strike = async (moment: Moment): Promise<void> => {
@@ -257,7 +266,7 @@ t.test(
       disk.empty();
       await until(isReady);
       await outcome;
-      // Has all written that was applied until now.
+      // HashKV forces the member to write everything that it has applied so far to disk.
       await onSmall.maintenance.HashKV({});
     };
     await strike('values');
@@ -268,12 +277,13 @@ t.test(
     const moments = Array.from({ length: sized({ small: 1, full: 2 }) }, () => ['places', 'compaction'] as const);
     for (const moment of moments.flat()) {
       const before = caught();
-      // The little that LevelDB is given may still fit into the last block of its log.
+      // Repeat until LevelDB hits the full disk, because its small write may still fit into the last allocated block of
+      // its log.
       while (caught() === before) await strike(moment);
     }
     await stop();
 
-    /** Whatever was acknowledged is there, on each member, and all have stored the same. */
+    /** Checks that every member has all acknowledged writes, and that all members have the same hash. */
     const check = async (members: readonly TestClient[]): Promise<void> => {
       const [writer] = members as [TestClient];
       for (const client of members) {
@@ -285,7 +295,7 @@ t.test(
       }
       const { header } = await writer.kv.Put({ key: Buffer.from('end') });
       const last = Number(header?.revision);
-      // A linearizable read has each member apply all of it.
+      // A linearizable read makes each member apply all writes before its hash is computed.
       for (const { kv } of members) await kv.Range({ key: Buffer.from('end') });
       const hashes = await Promise.all(members.map(({ maintenance }) => maintenance.HashKV({ revision: last })));
       t.equal(new Set(hashes.map(({ hash }) => hash)).size, 1, 'all members have stored the same');

@@ -1,7 +1,8 @@
 /**
- * The add-on `compose` and the controllers on the in-memory API server, with two pretended kubelets. The tag of an image says how its
- * container behaves: `ending`, `crashing`, `missing`, `sick`, or else well. One tagged `volume` has the VOLUME `/data`.
- * A pod takes two steps to start, and two to stop.
+ * Runs the `compose` add-on and the built-in controllers on the in-memory API server, with two simulated kubelets. An
+ * image's tag selects how its container behaves: `ending`, `crashing`, `missing` or `sick`. With any other tag, the
+ * container is healthy. An image with the tag `volume` declares the VOLUME `/data`. A pod takes two simulation steps to
+ * start, and two to stop.
  */
 import type { Test } from 'tap';
 import {
@@ -162,7 +163,10 @@ export async function startStack(t: Test) {
     async run(steps: number): Promise<void> {
       for (let i = 0; i < steps; i++) await step();
     },
-    /** Runs until the status of the newest spec has these fields. Returns the extremes on the way, without pods that terminate. */
+    /**
+     * Runs the simulation until the StackService's status for its latest generation has the wanted fields. Returns the
+     * lowest number of ready pods and the highest number of pods seen meanwhile, not counting terminating pods.
+     */
     async until(name: string, wanted: object) {
       const seen = { fewestReady: Infinity, mostPods: 0 };
       for (let i = 0; i < 100; i++) {

@@ -1,4 +1,4 @@
-/** The controller of StackServices keeps each replica's anonymous volumes as Docker Compose does. */
+/** Tests that the StackService controller retains each replica's anonymous volumes as Docker Compose does. */
 import t from 'tap';
 import { dockerAnnotations, persistentVolumeClaims, services } from '@flotilla/api';
 import type { Mount, StackServiceSpec } from '@flotilla/compose';
@@ -15,7 +15,10 @@ function db(image: string, { volumesId = 'v1', mounts = [anonymous], ...more }: 
   return { task: { image, mounts, retention }, replicas: 2, update: { monitorSeconds: 0 }, ...more };
 }
 
-/** Returns the claims of the running replicas, keyed by `SLOT TARGET`. */
+/**
+ * Returns the names of the PersistentVolumeClaims that the running replicas mount, keyed by the replica's slot and the
+ * mount path, such as `1 /data`.
+ */
 async function mountedClaims(stack: Stack): Promise<Record<string, string | undefined>> {
   const entries = (await stack.pods()).flatMap(({ metadata, spec }) =>
     (spec.containers[0]?.volumeMounts ?? []).map(({ name, mountPath }) => {
@@ -36,67 +39,87 @@ async function deploy(stack: Stack, spec: StackServiceSpec, status: object = { p
 const countClaims = async ({ client }: Stack): Promise<number> =>
   (await client.resource(persistentVolumeClaims).list()).items.length;
 
-await t.test('a recreated replica inherits its volumes by target, and no claim is ever deleted', async (t) => {
-  const stack = await startStack(t);
-  const first = await deploy(stack, db('db:volume'));
-  t.same(Object.keys(first).sort(), ['1 /cache', '1 /data', '2 /cache', '2 /data'], "the image's VOLUME has a claim");
-  t.equal(await countClaims(stack), 4, 'each replica has its own');
+await t.test(
+  'a recreated StackService replica inherits its anonymous volumes by mount path, and no claim is ever deleted',
+  async (t) => {
+    const stack = await startStack(t);
+    const first = await deploy(stack, db('db:volume'));
+    t.same(Object.keys(first).sort(), ['1 /cache', '1 /data', '2 /cache', '2 /data'], "the image's VOLUME has a claim");
+    t.equal(await countClaims(stack), 4, 'each replica has its own');
 
-  await stack.restartController();
-  t.same(await deploy(stack, db('other:volume')), first, 'a changed image keeps them');
+    await stack.restartController();
+    t.same(await deploy(stack, db('other:volume')), first, 'a changed image keeps them');
 
-  await deploy(stack, db('other:volume', { replicas: 1 }));
-  const scaled = await deploy(stack, db('other:volume'));
-  t.equal(scaled['1 /data'], first['1 /data']);
-  t.not(scaled['2 /data'], first['2 /data'], 'a replica that was removed starts with new ones');
+    await deploy(stack, db('other:volume', { replicas: 1 }));
+    const scaled = await deploy(stack, db('other:volume'));
+    t.equal(scaled['1 /data'], first['1 /data']);
+    t.not(scaled['2 /data'], first['2 /data'], 'a replica that was removed starts with new ones');
 
-  const failing = db('db:crashing', { volumesId: 'v2', update: { failureAction: 'rollback' } });
-  t.same(
-    await deploy(stack, failing, { update: { state: 'rollback_completed' } }),
-    scaled,
-    'a rollback gets them back',
-  );
+    const failing = db('db:crashing', { volumesId: 'v2', update: { failureAction: 'rollback' } });
+    t.same(
+      await deploy(stack, failing, { update: { state: 'rollback_completed' } }),
+      scaled,
+      'a rollback gets them back',
+    );
 
-  const before = await countClaims(stack);
-  const renewed = await deploy(stack, db('db:volume', { volumesId: 'v3' }));
-  t.notOk(
-    Object.values(renewed).some((claim) => Object.values(scaled).includes(claim)),
-    'renewal replaces all',
-  );
-  t.equal(await countClaims(stack), before + 4, 'and the old ones stay');
-});
+    const before = await countClaims(stack);
+    const renewed = await deploy(stack, db('db:volume', { volumesId: 'v3' }));
+    t.notOk(
+      Object.values(renewed).some((claim) => Object.values(scaled).includes(claim)),
+      'renewal replaces all',
+    );
+    t.equal(await countClaims(stack), before + 4, 'and the old ones stay');
+  },
+);
 
-await t.test('two replicas never have one anonymous volume at once, even with start-first', async (t) => {
-  const stack = await startStack(t);
-  const options: Options = { replicas: 1, update: { order: 'start-first' } };
-  await deploy(stack, db('db:1', options));
-  await deploy(stack, db('db:2', options));
-  t.equal(stack.mostImagesAtOnce(), 1);
-});
+await t.test(
+  'two StackService replicas never use the same anonymous volume at once, even with the update order start-first',
+  async (t) => {
+    const stack = await startStack(t);
+    const options: Options = { replicas: 1, update: { order: 'start-first' } };
+    await deploy(stack, db('db:1', options));
+    await deploy(stack, db('db:2', options));
+    t.equal(stack.mostImagesAtOnce(), 1);
+  },
+);
 
-await t.test("a named volume that is no longer mounted at the image's VOLUME is inherited", async (t) => {
-  const stack = await startStack(t);
-  await deploy(stack, db('db:volume', { replicas: 1, mounts: [{ type: 'volume', source: 'named', target: '/data' }] }));
-  t.same(await deploy(stack, db('other:volume', { replicas: 1, mounts: [] })), { '1 /data': 'named' });
-  t.equal(await countClaims(stack), 0);
-});
+await t.test(
+  "a StackService replica keeps a named volume at the image's VOLUME path after the mount is removed from the spec",
+  async (t) => {
+    const stack = await startStack(t);
+    await deploy(
+      stack,
+      db('db:volume', { replicas: 1, mounts: [{ type: 'volume', source: 'named', target: '/data' }] }),
+    );
+    t.same(await deploy(stack, db('other:volume', { replicas: 1, mounts: [] })), { '1 /data': 'named' });
+    t.equal(await countClaims(stack), 0);
+  },
+);
 
-await t.test('a stopped service has no pods and no published ports, and keeps its volumes and layers', async (t) => {
-  const stack = await startStack(t);
-  const spec = db('db:1', { ports: [{ target: 80, published: 8080 }] });
-  const running = await deploy(stack, spec);
-  t.same(await deploy(stack, { ...spec, stopped: true }, { phase: 'Stopped' }), {});
-  const { items } = await stack.client.resource(services).list({ namespace });
-  t.same(items.map(({ metadata }) => metadata.name).sort(), ['db']);
-  t.match(items.find(({ metadata }) => metadata.name === 'db')?.metadata.annotations, {
-    [dockerAnnotations.keptLayers]: 'db1-1=1,db1-2=1',
-  });
-  t.same(await deploy(stack, spec), running);
-});
+await t.test(
+  'a stopped StackService has no pods and no published ports, but keeps its volumes and container layers',
+  async (t) => {
+    const stack = await startStack(t);
+    const spec = db('db:1', { ports: [{ target: 80, published: 8080 }] });
+    const running = await deploy(stack, spec);
+    t.same(await deploy(stack, { ...spec, stopped: true }, { phase: 'Stopped' }), {});
+    const { items } = await stack.client.resource(services).list({ namespace });
+    t.same(items.map(({ metadata }) => metadata.name).sort(), ['db']);
+    t.match(items.find(({ metadata }) => metadata.name === 'db')?.metadata.annotations, {
+      [dockerAnnotations.keptLayers]: 'db1-1=1,db1-2=1',
+    });
+    t.same(await deploy(stack, spec), running);
+  },
+);
 
-await t.test('a service without volumes has no claims, and a task of Swarm keeps nothing', async (t) => {
-  const stack = await startStack(t);
-  await deploy(stack, db('db:1', { mounts: [] }));
-  t.same(await deploy(stack, { task: { image: 'db:volume', mounts: [anonymous] } }), { 'undefined /cache': undefined });
-  t.equal(await countClaims(stack), 0);
-});
+await t.test(
+  "the StackService controller creates no claims for a service without volumes, or for a Swarm task's anonymous volumes",
+  async (t) => {
+    const stack = await startStack(t);
+    await deploy(stack, db('db:1', { mounts: [] }));
+    t.same(await deploy(stack, { task: { image: 'db:volume', mounts: [anonymous] } }), {
+      'undefined /cache': undefined,
+    });
+    t.equal(await countClaims(stack), 0);
+  },
+);

@@ -1,4 +1,7 @@
-/** The controller of StackServices beside the real controllers, on the in-memory API server with a manual clock. */
+/**
+ * Tests the StackService controller together with the real built-in controllers, on the in-memory API server with a
+ * manual clock.
+ */
 import t from 'tap';
 import { daemonSets, deployments, jobs, nodes, services } from '@flotilla/api';
 import { type StackService, buildManifests, findSpecProblems, stackServices } from '@flotilla/compose';
@@ -8,7 +11,7 @@ for (const condition of ['any', 'on-failure'] as const) {
   const specOf = (image: string, update = {}) => ({ task: { image, restart: { condition } }, replicas: 3, update });
 
   await t.test(
-    `restart ${condition}: an update follows its order, and a failed one rolls back or pauses`,
+    `restart ${condition}: a StackService update follows its update order, and a failed update rolls back or pauses`,
     async (t) => {
       const stack = await startStack(t);
       await stack.write('web', specOf('web:1'));
@@ -36,7 +39,7 @@ for (const condition of ['any', 'on-failure'] as const) {
       await stack.run(10);
       t.same(await stack.images(), ['web:3', 'web:3', 'web:missing']);
 
-      // A paused update is nothing to go back to.
+      // The rollback must return to web:3, because the spec of a paused update is not a valid rollback target.
       await stack.write('web', specOf('web:crashing', { failureAction: 'rollback' }));
       await stack.until('web', { phase: 'Ready', update: { state: 'rollback_completed' } });
       t.same(await stack.images(), ['web:3', 'web:3', 'web:3']);
@@ -47,158 +50,180 @@ for (const condition of ['any', 'on-failure'] as const) {
     },
   );
 
-  await t.test(`restart ${condition}: scaling keeps replicas, and a single one never runs twice`, async (t) => {
-    const stack = await startStack(t);
-    await stack.write('db', { ...specOf('db:1'), replicas: 1 });
-    await stack.until('db', { phase: 'Ready' });
-    const [first] = await stack.pods();
-    await stack.write('db', specOf('db:1'));
-    await stack.until('db', { replicas: { ready: 3 }, update: undefined });
-    t.ok((await stack.pods()).some(({ metadata }) => metadata.uid === first?.metadata.uid));
-    await stack.write('db', { ...specOf('db:1'), replicas: 1 });
-    await stack.run(4);
-    await stack.write('db', { ...specOf('db:2'), replicas: 1 });
-    await stack.until('db', { phase: 'Ready' });
-    await stack.write('db', { task: { image: 'db:3', restart: { condition: condition === 'any' ? 'none' : 'any' } } });
-    await stack.until('db', { phase: 'Ready' });
-    t.equal(stack.mostImagesAtOnce(), 1);
-  });
+  await t.test(
+    `restart ${condition}: scaling a StackService keeps existing replicas, and a single replica never runs twice in an update`,
+    async (t) => {
+      const stack = await startStack(t);
+      await stack.write('db', { ...specOf('db:1'), replicas: 1 });
+      await stack.until('db', { phase: 'Ready' });
+      const [first] = await stack.pods();
+      await stack.write('db', specOf('db:1'));
+      await stack.until('db', { replicas: { ready: 3 }, update: undefined });
+      t.ok((await stack.pods()).some(({ metadata }) => metadata.uid === first?.metadata.uid));
+      await stack.write('db', { ...specOf('db:1'), replicas: 1 });
+      await stack.run(4);
+      await stack.write('db', { ...specOf('db:2'), replicas: 1 });
+      await stack.until('db', { phase: 'Ready' });
+      await stack.write('db', {
+        task: { image: 'db:3', restart: { condition: condition === 'any' ? 'none' : 'any' } },
+      });
+      await stack.until('db', { phase: 'Ready' });
+      t.equal(stack.mostImagesAtOnce(), 1);
+    },
+  );
 }
 
-await t.test('a rollback returns to a spec that runs everywhere, even if its update is still monitored', async (t) => {
-  const stack = await startStack(t);
-  const update = { monitorSeconds: 1000, failureAction: 'rollback' } as const;
-  for (const image of ['web:1', 'web:2']) {
-    await stack.write('web', { task: { image }, update });
-    await stack.until('web', { phase: 'Ready' });
-  }
-  await stack.write('web', { task: { image: 'web:missing' }, update });
-  await stack.until('web', { phase: 'Ready', update: { state: 'rollback_completed' } });
-  t.same(await stack.images(), ['web:2']);
-});
+await t.test(
+  'a StackService rolls back to the last spec that was fully rolled out, even if that update is still being monitored',
+  async (t) => {
+    const stack = await startStack(t);
+    const update = { monitorSeconds: 1000, failureAction: 'rollback' } as const;
+    for (const image of ['web:1', 'web:2']) {
+      await stack.write('web', { task: { image }, update });
+      await stack.until('web', { phase: 'Ready' });
+    }
+    await stack.write('web', { task: { image: 'web:missing' }, update });
+    await stack.until('web', { phase: 'Ready', update: { state: 'rollback_completed' } });
+    t.same(await stack.images(), ['web:2']);
+  },
+);
 
-await t.test('a new task waits for its dependencies, and the old one runs meanwhile', async (t) => {
-  const stack = await startStack(t);
-  const once = (image: string) => ({ task: { image, restart: { condition: 'none' } } }) as const;
-  const app = (image: string) =>
-    ({
-      task: { image },
-      dependsOn: [
-        { service: 'migrate', condition: 'completed' },
-        { service: 'absent', condition: 'started', optional: true },
-      ],
-    }) as const;
-  await stack.write('app', app('app:1'));
-  await stack.until('app', { phase: 'Waiting', message: 'waiting for migrate to complete' });
-  await stack.write('migrate', once('migrate:ending'));
-  await stack.until('app', { phase: 'Ready' });
-  await stack.write('migrate', once('migrate:crashing'));
-  await stack.write('app', app('app:2'));
-  await stack.until('app', { phase: 'Failed' });
-  t.match((await stack.get('app')).status?.message, /^dependency migrate has failed: .* exited with code 1/);
-  t.same(await stack.images(), ['app:1', 'migrate:crashing']);
+await t.test(
+  "a StackService's new task waits for its dependencies, and the old task keeps running meanwhile",
+  async (t) => {
+    const stack = await startStack(t);
+    const once = (image: string) => ({ task: { image, restart: { condition: 'none' } } }) as const;
+    const app = (image: string) =>
+      ({
+        task: { image },
+        dependsOn: [
+          { service: 'migrate', condition: 'completed' },
+          { service: 'absent', condition: 'started', optional: true },
+        ],
+      }) as const;
+    await stack.write('app', app('app:1'));
+    await stack.until('app', { phase: 'Waiting', message: 'waiting for migrate to complete' });
+    await stack.write('migrate', once('migrate:ending'));
+    await stack.until('app', { phase: 'Ready' });
+    await stack.write('migrate', once('migrate:crashing'));
+    await stack.write('app', app('app:2'));
+    await stack.until('app', { phase: 'Failed' });
+    t.match((await stack.get('app')).status?.message, /^dependency migrate has failed: .* exited with code 1/);
+    t.same(await stack.images(), ['app:1', 'migrate:crashing']);
 
-  await stack.write('db', { task: { image: 'db:sick', healthcheck: { test: ['CMD', 'false'], intervalSeconds: 1 } } });
-  await stack.write('app', { task: { image: 'app:2' }, dependsOn: [{ service: 'db', condition: 'healthy' }] });
-  await stack.until('app', { phase: 'Failed', message: 'dependency db is unhealthy' });
-  await stack.write('app', { task: { image: 'app:2' }, dependsOn: [{ service: 'db', condition: 'started' }] });
-  await stack.until('app', { phase: 'Ready' });
-});
+    await stack.write('db', {
+      task: { image: 'db:sick', healthcheck: { test: ['CMD', 'false'], intervalSeconds: 1 } },
+    });
+    await stack.write('app', { task: { image: 'app:2' }, dependsOn: [{ service: 'db', condition: 'healthy' }] });
+    await stack.until('app', { phase: 'Failed', message: 'dependency db is unhealthy' });
+    await stack.write('app', { task: { image: 'app:2' }, dependsOn: [{ service: 'db', condition: 'started' }] });
+    await stack.until('app', { phase: 'Ready' });
+  },
+);
 
-await t.test('global services and jobs follow the nodes that their constraints choose', async (t) => {
-  const stack = await startStack(t);
-  const placement = { constraints: ['node.role == worker', 'node.labels.disk!=slow'] };
-  await stack.write('agent', { mode: 'global', task: { image: 'agent', placement } });
-  await stack.write('setup', { mode: 'global-job', task: { image: 'setup:ending', placement } });
-  await stack.write('batch', {
-    mode: 'replicated-job',
-    replicas: 3,
-    maxConcurrent: 2,
-    task: { image: 'batch:ending' },
-  });
-  await stack.until('agent', { phase: 'Ready', replicas: { ready: 2 } });
-  await stack.until('setup', { phase: 'Completed', replicas: { completed: 2 } });
-  await stack.until('batch', { phase: 'Completed', replicas: { completed: 3 } });
-  const body = { metadata: { labels: { disk: 'slow' } } };
-  await stack.client.resource(nodes).patch({ name: 'n2' }, { type: 'application/merge-patch+json', body });
-  await stack.until('agent', { phase: 'Ready', replicas: { desired: 1 } });
-  await stack.until('setup', { phase: 'Completed', replicas: { desired: 1 } });
-  await stack.write('agent', {
-    mode: 'global',
-    task: { image: 'agent:missing', placement },
-    update: { failureAction: 'rollback' },
-  });
-  await stack.until('agent', { phase: 'Ready', update: { state: 'rollback_completed' } });
+await t.test(
+  'global StackServices and jobs run on the nodes that match their placement constraints, also after node labels change',
+  async (t) => {
+    const stack = await startStack(t);
+    const placement = { constraints: ['node.role == worker', 'node.labels.disk!=slow'] };
+    await stack.write('agent', { mode: 'global', task: { image: 'agent', placement } });
+    await stack.write('setup', { mode: 'global-job', task: { image: 'setup:ending', placement } });
+    await stack.write('batch', {
+      mode: 'replicated-job',
+      replicas: 3,
+      maxConcurrent: 2,
+      task: { image: 'batch:ending' },
+    });
+    await stack.until('agent', { phase: 'Ready', replicas: { ready: 2 } });
+    await stack.until('setup', { phase: 'Completed', replicas: { completed: 2 } });
+    await stack.until('batch', { phase: 'Completed', replicas: { completed: 3 } });
+    const body = { metadata: { labels: { disk: 'slow' } } };
+    await stack.client.resource(nodes).patch({ name: 'n2' }, { type: 'application/merge-patch+json', body });
+    await stack.until('agent', { phase: 'Ready', replicas: { desired: 1 } });
+    await stack.until('setup', { phase: 'Completed', replicas: { desired: 1 } });
+    await stack.write('agent', {
+      mode: 'global',
+      task: { image: 'agent:missing', placement },
+      update: { failureAction: 'rollback' },
+    });
+    await stack.until('agent', { phase: 'Ready', update: { state: 'rollback_completed' } });
 
-  for (const name of ['agent', 'setup', 'batch'])
-    await stack.client.resource(stackServices).delete({ namespace, name });
-  await stack.run(4);
-  t.same(
-    [
-      await stack.pods(),
-      (await stack.client.resource(daemonSets).list()).items,
-      (await stack.client.resource(jobs).list()).items,
-    ],
-    [[], [], []],
-  );
-});
-
-await t.test("it takes nobody's objects or ports, says why, and mends its own", async (t) => {
-  const stack = await startStack(t);
-  const metadata = { namespace, name: 'web' };
-  const theirs = await stack.client
-    .resource(services)
-    .create({ apiVersion: 'v1', kind: 'Service', metadata, spec: { clusterIP: 'None' } });
-  const spec = { task: { image: 'web' }, ports: [{ target: 80, published: 8080 }] };
-  await stack.write('web', spec);
-  await stack.until('web', { phase: 'Failed', message: 'Service web exists, and is not part of this service' });
-  t.same(await stack.client.resource(services).get(metadata), theirs);
-  await stack.client.resource(services).delete(metadata);
-  await stack.until('web', { phase: 'Ready' });
-  const published = await stack.client.resource(services).get({ namespace, name: 'web-published' });
-  t.match(published.status?.loadBalancer?.ingress, [{ ip: '127.0.0.1' }]);
-
-  await stack.write('rival', spec);
-  await stack.until('rival', { phase: 'Failed', message: 'port 8080/TCP is already published by another service' });
-  await stack.write('web', { task: { image: 'web', placement: { constraints: ['node.ip==192.0.2.1'] } } });
-  await stack.until('web', { phase: 'Failed', replicas: { ready: 1 } });
-  await stack.write('web', { task: { image: 'web' } });
-  await stack.until('rival', { phase: 'Ready' });
-
-  await stack.client
-    .resource(deployments)
-    .patch(metadata, { type: 'application/merge-patch+json', body: { spec: { replicas: 5 } } });
-  await stack.run(8);
-  t.equal((await stack.client.resource(deployments).get(metadata)).spec.replicas, 1);
-  stack.server.intercept = ({ verb, ref }) =>
-    void (
-      ref.resource === 'leases' ||
-      ['get', 'list', 'watch'].includes(verb) ||
-      t.fail(`${verb} ${ref.resource} at rest`)
-    );
-  await stack.run(10);
-  stack.server.intercept = () => undefined;
-});
-
-await t.test("a service's name is that of its virtual IP, and with dnsrr that of its replicas", async (t) => {
-  const stack = await startStack(t);
-  for (const [endpointMode, owner] of [
-    ['vip', 'web-vip'],
-    ['dnsrr', 'web'],
-  ] as const) {
-    await stack.write('web', { task: { image: 'web', networks: [{ name: 'back' }] }, endpointMode });
-    await stack.until('web', { phase: 'Ready', update: undefined });
-    const named = (await stack.client.resource(services).list()).items.filter(({ metadata }) =>
-      metadata.annotations?.['flotilla.dev/aliases']?.split(',').includes('web.back'),
-    );
+    for (const name of ['agent', 'setup', 'batch'])
+      await stack.client.resource(stackServices).delete({ namespace, name });
+    await stack.run(4);
     t.same(
-      named.map(({ metadata }) => metadata.name),
-      [owner],
+      [
+        await stack.pods(),
+        (await stack.client.resource(daemonSets).list()).items,
+        (await stack.client.resource(jobs).list()).items,
+      ],
+      [[], [], []],
     );
-  }
-});
+  },
+);
 
-await t.test('a write of a deposed leader is refused', async (t) => {
+await t.test(
+  'the StackService controller reports objects and ports that belong to others, and reverts edits to its own objects',
+  async (t) => {
+    const stack = await startStack(t);
+    const metadata = { namespace, name: 'web' };
+    const theirs = await stack.client
+      .resource(services)
+      .create({ apiVersion: 'v1', kind: 'Service', metadata, spec: { clusterIP: 'None' } });
+    const spec = { task: { image: 'web' }, ports: [{ target: 80, published: 8080 }] };
+    await stack.write('web', spec);
+    await stack.until('web', { phase: 'Failed', message: 'Service web exists, and is not part of this service' });
+    t.same(await stack.client.resource(services).get(metadata), theirs);
+    await stack.client.resource(services).delete(metadata);
+    await stack.until('web', { phase: 'Ready' });
+    const published = await stack.client.resource(services).get({ namespace, name: 'web-published' });
+    t.match(published.status?.loadBalancer?.ingress, [{ ip: '127.0.0.1' }]);
+
+    await stack.write('rival', spec);
+    await stack.until('rival', { phase: 'Failed', message: 'port 8080/TCP is already published by another service' });
+    await stack.write('web', { task: { image: 'web', placement: { constraints: ['node.ip==192.0.2.1'] } } });
+    await stack.until('web', { phase: 'Failed', replicas: { ready: 1 } });
+    await stack.write('web', { task: { image: 'web' } });
+    await stack.until('rival', { phase: 'Ready' });
+
+    await stack.client
+      .resource(deployments)
+      .patch(metadata, { type: 'application/merge-patch+json', body: { spec: { replicas: 5 } } });
+    await stack.run(8);
+    t.equal((await stack.client.resource(deployments).get(metadata)).spec.replicas, 1);
+    stack.server.intercept = ({ verb, ref }) =>
+      void (
+        ref.resource === 'leases' ||
+        ['get', 'list', 'watch'].includes(verb) ||
+        t.fail(`${verb} ${ref.resource} at rest`)
+      );
+    await stack.run(10);
+    stack.server.intercept = () => undefined;
+  },
+);
+
+await t.test(
+  "a StackService's DNS name belongs to its virtual IP Service, or with endpoint mode dnsrr to the Service of its replicas",
+  async (t) => {
+    const stack = await startStack(t);
+    for (const [endpointMode, owner] of [
+      ['vip', 'web-vip'],
+      ['dnsrr', 'web'],
+    ] as const) {
+      await stack.write('web', { task: { image: 'web', networks: [{ name: 'back' }] }, endpointMode });
+      await stack.until('web', { phase: 'Ready', update: undefined });
+      const named = (await stack.client.resource(services).list()).items.filter(({ metadata }) =>
+        metadata.annotations?.['flotilla.dev/aliases']?.split(',').includes('web.back'),
+      );
+      t.same(
+        named.map(({ metadata }) => metadata.name),
+        [owner],
+      );
+    }
+  },
+);
+
+await t.test('a write from a deposed leader of the StackService controller is rejected', async (t) => {
   const stack = await startStack(t);
   let release: (() => void) | undefined;
   stack.server.intercept = ({ verb, ref }) =>
@@ -220,34 +245,37 @@ await t.test('a write of a deposed leader is refused', async (t) => {
   );
 });
 
-await t.test('plain manifests are valid, and what they lose is named', async (t) => {
-  const { client } = await startStack(t);
-  const service: StackService = {
-    apiVersion: stackServices.apiVersion,
-    kind: stackServices.kind,
-    metadata: { namespace, name: 'db' },
-    spec: {
-      task: {
-        image: 'db',
-        user: 'postgres',
-        limits: { cpus: 0.5 },
-        labels: { 'not a key': 'x' },
-        networks: [{ name: 'default', aliases: ['sql', 'my_db'] }],
+await t.test(
+  'buildManifests turns a StackService into valid plain manifests, and warns about each feature that is lost',
+  async (t) => {
+    const { client } = await startStack(t);
+    const service: StackService = {
+      apiVersion: stackServices.apiVersion,
+      kind: stackServices.kind,
+      metadata: { namespace, name: 'db' },
+      spec: {
+        task: {
+          image: 'db',
+          user: 'postgres',
+          limits: { cpus: 0.5 },
+          labels: { 'not a key': 'x' },
+          networks: [{ name: 'default', aliases: ['sql', 'my_db'] }],
+        },
+        dependsOn: [{ service: 'disk', condition: 'started' }],
       },
-      dependsOn: [{ service: 'disk', condition: 'started' }],
-    },
-  };
-  const { objects, warnings } = buildManifests([service]);
-  t.same(
-    objects.map(({ kind, metadata }) => `${kind} ${metadata.name}`),
-    ['NetworkPolicy db', 'Service db', 'Service sql', 'Deployment db'],
-  );
-  t.match(warnings, [/^db: it starts without waiting for disk/, /resolves my_db/, /user "postgres"/]);
-  const { spec } = await client.resource(deployments).create(objects.at(-1) as never);
-  t.same(spec.template.spec?.containers[0]?.resources, { limits: { cpu: '500m' }, requests: { cpu: '0' } });
-  const twice = { type: 'tmpfs', target: '/tmp' } as const;
-  t.same(findSpecProblems({ task: { image: 'db', mounts: [twice, twice], entrypoint: [] } }), [
-    '/tmp is mounted twice',
-    'an empty entrypoint needs a command',
-  ]);
-});
+    };
+    const { objects, warnings } = buildManifests([service]);
+    t.same(
+      objects.map(({ kind, metadata }) => `${kind} ${metadata.name}`),
+      ['NetworkPolicy db', 'Service db', 'Service sql', 'Deployment db'],
+    );
+    t.match(warnings, [/^db: it starts without waiting for disk/, /resolves my_db/, /user "postgres"/]);
+    const { spec } = await client.resource(deployments).create(objects.at(-1) as never);
+    t.same(spec.template.spec?.containers[0]?.resources, { limits: { cpu: '500m' }, requests: { cpu: '0' } });
+    const twice = { type: 'tmpfs', target: '/tmp' } as const;
+    t.same(findSpecProblems({ task: { image: 'db', mounts: [twice, twice], entrypoint: [] } }), [
+      '/tmp is mounted twice',
+      'an empty entrypoint needs a command',
+    ]);
+  },
+);

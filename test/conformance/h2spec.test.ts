@@ -1,4 +1,4 @@
-/** h2spec, the conformance suite for HTTP/2 and HPACK, against our own server. */
+/** Runs h2spec, the conformance suite for HTTP/2 and HPACK, against Flotilla's HTTP/2 server. */
 import { finished } from 'node:stream/promises';
 import { Readable } from 'node:stream';
 import type { RpcServerOptions } from '@flotilla/wire';
@@ -7,7 +7,10 @@ import t from 'tap';
 import { runCommand } from '../e2e/support/cluster.ts';
 import { programPath, skipWithout } from '../tools/programs.ts';
 
-/** h2spec sends plain HTTP requests, and resets many of them. It needs a response body of at least 5 bytes. */
+/**
+ * Handles h2spec's requests, which are plain HTTP and which h2spec often resets. h2spec needs a response body of at
+ * least 5 bytes.
+ */
 const onRequest: RpcServerOptions['onRequest'] = (request, response) => {
   finished(Readable.from(request).resume()).then(
     () => {
@@ -18,7 +21,7 @@ const onRequest: RpcServerOptions['onRequest'] = (request, response) => {
   );
 };
 
-t.test('our HTTP/2 server passes all of h2spec', { skip: skipWithout('h2spec') }, async (t) => {
+t.test("Flotilla's HTTP/2 server passes all h2spec tests", { skip: skipWithout('h2spec') }, async (t) => {
   const { port, bugs } = await serve(t, 'flotilla', {}, { maxConcurrentStreams: 100, onRequest });
   const flags = ['--host=127.0.0.1', `--port=${port}`, '--timeout=30', '--strict'];
   const { stdout, stderr } = await runCommand(programPath('h2spec'), flags);

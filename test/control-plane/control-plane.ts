@@ -1,6 +1,7 @@
 /**
- * A control plane on a test host, each part of which is Kubernetes' or Flotilla's. Both get the certificates, identities and flags that
- * the real kubeadm writes. All of it ends with the test. Needs root.
+ * Starts a control plane on a test host, in which each component is either the real Kubernetes program or Flotilla's.
+ * Both kinds get the certificates, identities and flags that the real kubeadm writes. Everything is stopped when the
+ * test ends. Needs root.
  *
  *     const plane = await startControlPlane(t, { store: 'real', apiserver: 'real' });
  *     await plane.api.resource(pods).list();
@@ -20,7 +21,10 @@ import { staticContainer, writeKubeadmFiles } from './kubeadm-files.ts';
 
 export type Maker = 'real' | 'flotilla';
 
-/** In the order in which they start. `health` is asked until it answers 200. */
+/**
+ * The components of the control plane, in start order. After a component starts, its `health` URL is polled until it
+ * returns 200.
+ */
 const parts = {
   store: { real: 'etcd', flotilla: 'brain', health: 'http://127.0.0.1:2381/health' },
   apiserver: { real: 'kube-apiserver', flotilla: 'apiserver', health: 'https://127.0.0.1:6443/readyz' },
@@ -29,34 +33,34 @@ const parts = {
 } as const;
 export type Part = keyof typeof parts;
 
-/** A part that is left out is not started. */
+/** Selects the real or the Flotilla implementation for each component. A component that is omitted is not started. */
 export interface ControlPlaneOptions extends Partial<Record<Part, Maker>> {
-  /** Flags as `--name=value`. Each replaces kubeadm's flag of that name. */
+  /** Extra flags for each component, as `--name=value`. Each replaces kubeadm's flag of the same name. */
   readonly flags?: Partial<Record<Part, readonly string[]>>;
 }
 
 export interface ControlPlane {
   readonly hosts: Hosts;
-  /** Has kubeadm's `/etc/kubernetes`. */
+  /** The test host on which the components run. It has the `/etc/kubernetes` that kubeadm wrote. */
   readonly host: Host;
-  /** The API server as the test's own process reaches it: `https://127.0.0.1:PORT`. */
+  /** The API server's URL as seen from the test process: `https://127.0.0.1:PORT`. */
   readonly server: string;
   /** PEM-encoded credentials of a member of `system:masters`. */
   readonly tls: { readonly ca: string; readonly cert: string; readonly key: string };
-  /** The path of a kubeconfig with `server` and `tls`. */
+  /** The path of a kubeconfig file that uses the `server` URL and the `tls` credentials. */
   readonly kubeconfig: string;
-  /** A REST client with `server` and `tls`. */
+  /** A REST client that uses the `server` URL and the `tls` credentials. */
   readonly api: ApiClient;
-  /** The process that was last started for each part. */
+  /** The most recently started process of each component. */
   readonly daemons: Partial<Record<Part, Daemon>>;
-  /** Starts a part and waits until it is healthy. */
+  /** Starts a component of the control plane, and waits until it is healthy. */
   start(part: Part, maker: Maker, flags?: readonly string[]): Promise<Daemon>;
 }
 
-/** The kubeconfig of a member of `system:masters`, on the host. */
+/** The path, on the test host, of the kubeconfig for a member of `system:masters`. */
 export const adminKubeconfig = '/etc/kubernetes/super-admin.conf';
 
-/** The value of tap's `skip` for a test with a control plane. */
+/** Returns the value for tap's `skip` option of a test that needs a control plane: what is missing, or false. */
 export const controlPlaneMissing = (): string | false =>
   hostsMissing() || missingTools('etcd', 'curl') || skipWithout('kubernetes');
 
@@ -75,7 +79,7 @@ export async function startControlPlane(t: Teardown, options: ControlPlaneOption
 
   const daemons: ControlPlane['daemons'] = {};
   const start: ControlPlane['start'] = async (part, maker, flags = []) => {
-    // Go programs then spend less CPU time on garbage collection.
+    // A higher GOGC makes the Go programs spend less CPU time on garbage collection.
     const daemon = host.start(commandOf(host, { part, maker, flags }), { env: { GOGC: '400' } });
     daemons[part] = daemon;
     await untilHealthy(host, daemon, healthOf(part, flags));
@@ -91,7 +95,7 @@ export async function startControlPlane(t: Teardown, options: ControlPlaneOption
   return { hosts, host, server, tls, kubeconfig, api, daemons, start };
 }
 
-/** kubeadm writes these for etcd 3.6, and Debian has 3.4. */
+/** Flags that are dropped for the real etcd, because kubeadm writes them for etcd 3.6 and Debian ships 3.4. */
 const newerEtcdFlags = ['--feature-gates', '--watch-progress-notify-interval'];
 
 const nameOf = (flag: string): string => flag.replace(/=.*/, '');
@@ -103,7 +107,8 @@ function commandOf(host: Host, choice: { part: Part; maker: Maker; flags: readon
   const dropped = new Set([...flags.map(nameOf), ...(isEtcd ? newerEtcdFlags : [])]);
   const [, ...stock] = staticContainer(host, real).command ?? [];
   const program = maker === 'flotilla' ? ['flotilla', flotilla] : [isEtcd ? real : kubernetesProgram(real)];
-  // By default this directory is made in `/usr`, which belongs to the machine.
+  // Move the plugin directory, because kube-controller-manager would otherwise create it under `/usr`, which the test
+  // host shares with the real machine.
   const plugins = maker === 'real' && part === 'controllers' ? ['--flex-volume-plugin-dir=/var/lib/flex'] : [];
   return [...program, ...stock.filter((flag) => !dropped.has(nameOf(flag))), ...plugins, ...flags];
 }
@@ -113,7 +118,7 @@ function healthOf(part: Part, flags: readonly string[]): string {
   return parts[part].health.replace(/:\d+/, (stock) => (port === undefined ? stock : `:${port}`));
 }
 
-/** Waits until `url` answers 200 on the host. Rejects, with the output of `daemon`, if it exits before. */
+/** Waits until `url` returns 200 on the host. Rejects with the output of `daemon` if that process exits first. */
 export async function untilHealthy(host: Host, daemon: Daemon, url: string): Promise<void> {
   const isHealthy = async (): Promise<boolean> => {
     if (daemon.hasExited()) throw new Error('the process has exited');

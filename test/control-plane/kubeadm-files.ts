@@ -1,4 +1,7 @@
-/** The certificates, kubeconfigs and static pod manifests that the real kubeadm writes to `/etc/kubernetes` of a test host. */
+/**
+ * Runs the real kubeadm to write certificates, kubeconfigs and static pod manifests to `/etc/kubernetes` on a test
+ * host.
+ */
 import { readFileSync, writeFileSync } from 'node:fs';
 import type { Pod } from '@flotilla/api';
 import { parse } from 'yaml';
@@ -22,7 +25,7 @@ export async function writeKubeadmFiles(host: Host): Promise<void> {
       apiVersion,
       kind: 'ClusterConfiguration',
       kubernetesVersion,
-      // RSA keys would take seconds.
+      // Use ECDSA, because generating RSA keys would take seconds.
       encryptionAlgorithm: 'ECDSA-P256',
       networking: { podSubnet: podCidr },
       apiServer: { certSANs: ['127.0.0.1'] },
@@ -36,7 +39,7 @@ export async function writeKubeadmFiles(host: Host): Promise<void> {
   );
 }
 
-/** The container of a static pod, such as `kube-apiserver`. */
+/** Returns the container spec from the manifest of a static pod, such as `kube-apiserver`. */
 export function staticContainer(host: Host, name: string): Pod['spec']['containers'][number] {
   const pod = parse(readFileSync(host.path(`/etc/kubernetes/manifests/${name}.yaml`), 'utf8')) as Pod;
   const [container] = pod.spec.containers;

@@ -1,4 +1,7 @@
-/** A test host that `kubeadm join` makes a node, with containerd and Kubernetes' kubelet or Flotilla's. */
+/**
+ * Joins a test host to the cluster as a worker node with `kubeadm join`. The node runs containerd, and either the real
+ * kubelet or Flotilla's.
+ */
 import { fileURLToPath } from 'node:url';
 import { nodes } from '@flotilla/api';
 import { type ApiClient, unlessNotFound } from '@flotilla/api-client';
@@ -22,9 +25,9 @@ export interface Worker {
   readonly host: Host;
   /** The output of `kubeadm join`. */
   readonly joined: string;
-  /** The process that was last started. */
+  /** The most recently started kubelet process. */
   readonly kubelet: Daemon;
-  /** Stops the kubelet and starts it again. */
+  /** Stops the kubelet, awaits `meanwhile`, and starts the kubelet again. */
   readonly restart: (meanwhile: () => Promise<unknown>) => Promise<void>;
 }
 
@@ -36,7 +39,7 @@ export async function joinWorker({ hosts, api, joinCommand, name, kubelet: maker
   const startKubelet = (): Daemon =>
     host.start(['sh', kubeletScript, maker === 'real' ? kubernetesProgram('kubelet') : maker]);
   let kubelet = startKubelet();
-  // The checks are about the machine: systemd, kernel modules, swap.
+  // Ignore kubeadm's preflight errors, because they concern the underlying machine: systemd, kernel modules and swap.
   const joining = host.sh(
     `${joinCommand.replace('kubeadm', '"$1"')} --ignore-preflight-errors=all`,
     kubernetesProgram('kubeadm'),

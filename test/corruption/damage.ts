@@ -1,14 +1,14 @@
-/** Damages to a file at rest: a flipped bit, a missing end, a missing file. */
+/** Ways to damage a file on disk: flipping a bit, truncating the file, or deleting it. */
 import { readFile, readdir, rm, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 
 export interface Damage {
-  /** `flip 4097`, `truncate 100`, `delete` */
+  /** A short description for test output, such as `flip 4097 ^ 8`, `truncate 100` or `delete`. */
   readonly name: string;
   readonly apply: (path: string) => Promise<void>;
 }
 
-/** Paths of all files under a directory, relative to it. */
+/** Returns the paths of all files under a directory, relative to it and sorted. */
 export async function filesUnder(directory: string): Promise<readonly string[]> {
   const entries = await readdir(directory, { recursive: true, withFileTypes: true });
   const paths = entries.filter((entry) => entry.isFile()).map((entry) => join(entry.parentPath, entry.name));
@@ -16,8 +16,9 @@ export async function filesUnder(directory: string): Promise<readonly string[]> 
 }
 
 /**
- * Damages of a file of `size` bytes: at places where formats have their seams, and at `more` others.
- * @param random in [0, 1)
+ * Returns the damages to try on a file of `size` bytes: at the structural boundaries of the file formats, and at `more`
+ * random offsets.
+ * @param random returns a random number in [0, 1)
  */
 export function enumerateDamages(
   size: number,
@@ -38,7 +39,10 @@ export function cut(length: number): Damage {
   return { name: `truncate ${length}`, apply: (path) => truncate(path, length) };
 }
 
-/** @param mask the bits of the byte that change. */
+/**
+ * Returns a damage that flips bits in the byte at `offset`.
+ * @param mask the bits to flip
+ */
 export function flip(offset: number, mask: number): Damage {
   return {
     name: `flip ${offset} ^ ${mask}`,
@@ -51,16 +55,19 @@ export function flip(offset: number, mask: number): Damage {
 }
 
 /**
- * Damages a LevelDB table that begins with a short key: the key's length becomes one that LevelDB, which adds eight bytes to each key, never
- * writes, and at which it ends the process. A first key shares nothing with one before; in front of it are, of a compressed block,
- * its length and how the block goes on.
+ * Returns a damage for a LevelDB table whose first key is short, and none for other tables. The damage makes the key's
+ * length less than eight. LevelDB never writes such a length, because it appends eight bytes to each key, and it aborts
+ * the process when it reads one.
+ *
+ * The length byte is found after a zero byte, because a first key has a shared prefix length of 0. The first eight
+ * bytes are searched, because a compressed block starts with its length and a tag.
  */
 export function shortKeyDamages(table: Uint8Array): readonly Damage[] {
   const at = table.subarray(0, 8).findIndex((byte, i) => byte === 0 && table[i + 1]! >= 8 && table[i + 1]! < 16);
   return at === -1 ? [] : [flip(at + 1, 8)];
 }
 
-/** Behind the last byte that is not zero. */
+/** Returns the offset just after the last non-zero byte. */
 export function findContentEnd(content: Uint8Array): number {
   let end = content.length;
   while (end > 0 && content[end - 1] === 0) end--;

@@ -1,7 +1,8 @@
 /**
- * A cluster of three with a past: several segments of the log, snapshots and compactions, tables on disk, more than one term.
- * One member keeps its whole log, and so knows every state that there was; the two others are what will be damaged: one
- * stopped by SIGTERM, one killed after an idle second.
+ * Creates the data directories that the corruption tests damage. It runs a three-member cluster until it has several
+ * log segments, snapshots, compactions, LevelDB tables on disk, and more than one term. One member keeps its whole log,
+ * from which every past state can be computed. The directories of the other two are saved for damaging: one member is
+ * stopped with SIGTERM, and the other is killed after an idle second.
  */
 import { cp, mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -22,18 +23,18 @@ import {
 } from '@flotilla/brain/test/support/cluster';
 import { startAlone } from './lone-start.ts';
 
-/** Small, so that there are several. */
+/** Makes the log segments small, so that the log has several. */
 const env = { BRAIN_SEGMENT_BYTES: String(48 * 1024) };
 const forgetful = { 'snapshot-count': 300, 'snapshot-catchup-entries': 400 };
-/** Never in reach: this one's log begins with entry 1. */
+/** A snapshot threshold that is never reached, so that this member's log still begins with entry 1. */
 const keepsAll = { 'snapshot-count': 1_000_000 };
 
 export interface Image {
   readonly name: string;
   readonly plan: MemberPlan;
-  /** A copy of its data directory as it was left. */
+  /** The path of a copy of the member's data directory, made after the member exited. */
   readonly directory: string;
-  /** The last entry of its log: all entries up to there were synced and acknowledged. */
+  /** The index of the last entry in the member's log. All entries up to this index were synced and acknowledged. */
   readonly lastIndex: number;
   readonly term: number;
   readonly vote: bigint;
@@ -42,7 +43,7 @@ export interface Image {
 export interface Past {
   readonly plan: ClusterPlan;
   readonly entries: readonly Entry[];
-  /** Applied index → hash of the state. */
+  /** The hash of the correct state at each applied index. */
   readonly hashes: readonly number[];
   readonly images: readonly Image[];
   readonly env: Readonly<Record<string, string>>;
@@ -59,7 +60,7 @@ export async function makePast(): Promise<Past> {
     await Promise.all(members.map((member) => member.ready));
     const clients = plan.endpoints.map(connect);
     await load(clients, { from: 0, to: 700 });
-    // A member that starts again turns what its database had in its log into tables.
+    // Restart the two members, because on startup LevelDB converts its write-ahead log into table files.
     for (const i of [1, 2]) {
       await stopProcess(members[i] as MemberProcess, 'SIGTERM');
       await load(clients, { from: 700 * i, to: 700 * i + 120 });
@@ -81,8 +82,16 @@ export async function makePast(): Promise<Past> {
   const known = await startAlone(plans[0], join(plan.directory, 'm1'));
   if (known.kind === 'refused') throw new Error(known.message);
   const images = await Promise.all([
-    imageOf({ name: 'stopped by SIGTERM', plan: stopped, directory: join(plan.directory, 'images', 'stopped') }),
-    imageOf({ name: 'killed after an idle second', plan: killed, directory: join(plan.directory, 'images', 'killed') }),
+    imageOf({
+      name: 'a member that was stopped by SIGTERM survives or reports each damage to its files',
+      plan: stopped,
+      directory: join(plan.directory, 'images', 'stopped'),
+    }),
+    imageOf({
+      name: 'a member that was killed while idle survives or reports each damage to its files',
+      plan: killed,
+      directory: join(plan.directory, 'images', 'killed'),
+    }),
   ]);
   return { plan, entries: known.entries, hashes: await hashesOf(keeper, known.entries), images, env };
 }
@@ -99,7 +108,10 @@ async function imageOf(place: Pick<Image, 'name' | 'plan' | 'directory'>): Promi
   return { ...place, lastIndex, term, vote };
 }
 
-/** Hashes of the state after each entry, in a store that begins as a member's does. */
+/**
+ * Replays the entries into an in-memory store with a member's initial state, and returns the state hash after each
+ * entry.
+ */
 async function hashesOf(plan: MemberPlan, entries: readonly Entry[]): Promise<readonly number[]> {
   const { clusterId, members, self } = brainSettings(plan.options).membership;
   const config = { voters: members.map(({ id }) => id), votersOutgoing: [], learners: [] };
@@ -125,7 +137,10 @@ async function hashesOf(plan: MemberPlan, entries: readonly Entry[]): Promise<re
   return hashes;
 }
 
-/** Puts, deletes, transactions, leases, large values, and a compaction of the first half. */
+/**
+ * Writes a mixed load of puts, deletes, transactions, leases and large values, and then compacts all but about the last
+ * 100 revisions.
+ */
 async function load(
   clients: readonly TestClient[],
   range: { readonly from: number; readonly to: number },
@@ -153,7 +168,8 @@ async function load(
     }
   };
   await Promise.all(Array.from({ length: 8 }, work));
-  // At once, so that they are one batch of the state, and large enough for a file of values.
+  // Send the large puts concurrently, so that they form one batch of the state database that is large enough to get its
+  // own values file.
   const large = Array.from({ length: 12 }, (_, i) => ({
     key: bytes(`large/${i}`),
     value: bytes('large '.repeat(1500)),

@@ -1,4 +1,7 @@
-/** Starts a member on a directory while no other member can be reached, and tells what it believes. */
+/**
+ * Starts a store member on a data directory while no other member is reachable, and reports the term, vote, log and
+ * state that it recovered.
+ */
 import { errorCodeOf, createManualClock, errorMessageOf, seededRandomness, silentLogger } from '@flotilla/base';
 import {
   type MemberEnvironment,
@@ -15,9 +18,9 @@ export interface Started {
   readonly kind: 'started';
   readonly term: number;
   readonly vote: bigint;
-  /** The last index of its log. */
+  /** The index of the last entry in the member's log. */
   readonly lastIndex: number;
-  /** As they are in its log, from its compaction point on. */
+  /** The entries in the member's log, from its compaction point onward. */
   readonly entries: readonly Entry[];
   readonly appliedIndex: number;
   readonly stateHash: number;
@@ -31,7 +34,7 @@ export async function startAlone(plan: MemberPlan, directory: string): Promise<L
   let found: RaftOptions | undefined;
   const failures: Error[] = [];
   const environment: MemberEnvironment = {
-    // Time stands still: nobody campaigns.
+    // The manual clock never advances, so the member never starts an election.
     clock: createManualClock(),
     randomness: seededRandomness(1),
     logger: silentLogger,

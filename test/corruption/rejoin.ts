@@ -1,6 +1,7 @@
 /**
- * Damaged members come back to a cluster that went on without them, as processes: whoever starts holds what the others hold,
- * whoever does not says why on its way out, and a member whose whole directory is from another time is stopped by its leader.
+ * Restarts damaged store members, as real processes, in a cluster that has moved on without them. A member that starts
+ * must reach the same state as the others. A member that cannot start must log the reason before it exits. A member
+ * whose whole directory was rolled back must be stopped by its leader.
  */
 import { cp, readFile, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -17,7 +18,7 @@ import {
 import { findContentEnd, deletion, filesUnder, flip } from './damage.ts';
 import { type Past, equalState } from './image.ts';
 
-/** A member of a running cluster that is stopped, damaged and started again. */
+/** A running cluster in which one member, the victim, is stopped, damaged and started again. */
 interface Stage {
   readonly past: Past;
   readonly clients: readonly TestClient[];
@@ -53,7 +54,7 @@ async function openStage(t: Test, past: Past): Promise<Stage> {
   return { past, clients, victim, members };
 }
 
-/** Stops the victim, by SIGTERM or by kill -9 after an idle second. */
+/** Stops the victim member, either with SIGTERM, or with SIGKILL after an idle second. */
 async function stop({ members }: Stage, how: 'SIGTERM' | 'SIGKILL'): Promise<void> {
   if (how === 'SIGKILL') await new Promise((resolve) => setTimeout(resolve, 1000));
   await stopProcess(members[1] as MemberProcess, how);
@@ -65,7 +66,10 @@ function start({ victim, past, members }: Stage): MemberProcess {
   return started;
 }
 
-/** The oldest and the newest segment, and one of each other kind of file. */
+/**
+ * Returns a sample of the files in a data directory: the oldest and the newest log segment, and one file of each other
+ * kind.
+ */
 async function kindsOfFiles(directory: string): Promise<readonly string[]> {
   const names = await filesUnder(directory);
   const segments = names.filter((name) => name.startsWith('log/'));
@@ -84,13 +88,16 @@ async function save(stage: Stage): Promise<void> {
   await cp(stage.victim.dataDir, saved(stage), { recursive: true });
 }
 
-/** Puts the directory back as it was saved. */
+/** Replaces the victim's data directory with the copy that `save` made. */
 async function restore(stage: Stage): Promise<void> {
   await rm(stage.victim.dataDir, { recursive: true, force: true });
   await rename(saved(stage), stage.victim.dataDir);
 }
 
-/** Damages one file of each kind, now by a flipped bit, now by its loss. */
+/**
+ * Damages one file of each kind in turn, once by flipping a bit and once by deleting it, and checks each time how the
+ * member restarts.
+ */
 export async function damagedMembersComeBack(t: Test, past: Past): Promise<void> {
   const stage = await openStage(t, past);
   const { victim, clients } = stage;
@@ -102,7 +109,7 @@ export async function damagedMembersComeBack(t: Test, past: Past): Promise<void>
   )) {
     await stop(stage, turn % 4 < 2 ? 'SIGTERM' : 'SIGKILL');
     await save(stage);
-    // Named anew: each start may have replaced files.
+    // List the files again in each turn, because every start of the member may have replaced some.
     const name = (await kindsOfFiles(victim.dataDir))[turn >>> 1] as string;
     const path = join(victim.dataDir, name);
     const damage = turn % 2 === 0 ? flip(findContentEnd(await readFile(path)) >>> 1, 4) : deletion;
@@ -134,7 +141,10 @@ async function comesBack(t: Test, stage: Stage, what: string): Promise<'started'
   return outcome;
 }
 
-/** A directory of an earlier time, then none at all. */
+/**
+ * Checks that a member exits with a clear error when it starts on an older copy of its data directory, and again when
+ * it starts with no directory.
+ */
 export async function rolledBackMembersAreStopped(t: Test, past: Past): Promise<void> {
   const stage = await openStage(t, past);
   const { clients, victim } = stage;

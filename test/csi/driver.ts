@@ -1,7 +1,10 @@
 /**
- * Two CSI node plugins for tests, written on the published spec. A volume is a directory, and staging and publishing are bind
- * mounts. Arguments: the kubelet's directory, and the driver's own. There each call is appended to `calls`, and a file named
- * `fail-METHOD` makes that method fail with the status code in it, and with a message that quotes the call's Secret.
+ * Two CSI node plugins for tests, written from the published CSI spec. A volume is a directory, and staging and
+ * publishing are bind mounts.
+ *
+ * The arguments are the kubelet's directory and the driver's directory. In the driver's directory, each call is
+ * appended to the file `calls`. A file named `fail-METHOD` there makes that method fail with the status code that the
+ * file contains, and with a message that quotes the call's secrets.
  */
 import { execFileSync } from 'node:child_process';
 import { appendFileSync, existsSync, mkdirSync, readFileSync, rmSync, rmdirSync } from 'node:fs';
@@ -39,7 +42,10 @@ function dataOf(handle: string): string {
   return path;
 }
 
-/** Leaves out what is empty: the wire does not tell it from what is absent. */
+/**
+ * A JSON replacer for logged requests. It omits empty values, because protobuf does not distinguish an empty field from
+ * an absent one.
+ */
 function plain(key: string, value: unknown): unknown {
   if (key === 'required_bytes') return toSafeInteger(value as number);
   const isEmpty = !value || (typeof value === 'object' && Object.keys(value).length === 0);

@@ -1,4 +1,7 @@
-/** The drivers get the same calls from the real kubelet as from ours, on three test hosts. `RECORD=1` records the real one again. */
+/**
+ * Checks on three test hosts that the CSI drivers receive the same calls from the real kubelet as from Flotilla's.
+ * `RECORD=1` records the real kubelet's calls again.
+ */
 import { writeFileSync } from 'node:fs';
 import type { Test } from 'tap';
 import { joinRealKubelet } from '../e2e/machines/kubeadm.ts';

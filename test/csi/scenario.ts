@@ -1,6 +1,7 @@
 /**
- * The life of some CSI volumes on one node, and the calls that the drivers get in each step. `kubelet-calls.json` has those of the
- * real kubelet. Left out are `NodeGetCapabilities` and `NodeGetVolumeStats`: they change nothing, and a kubelet may ask at any time.
+ * Runs several CSI volumes through their life cycle on one node, and records the calls that the drivers receive in each
+ * step. `kubelet-calls.json` has the real kubelet's calls. `NodeGetCapabilities` and `NodeGetVolumeStats` are not
+ * recorded, because they change nothing and a kubelet may call them at any time.
  */
 import { createHash } from 'node:crypto';
 import { existsSync, readFileSync, statSync } from 'node:fs';
@@ -26,7 +27,10 @@ import {
   touchPod,
 } from './storage.ts';
 
-/** Step → its calls, with placeholders for what differs between nodes and runs. */
+/**
+ * The driver calls of each step, keyed by the step's title. Values that differ between nodes and runs are replaced with
+ * placeholders.
+ */
 export type Transcript = Readonly<Record<string, readonly Call[]>>;
 
 export const transcriptFile = join(repository, 'test/csi/kubelet-calls.json');
@@ -34,10 +38,16 @@ export const recordedTranscript = (): Transcript => JSON.parse(readFileSync(tran
 
 const sha256 = (text: string): string => createHash('sha256').update(text).digest('hex');
 
-/** The real kubelet may use a driver before it has confirmed the registration. */
+/**
+ * A sort key that puts registration calls before volume calls. It is needed because the real kubelet may use a driver
+ * before it has confirmed the registration.
+ */
 const rankOf = ({ method }: Call): number => Number(method.endsWith('Volume'));
 
-/** Leaves the drivers running, and no volume mounted. */
+/**
+ * Runs the scenario on a node, and returns the recorded calls. Afterwards the drivers are still running, and no volume
+ * is mounted.
+ */
 export async function runScenario(t: Test, node: CsiNode): Promise<Transcript> {
   const { api, name: namespace } = node;
   const handle = `${namespace}-handle`;
@@ -49,7 +59,10 @@ export async function runScenario(t: Test, node: CsiNode): Promise<Transcript> {
   const transcript: Record<string, readonly Call[]> = {};
   const calls = (): readonly Call[] => readDriverCalls(node).filter(({ method }) => !/Capabilities|Stats/.test(method));
   let seen = 0;
-  /** @param awaited the methods that end the step */
+  /**
+   * Runs one step of the scenario, and records the driver calls that it causes.
+   * @param awaited the methods that must have been called before the step is complete
+   */
   const step = async (title: string, awaited: readonly string[], run: () => Promise<unknown>): Promise<void> => {
     await run();
     const count = (methods: readonly string[], method: string): number =>
@@ -60,7 +73,7 @@ export async function runScenario(t: Test, node: CsiNode): Promise<Transcript> {
         .map(({ method }) => method);
       return awaited.every((method) => count(methods, method) >= count(awaited, method));
     });
-    // The calls to different drivers have no order.
+    // Sort by driver, because the order of calls to different drivers is not defined.
     const own = calls()
       .slice(seen)
       .sort((a, b) => a.driver.localeCompare(b.driver) || rankOf(a) - rankOf(b));
@@ -181,7 +194,10 @@ async function checkRegistration(t: Test, { api, name }: CsiNode): Promise<void>
   );
 }
 
-/** Stands in for the driver's resizer. */
+/**
+ * Expands the claim's volume, making the API changes that the driver's external resizer would make, and waits for the
+ * kubelet to finish the expansion.
+ */
 async function grow(t: Test, node: CsiNode): Promise<void> {
   const { api, name: namespace } = node;
   const [claims, claim, size] = [api.resource(persistentVolumeClaims), { namespace, name: 'disk' }, { storage: '2Gi' }];

@@ -1,4 +1,7 @@
-/** The objects of a test with the drivers of `driver.ts`. Each node has a namespace of its own name. */
+/**
+ * Creates the API objects for tests that use the CSI drivers in `driver.ts`. The objects for each node are in a
+ * namespace with the node's name.
+ */
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -22,17 +25,17 @@ import { type ApiClient, unlessNotFound } from '@flotilla/api-client';
 import { until } from '../e2e/support/until.ts';
 
 export interface CsiNode {
-  /** An administrator's. */
+  /** An API client with administrator permissions. */
   readonly api: ApiClient;
   readonly name: string;
-  /** Has a shell and BusyBox. */
+  /** The image for the test's pods. It must have a shell and BusyBox. */
   readonly image: string;
-  /** The two arguments of `driver.ts`. */
+  /** The kubelet's directory on the node. It and `driverDirectory` are the two arguments of `driver.ts`. */
   readonly kubeletDirectory: string;
   readonly driverDirectory: string;
-  /** The path at which the test finds a file of the node. */
+  /** Converts a path on the node to the path at which the test process can access that file. */
   path(pathOnNode: string): string;
-  /** Ends the kubelet and not its pods, and starts it again. */
+  /** Stops the kubelet while its pods keep running, awaits `meanwhile`, and starts the kubelet again. */
   restartKubelet(meanwhile: () => Promise<unknown>): Promise<void>;
 }
 
@@ -111,7 +114,7 @@ function createPod({ api, name: nodeName }: CsiNode, name: string, spec: PodSpec
 
 export interface Workload {
   readonly source: Omit<Volume, 'name'>;
-  /** Runs in the volume, as user 1000 with the fsGroup 2000. */
+  /** A shell script that runs in the volume's directory, as user 1000 with fsGroup 2000. */
   readonly script: string;
 }
 
@@ -125,7 +128,10 @@ export function createWorkload(node: CsiNode, name: string, { source, script }: 
   });
 }
 
-/** A pod like that of any driver's DaemonSet, except that it takes its program from the machine. */
+/**
+ * Creates the pod that runs the CSI drivers. It resembles the pod of a typical driver DaemonSet, except that it mounts
+ * its program from the host.
+ */
 export function createDriverPod(node: CsiNode): Promise<Pod> {
   const { image, kubeletDirectory, driverDirectory } = node;
   const libraries = image === 'none' ? [] : ['/usr', '/lib', '/lib64'].filter((path) => existsSync(path));
@@ -168,7 +174,7 @@ export async function readAttachments({ api, name }: CsiNode) {
   return (await api.resource(volumeAttachments).list()).items.filter(({ spec }) => spec.nodeName === name);
 }
 
-/** Stands in for the driver's attacher. */
+/** Waits for the node's VolumeAttachments and marks them as attached, as the driver's external attacher would. */
 export async function attach(node: CsiNode): Promise<void> {
   await until('the controller asks for an attachment', async () => (await readAttachments(node)).length > 0);
   const status = { attached: true, attachmentMetadata: { device: '/dev/test' } };
@@ -179,7 +185,7 @@ export async function attach(node: CsiNode): Promise<void> {
   }
 }
 
-/** Makes the kubelet sync a pod now, and not within a minute. */
+/** Changes an annotation of a pod, so that the kubelet syncs the pod immediately instead of up to a minute later. */
 export async function touchPod({ api, name: namespace }: CsiNode, name: string): Promise<void> {
   await api
     .resource(pods)

@@ -1,4 +1,7 @@
-/** The list of accepted differences: what a pattern matches, which patterns are too wide, and when the list fails a run. */
+/**
+ * Tests the list of accepted differences from Kubernetes: what a pattern matches, which patterns are rejected as too
+ * broad, and when the list fails a run.
+ */
 import t from 'tap';
 import { type Observation, allowedCount, createTally, parsePatterns, readPatterns } from './accepted.ts';
 
@@ -18,64 +21,76 @@ const seen: Observation = {
   on: 'dry-run update: .spec = {}',
 };
 
-t.test('a pattern matches only its kinds, its whole difference and its requests', async (t) => {
-  const matches = (row: string, change: Partial<Observation>) => parse(row)[0]?.matches({ ...seen, ...change });
-  const cases: [Partial<Observation>, boolean][] = [
-    [{}, true],
-    [{ on: 'dry-run create' }, true],
-    [{ difference: 'rejects spec.ports[].nodePort Duplicate' }, true],
-    [{ kind: 'ServiceCIDR' }, false],
-    [{ on: 'update: "dry-run update"' }, false],
-    [{ difference: 'rejects spec.ports[].nodePort' }, false],
-    [{ difference: 'rejects specXports[].nodePort Invalid' }, false],
-    [{ difference: 'message rejects spec.ports[].nodePort Invalid' }, false],
-  ];
-  for (const [change, expected] of cases) t.equal(matches(nodePort, change), expected, JSON.stringify(change));
-  const ofKinds = (kinds: string) =>
-    ['Pod', 'Job', 'Secret'].map((kind) => matches(`| ${kinds} | \`rejects *nodePort*\` | | 1 % | |`, { kind }));
-  t.strictSame(ofKinds('any'), [true, true, true]);
-  t.strictSame(ofKinds('Pod, workloads'), [true, true, false]);
-});
+t.test(
+  'an accepted-difference pattern matches only its own kinds, the whole difference text, and its own requests',
+  async (t) => {
+    const matches = (row: string, change: Partial<Observation>) => parse(row)[0]?.matches({ ...seen, ...change });
+    const cases: [Partial<Observation>, boolean][] = [
+      [{}, true],
+      [{ on: 'dry-run create' }, true],
+      [{ difference: 'rejects spec.ports[].nodePort Duplicate' }, true],
+      [{ kind: 'ServiceCIDR' }, false],
+      [{ on: 'update: "dry-run update"' }, false],
+      [{ difference: 'rejects spec.ports[].nodePort' }, false],
+      [{ difference: 'rejects specXports[].nodePort Invalid' }, false],
+      [{ difference: 'message rejects spec.ports[].nodePort Invalid' }, false],
+    ];
+    for (const [change, expected] of cases) t.equal(matches(nodePort, change), expected, JSON.stringify(change));
+    const ofKinds = (kinds: string) =>
+      ['Pod', 'Job', 'Secret'].map((kind) => matches(`| ${kinds} | \`rejects *nodePort*\` | | 1 % | |`, { kind }));
+    t.strictSame(ofKinds('any'), [true, true, true]);
+    t.strictSame(ofKinds('Pod, workloads'), [true, true, false]);
+  },
+);
 
-t.test('a pattern without kinds, a field or message, or a share is refused', async (t) => {
-  const cases: [string, RegExp][] = [
-    ['| | `rejects spec.type Invalid` | | 1 % | |', /must list its kinds/],
-    ['| Resource* | `rejects spec.type Invalid` | | 1 % | |', /must list its kinds/],
-    ['| Pod | rejects spec.type Invalid | | 1 % | |', /exactly one difference/],
-    ['| Pod | `rejects spec.type`, `rejects spec.port` | | 1 % | |', /exactly one difference/],
-    ['| Pod | `* at an empty collection` | | 1 % | |', /must name a field or a message/],
-    ['| any | `rejects *` | `*podCertificate*` | 1 % | |', /must name a field or a message/],
-    ['| any | `code 4* for 500 *` | | 1 % | |', /must name a field or a message/],
-    ['| Pod | `object changes *` | | 1 % | |', /must name a field or a message/],
-    ...['', '0 %', '101 %', 'a few'].map((share): [string, RegExp] => [
-      `| Pod | \`rejects spec.type\` | | ${share} | |`,
-      /must have a maximum share/,
-    ]),
-  ];
-  for (const [row, message] of cases) t.throws(() => parse(row), { message }, row);
-  t.throws(() => parsePatterns('', 'Accepted'), { message: 'has no section "Accepted"' });
-});
+t.test(
+  'parsePatterns rejects a pattern that lacks its kinds, a specific field or message, or a maximum share',
+  async (t) => {
+    const cases: [string, RegExp][] = [
+      ['| | `rejects spec.type Invalid` | | 1 % | |', /must list its kinds/],
+      ['| Resource* | `rejects spec.type Invalid` | | 1 % | |', /must list its kinds/],
+      ['| Pod | rejects spec.type Invalid | | 1 % | |', /exactly one difference/],
+      ['| Pod | `rejects spec.type`, `rejects spec.port` | | 1 % | |', /exactly one difference/],
+      ['| Pod | `* at an empty collection` | | 1 % | |', /must name a field or a message/],
+      ['| any | `rejects *` | `*podCertificate*` | 1 % | |', /must name a field or a message/],
+      ['| any | `code 4* for 500 *` | | 1 % | |', /must name a field or a message/],
+      ['| Pod | `object changes *` | | 1 % | |', /must name a field or a message/],
+      ...['', '0 %', '101 %', 'a few'].map((share): [string, RegExp] => [
+        `| Pod | \`rejects spec.type\` | | ${share} | |`,
+        /must have a maximum share/,
+      ]),
+    ];
+    for (const [row, message] of cases) t.throws(() => parse(row), { message }, row);
+    t.throws(() => parsePatterns('', 'Accepted'), { message: 'has no section "Accepted"' });
+  },
+);
 
-t.test('a pattern that no witness matches is an error, however many random requests it covers', async (t) => {
-  const tally = createTally(parse(nodePort));
-  t.equal(tally.accept(seen, { case: 1, step: 1 }), true);
-  t.equal(tally.accept({ ...seen, kind: 'Pod' }, 'witness'), false);
-  t.match(tally.describeUnwitnessed(), [
-    /^No witness matches the pattern Service `rejects spec.ports\[\].nodePort \*` on `dry-run create/,
-  ]);
-  t.equal(tally.accept(seen, 'witness'), true);
-  t.strictSame(tally.describeUnwitnessed(), []);
-});
+t.test(
+  'the tally reports a pattern that no fixed witness case matches, even if random requests match it',
+  async (t) => {
+    const tally = createTally(parse(nodePort));
+    t.equal(tally.accept(seen, { case: 1, step: 1 }), true);
+    t.equal(tally.accept({ ...seen, kind: 'Pod' }, 'witness'), false);
+    t.match(tally.describeUnwitnessed(), [
+      /^No witness matches the pattern Service `rejects spec.ports\[\].nodePort \*` on `dry-run create/,
+    ]);
+    t.equal(tally.accept(seen, 'witness'), true);
+    t.strictSame(tally.describeUnwitnessed(), []);
+  },
+);
 
-t.test('the allowance for chance shrinks as the sample grows', async (t) => {
+t.test("allowedCount's margin for chance becomes relatively smaller as the sample grows", async (t) => {
   t.strictSame(
     [0, 1000, 100_000, 10_000_000].map((size) => allowedCount(0.001, size)),
     [2, 6, 132, 10_302],
   );
 });
 
-t.test('a pattern may not cover more than its share of the random requests', async (t) => {
-  /** Returns the complaints about a sample of 100 requests, of which the share allows 6. */
+t.test('the tally reports a pattern that matches more than its maximum share of the random requests', async (t) => {
+  /**
+   * Records the given number of matches for each case, and returns the reported excesses. The sample is 100 requests,
+   * of which the pattern may match 6.
+   */
   const excessesAfter = (...matchesPerCase: readonly number[]) => {
     const tally = createTally(parse(nodePort));
     for (const [index, count] of matchesPerCase.entries()) {

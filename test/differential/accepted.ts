@@ -4,30 +4,33 @@
  */
 import { readFileSync } from 'node:fs';
 
-/** One difference between the two sides, as the tools print it. */
+/** One difference between Kubernetes and Flotilla, in the form that the differential tests print. */
 export interface Observation {
   readonly kind: string;
-  /** The field or the message, and how it differs. */
+  /** The field or message that differs, and how it differs. */
   readonly difference: string;
-  /** The title of the request; in a history, the name of the object. */
+  /** Where the difference was seen: the title of the request, or for a history the name of the object. */
   readonly on: string;
 }
 
 /** One row of a table of accepted differences. */
 export interface Pattern {
-  /** The row's first cells, for messages. */
+  /** The first cells of the table row, which identify the pattern in error messages. */
   readonly text: string;
-  /** The largest part of the random requests or histories that it may cover, from 0 to 1. */
+  /** The largest fraction of the random requests or histories that the pattern may match, from 0 to 1. */
   readonly maxShare: number;
   matches(observation: Observation): boolean;
 }
 
-/** The cell `kinds` may use these names beside those of kinds. */
+/** Names for groups of kinds, which the table's `kinds` column may use in addition to the names of single kinds. */
 const kindGroups: Readonly<Record<string, readonly string[]>> = {
   workloads: ['CronJob', 'DaemonSet', 'Deployment', 'Job', 'ReplicaSet', 'ReplicationController', 'StatefulSet'],
 };
 
-/** These words say how two answers differ, but not where. A pattern needs more than them. */
+/**
+ * Generic words that describe how two responses differ, but not where. A pattern that consists only of these words is
+ * too broad.
+ */
 const generalWords =
   /\b(?:accepts|rejects|code|message|object|managers|writes|adds|lacks|changes|Apply|Update|for|Kubernetes|Flotilla|absent|\d+)\b/gu;
 
@@ -63,8 +66,9 @@ function parseRow(row: string): Pattern {
 }
 
 /**
- * Reads the tables under a heading of a Markdown document. Their columns are `kinds`, `difference`, `on`, `at most` and `why`.
- * @throws Error if the heading is missing, or if a row is not narrow
+ * Parses the tables under a heading of a Markdown document into patterns. Their columns are `kinds`, `difference`,
+ * `on`, `at most` and `why`.
+ * @throws Error if the heading is missing, or if a row is malformed or too broad
  */
 export function parsePatterns(document: string, heading: string): readonly Pattern[] {
   const section = document.split(/^#+ /mu).find((text) => text.startsWith(`${heading}\n`));
@@ -79,25 +83,37 @@ export function readPatterns(heading: string): readonly Pattern[] {
   return parsePatterns(readFileSync(new URL('../../docs/divergence/accepted.md', import.meta.url), 'utf8'), heading);
 }
 
-/** The place of a difference in a run: a witness, or one step of a random case. A history counts as a case of one step. */
+/**
+ * Where in a run a difference occurred: in a fixed witness case, or in one step of a random case. A history counts as a
+ * case with one step.
+ */
 export type Origin = 'witness' | { readonly case: number | string; readonly step: number };
 
 export interface Tally {
-  /** Returns true if a pattern accepts the difference, and counts it for every pattern that does. */
+  /** Returns true if any pattern matches the difference, and counts the difference for every matching pattern. */
   accept(observation: Observation, origin: Origin): boolean;
-  /** Returns a line for each pattern that no witness has shown. */
+  /** Returns one error line for each pattern that no fixed witness case has matched. */
   describeUnwitnessed(): readonly string[];
-  /** Returns a line for each pattern that covers more than its share of `sampleSize` random requests or histories. */
+  /**
+   * Returns one error line for each pattern that matched more than its maximum share of the `sampleSize` random
+   * requests or histories.
+   */
   describeExcesses(sampleSize: number): readonly string[];
 }
 
-/** The largest count that chance explains: three standard deviations above the expected one, and two more for a small sample. */
+/**
+ * Returns the largest number of matches that chance can explain: three standard deviations above the expected number,
+ * plus 2 to allow for small samples.
+ */
 export function allowedCount(maxShare: number, sampleSize: number): number {
   const expected = maxShare * sampleSize;
   return Math.floor(expected + 3 * Math.sqrt(expected) + 2);
 }
 
-/** One odd object can make all later requests of its case differ, so the case with the most matches counts as one. */
+/**
+ * Counts the requests that a pattern matched. The case with the most matches counts as only one, because a single
+ * unusual object can make all later requests of its case differ.
+ */
 function countMatches(stepsByCase: ReadonlyMap<unknown, ReadonlySet<number>>): number {
   const counts = [...stepsByCase.values()].map(({ size }) => size).sort((a, b) => b - a);
   return counts.reduce((sum, count, rank) => sum + (rank === 0 ? 1 : count), 0);

@@ -1,4 +1,7 @@
-/** One cluster in the shape of `local.yaml`, with its default timeouts. Its subjects measure or kill parts of it, so they take turns. */
+/**
+ * Runs several test suites on one cluster with the configuration and default timeouts of `local.yaml`. The suites run
+ * one after another, because they measure or kill parts of the cluster.
+ */
 import t from 'tap';
 import { testBrainKilled } from './failover/brain-killed.ts';
 import { testLeaderFailover } from './failover/leader-failover.ts';
@@ -8,16 +11,28 @@ import { testStoreAccess } from './security/store-access.ts';
 import { startCluster } from './support/cluster.ts';
 import { missingTools } from './support/tools.ts';
 
-t.test('the default cluster', { skip: missingTools('kubectl', 'etcdctl') }, async (t) => {
-  const cluster = await startCluster(t);
-  const linux = { skip: process.platform !== 'linux' && 'needs Linux' };
-  await t.test('its processes sleep while it is idle', linux, (t) => testIdle(t, cluster));
-  await t.test('a pod and a kubelet are killed', linux, async (t) =>
-    testNodeKilled(t, await cluster.createNamespace('node-killed')),
-  );
-  await t.test('another scheduler and controller manager take over within TTL + 2 s, and work goes on', async (t) =>
-    testLeaderFailover(t, await cluster.createNamespace('leader-failover')),
-  );
-  await t.test('access to the store', (t) => testStoreAccess(t, cluster));
-  await t.test('members of the store are killed', (t) => testBrainKilled(t, cluster));
-});
+t.test(
+  'a cluster with the default configuration stays quiet when idle, and survives the loss of each component',
+  { skip: missingTools('kubectl', 'etcdctl') },
+  async (t) => {
+    const cluster = await startCluster(t);
+    const linux = { skip: process.platform !== 'linux' && 'needs Linux' };
+    await t.test('the processes of an idle cluster wake up at most 100 times per second', linux, (t) =>
+      testIdle(t, cluster),
+    );
+    await t.test('the cluster recovers from a killed pod process and from a killed kubelet', linux, async (t) =>
+      testNodeKilled(t, await cluster.createNamespace('node-killed')),
+    );
+    await t.test(
+      'a standby scheduler and controller manager take over within the lease TTL plus 2 s, and keep reconciling',
+      async (t) => testLeaderFailover(t, await cluster.createNamespace('leader-failover')),
+    );
+    await t.test(
+      'the store of the default cluster serves etcd clients over TLS, and rejects clients without a suitable certificate',
+      (t) => testStoreAccess(t, cluster),
+    );
+    await t.test('the store loses no acknowledged write when its members are killed', (t) =>
+      testBrainKilled(t, cluster),
+    );
+  },
+);

@@ -1,4 +1,7 @@
-/** The README's commands, as they are written. `newcomer.test.ts` runs those that follow `make up`. */
+/**
+ * Runs the README's commands exactly as they are written. The commands that come after `make up` are run by
+ * `newcomer.test.ts`.
+ */
 import { mkdtempSync, readFileSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -12,7 +15,7 @@ import { give, unprivilegedUser } from './support/unprivileged.ts';
 import { missingTools } from './support/tools.ts';
 import { until } from './support/until.ts';
 
-t.test('the README has under 1,100 words, and the index names every page of the docs', async (t) => {
+t.test('the README has fewer than 1,100 words, and docs/README.md links to every page of the docs', async (t) => {
   t.ok(readme.split(/\s+/).length < 1100);
   const index = readFileSync(join(root, 'docs/README.md'), 'utf8');
   const pages = readdirSync(join(root, 'docs')).filter((name) => name.endsWith('.md'));
@@ -22,43 +25,55 @@ t.test('the README has under 1,100 words, and the index names every page of the 
   );
 });
 
-t.test("the README's programs are the files that its commands run", async (t) => {
-  const programs = [...readme.matchAll(/```js\n(.*?)```/gs)].map(([, program]) => program);
-  const files = [...readme.matchAll(/^node (examples\/\S+)/gm)].map(([, file = '']) =>
-    readFileSync(join(root, file), 'utf8'),
-  );
-  t.equal(programs.length, 2);
-  t.strictSame(programs, files);
-});
+t.test(
+  'the JavaScript programs shown in the README are identical to the example files that its commands run',
+  async (t) => {
+    const programs = [...readme.matchAll(/```js\n(.*?)```/gs)].map(([, program]) => program);
+    const files = [...readme.matchAll(/^node (examples\/\S+)/gm)].map(([, file = '']) =>
+      readFileSync(join(root, file), 'utf8'),
+    );
+    t.equal(programs.length, 2);
+    t.strictSame(programs, files);
+  },
+);
 
-t.test('an ordinary user follows the README on a laptop', { skip: missingTools('curl') }, async (t) => {
-  const home = mkdtempSync(join(tmpdir(), 'flotilla-readme-'));
-  const user = unprivilegedUser(flotillaCommand);
-  give(home, user);
-  const type = (command: string) => {
-    const script = [...commandsUnder('The `flotilla` command'), 'cd', command].join('\n');
-    return runCommand('sh', ['-ec', script], { ...user, cwd: project, env: { PATH: process.env['PATH'], HOME: home } });
-  };
-  t.teardown(async () => {
-    await type('flotilla destroy --yes');
-    rmSync(home, { recursive: true });
-  });
+t.test(
+  "the README's commands for a laptop work for an unprivileged user",
+  { skip: missingTools('curl') },
+  async (t) => {
+    const home = mkdtempSync(join(tmpdir(), 'flotilla-readme-'));
+    const user = unprivilegedUser(flotillaCommand);
+    give(home, user);
+    const type = (command: string) => {
+      const script = [...commandsUnder('The `flotilla` command'), 'cd', command].join('\n');
+      return runCommand('sh', ['-ec', script], {
+        ...user,
+        cwd: project,
+        env: { PATH: process.env['PATH'], HOME: home },
+      });
+    };
+    t.teardown(async () => {
+      await type('flotilla destroy --yes');
+      rmSync(home, { recursive: true });
+    });
 
-  let printed = '';
-  for (const command of commandsUnder('On a laptop')) {
-    if (command.startsWith('curl')) await until('a pod answers', async () => (await type(command)).code === 0, 1000);
-    const { code, stdout, stderr } = await type(command);
-    t.equal(code, 0, command, { stderr });
-    printed += stdout;
-  }
-  t.match(printed, /hello from web-.*node-2.*is down.*is destroyed/s);
-});
+    let printed = '';
+    for (const command of commandsUnder('On a laptop')) {
+      if (command.startsWith('curl')) await until('a pod answers', async () => (await type(command)).code === 0, 1000);
+      const { code, stdout, stderr } = await type(command);
+      t.equal(code, 0, command, { stderr });
+      printed += stdout;
+    }
+    t.match(printed, /hello from web-.*node-2.*is down.*is destroyed/s);
+  },
+);
 
 const skip = fullSizeOnly.skip || hostsMissing() || missingTools('make', 'curl', 'systemd-analyze');
 
 t.test('`make up` starts three nodes and a web server', { skip }, async (t) => {
   const host = await (await openHosts(t)).add('laptop');
-  // The links keep the project's pointer out of this clone, which other tests use: it must not be rebuilt.
+  // Run make in a directory of symlinks, so that `flotilla up` does not write its project pointer into the repository.
+  // `--assume-old` prevents a rebuild, because other tests are using the same build.
   const script =
     'mkdir /var/lib/clone; cd /var/lib/clone; ln -s "$0"/* .; HOME=$PWD exec make --assume-old=runnable up';
   const [, url = ''] = await host.start(['sh', '-ec', script, project]).printed(/^Service web: (\S+)/m);
@@ -66,7 +81,7 @@ t.test('`make up` starts three nodes and a web server', { skip }, async (t) => {
   t.match(await host.sh('cd /var/lib/clone; flotilla get nodes; flotilla down'), /node-3 +Ready/);
 });
 
-t.test('root follows the README on machines with systemd', { skip }, async (t) => {
+t.test("the README's commands for several machines work as root under systemd", { skip }, async (t) => {
   const hosts = await openHosts(t);
   const boot = async (name: string) => {
     const host = await hosts.add(name);

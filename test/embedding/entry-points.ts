@@ -1,4 +1,7 @@
-/** A program that goes through all three doors of the installed package: `flotilla/brain`, `flotilla/cluster` and `flotilla/client`. */
+/**
+ * A sample program that uses all three entry points of the installed package (`flotilla/brain`, `flotilla/cluster` and
+ * `flotilla/client`), as an ES module and as a CommonJS module.
+ */
 import { execFile } from 'node:child_process';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -12,7 +15,7 @@ const work = `
   await cluster.close();
   console.log(brain.members.length, 'member,', items.length, 'nodes');`;
 
-/** The output of the program when all is well. */
+/** The output of the sample program when it succeeds. */
 export const doorsWork = '1 member, 2 nodes\n';
 
 const programs = {
@@ -41,11 +44,11 @@ interface DoorsRun {
   /** The project in which the package is installed. */
   readonly directory: string;
   readonly system: ModuleSystem;
-  /** The path of Node's program. */
+  /** The path of the Node.js binary to run the program with. */
   readonly node: string;
 }
 
-/** Returns what the program prints. */
+/** Writes the sample program into the project, runs it, and returns its stdout. */
 export async function runDoors({ directory, system, node }: DoorsRun): Promise<string> {
   const { file, text } = programs[system];
   await writeFile(join(directory, file), text);

@@ -1,4 +1,7 @@
-/** The packed package on each release of Node that `make` has put into `.node`: the oldest, and every even one since (or only the newest). */
+/**
+ * Tests the packed npm package on each Node.js release that `make` has installed in `.node`: the oldest supported
+ * release, and every even-numbered release since. The small suite tests only the newest.
+ */
 import { readdirSync } from 'node:fs';
 import { mkdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
@@ -17,9 +20,10 @@ const askKubelets =
 const releases = readdirSync(join(repository, '.node')).toSorted();
 t.ok(releases.length >= 4, `releases: ${releases.join(', ')}`);
 
-// In CI, `oldest-node.test.ts` starts a cluster on the oldest.
+// The newest release is always tested. CI does not need the others here, because `oldest-node.test.ts` starts a cluster
+// on the oldest one.
 await testRelease(t, releases.at(-1) ?? '');
-await t.test('the older releases of Node', fullSizeOnly, async (t) => {
+await t.test('the packed package works on all older supported releases of Node', fullSizeOnly, async (t) => {
   for (const release of releases.slice(0, -1)) await testRelease(t, release);
 });
 

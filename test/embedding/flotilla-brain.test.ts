@@ -1,4 +1,4 @@
-/** `flotilla/brain` of the packed package: what a program that installs it can do with it. */
+/** Tests the `flotilla/brain` entry point of the packed npm package, which lets a program embed the store. */
 import { execFile } from 'node:child_process';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -10,7 +10,7 @@ import { installPackage, repository } from './installed-package.ts';
 
 const run = promisify(execFile);
 
-t.test('the packed package', async (t) => {
+t.test('a program can embed the store through flotilla/brain of the packed package', async (t) => {
   const { directory, remove } = await installPackage(['etcd3', '@types/node']);
   t.teardown(remove);
   const runProgram = async (text: string): Promise<string> => {
@@ -26,17 +26,21 @@ t.test('the packed package', async (t) => {
     return await runProgram(`import assert from 'node:assert';\n${example.replace('console.assert', 'assert')}`);
   };
 
-  await t.test('the example of embedding.md works, and its process ends by itself', async (t) => {
+  await t.test('the failover example in docs/embedding.md works, and its process exits by itself', async (t) => {
     await t.resolves(runFailoverExample('embedding.md'));
   });
 
-  await t.test('the failover of testing.md works, and its process ends by itself', fullSizeOnly, async (t) => {
-    const script = 'mkdir examples; node_modules/.bin/flotilla example > examples/web.yaml';
-    await run('sh', ['-ec', script], { cwd: directory });
-    await t.resolves(runFailoverExample('testing.md'));
-  });
+  await t.test(
+    'the failover example in docs/testing.md works, and its process exits by itself',
+    fullSizeOnly,
+    async (t) => {
+      const script = 'mkdir examples; node_modules/.bin/flotilla example > examples/web.yaml';
+      await run('sh', ['-ec', script], { cwd: directory });
+      await t.resolves(runFailoverExample('testing.md'));
+    },
+  );
 
-  await t.test('a brain on a directory is there again in the next process', async (t) => {
+  await t.test('startBrain with a dataDir keeps its data from one process to the next', async (t) => {
     const program = (act: string): string => `
       import { Etcd3 } from 'etcd3';
       import { startBrain } from 'flotilla/brain';
@@ -50,10 +54,13 @@ t.test('the packed package', async (t) => {
     t.equal(await runProgram(program(`process.stdout.write(await client.get('a').string());`)), '1');
   });
 
-  await t.test('its types are whole', fullSizeOnly, async (t) => {
-    await writeFile(
-      join(directory, 'program.ts'),
-      `import { type Brain, type BrainMember, startBrain } from 'flotilla/brain';
+  await t.test(
+    'the type declarations of flotilla/brain are complete and compile in strict mode',
+    fullSizeOnly,
+    async (t) => {
+      await writeFile(
+        join(directory, 'program.ts'),
+        `import { type Brain, type BrainMember, startBrain } from 'flotilla/brain';
        const brain: Brain = await startBrain({ members: 3, dataDir: '/nowhere', flags: { 'max-txn-ops': 5 } });
        const leader: BrainMember | undefined = brain.members.find((member) => member.leads);
        const endpoints: readonly string[] = brain.endpoints;
@@ -61,19 +68,20 @@ t.test('the packed package', async (t) => {
        await startBrain({ member: 3 });
        await Promise.all([leader?.close(), brain.close(), brain[Symbol.asyncDispose](), endpoints]);
       `,
-    );
-    const compilerOptions = {
-      target: 'es2022',
-      module: 'nodenext',
-      strict: true,
-      noEmit: true,
-      skipLibCheck: false,
-      types: ['node'],
-    };
-    await writeFile(join(directory, 'package.json'), '{ "type": "module" }');
-    await writeFile(join(directory, 'tsconfig.json'), JSON.stringify({ compilerOptions, files: ['program.ts'] }));
-    const tsc = join(repository, 'node_modules', '.bin', 'tsc');
-    const { code, stdout } = await runCommand(tsc, ['-p', directory]);
-    t.strictSame({ code, stdout }, { code: 0, stdout: '' });
-  });
+      );
+      const compilerOptions = {
+        target: 'es2022',
+        module: 'nodenext',
+        strict: true,
+        noEmit: true,
+        skipLibCheck: false,
+        types: ['node'],
+      };
+      await writeFile(join(directory, 'package.json'), '{ "type": "module" }');
+      await writeFile(join(directory, 'tsconfig.json'), JSON.stringify({ compilerOptions, files: ['program.ts'] }));
+      const tsc = join(repository, 'node_modules', '.bin', 'tsc');
+      const { code, stdout } = await runCommand(tsc, ['-p', directory]);
+      t.strictSame({ code, stdout }, { code: 0, stdout: '' });
+    },
+  );
 });

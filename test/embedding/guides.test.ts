@@ -1,4 +1,7 @@
-/** The guides in `docs/guides/` show files of the repository as they are, and these files do what the guides say. */
+/**
+ * Checks that the code listings in `docs/guides/` match the repository's example files, and that the examples behave as
+ * the guides describe.
+ */
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import {
@@ -23,7 +26,7 @@ import { runCommand } from '../e2e/support/cluster.ts';
 import { until } from '../e2e/support/until.ts';
 import { repository } from './installed-package.ts';
 
-t.test('the guides show files as they are, and their links lead somewhere', (t) => {
+t.test("the code listings in the guides match their source files, and the guides' relative links resolve", (t) => {
   const guides = join(repository, 'docs/guides');
   const read = (path: string): string => readFileSync(join(guides, path), 'utf8');
   for (const name of readdirSync(guides)) {
@@ -36,7 +39,7 @@ t.test('the guides show files as they are, and their links lead somewhere', (t) 
   t.end();
 });
 
-t.test('the code of the guides', async (t) => {
+t.test('the example code of the guides works against a cluster', async (t) => {
   const cluster = await startCluster();
   t.teardown(() => cluster.close());
   const directory = mkdtempSync(join(tmpdir(), 'flotilla-guides-'));
@@ -53,35 +56,38 @@ t.test('the code of the guides', async (t) => {
     return flotilla('apply', '-f', saved('greeting.json', JSON.stringify(greeting)));
   };
 
-  await t.test('the kind is served and checked', async (t) => {
+  await t.test('the example Greeting CRD is served, validates its objects and has its printer column', async (t) => {
     await cluster.apply(join(repository, 'examples/controller/greeting-kind.yaml'));
     await t.rejects(greet({}), { message: /spec\.to: Required value/ });
     await greet({ to: 'Ada' });
     t.match(await flotilla('get', 'greetings'), /^NAME +TO\nfirst +Ada/);
   });
 
-  await t.test('the scheduler plugin compiles in strict mode, and keeps a second pod out of a rack', async (t) => {
-    const spec = { containers: [{ name: 'main', image: 'example' }] };
-    const items = ['a', 'b'].map((name) => ({
-      apiVersion: 'v1',
-      kind: 'Pod',
-      metadata: { name, labels: { spread: 'racks' } },
-      spec,
-    }));
-    const pods = saved('pods.json', JSON.stringify({ kind: 'List', items }));
-    const project = join(directory, 'plugin');
-    cpSync(join(repository, 'examples/scheduler-plugin'), project, { recursive: true });
-    mkdirSync(join(project, 'node_modules'));
-    symlinkSync(repository, join(project, 'node_modules/flotilla'));
-    symlinkSync(join(repository, 'node_modules/@types'), join(project, 'node_modules/@types'));
-    saved('plugin/package.json', '{ "type": "module" }');
-    t.match(await runCommand(join(repository, 'node_modules/.bin/tsc'), ['-p', project]), { code: 0, stdout: /^$/ });
-    const said = await flotilla('simulate', '--scheduler-config', join(project, 'scheduler.yaml'), '-f', pods);
-    t.match(said, /in a rack that is taken[^]*1 of 2 would wait/);
-  });
+  await t.test(
+    'the example scheduler plugin compiles in strict mode, and keeps a second pod out of an occupied rack',
+    async (t) => {
+      const spec = { containers: [{ name: 'main', image: 'example' }] };
+      const items = ['a', 'b'].map((name) => ({
+        apiVersion: 'v1',
+        kind: 'Pod',
+        metadata: { name, labels: { spread: 'racks' } },
+        spec,
+      }));
+      const pods = saved('pods.json', JSON.stringify({ kind: 'List', items }));
+      const project = join(directory, 'plugin');
+      cpSync(join(repository, 'examples/scheduler-plugin'), project, { recursive: true });
+      mkdirSync(join(project, 'node_modules'));
+      symlinkSync(repository, join(project, 'node_modules/flotilla'));
+      symlinkSync(join(repository, 'node_modules/@types'), join(project, 'node_modules/@types'));
+      saved('plugin/package.json', '{ "type": "module" }');
+      t.match(await runCommand(join(repository, 'node_modules/.bin/tsc'), ['-p', project]), { code: 0, stdout: /^$/ });
+      const said = await flotilla('simulate', '--scheduler-config', join(project, 'scheduler.yaml'), '-f', pods);
+      t.match(said, /in a rack that is taken[^]*1 of 2 would wait/);
+    },
+  );
 
   await t.test(
-    'a second scheduler stands in its own election, and `why` tells of the pod that waits for it',
+    'a second scheduler runs with its own leader election, and `flotilla why` explains why its pod is unschedulable',
     async (t) => {
       const { client } = cluster;
       const at = { namespace: 'default', name: 'second' };

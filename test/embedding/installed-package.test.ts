@@ -1,4 +1,7 @@
-/** The packed package in projects of every kind: module systems, TypeScript's ways to find a module, and the command in an empty directory. */
+/**
+ * Tests the packed npm package as users install it: from ES modules and CommonJS, under each TypeScript module
+ * resolution mode, and through `npx flotilla` in an empty directory.
+ */
 import { existsSync, readFileSync } from 'node:fs';
 import { copyFile, mkdir, readFile, readdir, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
@@ -11,17 +14,17 @@ import { doorsWork, moduleSystems, runDoors } from './entry-points.ts';
 import { manifestsProgram } from './manifests-program.ts';
 import { installPackage, repository, upAndDown } from './installed-package.ts';
 
-/** Returns the paths to which the relative links of a page lead. */
+/** Returns the file paths that the relative links of a Markdown page point to. */
 function linksOf(page: string): readonly string[] {
   const links = [...readFileSync(page, 'utf8').matchAll(/\]\((?!\w+:)([^)#]+)/g)];
   return links.map(([, path = '']) => join(dirname(page), path));
 }
 
-t.test('the packed package', async (t) => {
+t.test('the packed npm package installs and works in a new project', async (t) => {
   const { directory, tarball, packedBytes, unpackedBytes, remove } = await installPackage(['@types/node']);
   t.teardown(remove);
 
-  await t.test('depends on no other, and is as large as the README says', async (t) => {
+  await t.test('the npm package has no dependencies, and its size matches the README', async (t) => {
     const lock = JSON.parse(await readFile(join(directory, 'package-lock.json'), 'utf8')) as {
       readonly packages: Readonly<Record<string, unknown>>;
     };
@@ -30,30 +33,33 @@ t.test('the packed package', async (t) => {
     const stated = /no dependencies: (\d+) MB to download, (\d+) MB on disk/.exec(readme)?.slice(1).map(Number) ?? [];
     const measured = [packedBytes / 1e6, unpackedBytes / 1e6];
     t.comment(`megabytes to download and on disk: ${measured.map((size) => size.toFixed(1)).join(', ')}`);
-    // It grows a little with every change.
+    // Allow a difference of 15 %, because the package grows a little with every change.
     for (const [i, size] of measured.entries()) t.ok(Math.abs((stated[i] ?? 0) - size) < 0.15 * size, `${size} MB`);
   });
 
-  await t.test('has the pages to which its README links, and those to which they link', (t) => {
-    const linked = ['README.md', 'CHANGELOG.md'].flatMap((name) =>
-      linksOf(join(directory, 'node_modules/flotilla', name)),
-    );
-    const further = linked.filter((path) => path.endsWith('.md') && existsSync(path)).flatMap(linksOf);
-    t.ok(linked.length > 0);
-    t.strictSame(
-      [...linked, ...further].filter((path) => !existsSync(path)),
-      [],
-    );
-    t.end();
-  });
+  await t.test(
+    'the npm package contains the pages that its README and changelog link to, and the files that those pages link to',
+    (t) => {
+      const linked = ['README.md', 'CHANGELOG.md'].flatMap((name) =>
+        linksOf(join(directory, 'node_modules/flotilla', name)),
+      );
+      const further = linked.filter((path) => path.endsWith('.md') && existsSync(path)).flatMap(linksOf);
+      t.ok(linked.length > 0);
+      t.strictSame(
+        [...linked, ...further].filter((path) => !existsSync(path)),
+        [],
+      );
+      t.end();
+    },
+  );
 
   for (const system of moduleSystems) {
-    await t.test(`starts a store and a cluster in ${system}`, async (t) => {
+    await t.test(`the npm package starts a store and a cluster from ${system}`, async (t) => {
       t.equal(await runDoors({ directory, system, node: process.execPath }), doorsWork);
     });
   }
 
-  await t.test('brings LevelDB for x64 and arm64, and for Linux, macOS and Windows', async (t) => {
+  await t.test('the npm package includes LevelDB binaries for Linux, macOS and Windows', async (t) => {
     const files = await readdir(join(directory, 'node_modules', 'flotilla'), { recursive: true });
     const binaries = files.filter((file) => file.endsWith('.node')).join('\n');
     for (const system of ['linux-x64', 'linux-arm64', 'darwin-x64+arm64', 'win32-x64']) t.match(binaries, system);
@@ -101,42 +107,53 @@ t.test('the packed package', async (t) => {
     { module: 'esnext', moduleResolution: 'bundler' },
   ];
   for (const [way, sample] of sampledTests(ways, 3)) {
-    await t.test(`has whole types for moduleResolution ${way.moduleResolution}`, sample, async (t) => {
-      const project = join(directory, way.moduleResolution);
-      await mkdir(project);
-      for (const name of ['module.mts', 'common.cts']) await writeFile(join(project, name), program);
-      const compilerOptions = { ...way, target: 'es2022', strict: true, noEmit: true, types: ['node'] };
-      await writeFile(join(project, 'tsconfig.json'), JSON.stringify({ compilerOptions }));
-      const tsc = join(repository, 'node_modules', '.bin', 'tsc');
-      const { code, stdout } = await runCommand(tsc, ['-p', project]);
-      t.strictSame({ code, stdout }, { code: 0, stdout: '' });
-    });
+    await t.test(
+      `the npm package's type declarations compile with moduleResolution ${way.moduleResolution}`,
+      sample,
+      async (t) => {
+        const project = join(directory, way.moduleResolution);
+        await mkdir(project);
+        for (const name of ['module.mts', 'common.cts']) await writeFile(join(project, name), program);
+        const compilerOptions = { ...way, target: 'es2022', strict: true, noEmit: true, types: ['node'] };
+        await writeFile(join(project, 'tsconfig.json'), JSON.stringify({ compilerOptions }));
+        const tsc = join(repository, 'node_modules', '.bin', 'tsc');
+        const { code, stdout } = await runCommand(tsc, ['-p', project]);
+        t.strictSame({ code, stdout }, { code: 0, stdout: '' });
+      },
+    );
   }
 
-  await t.test('has input types that take every valid manifest, and types for custom resources', async (t) => {
-    const project = join(directory, 'inputs');
-    await mkdir(project);
-    await writeFile(join(project, 'manifests.mts'), manifestsProgram());
-    await copyFile(join(repository, 'test/fixtures/public-types.mts'), join(project, 'public-types.mts'));
-    const strictest = { strict: true, exactOptionalPropertyTypes: true, noUncheckedIndexedAccess: true };
-    const compilerOptions = { ...strictest, module: 'nodenext', noEmit: true, types: ['node'] };
-    await writeFile(join(project, 'tsconfig.json'), JSON.stringify({ compilerOptions }));
-    const { code, stdout } = await runCommand(join(repository, 'node_modules/.bin/tsc'), ['-p', project]);
-    t.strictSame({ code, stdout }, { code: 0, stdout: '' });
-  });
+  await t.test(
+    "the npm package's input types accept valid manifests of every built-in kind, and support custom resources",
+    async (t) => {
+      const project = join(directory, 'inputs');
+      await mkdir(project);
+      await writeFile(join(project, 'manifests.mts'), manifestsProgram());
+      await copyFile(join(repository, 'test/fixtures/public-types.mts'), join(project, 'public-types.mts'));
+      const strictest = { strict: true, exactOptionalPropertyTypes: true, noUncheckedIndexedAccess: true };
+      const compilerOptions = { ...strictest, module: 'nodenext', noEmit: true, types: ['node'] };
+      await writeFile(join(project, 'tsconfig.json'), JSON.stringify({ compilerOptions }));
+      const { code, stdout } = await runCommand(join(repository, 'node_modules/.bin/tsc'), ['-p', project]);
+      t.strictSame({ code, stdout }, { code: 0, stdout: '' });
+    },
+  );
 
-  await t.test('passes the checks of packages', { skip: skipWithout('package-tools') }, async (t) => {
-    const tool = (name: string): string => join(programPath('package-tools'), 'node_modules/.bin', name);
-    const checks = {
-      'publint finds no problem': [tool('publint'), '--strict', tarball],
-      'the types are right for every module resolution': [tool('attw'), '--no-definitely-typed', tarball],
-      'every type in a public signature is exported': [join(repository, 'dist-test/tools/reference.js')],
-    };
-    for (const [title, args] of Object.entries(checks)) {
-      const { code, stdout, stderr } = await runCommand(process.execPath, args, { cwd: directory });
-      t.equal(code, 0, title, { output: stdout + stderr });
-    }
-  });
+  await t.test(
+    'the npm package passes publint and attw, and exports every type that its public signatures use',
+    { skip: skipWithout('package-tools') },
+    async (t) => {
+      const tool = (name: string): string => join(programPath('package-tools'), 'node_modules/.bin', name);
+      const checks = {
+        'publint finds no problem': [tool('publint'), '--strict', tarball],
+        'the types are right for every module resolution': [tool('attw'), '--no-definitely-typed', tarball],
+        'every type in a public signature is exported': [join(repository, 'dist-test/tools/reference.js')],
+      };
+      for (const [title, args] of Object.entries(checks)) {
+        const { code, stdout, stderr } = await runCommand(process.execPath, args, { cwd: directory });
+        t.equal(code, 0, title, { output: stdout + stderr });
+      }
+    },
+  );
 
   await t.test(
     'npx flotilla up starts a cluster in an empty directory',
@@ -154,13 +171,13 @@ t.test('the packed package', async (t) => {
   );
 
   await t.test(
-    'runs a pod on a system that looks like macOS',
+    'npx flotilla up runs a pod on a system that imitates macOS',
     { skip: fullSizeOnly.skip || missingTools('unshare', 'ps', 'curl') },
     async (t) => {
       const cwd = join(directory, 'like-macos');
       await mkdir(cwd);
       const web = await readFile(join(repository, 'examples', 'web.yaml'), 'utf8');
-      // All pods share the ports of one address there.
+      // Use one replica, because on macOS all pods share one IP address and therefore its ports.
       await writeFile(join(cwd, 'web.yaml'), web.replace('replicas: 3', 'replicas: 1'));
       const options = `--require ${join(repository, 'test', 'fixtures', 'like-macos.cjs')}`;
       const env = { ...process.env, NODE_OPTIONS: options, FLOTILLA_NODE_OPTIONS: options };

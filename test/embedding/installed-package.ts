@@ -1,4 +1,7 @@
-/** The npm package as a program finds it: packed, then installed by npm into a project of its own, without any registry. */
+/**
+ * Installs the npm package as a user would get it: packed with `npm pack`, then installed offline into a temporary
+ * project.
+ */
 import { execFile } from 'node:child_process';
 import { copyFile, mkdir, mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -11,11 +14,14 @@ const run = promisify(execFile);
 export const repository = fileURLToPath(new URL('../../', import.meta.url));
 
 export interface InstalledPackage {
-  /** Programs in it find the package, and what else was asked for. */
+  /**
+   * The project directory. Programs in it can import `flotilla` and the additional packages that were passed to
+   * `installPackage`.
+   */
   readonly directory: string;
-  /** Path of the file that `npm pack` wrote. */
+  /** The path of the tarball that `npm pack` wrote. */
   readonly tarball: string;
-  /** The size of the file that npm downloads. */
+  /** The size of the tarball in bytes, which is what npm downloads. */
   readonly packedBytes: number;
   readonly unpackedBytes: number;
   remove(): Promise<void>;
@@ -28,12 +34,15 @@ interface Packed {
 }
 
 async function pack(directory: string): Promise<void> {
-  // The script that npm would run before is `make build`, which others do meanwhile.
+  // Skip the prepack script, `make build`. The build is already done, and other tests are using it concurrently.
   const args = ['pack', '--json', '--ignore-scripts', '--pack-destination', directory];
   await writeFile(join(directory, 'packed.json'), (await run('npm', args, { cwd: repository })).stdout);
 }
 
-/** @param also packages that the program itself depends on. */
+/**
+ * Packs the npm package (once per test run) and installs it into a new temporary project.
+ * @param also additional packages that the test program needs. They are linked from the repository's `node_modules`.
+ */
 export async function installPackage(also: readonly string[]): Promise<InstalledPackage> {
   const directory = await mkdtemp(join(tmpdir(), 'flotilla-installed-'));
   const packDirectory = await oncePerRun('package', pack);
@@ -57,11 +66,11 @@ export async function installPackage(also: readonly string[]): Promise<Installed
 }
 
 interface Steps {
-  /** A line of shell that runs before the start. */
+  /** A shell command to run before the cluster is started. */
   readonly before?: string;
-  /** More flags for `flotilla up`. */
+  /** Additional flags for `flotilla up`. */
   readonly flags?: string;
-  /** A line of shell that runs while the cluster is up. */
+  /** A shell command to run while the cluster is up. */
   readonly meanwhile?: string;
 }
 
@@ -70,7 +79,7 @@ export async function upAndDown(
   place: { readonly cwd: string; readonly env: NodeJS.ProcessEnv },
   { before = 'true', flags = '', meanwhile = 'true' }: Steps = {},
 ): Promise<string> {
-  // The package's configs have fixed addresses: the cluster gets a network of its own.
+  // Run the cluster in its own network namespace, because the configs that ship with the package use fixed addresses.
   const up = `ip link set lo up && ${before} && npx flotilla up --detach ${flags}`;
   const script = `${up} && npx flotilla get nodes && ${meanwhile}; npx flotilla down`;
   const rights = process.getuid?.() === 0 ? [] : ['--map-root-user'];

@@ -1,4 +1,7 @@
-/** Generates a TypeScript program that compiles only if the package's input types take valid manifests of every built-in kind. */
+/**
+ * Generates a TypeScript program that compiles only if the package's input types accept valid manifests of every
+ * built-in kind.
+ */
 import { type Schema, builtinKinds, parseApiVersion } from '@flotilla/api';
 import { seeds } from '../differential/requests/seeds.ts';
 
@@ -8,7 +11,10 @@ function typeName(apiVersion: string, kind: string): string {
   return `${group.split('.')[0] || 'core'}V${version.slice(1)}.${kind}`;
 }
 
-/** Returns a value in which every quantity that the schema has is a number; undefined if it has none. */
+/**
+ * Returns a value for `schema` in which every quantity field is set to the number 1. Returns undefined if the schema
+ * contains no quantity.
+ */
 function numericQuantities(schema: Schema, ancestors: readonly Schema[] = []): unknown {
   if (schema.type === 'quantity') return 1;
   if (ancestors.includes(schema)) return undefined;
@@ -24,7 +30,10 @@ function numericQuantities(schema: Schema, ancestors: readonly Schema[] = []): u
   return present.length === 0 ? undefined : Object.fromEntries(present);
 }
 
-/** The manifests are those that the differential test sends to kube-apiserver, and for each kind one with numbers as its quantities. */
+/**
+ * Returns the source of a program that type-checks sample manifests. It uses the manifests that the differential test
+ * sends to kube-apiserver, and for each kind one more whose quantities are numbers.
+ */
 export function manifestsProgram(): string {
   const lines = seeds.flatMap(({ object }) => {
     const kind = builtinKinds.byType(object);

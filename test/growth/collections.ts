@@ -1,20 +1,31 @@
-/** Finds every list and map of a kind in its schema, which is made from the API's facts. A new field is found without a change here. */
+/**
+ * Finds every list and map of a kind by walking its schema. The schemas are generated from the API definitions, so a
+ * new field is picked up without a change to this file.
+ */
 import type { Kind, Model, Schema } from '@flotilla/api';
 
 export interface Collection {
-  /** Field names, with `[]` for an item of a list or a value of a map: `spec.containers[].env`. */
+  /**
+   * The path to the collection: field names, with `[]` for an item of a list or a value of a map, as in
+   * `spec.containers[].env`.
+   */
   readonly path: string;
-  /** The struct and the field that declare it, such as `Container.env`. Many paths lead to the same field. */
+  /**
+   * The struct and field that declare the collection, such as `Container.env`. Many paths can lead to the same field.
+   */
   readonly field: string;
   readonly type: 'list' | 'map';
 }
 
-/** Returns `Container` for `io.k8s.api.core.v1.Container`. */
+/** Returns the last part of a model's name, such as `Container` for `io.k8s.api.core.v1.Container`. */
 export function shortName({ name }: Model): string {
   return name.slice(name.lastIndexOf('.') + 1);
 }
 
-/** Returns the lists and maps of a kind, each before those in its items. A struct that contains itself is entered once. */
+/**
+ * Returns all lists and maps of a kind. Each collection comes before the collections nested in its items. A recursive
+ * struct is entered only once.
+ */
 export function findCollections({ model }: Kind): readonly Collection[] {
   return findBelow(model, { path: '', field: '' }, []);
 }
@@ -34,7 +45,9 @@ function findBelow(schema: Schema, place: Omit<Collection, 'type'>, around: read
   });
 }
 
-/** Returns the paths of the collections around a path, the outermost first: `a[].b[].c` lies in `a` and `a[].b`. */
+/**
+ * Returns the paths of the collections that enclose `path`, outermost first. For `a[].b[].c` these are `a` and `a[].b`.
+ */
 export function enclosingPaths(path: string): readonly string[] {
   return [...path.matchAll(/\[\]/gu)].map(({ index }) => path.slice(0, index));
 }

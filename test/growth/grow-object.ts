@@ -1,4 +1,4 @@
-/** Builds the object of a shape at any size. */
+/** Builds test objects in which chosen lists and maps (a "shape") have any given number of items. */
 import { type Kind, type KubeObject, type Model, type Schema, applyMergePatch, decodeObject } from '@flotilla/api';
 import { isRecord } from '@flotilla/base';
 import { acceptedObject } from '../hostile/forge-objects.ts';
@@ -6,24 +6,32 @@ import { shortName } from './collections.ts';
 import { besides, items, structs } from './valid-values.ts';
 
 /**
+ * The kind of items that a grown collection is filled with:
  * - `valid`: distinct items that the API server accepts.
- * - `duplicate`: one valid item, over and over.
- * - `invalid`: items whose texts and numbers are all wrong.
- * - `long-names`: invalid items in an object whose names grow with their number, because an error may repeat a name for each item.
+ * - `duplicate`: the same valid item, repeated.
+ * - `invalid`: items in which every string and number is invalid.
+ * - `long-names`: invalid items in an object whose names get longer as the number of items grows. This catches errors
+ *   that repeat a name for each item.
  */
 export type Items = 'valid' | 'duplicate' | 'invalid' | 'long-names';
 
-/** One collection that grows. */
+/** One list or map that is grown in a test object. */
 export interface GrownPart {
-  /** A path of `findCollections`. The collections around it have one item, which leads to it. */
+  /**
+   * The collection's path, as returned by `findCollections`. Each enclosing collection gets a single item that leads to
+   * it.
+   */
   readonly path: string;
-  /** The path of a collection around `path`. If given, that one grows instead, and each of its items has one item of its own at `path`. */
+  /**
+   * The path of a collection that encloses `path`. If set, the enclosing collection is grown instead, and each of its
+   * items gets a single item at `path`.
+   */
   readonly along?: string;
 }
 
 export interface Shape {
   readonly kind: Kind;
-  /** Such as `Pod spec.containers[].env, valid`. */
+  /** The shape's name in test output, such as `Pod spec.containers[].env, valid`. */
   readonly name: string;
   readonly parts: readonly GrownPart[];
   readonly items: Items;
@@ -31,7 +39,7 @@ export interface Shape {
 
 type Fields = Readonly<Record<string, unknown>>;
 
-/** Small valid objects of the kinds that `acceptedObject` lacks. */
+/** Small valid objects, by kind, for the kinds that `acceptedObject` does not cover. */
 const otherBases: Readonly<Record<string, Fields>> = {
   CustomResourceDefinition: {
     metadata: { name: 'grown.example.com' },
@@ -63,8 +71,9 @@ export function smallObject(kind: Kind): object {
 }
 
 /**
- * Returns the object as a client would send it, named `grown`, in the namespace `default`. Its items share no memory.
- * @param base a valid object to start from. Default: a small one of the kind.
+ * Builds an object of `shape` with `size` items in each grown collection, as a client would send it. It is named
+ * `grown` and is in the namespace `default`. Its items do not share any objects in memory.
+ * @param base a valid object to start from. Default: a small object of the kind.
  */
 export function growObject(shape: Shape, size: number, base?: object): KubeObject {
   const { kind, parts } = shape;
@@ -83,16 +92,16 @@ const longName = (size: number): string => 'n'.repeat(16 * size);
 
 interface Place {
   readonly schema: Schema;
-  /** As in `Collection`. */
+  /** The struct and field that declare this value, such as `Container.env`. */
   readonly field: string;
-  /** The number of the item that this place lies in. */
+  /** The index of the list or map item that contains this value. */
   readonly index: number;
 }
 
 interface Growth {
   readonly size: number;
   readonly items: Items;
-  /** The number of steps that are left of the path at the collection that grows. */
+  /** The number of path steps that remain when the walk reaches the collection to grow. */
   readonly stepsLeft: number;
 }
 
@@ -180,7 +189,10 @@ function validStruct(model: Model, place: Place, row: ((index: number) => unknow
   return struct;
 }
 
-/** Makes each text and number wrong. Texts that the decoder parses stay, because it would stop at the first one. */
+/**
+ * Returns a copy of `value` in which every string and number is invalid. Strings that the decoder parses (quantities,
+ * base64, timestamps) are kept, because decoding would stop at the first bad one.
+ */
 function spoiled(value: unknown, index: number): unknown {
   if (typeof value === 'number') return -1 - index;
   if (typeof value === 'string') return /^(?:\d+[a-zA-Z]{0,2}|aGk=|2026-.*)$/u.test(value) ? value : `-!/../${index}`;
@@ -190,20 +202,24 @@ function spoiled(value: unknown, index: number): unknown {
 }
 
 export interface Admitted {
-  /** In the version of its kind, with defaults, a uid and a resourceVersion. */
+  /** The stored object in the API version of its kind, with defaults, a UID and a resourceVersion. */
   readonly object: KubeObject;
-  /** Empty if the API server would accept the object. */
+  /** The validation errors. Empty if the API server would accept the object. */
   readonly errors: readonly string[];
 }
 
-/** Returns what the API server would store after a create and a write of the status, without its admission plugins. */
+/**
+ * Returns what the API server would store after creating `sent` and then writing its status, with any validation
+ * errors. Admission plugins are not run.
+ */
 export function admitObject(kind: Kind, sent: KubeObject): Admitted {
   const { resource } = kind;
   const given = resource.defaults(kind.toStored(decodeObject(kind, sent).object));
   const identity = { uid: 'uid-of-grown', creationTimestamp: '2026-01-01T00:00:00Z' };
   const created = resource.strategy.prepareForCreate({ ...given, metadata: { ...given.metadata, ...identity } });
   const isStored = resource.verbs.includes('get');
-  // Reviews have no name, and ephemeral containers come through a subresource, with the rules of other containers.
+  // Ignore two expected errors. Review kinds have no name, and ephemeral containers may not be set on create, although
+  // they are otherwise validated like other containers.
   const errors = resource
     .validate(created)
     .filter(({ field, message }) => (isStored || field !== 'metadata.name') && !message.endsWith('set on create'));

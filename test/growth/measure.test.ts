@@ -1,9 +1,13 @@
+/**
+ * Tests that `findExcessGrowth` reports quadratic work, and does not report linear work even if the measurements are
+ * noisy.
+ */
 import t from 'tap';
 import { findExcessGrowth } from './measure.ts';
 
 const names = (size: number): string[] => Array.from({ length: size }, (_, index) => `name-${index}`);
 
-t.test('a search of a list for each of its items is found', async (t) => {
+t.test('findExcessGrowth reports work that searches a list once for each of its items', async (t) => {
   const prepare = (size: number) => {
     const list = names(size);
     return () => list.filter((name) => list.some((other) => other === name));
@@ -11,7 +15,7 @@ t.test('a search of a list for each of its items is found', async (t) => {
   t.match(await findExcessGrowth({ size: 400, prepare }), /^\d+ items take /u);
 });
 
-t.test('the same search in a set passes', async (t) => {
+t.test('findExcessGrowth accepts work that builds a set from a list and looks up an item', async (t) => {
   const prepare = (size: number) => {
     const list = names(size);
     return () => new Set(list).has('');
@@ -19,20 +23,35 @@ t.test('the same search in a set passes', async (t) => {
   t.equal(await findExcessGrowth({ size: 4_000, prepare }), undefined);
 });
 
-t.test('an output that repeats its input for each item is found', async (t) => {
+t.test('findExcessGrowth reports output whose size grows quadratically with the input', async (t) => {
   t.match(await findExcessGrowth({ size: 100, prepare: (size) => () => size * size }), /800 give 640000 bytes/u);
 });
 
-/** Each row gives the milliseconds of a run, by its size and by the number of runs before it. */
+/**
+ * Test cases with simulated timings. Each row has a title, a function that returns a run's milliseconds from its size
+ * and the number of earlier runs, and whether excess growth must be reported.
+ */
 const simulated: readonly (readonly [string, (size: number, run: number) => number, boolean])[] = [
-  ['linear work passes', (size) => size / 10, false],
-  ['sorting passes', (size) => (size * Math.log2(size)) / 100, false],
-  ['quadratic work fails', (size) => (size * size) / 1e4, true],
-  ['work fails whose quadratic part is small at first', (size) => size / 10 + (size * size) / 1e4, true],
-  ['quadratic work below the floor passes', (size) => (size * size) / 1e6, false],
-  ['linear work passes although two of three runs are disturbed', (size, run) => size / 10 + (run % 3 && 500), false],
+  ['findExcessGrowth accepts linear work', (size) => size / 10, false],
+  ['findExcessGrowth accepts N log N work, such as sorting', (size) => (size * Math.log2(size)) / 100, false],
+  ['findExcessGrowth reports quadratic work', (size) => (size * size) / 1e4, true],
   [
-    'linear work passes although all runs of one size are disturbed',
+    'findExcessGrowth reports work whose quadratic part is small at first',
+    (size) => size / 10 + (size * size) / 1e4,
+    true,
+  ],
+  [
+    'findExcessGrowth accepts quadratic work that is too fast to measure reliably',
+    (size) => (size * size) / 1e6,
+    false,
+  ],
+  [
+    'findExcessGrowth accepts linear work when two of every three runs are slowed by noise',
+    (size, run) => size / 10 + (run % 3 && 500),
+    false,
+  ],
+  [
+    'findExcessGrowth accepts linear work when all runs of one size are slowed by noise',
     (size) => size / 10 + (size === 800 ? 900 : 0),
     false,
   ],

@@ -1,31 +1,45 @@
 /**
- * Compares the CPU time of some work for N and for 8 N items. Linear work grows 8 times, quadratic work 64 times, and the limit is 20.
+ * Detects superlinear work by comparing its CPU time for N and for 8 N items. Linear work takes 8 times as long and
+ * quadratic work 64 times. The limit is 20 times.
  *
- * A busy machine must not fail a test, so:
- * - the time is this process's CPU time, and the least of several runs;
- * - a time below a floor proves nothing;
- * - a first result is only a suspicion. Growth is reported when it shows again at a larger size, where quadratic work stands out more.
+ * Three rules keep a busy machine from failing a test:
+ * - The time is this process's CPU time, and the minimum of several runs is used.
+ * - Times below a fixed floor are ignored.
+ * - One bad result only raises a suspicion. Growth is reported only if it appears again at a larger size, where
+ *   quadratic work stands out more.
  */
 
-/** Does the work once. It may return the size of its output in bytes, which may not grow faster either. */
+/**
+ * A function that performs the measured work once. It may return the size of its output in bytes, which must also grow
+ * about linearly.
+ */
 export type Work = () => unknown;
 
 export interface GrowthOptions {
-  /** N of the first comparison. A suspicion doubles it. */
+  /** The number of items (N) in the first comparison. It is doubled after each suspicious result. */
   readonly size: number;
-  /** The largest 8 N that `prepare` can take. Default: 64 times `size`. */
+  /** The largest size that may be passed to `prepare`. Default: 64 times `size`. */
   readonly maxSize?: number;
-  /** Builds the input, which is not measured. The work runs several times, and must do the same each time. */
+  /**
+   * Builds the input for a size, and returns the work to measure. Building is not measured. The work is run several
+   * times, and must do the same each time.
+   */
   prepare(size: number): Work | Promise<Work>;
-  /** Returns the CPU time in milliseconds. Default: that of this process. */
+  /** Returns the CPU time used so far, in milliseconds. Default: the CPU time of this process. */
   readonly cpuMs?: () => number;
 }
 
 const factor = 8;
 const growthMax = 20;
-/** Work that is partly quadratic grows a little more than linear work at a small size, and much more at a larger one. */
+/**
+ * The ratio of times above which a result is suspicious and is measured again at a larger size. Work that is partly
+ * quadratic exceeds the linear ratio of 8 only slightly at a small size.
+ */
 const suspectGrowth = 11;
-/** Compilation and garbage collection can take this long. */
+/**
+ * Times up to this many milliseconds never count as excessive, because JIT compilation or a garbage collection can take
+ * that long.
+ */
 const floorMs = 10;
 const floorBytes = 256 * 1024;
 const runsMax = 4;
@@ -40,7 +54,10 @@ interface Cost {
   readonly bytes: number;
 }
 
-/** Returns a description of the excess, such as `100 items take 3.0 ms, 800 take 190.2 ms`, or undefined if the work grows about linearly. */
+/**
+ * Measures how the work grows with its size. Returns undefined if it grows about linearly, and otherwise a description
+ * such as `100 items take 3.0 ms, 800 take 190.2 ms`.
+ */
 export async function findExcessGrowth(options: GrowthOptions): Promise<string | undefined> {
   const { size: firstSize, maxSize = 64 * firstSize } = options;
   let wasSuspected = false;
@@ -64,7 +81,10 @@ function exceeds(small: Cost, large: Cost, growth: number): boolean {
   return large.ms > floorMs && large.ms > growth * small.ms;
 }
 
-/** Noise only adds time, so the large work is repeated for as long as it looks too slow. */
+/**
+ * Returns the cost of the work at `size` and at 8 times that size. Noise can only add time, so while the large work
+ * looks too slow, both are rerun a few times and the fastest runs count.
+ */
 async function compare(options: GrowthOptions, size: number, isThorough: boolean): Promise<readonly [Cost, Cost]> {
   const { cpuMs = processCpuMs } = options;
   const run = async (work: Work, best?: Cost): Promise<Cost> => {
@@ -75,7 +95,7 @@ async function compare(options: GrowthOptions, size: number, isThorough: boolean
   const [smallWork, largeWork] = [await options.prepare(size), await options.prepare(factor * size)];
   let small = await run(smallWork);
   let large = await run(largeWork);
-  // By now the code is compiled, which would have made the small work look slow.
+  // Run the small work again, because its first run included JIT compilation and so looked too slow.
   small = await run(smallWork, small);
   for (let runs = 1; runs < (isThorough ? runsMax : 2) && exceeds(small, large, suspectGrowth); runs++) {
     large = await run(largeWork, large);

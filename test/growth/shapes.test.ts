@@ -1,3 +1,7 @@
+/**
+ * Tests the generator of large objects that the growth tests use. In particular, it checks that every list and map of
+ * the API can be grown with valid items.
+ */
 import { builtinKinds, kinds, pods } from '@flotilla/api';
 import { sampled } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
@@ -5,7 +9,10 @@ import { findCollections } from './collections.ts';
 import { admitObject, growObject } from './grow-object.ts';
 import { generateShapes, largestValidSize } from './shapes.ts';
 
-/** Collections for which the generator has no three valid items, by `Kind path`. They still grow with invalid and duplicate items. */
+/**
+ * The collections for which the generator cannot produce three valid items. Each key is a reason, and each pattern
+ * matches `Kind path`. These collections are still grown with invalid and duplicate items.
+ */
 const neverValid: Readonly<Record<string, RegExp>> = {
   'the field is forbidden at that place':
     /emplate\.spec\.ephemeralContainers|ephemeralContainers\[\]\.(?:ports|res|\w+Probe|lifecycle)|ephemeralContainerStatuses\[\]\.allocatedResourcesStatus|volumeClaimTemplate\.metadata|^ResourceClaimTemplate spec\.metadata|spec\.resources\.claims|jobTemplate\.spec\.selector|^Role .*nonResourceURLs|inlineVolumeSpec\.(?!csi|accessModes|mountOptions)|\.(?:patternProperties|dependencies|definitions)$/u,
@@ -15,7 +22,7 @@ const neverValid: Readonly<Record<string, RegExp>> = {
     /spec\.resources\.(?:limits|requests)$|list-map-keys$|^ResourceSlice spec\.devices\[\]\.nodeSelector/u,
 };
 
-t.test('each list and map grows with valid items, unless the API allows none', (t) => {
+t.test('generateShapes can grow every list and map with valid items, except those listed in neverValid', (t) => {
   let [all, valid] = [0, 0];
   for (const kind of sampled(kinds, 9)) {
     const grown = new Set(
@@ -31,7 +38,7 @@ t.test('each list and map grows with valid items, unless the API allows none', (
   t.end();
 });
 
-t.test('mounts grow with the volumes that they name', (t) => {
+t.test('growObject gives each grown container a volumeMount that refers to one of the grown volumes', (t) => {
   const parts = [{ path: 'spec.volumes' }, { path: 'spec.containers[].volumeMounts', along: 'spec.containers' }];
   const { object, errors } = admitObject(pods, growObject({ kind: pods, name: '', parts, items: 'valid' }, 2));
   t.same(errors, []);
@@ -44,7 +51,7 @@ t.test('mounts grow with the volumes that they name', (t) => {
   t.end();
 });
 
-t.test('invalid and duplicate items are rejected', (t) => {
+t.test("growObject's invalid, duplicate and long-named items each cause a validation error", (t) => {
   for (const items of ['invalid', 'duplicate', 'long-names'] as const) {
     const object = growObject({ kind: pods, name: '', parts: [{ path: 'spec.containers' }], items }, 20);
     t.ok(admitObject(pods, object).errors.length >= 19, items);
@@ -52,7 +59,7 @@ t.test('invalid and duplicate items are rejected', (t) => {
   t.end();
 });
 
-t.test('the maximum size of a list is found', (t) => {
+t.test('largestValidSize halves the size until a list is within its maximum length', (t) => {
   const kind = builtinKinds.byType({ apiVersion: 'discovery.k8s.io/v1', kind: 'EndpointSlice' }) ?? pods;
   t.equal(largestValidSize({ kind, name: '', parts: [{ path: 'endpoints' }], items: 'valid' }, 1_600), 800);
   t.end();

@@ -1,11 +1,14 @@
 /**
- * The ways in which the objects of a kind can be large. For each list or map there are shapes in which it grows:
+ * Generates "shapes": the different ways in which an object of a kind can be large. Each list or map is grown in three
+ * layouts:
  *
- * - **alone**, with the collections that its items refer to: N mounts and N volumes;
- * - **along** each collection around it: N containers, each with a variable of its own;
- * - **with its siblings** and the collections around them: N containers, of which the first has N variables, N mounts and N ports.
+ * - **alone**, together with any collections that its items refer to: N mounts and N volumes;
+ * - **along** each enclosing collection: N containers, each with one environment variable;
+ * - **with its siblings** and their enclosing collections: N containers, of which the first has N variables, N mounts
+ *   and N ports.
  *
- * In one more shape everything grows together. Work on each pair of items of two collections shows in the last two.
+ * One more shape grows all collections **together**. The last two layouts expose work on every pair of items from two
+ * collections.
  */
 import type { Kind } from '@flotilla/api';
 import { type Collection, enclosingPaths, findCollections } from './collections.ts';
@@ -16,20 +19,20 @@ type Layout = 'alone' | 'along' | 'siblings' | 'together';
 
 export interface GeneratedShape extends Shape {
   readonly layout: Layout;
-  /** The collection that the shape is about; the first one if there are several. */
+  /** The collection that the shape grows. If it grows several, this is the first. */
   readonly collection: Collection;
 }
 
 interface ShapeOptions {
-  /** Default: `valid`. */
+  /** The kind of items to fill the collections with. Default: `valid`. */
   readonly items?: Items;
-  /** As in `growObject`. */
+  /** A valid object to start from. Default: a small object of the kind. */
   readonly base?: object;
 }
 
 /**
- * Returns the shapes of a kind. Those with `valid` items are accepted at the size 3, so collections that exclude each other don't grow
- * together. Some collections have a maximum size: `largestValidSize` finds it.
+ * Returns all shapes of a kind. Shapes with `valid` items are guaranteed to pass validation at size 3, so mutually
+ * exclusive collections are never grown together. Some collections have a maximum size, which `largestValidSize` finds.
  */
 export function generateShapes(kind: Kind, { items = 'valid', base }: ShapeOptions = {}): readonly GeneratedShape[] {
   const collections = findCollections(kind).filter(({ type }) => items !== 'duplicate' || type === 'list');
@@ -37,7 +40,8 @@ export function generateShapes(kind: Kind, { items = 'valid', base }: ShapeOptio
   const expand = (part: GrownPart): readonly GrownPart[] => withCompanions(part, paths);
   const isAccepted = (parts: readonly GrownPart[], size: number): boolean =>
     items !== 'valid' || isValidAt({ kind, name: '', parts, items }, size, base);
-  // Finding the collections that can grow together is costly, and most callers take a sample.
+  // `parts` is computed lazily, because finding the collections that can grow together is slow, and most callers use
+  // only a sample of the shapes.
   const shape = (
     layout: Layout,
     collection: Collection,
@@ -57,7 +61,7 @@ export function generateShapes(kind: Kind, { items = 'valid', base }: ShapeOptio
       },
     };
   };
-  // A collection with a maximum size would keep all the others small.
+  // Only unbounded collections are grown together, because one with a maximum size would keep all the others small.
   const unbounded = collections.filter(({ path }) => isAccepted(expand({ path }), boundedBelow));
   const combined = (members: readonly string[]): readonly GrownPart[] =>
     members.reduce<readonly GrownPart[]>((parts, path) => {
@@ -88,7 +92,7 @@ export function generateShapes(kind: Kind, { items = 'valid', base }: ShapeOptio
   return [...single.filter(({ parts }) => isAccepted(parts, 3)), ...families, ...together];
 }
 
-/** Collections that may have this many items count as unbounded. Few limits are larger. */
+/** A collection that passes validation with this many items counts as unbounded. Few of the API's limits are higher. */
 const boundedBelow = 65;
 
 function parentPath(path: string): string {

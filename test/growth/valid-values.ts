@@ -1,8 +1,10 @@
 /**
- * What the schemas don't say about valid values: formats, unique keys, and fields that depend on each other. A place without a row here
- * gets a plain value, and a struct its required fields. `shapes.test.ts` fails for a collection that needs a row and has none.
+ * Tables of valid values for the shape generator. They supply what the schemas do not express: formats, unique keys,
+ * and fields that depend on each other. A field without a row here gets a plain value, and a struct gets its required
+ * fields. `shapes.test.ts` fails if a collection needs a row and has none.
  *
- * Values are numbered, and equal numbers belong together: mount 7 names volume 7, and label key 7 is `k7` in every map and list.
+ * Each value is generated from an index, and values with the same index match: mount 7 refers to volume 7, and label
+ * key 7 is `k7` in every map and list.
  */
 import type { JsonObject } from '@flotilla/base';
 
@@ -45,7 +47,10 @@ const variableSources: readonly Row<JsonObject>[] = [
   (i) => ({ valueFrom: { secretKeyRef: { name: 'v0', key: `k${i}`, optional: true } } }),
 ];
 
-/** Valid structs, by the name of their type. Fields that a row leaves out and the schema requires are added. */
+/**
+ * Functions that build a valid struct for an index, by the name of the struct's type. The generator adds any required
+ * fields that a row omits.
+ */
 export const structs: Readonly<Record<string, Row<JsonObject>>> = {
   OwnerReference: (i) => ({ apiVersion: 'v1', kind: 'ConfigMap', name: `v${i}`, uid: `u${i}` }),
   ManagedFieldsEntry: (i) => ({
@@ -175,7 +180,10 @@ export const structs: Readonly<Record<string, Row<JsonObject>>> = {
   DeviceTaint: (i) => ({ key: `k${i}`, effect: 'NoSchedule' }),
 };
 
-/** Valid items, by the field of their list or map. These rows come before those of `structs`. */
+/**
+ * Functions that build a valid item of a list or map, by a pattern of the collection's field. These rows take
+ * precedence over those in `structs`.
+ */
 export const items: readonly (readonly [field: RegExp, row: Row])[] = [
   [/^PodSpec\.initContainers$/u, container('i')],
   [/^PodSpec\.ephemeralContainers$/u, container('e')],
@@ -198,7 +206,7 @@ export const items: readonly (readonly [field: RegExp, row: Row])[] = [
   [/\.volumeLifecycleModes$/u, () => 'Persistent'],
   [/^(?:Non)?ResourcePolicyRule\.verbs$/u, () => 'get'],
   [/^PolicyRulesWithSubjects\.subjects$/u, (i) => ({ kind: 'User', user: named(i) })],
-  // The structs of the add-ons' kinds have no names.
+  // The following patterns start with a dot because the structs of the add-ons' kinds have no type names.
   [/^\.mounts$/u, (i) => ({ type: 'volume', target: `/v${i}`, ...(i % 2 === 0 && { source: `v${i}` }) })],
   [/^\.files$/u, (i) => ({ kind: 'ConfigMap', name: 'v0', key: `k${i}`, target: `/file/v${i}` })],
   [/^\.(?:networks|recommenders)$/u, named],
@@ -219,7 +227,10 @@ export const items: readonly (readonly [field: RegExp, row: Row])[] = [
 const noHostPath = { hostPath: null };
 const otherMetric = (type: string) => ({ type, pods: null });
 
-/** Fields that a struct needs once it has a certain field, by that field. Each row is a merge patch. */
+/**
+ * Additional changes that a struct needs in order to stay valid once a certain field is set. Each row has a pattern of
+ * that field, and a merge patch for the struct.
+ */
 export const besides: readonly (readonly [field: RegExp, others: Readonly<Record<string, unknown>>])[] = [
   [/^PersistentVolumeSpec\.(?:rbd|iscsi|cephfs|fc|flexVolume|csi)$/u, noHostPath],
   [/^FCVolumeSource\.targetWWNs$/u, { lun: 1 }],
@@ -247,8 +258,9 @@ export const besides: readonly (readonly [field: RegExp, others: Readonly<Record
 ];
 
 /**
- * Collections that the items of another one refer to, and that must grow with it. Each row rewrites the path of that other one. A path that
- * ends in a struct gives that struct to each item of the list around it.
+ * Collections that must grow together with another collection, because its items refer to them. Each row is a pattern
+ * and a replacement that turn the path of the referring collection into the path of its companion. If the resulting
+ * path ends in a struct, each item of the enclosing list gets that struct.
  */
 export const companions: readonly (readonly [path: RegExp, companion: string])[] = [
   [/^(.*spec)\.\w+\[\]\.volumeMounts$/u, '$1.volumes'],

@@ -1,4 +1,7 @@
-/** The parts that depend on the architecture, under an arm64 kernel: the sandbox with its system call numbers and seccomp filter, and LevelDB. */
+/**
+ * Tests the architecture-dependent parts of Flotilla in an emulated arm64 virtual machine: the sandbox runtime with its
+ * system call numbers and seccomp filter, and LevelDB.
+ */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
@@ -13,7 +16,10 @@ import { programPath, skipWithout } from '../tools/programs.ts';
 import { guestNodeName, serveImage, startDaemon, startGuestNode } from './guest-node.ts';
 import { type Guest, bootGuest, guestAddress, guestsUnsupported, shellWords } from './guest.ts';
 
-/** The probing image, made of the programs of the guest's root. */
+/**
+ * Returns the recipe of the image that inspects its own container (`probingImage`), built from the arm64 programs in
+ * the guest's root file system.
+ */
 function arm64Image(): ImageRecipe {
   const libraries = ['libc.so.6', 'libm.so.6', 'libcrypt.so.1'].map((name) => `lib/aarch64-linux-gnu/${name}`);
   const files = ['bin/busybox', 'usr/bin/perl', 'lib/ld-linux-aarch64.so.1', ...libraries].map((name) => ({
@@ -25,11 +31,17 @@ function arm64Image(): ImageRecipe {
   return { ...probingImage([...files, ...links]), architecture: 'arm64' };
 }
 
-/** System calls by their numbers on arm64. On x64, each of these numbers gets the opposite verdict. */
+/**
+ * System calls that the seccomp filter must deny or allow, with their arm64 numbers. On x64 each of these numbers gets
+ * the opposite verdict, so a filter for the wrong architecture fails the test.
+ */
 const deniedCalls = { umount2: 39, mount: 40, pivot_root: 41, unshare: 97, init_module: 105, add_key: 217 };
 const allowedCalls = { getpgid: 155, getrusage: 165, umask: 166, prctl: 167, gettimeofday: 169 };
 
-/** Without TLS a member listens only on the loopback, so a relay in the guest leads from this port to its default one. */
+/**
+ * The guest port on which a relay forwards to the store member's default port. The relay is needed because a member
+ * without TLS listens only on loopback.
+ */
 const relayPort = 12_379;
 const storeUrl = `http://${guestAddress}:${relayPort}`;
 const etcdctl = (...args: string[]): Promise<Output> =>
@@ -54,37 +66,46 @@ const skip =
   skipWithout('debian-root-arm64') ||
   skipWithout('node-arm64');
 
-await t.test('a guest with an arm64 kernel', { skip }, async (t) => {
-  const guest = await bootGuest(t, 'arm64');
-  await guest.run(`/guest/busybox nc -ll -p ${relayPort} -e /guest/busybox nc 127.0.0.1 2379 &> /dev/null &`);
+await t.test(
+  'the sandbox runtime and the store work in a virtual machine with an arm64 kernel',
+  { skip },
+  async (t) => {
+    const guest = await bootGuest(t, 'arm64');
+    await guest.run(`/guest/busybox nc -ll -p ${relayPort} -e /guest/busybox nc 127.0.0.1 2379 &> /dev/null &`);
 
-  await t.test('a pod runs from an arm64 image in the sandbox, behind the seccomp filter', async (t) => {
-    const image = await serveImage(t, guest, arm64Image());
-    const cluster = await startGuestNode(t, guest, { flags: { runtime: 'sandbox', 'pod-cidr': '10.244.0.0/24' } });
-    const architecture = String.raw`jsonpath={.status.nodeInfo.architecture} {.metadata.labels.kubernetes\.io/arch}`;
-    t.equal(await kubectlOutput(cluster, 'get', 'node', guestNodeName, '-o', architecture), 'arm64 arm64');
-    const found = await observeOnePod(cluster, image, { memory: '64Mi' });
-    t.equal(await kubectlOutput(cluster, 'exec', 'default', '--', 'busybox', 'uname', '-m'), 'aarch64\n');
-    for (const process of ['main', 'hook', 'probe', 'exec']) {
-      const read = (key: string): string | undefined => found.get(`default ${process} ${key}`);
-      const denied = Object.entries({ ...deniedCalls, ...allowedCalls }).filter(([, call]) => read(`syscall:${call}`));
-      t.same(Object.fromEntries(denied), deniedCalls, `${process}: the filter has the numbers of arm64`);
-      t.same(
-        ['mount:/', 'status:Seccomp', 'status:CapEff', 'user-namespace', 'cgroup:memory.max'].map(read),
-        ['overlay', '2', '00000000a80425fb', 'Operation not permitted', '67108864'],
-        `${process}: it has the image's root, the default capabilities and the pod's limit`,
-      );
-    }
-  });
+    await t.test(
+      'a pod from an arm64 image runs in the sandbox, and the seccomp filter uses arm64 system call numbers',
+      async (t) => {
+        const image = await serveImage(t, guest, arm64Image());
+        const cluster = await startGuestNode(t, guest, { flags: { runtime: 'sandbox', 'pod-cidr': '10.244.0.0/24' } });
+        const architecture = String.raw`jsonpath={.status.nodeInfo.architecture} {.metadata.labels.kubernetes\.io/arch}`;
+        t.equal(await kubectlOutput(cluster, 'get', 'node', guestNodeName, '-o', architecture), 'arm64 arm64');
+        const found = await observeOnePod(cluster, image, { memory: '64Mi' });
+        t.equal(await kubectlOutput(cluster, 'exec', 'default', '--', 'busybox', 'uname', '-m'), 'aarch64\n');
+        for (const process of ['main', 'hook', 'probe', 'exec']) {
+          const read = (key: string): string | undefined => found.get(`default ${process} ${key}`);
+          const denied = Object.entries({ ...deniedCalls, ...allowedCalls }).filter(([, call]) =>
+            read(`syscall:${call}`),
+          );
+          t.same(Object.fromEntries(denied), deniedCalls, `${process}: the filter has the numbers of arm64`);
+          t.same(
+            ['mount:/', 'status:Seccomp', 'status:CapEff', 'user-namespace', 'cgroup:memory.max'].map(read),
+            ['overlay', '2', '00000000a80425fb', 'Operation not permitted', '67108864'],
+            `${process}: it has the image's root, the default capabilities and the pod's limit`,
+          );
+        }
+      },
+    );
 
-  await t.test('a member of the store loads LevelDB for arm64, and accepts a write', async (t) => {
-    await startMember(t, guest);
-    t.match(await guest.run('cat /proc/$(< /run/member.pid)/maps'), /prebuilds\/linux-arm64\/.*\.node$/m);
-    t.match(await etcdctl('put', 'architecture', 'arm64'), { code: 0 });
-  });
+    await t.test('a store member loads the arm64 build of LevelDB, and accepts a write', async (t) => {
+      await startMember(t, guest);
+      t.match(await guest.run('cat /proc/$(< /run/member.pid)/maps'), /prebuilds\/linux-arm64\/.*\.node$/m);
+      t.match(await etcdctl('put', 'architecture', 'arm64'), { code: 0 });
+    });
 
-  await t.test('the member still has that write after a restart', async (t) => {
-    await startMember(t, guest);
-    t.equal((await etcdctl('get', 'architecture', '--print-value-only')).stdout, 'arm64\n');
-  });
-});
+    await t.test('a store member on arm64 keeps its data across a restart', async (t) => {
+      await startMember(t, guest);
+      t.equal((await etcdctl('get', 'architecture', '--print-value-only')).stdout, 'arm64\n');
+    });
+  },
+);

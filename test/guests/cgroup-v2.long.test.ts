@@ -1,4 +1,7 @@
-/** The limits and the comparison of the two runtimes under Debian's kernel, whose controllers are on cgroup v2. CI's are on v1. */
+/**
+ * Tests resource limits, and compares the sandbox runtime with containerd, in a virtual machine with cgroup v2. The
+ * virtual machine is needed because CI's kernel has its controllers on cgroup v1.
+ */
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import { withContainerd } from '@flotilla/runtime/test/support/containerd-bench';
 import t from 'tap';
@@ -15,7 +18,10 @@ import { checkLimits, podMaxPids } from './limits.ts';
 const limited = { 'pod-max-pids': podMaxPids };
 const sandbox = { ...limited, runtime: 'sandbox', 'pod-cidr': '10.244.0.0/24' };
 
-/** Only `flotilla up` connects the pods of an ordinary user to the outside, and the guest runs a kubelet alone. */
+/**
+ * Removes the observations that depend on outbound network access. Rootless pods get that access only from
+ * `flotilla up`, and the guest runs a standalone kubelet.
+ */
 function withoutEgress(found: Observations): Observations {
   return new Map([...found].filter(([key]) => !/ (resolve:db.*|connect:(open|closed|unroutable))$/.test(key)));
 }
@@ -28,40 +34,43 @@ const skip =
   skipWithout('debian-qemu') ||
   skipWithout('debian-kernel-amd64');
 
-await t.test('pods in a guest with cgroup v2', { skip }, async (t) => {
+await t.test('pods behave correctly on both runtimes in a virtual machine with cgroup v2', { skip }, async (t) => {
   const guest = await bootGuest(t, 'amd64');
   t.match(await guest.run('cat /sys/fs/cgroup/cgroup.controllers'), /\bcpu .*memory .*pids/);
   await openOutside(t);
-  // Without the rate limit, each packet to an unreachable address gets its ICMP error.
+  // Turn off the ICMP rate limit, so that every packet to an unreachable address gets its ICMP error.
   await guest.run(`ip route add ${outsideAddress} via ${hostAddress}; echo 0 > /proc/sys/net/ipv4/icmp_ratemask`);
   const image = await serveImage(t, guest, probingImage());
   const conditions = [...containerdConditions(), 'systemd'];
   let containerd: Observations = new Map();
 
-  await t.test('containerd', async (t) => {
+  await t.test('containerd enforces pod limits on cgroup v2', async (t) => {
     const runtime = await startGuestContainerd(t, guest);
     const cluster = await startGuestNode(t, guest, { flags: { ...runtime, ...kubernetesDefaults, ...limited } });
     await checkLimits(t, cluster, image);
-    await t.test('the image observes its container', async (t) => {
+    await t.test('the probing image reports the expected reference observations under containerd', async (t) => {
       containerd = await observe(cluster, image, { oneByOne: true });
       checkReference(t, containerd);
     });
   });
 
-  await t.test('the sandbox of root', async (t) => {
+  await t.test('the sandbox runtime, run as root, enforces pod limits on cgroup v2', async (t) => {
     const cluster = await startGuestNode(t, guest, { flags: sandbox });
     await checkLimits(t, cluster, image);
-    await t.test('it differs from containerd as listed', async (t) => {
+    await t.test('the sandbox runtime of root differs from containerd only in the documented ways', async (t) => {
       compare(t, { containerd, sandbox: await observe(cluster, image, { oneByOne: true }) }, conditions);
     });
   });
 
-  await t.test('the sandbox of an ordinary user without a cgroup differs from containerd as listed', async (t) => {
-    const cluster = await startGuestNode(t, guest, { flags: { runtime: 'sandbox' }, user: 'nobody' });
-    const found = {
-      containerd: withoutEgress(containerd),
-      sandbox: withoutEgress(await observe(cluster, image, { oneByOne: true })),
-    };
-    compare(t, found, [...conditions, 'rootless', 'rootless v2']);
-  });
+  await t.test(
+    'the rootless sandbox runtime without a cgroup differs from containerd only in the documented ways',
+    async (t) => {
+      const cluster = await startGuestNode(t, guest, { flags: { runtime: 'sandbox' }, user: 'nobody' });
+      const found = {
+        containerd: withoutEgress(containerd),
+        sandbox: withoutEgress(await observe(cluster, image, { oneByOne: true })),
+      };
+      compare(t, found, [...conditions, 'rootless', 'rootless v2']);
+    },
+  );
 });

@@ -1,4 +1,7 @@
-/** A cluster whose pods run in a guest. Only a kubelet and its runtime run there; the control plane runs on this machine, at full speed. */
+/**
+ * Starts a cluster whose pods run in a virtual machine (the guest). Only a kubelet and its runtime run in the guest.
+ * The control plane runs on this machine, where it is not slowed by emulation.
+ */
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -28,17 +31,20 @@ import { type Guest, guestAddress, shellWords } from './guest.ts';
 
 export const guestNodeName = 'guest';
 
-/** A kubelet that lives for minutes does not earn back what V8's optimizing compilers cost under emulation. */
+/**
+ * Node.js flags that turn off V8's optimizing compilers. Under emulation, they cost more time than they save for a
+ * kubelet that runs only for minutes.
+ */
 const withoutOptimizers = ['--no-opt', '--no-maglev'];
 
 interface GuestNodeOptions {
-  /** The kubelet's flags, without their dashes. */
+  /** Additional kubelet flags, by name without the leading dashes. */
   readonly flags: object;
   /** The user who runs the kubelet. Default: root. */
   readonly user?: 'nobody';
 }
 
-/** Starts a cluster, and a kubelet in the guest as its only schedulable node. Both end with the test. */
+/** Starts a cluster, and a kubelet in the guest as its only schedulable node. Both are stopped when the test ends. */
 export async function startGuestNode(t: Teardown, guest: Guest, { flags, user }: GuestNodeOptions): Promise<Cluster> {
   const cluster = await startCluster(t, { ...smallCluster, ...longTimeouts });
   await kubectlOutput(cluster, 'cordon', 'node-1');
@@ -74,7 +80,10 @@ export async function startGuestNode(t: Teardown, guest: Guest, { flags, user }:
   return cluster;
 }
 
-/** Waits until the first container of a pod has ended, and returns its reason and exit code. */
+/**
+ * Waits until the first container of the pod that matches `selector` has terminated. Returns the reason and exit code,
+ * such as `OOMKilled 137`.
+ */
 export async function untilTerminated(cluster: Cluster, selector: string): Promise<string> {
   let ending = '';
   await pollApi(`the pod with ${selector} has ended`, async () => {
@@ -95,7 +104,10 @@ export async function serveImage(t: Test, guest: Guest, recipe: ImageRecipe): Pr
   return image;
 }
 
-/** The API server verifies that a kubelet's certificate has the node's address. */
+/**
+ * Issues a serving certificate for the guest's kubelet from the cluster's CA, and returns the file paths. It must
+ * contain the node's address, because the API server verifies that.
+ */
 function issueServingCertificate({ state }: Cluster): { readonly certificate: string; readonly key: string } {
   const inPki = (name: string): string => join(state, 'pki', name);
   const [certificate, key] = [inPki('guest.crt'), inPki('guest.key')];
@@ -115,7 +127,7 @@ export async function startGuestContainerd(t: Teardown, guest: Guest): Promise<o
   t.teardown(() => rmSync(directory, { recursive: true }));
   const { archive, configFile, socket } = await prepareContainerd(directory, { systemdCgroup: false });
   await guest.copyIn(directory);
-  // The shims log each start, whatever containerd's level is.
+  // Filter out info-level lines, because the shims log every container start regardless of containerd's log level.
   const script = `exec ${shellWords(['containerd', '--config', configFile])} &> >(grep --line-buffered -v level=info)`;
   const checkContainerd = startDaemon(t, guest, 'containerd', script);
   const ctr = shellWords(['ctr', '--address', socket, '--namespace', 'k8s.io', 'images', 'import', archive]);
@@ -128,8 +140,9 @@ export async function startGuestContainerd(t: Teardown, guest: Guest): Promise<o
 }
 
 /**
- * Starts a script that ends with an `exec`, passes its output on to the standard error, and stops it with the test.
- * @returns a function that throws if the daemon has ended
+ * Starts a daemon in the guest, copies its output to this process's stderr, and stops it when the test ends. `script`
+ * must end with an `exec` of the daemon.
+ * @returns a function that throws if the daemon has exited
  */
 export function startDaemon(t: Teardown, guest: Guest, name: string, script: string): () => void {
   const daemon = guest.start(`echo $BASHPID > /run/${name}.pid\n${script}`, (text) => process.stderr.write(text));

@@ -1,11 +1,14 @@
 /**
- * A virtual machine in QEMU with Debian's kernel and systemd, for what the kernel of CI lacks: the controllers of cgroup v2, SCTP and arm64.
+ * Boots a QEMU virtual machine (a guest) with Debian's kernel and systemd. Tests use it for features that CI's kernel
+ * lacks: cgroup v2 controllers, SCTP and arm64.
  *
- * The amd64 guest sees the files of this machine as its root, so it has the same containerd, runc and Perl. The arm64 guest has a small
- * root of its own. Both can read the repository, and their changes end with them. Without KVM, Node runs about 30 times slower in a guest,
- * so a test keeps outside whatever does not depend on the kernel.
+ * The amd64 guest uses this machine's file system as its root, so it has the same containerd, runc and Perl. The arm64
+ * guest has its own small root. Both can read the repository, and all their changes are discarded when they stop.
+ * Without KVM, Node.js runs about 30 times slower in a guest, so tests run everything that does not depend on the
+ * kernel outside the guest.
  *
- * A guest's shell asks for no password, so a guest boots only in a network namespace that has no route to another machine.
+ * The guest's root shell requires no password. For that reason, a guest boots only in a network namespace that has no
+ * route to other machines.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -21,18 +24,21 @@ import { programPath } from '../tools/programs.ts';
 
 type Architecture = 'amd64' | 'arm64';
 
-/** The guest's connections to this address arrive at the test's loopback. */
+/** The address at which the guest reaches this machine. Connections to it arrive at the test's loopback interface. */
 export const hostAddress = '198.18.0.1';
 export const guestAddress = '198.18.0.2';
 const shellPort = 2222;
 
-/** An emulated kubelet on a busy machine can take minutes for a few pods. */
+/**
+ * The timeout of `until` in tests with a guest, in milliseconds. On a busy machine, an emulated kubelet can take
+ * minutes to start a few pods.
+ */
 const maxWaitMs = 20 * 60_000;
 
 interface GuestCommand {
-  /** Resolves to the exit status, and rejects if the guest ends first. */
+  /** Resolves to the command's exit status. Rejects if the guest stops first. */
   readonly exited: Promise<number>;
-  /** The standard output and error so far. */
+  /** Returns the command's combined stdout and stderr so far. */
   output(): string;
 }
 
@@ -79,8 +85,10 @@ function describeMachine(architecture: Architecture) {
 }
 
 /**
- * Boots a guest with one CPU, which ends with the test. A process can boot only one, and its `until` then waits longer.
- * @throws if the network namespace has a route, or with the console's text if the guest does not boot
+ * Boots a guest with one CPU, which is stopped when the test ends. A process can boot only one guest. This also extends
+ * the timeout of all later `until` calls in the process.
+ * @throws Error if the network namespace has a route, or if the guest fails to boot. In the second case the message
+ *   contains the console output.
  */
 export async function bootGuest(t: Teardown, architecture: Architecture): Promise<Guest> {
   if (readFileSync('/proc/net/route', 'utf8').trim().includes('\n'))
@@ -125,7 +133,11 @@ export async function bootGuest(t: Teardown, architecture: Architecture): Promis
   return connectToGuest(node, ended.signal);
 }
 
-/** @param ended aborts when QEMU has ended, which closes no connection */
+/**
+ * Returns the `Guest` handle for a virtual machine that has booted.
+ * @param ended a signal that aborts when QEMU exits. It is needed because the exit does not close the TCP connections
+ *   to the guest.
+ */
 function connectToGuest(node: string, ended: AbortSignal): Guest {
   const start: Guest['start'] = (script, onOutput) => startScript(script, ended, onOutput);
   const run: Guest['run'] = async (script) => {
@@ -148,7 +160,11 @@ function connectToGuest(node: string, ended: AbortSignal): Guest {
   };
 }
 
-/** The exit status follows the script's output, after a NUL. A process that the script has left behind may keep the connection open. */
+/**
+ * Sends a script to the guest's shell. The shell prints a NUL and the exit status after the script's output. This
+ * marker is used instead of the end of the connection, because a background process of the script may keep the
+ * connection open.
+ */
 function startScript(script: string, ended: AbortSignal, onOutput?: (text: string) => void): GuestCommand {
   const socket = connect({ host: guestAddress, port: shellPort, signal: ended }).setEncoding('utf8');
   socket.write(`(\n${script}\n) < /dev/null 2>&1; printf '\\0%d\\n' $?; exit\n`);

@@ -1,10 +1,13 @@
-/** Pods that run into their limits on cgroup v2, and what must happen to them on every runtime. */
+/**
+ * Tests of pods that exceed their memory, CPU and process limits on cgroup v2. Every runtime must behave in the same
+ * way.
+ */
 import type { Test } from 'tap';
 import type { Cluster } from '../e2e/support/cluster.ts';
 import { apply, kubectlOutput } from '../e2e/support/objects.ts';
 import { untilTerminated } from './guest-node.ts';
 
-/** The kubelet's `--pod-max-pids` that {@link checkLimits} expects. */
+/** The value that the kubelet's `--pod-max-pids` must have for {@link checkLimits}. */
 export const podMaxPids = 100;
 
 interface LimitCase {
@@ -12,7 +15,7 @@ interface LimitCase {
   readonly limits: object;
   readonly command: readonly string[];
   readonly log: RegExp;
-  /** The container's reason and exit code. */
+  /** The expected termination reason and exit code of the container, such as `OOMKilled 137`. */
   readonly ending: string;
 }
 
@@ -20,10 +23,10 @@ const forkUntilRefused = `my $count = 0;
   while ($count < ${2 * podMaxPids} && defined(my $pid = fork)) { $pid or sleep, exit; $count++ }
   print "$count children: $!\\n"`;
 
-/** Container → its case. */
+/** The test cases, by the name of the pod and container that each one runs. */
 const cases: Readonly<Record<string, LimitCase>> = {
   memory: {
-    title: 'one process that exceeds the memory limit ends the whole container as OOMKilled',
+    title: 'when one process exceeds the memory limit, the whole container is terminated as OOMKilled',
     limits: { memory: '32Mi' },
     command: [
       'sh',
@@ -51,13 +54,16 @@ const cases: Readonly<Record<string, LimitCase>> = {
     title: 'fork fails when the pod has reached its limit on processes',
     limits: {},
     command: ['perl', '-e', forkUntilRefused],
-    // The runtime's own processes in the pod count too.
+    // The count is slightly below 100, because the runtime's own processes in the pod count toward the limit.
     log: /^9\d children: Resource temporarily unavailable\n$/,
     ending: 'Completed 0',
   },
 };
 
-/** @param image has busybox and Perl */
+/**
+ * Runs a pod for each limit case, and checks its log and how it terminates.
+ * @param image an image that contains BusyBox and Perl
+ */
 export async function checkLimits(t: Test, cluster: Cluster, image: string): Promise<void> {
   for (const [name, { title, limits, command, log, ending }] of Object.entries(cases)) {
     await t.test(title, async (t) => {

@@ -1,7 +1,6 @@
 /**
- * Runs a command as root in an amd64 guest (`guest.ts`), in the repository's directory, and exits with its status:
- *
- *     unshare --net node dist-test/guests/main.js COMMAND…
+ * A command-line tool that runs a command as root in an amd64 virtual machine (see `guest.ts`), in the repository's
+ * directory, and exits with the command's status. Usage: `unshare --net node dist-test/guests/main.js COMMAND…`
  */
 import { execFileSync } from 'node:child_process';
 import { dirname, join } from 'node:path';

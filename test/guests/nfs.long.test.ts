@@ -1,4 +1,7 @@
-/** NFS volumes with Linux's client and server and Debian's `mount.nfs`, on both runtimes. CI's kernel has no NFS. */
+/**
+ * Tests NFS volumes on both runtimes, using the Linux NFS client and server and Debian's `mount.nfs`. It runs in a
+ * virtual machine, because CI's kernel has no NFS support.
+ */
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import { busyboxEntries } from '@flotilla/oci/test/support/image-bench';
 import { withContainerd } from '@flotilla/runtime/test/support/containerd-bench';
@@ -11,7 +14,10 @@ import { programPath, skipWithout } from '../tools/programs.ts';
 import { serveImage, startGuestContainerd, startGuestNode, untilTerminated } from './guest-node.ts';
 import { type Guest, bootGuest, guestAddress, guestsUnsupported, shellWords } from './guest.ts';
 
-/** The directory of the guest that clients see as `/`. An overlay, such as the guest's root, can't be exported. */
+/**
+ * The directory in the guest that the NFS server exports as `/`. It is on /tmp because an overlay file system, such as
+ * the guest's root, cannot be exported.
+ */
 const exported = '/tmp/exported';
 
 /** Puts Debian's NFS programs on the guest's PATH, and serves NFS 4, which needs no rpcbind. */
@@ -33,7 +39,7 @@ async function startNfsServer(guest: Guest): Promise<void> {
     rpc.nfsd --no-nfs-version 3 --grace-time 10 2`);
 }
 
-/** A PersistentVolume with mount options, and its claim `share`. */
+/** Returns the manifests of an NFS PersistentVolume with mount options, and of the claim `share` that binds it. */
 function claimedVolume(nfs: object): readonly object[] {
   const [storage, common] = [{ storage: '1Gi' }, { accessModes: ['ReadWriteMany'], storageClassName: '' }];
   const named = { apiVersion: 'v1', metadata: { name: 'share' } };
@@ -53,7 +59,10 @@ interface Scene {
   readonly image: string;
 }
 
-/** One pod writes a file through an inline volume, and reads it through a read-only claim of the same export. */
+/**
+ * Runs a pod that writes a file through an inline NFS volume, and reads it back through a read-only claim of the same
+ * export. Then checks that deleting the pod unmounts both.
+ */
 async function checkVolumes(t: Test, { guest, cluster, image }: Scene): Promise<void> {
   await guest.run(`rm -rf ${exported}/data; mkdir ${exported}/data`);
   const nfs = { server: guestAddress, path: '/data' };
@@ -89,17 +98,17 @@ const skip =
   skipWithout('debian-kernel-amd64') ||
   skipWithout('debian-nfs');
 
-await t.test('NFS volumes in a guest', { skip }, async (t) => {
+await t.test('NFS volumes work on both runtimes in a virtual machine', { skip }, async (t) => {
   const guest = await bootGuest(t, 'amd64');
   await startNfsServer(guest);
   const image = await serveImage(t, guest, { layers: [busyboxEntries()] });
 
-  await t.test('on containerd', async (t) => {
+  await t.test('a pod on containerd mounts inline and claimed NFS volumes', async (t) => {
     const cluster = await startGuestNode(t, guest, { flags: await startGuestContainerd(t, guest) });
     await checkVolumes(t, { guest, cluster, image });
   });
 
-  await t.test('in the sandbox', async (t) => {
+  await t.test('a pod in the sandbox runtime mounts inline and claimed NFS volumes', async (t) => {
     const cluster = await startGuestNode(t, guest, { flags: { runtime: 'sandbox', 'pod-cidr': '10.244.0.0/24' } });
     await checkVolumes(t, { guest, cluster, image });
   });

@@ -1,4 +1,4 @@
-/** One small object of each kind that is stored, as the API server takes it: what hostile requests begin with. */
+/** One small valid object of each stored kind. The fuzzer builds its hostile requests by mutating these objects. */
 
 type Json = Readonly<Record<string, unknown>>;
 
@@ -15,7 +15,7 @@ const webhook = {
   clientConfig: { service: { namespace: 'default', name: 'check' } },
   rules: [matched],
   sideEffects: 'None',
-  // No webhook listens at this address.
+  // Ignore failures of this webhook, because no server is listening for it.
   failurePolicy: 'Ignore',
   admissionReviewVersions: ['v1'],
 };

@@ -1,4 +1,6 @@
-/** Sends forged requests to the API server, and tells what was wrong with the answer. */
+/**
+ * Sends forged (fuzzed) REST and gRPC requests to the API server, and checks each response for signs of a server bug.
+ */
 import type { ClientHttp2Session } from 'node:http2';
 import { type ApiVictim, adminToken } from './target-api-server.ts';
 import type { ForgedCall } from './forge-calls.ts';
@@ -6,13 +8,16 @@ import type { ForgedRequest } from './forge-requests.ts';
 import { callRaw, framed } from './raw-calls.ts';
 
 export interface Answered {
-  /** Undefined: the connection was broken. */
+  /** The HTTP or gRPC status code, or undefined if the request ended without one. */
   readonly status: number | undefined;
   readonly text: string;
   readonly fault: string | undefined;
 }
 
-/** A server that has worked for so long on one request has stopped to serve the others, whatever the machine. */
+/**
+ * The milliseconds of server work after which a single request counts as hung. On any machine, a server that is busy
+ * for this long has stopped serving other clients.
+ */
 const endlessMs = 30_000;
 const headers = { authorization: `Bearer ${adminToken}` };
 
@@ -38,7 +43,7 @@ function sendOn(session: ClientHttp2Session, request: ForgedRequest, isEndless: 
     }, 500);
     stream.on('response', (given) => {
       status = given[':status'];
-      // The first changes are enough of a watch.
+      // Close a watch shortly after it starts. Its first events are all that the test needs.
       if (status === 200 && /watch[=/]/.test(path)) setTimeout(() => stream.close(), 20);
     });
     stream.setEncoding('latin1').on('data', (part: string) => (text += part));
@@ -51,20 +56,24 @@ function sendOn(session: ClientHttp2Session, request: ForgedRequest, isEndless: 
   });
 }
 
-/** A client that takes nothing but protobuf gets its Status in that. */
+/** Returns true if a response body is a Status object. It may be in protobuf, if the request accepted nothing else. */
 function isStatus(text: string): boolean {
   return text.startsWith('k8s\0') ? text.includes('\u0002v1\u0012\u0006Status') : text.includes('"kind":"Status"');
 }
 
 function faultOf({ method }: ForgedRequest, { status, text }: Answer): string | undefined {
   if (status === undefined) return 'no answer';
-  // Something was waited for in vain: a version that is still to come, as in Kubernetes, or the store of a busy machine.
+  // A 504 is not a bug. The server timed out waiting for a future resourceVersion, as Kubernetes does, or for the store
+  // on a busy machine.
   if (status === 504) return undefined;
   if (status >= 500) return `${status} ${text}`;
   return status >= 400 && method !== 'HEAD' && !isStatus(text) ? `${status} without a Status: ${text}` : undefined;
 }
 
-/** INTERNAL and DATA_LOSS: the server has a bug or lost something. All gRPC servers also answer INTERNAL to an unreadable message. */
+/**
+ * The gRPC status codes that indicate a server bug: INTERNAL (13) and DATA_LOSS (15). The exception is INTERNAL for a
+ * message that cannot be decoded, which every gRPC server returns.
+ */
 const bugStatuses = new Set([13, 15]);
 
 export async function call(victim: ApiVictim, { path, message, isEndless }: ForgedCall): Promise<Answered> {

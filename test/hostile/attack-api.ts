@@ -1,6 +1,7 @@
 /**
- * Attacks an API server with forged requests, and judges each answer: a 4xx comes with a Status, none is a 5xx, and none costs more than a plain
- * request does that is larger than all of them. Costs are compared in processor time, the dearest ones again, so that a busy machine is no fault.
+ * Fuzzes an API server with forged requests and checks each response. Every 4xx must carry a Status object, no response
+ * may be a 5xx, and no request may cost much more than a plain request that is larger than all forged ones. Costs are
+ * measured in CPU time, and expensive requests are measured again, so that a busy machine does not cause a failure.
  */
 import { type Kind, kinds } from '@flotilla/api';
 import { seededRandomness } from '@flotilla/base';
@@ -21,30 +22,42 @@ import type { Teardown } from './target-member.ts';
 
 export interface Attack {
   readonly seed: number;
-  /** The numbers of forged requests: `writes` and `reads` over REST, `calls` over gRPC. */
+  /**
+   * The number of forged REST writes to send. `reads` is the number of REST reads, and `calls` is the number of gRPC
+   * calls.
+   */
   readonly writes: number;
   readonly reads: number;
   readonly calls: number;
-  /** Characters or items of what is long in a forged request; four times as many are the most bytes that it has. */
+  /**
+   * The length of the oversized values in forged requests, in characters or list items. A forged request has at most
+   * four times this many bytes.
+   */
   readonly size: number;
 }
 
-/** Copies of a JSON patch may add 3 MiB to an object, as in Kubernetes, however short the patch: they cost as much as this. */
+/**
+ * The minimum size of the plain request that costs are compared with, in bytes. As in Kubernetes, the `copy` operations
+ * of even a tiny JSON patch may add 3 MiB to an object, which costs about as much as a plain request of this size.
+ */
 const plainMinBytes = 128 * 1024;
-/** How much dearer than the plain request a forged one may be. */
+/** The maximum cost of a forged request, as a multiple of the cost of the plain request. */
 const dearest = 4;
 const jsonType = 'application/json';
 
 interface Shot {
-  /** For whom reads of a fault. */
+  /** A description of the request, which is included in the report of a fault. */
   readonly what: string;
   act(): Promise<Answered>;
 }
 
-/** Requests that are sent at a time. */
+/** The number of requests that are sent concurrently. */
 const volley = 10;
 
-/** Everything that was wrong, each fault once; empty when all is well. */
+/**
+ * Starts an API server and sends it forged requests. Returns a description of each distinct fault that was found, or an
+ * empty array if there was none.
+ */
 export async function attack(t: Teardown, { seed, writes, reads, calls, size }: Attack): Promise<readonly string[]> {
   const victim = await startApiVictim(t);
   const randomness = seededRandomness(seed);
@@ -79,7 +92,10 @@ interface Fault {
   readonly what: string;
 }
 
-/** @returns what judges requests that are sent at a time; only those that together are dear are looked at one by one. */
+/**
+ * Returns a function that sends a batch of requests concurrently and returns their faults. The requests' costs are
+ * measured one by one only if the batch as a whole was expensive.
+ */
 async function createJudge(
   victim: ApiVictim,
   plainBytes: number,
@@ -99,7 +115,8 @@ async function createJudge(
   let plainMs = await plainCost();
 
   const costFault = async ({ act, what }: Shot): Promise<string | undefined> => {
-    // The copies of a small JSON patch may come to 3 MB: that is Kubernetes' own limit.
+    // Allow JSON patches a higher cost, because their `copy` operations may add up to 3 MB, which is Kubernetes' own
+    // limit.
     const times = what.includes('json-patch+json') ? 3 * dearest : dearest;
     if ((await workOf(act)) < times * plainMs) return undefined;
     plainMs = await plainCost();
@@ -123,7 +140,10 @@ async function createJudge(
   };
 }
 
-/** A config map of many short entries. */
+/**
+ * Returns the plain request that costs are compared with: a dry-run create of a ConfigMap with many short entries and
+ * about `bytes` bytes.
+ */
 function plainRequest(bytes: number): ForgedRequest {
   const data = Object.fromEntries(Array.from({ length: bytes / 20 }, (_, index) => [`key${index}`, `value${index}`]));
   return {
@@ -134,7 +154,7 @@ function plainRequest(bytes: number): ForgedRequest {
   };
 }
 
-/** Something that patches and updates find. */
+/** Creates one valid object of a kind, so that forged updates and patches have a target. */
 async function store(victim: ApiVictim, kind: Kind): Promise<void> {
   const body = encodeMessage(jsonType, acceptedObject(kind, seedName));
   const { status, text } = await send(victim, {
@@ -143,7 +163,7 @@ async function store(victim: ApiVictim, kind: Kind): Promise<void> {
     headers: { 'content-type': jsonType },
     body,
   });
-  // Another version of the same resource was first.
+  // A 409 is fine. It means that the object was already created through another API version of the same resource.
   if (status !== 201 && status !== 409) throw new Error(`${kind.apiVersion} ${kind.kind} was not accepted: ${text}`);
 }
 

@@ -1,6 +1,7 @@
 /**
- * Clients that take and never give: connections that say half of something, thousands of streams that do nothing, readers that
- * never read. The member goes on serving, and its memory does not grow from one time to the next.
+ * Floods a store member with clients that tie up resources: connections that send half a request, thousands of idle
+ * streams, and readers that never read. The member must keep serving, and its memory must not grow from one flood to
+ * the next.
  */
 import { once } from 'node:events';
 import type { ClientHttp2Session } from 'node:http2';
@@ -11,13 +12,16 @@ import { etcdserverpb } from '@flotilla/wire';
 import { framed, openSession } from './raw-calls.ts';
 import { type Victim, startVictim } from './target-member.ts';
 
-/** The growth of memory that is allowed between the second and the last of several equal floods. */
+/** The MiB by which memory use may grow between the second and the last of several identical floods. */
 const slackMebibytes = 8;
-/** No attack of these may make a member grow to this. */
+/** The resident memory, in MiB, that a member must stay below during every flood. */
 const residentMaxMebibytes = 700;
 const times = 4;
 
-/** Does the same several times; after the first, memory must not grow any more. */
+/**
+ * Repeats an attack several times. Checks that the member still serves, and that its memory use does not keep growing
+ * after the first rounds.
+ */
 async function again(t: Test, victim: Victim, attack: () => Promise<void>): Promise<void> {
   const [memory, resident]: [number[], number[]] = [[], []];
   for (let time = 0; time < times; time++) {
@@ -44,7 +48,7 @@ async function openSocket(port: number, bytes: Uint8Array | string): Promise<Soc
 
 const preface = 'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n';
 const emptySettings = Buffer.from([0, 0, 0, 4, 0, 0, 0, 0, 0]);
-/** A frame that announces more than ever comes. */
+/** An HTTP/2 frame whose header announces a longer payload than is ever sent. */
 const halfFrame = Buffer.from([0, 255, 255, 0, 0, 0, 0, 0, 1, 1, 2, 3]);
 const halves: readonly (Uint8Array | string)[] = [
   '',
@@ -59,7 +63,7 @@ const halves: readonly (Uint8Array | string)[] = [
   Buffer.alloc(5000, 0xff),
 ];
 
-t.test('what is only half said holds up nobody', async (t) => {
+t.test('a store member keeps serving while hundreds of connections have sent only part of a request', async (t) => {
   const victim = await startVictim(t);
   await again(t, victim, async () => {
     const sockets = await Promise.all(
@@ -72,7 +76,7 @@ t.test('what is only half said holds up nobody', async (t) => {
   });
 });
 
-t.test('thousands of streams that do nothing cost little, and nothing once they are gone', async (t) => {
+t.test("thousands of idle streams use little of a store member's memory, which is freed when they close", async (t) => {
   const victim = await startVictim(t);
   const watch = framed(
     etcdserverpb.WatchRequest.encode({
@@ -87,7 +91,10 @@ t.test('thousands of streams that do nothing cost little, and nothing once they 
   });
 });
 
-/** Watches, half of them without even a request; resolves when those that asked were answered. */
+/**
+ * Opens `count` gRPC streams. Half of them are watches, and the other half are lease keep-alive streams that never send
+ * a request. Resolves when all watches have been answered.
+ */
 async function openStreams(session: ClientHttp2Session, watch: Uint8Array, count: number): Promise<void> {
   const answered = Array.from({ length: count }, async (_, i) => {
     const stream = session.request({
@@ -100,13 +107,13 @@ async function openStreams(session: ClientHttp2Session, watch: Uint8Array, count
     stream.resume();
     if (i % 2 !== 0) return;
     stream.write(watch);
-    // A stream that the member refuses is as good.
+    // It is equally acceptable for the member to refuse the stream.
     await Promise.race([once(stream, 'response'), once(stream, 'close')]);
   });
   await Promise.all(answered);
 }
 
-t.test('readers that never read are not given more than a bound', async (t) => {
+t.test("a store member's memory stays bounded while clients request large responses and never read them", async (t) => {
   const victim = await startVictim(t);
   const client = connect(victim.plan.endpoints[0] ?? '');
   t.teardown(async () => client.close());
@@ -136,7 +143,8 @@ t.test('readers that never read are not given more than a bound', async (t) => {
           te: 'trailers',
         });
         stream.on('error', () => undefined);
-        // The client does not read, so only as much may come as fits the windows.
+        // The client never reads this stream, so the member can send only as much as the HTTP/2 flow control windows
+        // allow.
         stream.write(request);
       }
     }

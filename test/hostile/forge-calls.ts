@@ -1,4 +1,7 @@
-/** gRPC calls to the API server that nobody would make: objects and patches as over REST, and what no URL could hold. */
+/**
+ * Generates hostile gRPC calls for fuzzing the API server. They carry the same forged objects and patches as the REST
+ * requests, as well as values that would not fit in a URL.
+ */
 import type { Kind } from '@flotilla/api';
 import { flotilla, flotillaElectionService, flotillaLeaseService } from '@flotilla/wire';
 import { methodTypes } from '@flotilla/wire/descriptor';
@@ -9,7 +12,7 @@ import { forgePatch, readQueries, seedName } from './forge-requests.ts';
 export interface ForgedCall {
   readonly path: string;
   readonly message: Uint8Array;
-  /** A stream, or a call that waits for others, ends when it is cancelled. */
+  /** True if the call may not finish until the client cancels it, such as a stream or an election campaign. */
   readonly isEndless: boolean;
 }
 
@@ -102,7 +105,10 @@ const resourceCalls: Readonly<Record<string, Forge>> = {
     }).finish(),
 };
 
-/** Their messages are etcd's. */
+/**
+ * The paths of the API server's lease and election methods, each with its request type. These methods use etcd's
+ * message types.
+ */
 const electionCalls = [...Object.values(flotillaLeaseService), ...Object.values(flotillaElectionService)].map(
   ({ path }) => {
     const name = path.slice(path.lastIndexOf('/') + 1);

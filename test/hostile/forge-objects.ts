@@ -1,6 +1,6 @@
 /**
- * Objects that nobody would send: one that a kind accepts, with something hostile in one place. Which places there are, and of what type, the
- * kind's model tells.
+ * Generates hostile objects for fuzzing the API server. Each one starts as a valid object, and gets a hostile value in
+ * one place. The kind's schema determines the possible places and their types.
  */
 import type { Kind, Schema } from '@flotilla/api';
 import { acceptedObjects } from './accepted-objects.ts';
@@ -12,7 +12,7 @@ export function pick<T>(random: Random, values: readonly T[]): T {
   return values[Math.floor(random() * values.length)] as T;
 }
 
-/** Texts that are at the edge of what a field takes, or beyond. */
+/** Strings that are at or beyond the limits of what various fields accept. */
 const texts = Object.values({
   names: ['', ' ', '\0', '\ud800', '__proto__', 'constructor', 'toString', '.', '..', '-', '*', '%', '/', 'İ'],
   quantities: [
@@ -50,7 +50,10 @@ const texts = Object.values({
   ],
 }).flat();
 
-/** Pieces of which a long text is made, and its end: what a backtracking expression tries again and again. */
+/**
+ * Fragments that are repeated to build a long string, followed by one of `ends`. Such strings provoke catastrophic
+ * backtracking in regular expressions.
+ */
 const pieces = [
   'a',
   '-',
@@ -79,7 +82,10 @@ const pieces = [
 ];
 const ends = ['', '!', '_', '\n', '\0'];
 
-/** @param size of what is long: characters of a text, or items of a list. */
+/**
+ * Returns a hostile string: either an edge case from `texts`, or a long repetition.
+ * @param size the length of a long string, in characters
+ */
 function text(random: Random, size: number): string {
   if (random() < 0.5) return pick(random, texts);
   const piece = pick(random, pieces);
@@ -110,7 +116,9 @@ function deep(random: Random, depth: number): unknown {
   return value;
 }
 
-/** Also with a key `__proto__`. */
+/**
+ * Builds an object from its entries. Unlike assignment, this creates an ordinary property even for the key `__proto__`.
+ */
 function recordOf(entries: readonly (readonly [string, unknown])[]): Json {
   return Object.fromEntries(entries);
 }
@@ -125,7 +133,7 @@ function anything(random: Random, size: number): unknown {
   return text(random, size);
 }
 
-/** A value of the right type that differs from its neighbours. */
+/** Returns a harmless value of the schema's type. Values for different indexes differ where the type allows it. */
 export function plainValue(schema: Schema, index: number, depth = 0): unknown {
   switch (schema.type) {
     case 'model': {
@@ -160,7 +168,7 @@ function isCollection({ type }: Schema): boolean {
   return type === 'list' || type === 'map' || type === 'model';
 }
 
-/** Something hostile of the right type, mostly. */
+/** Returns a hostile value, which usually has the schema's type but sometimes has a random other type. */
 function hostile(schema: Schema, random: Random, size: number): unknown {
   if (random() < 0.1) return anything(random, size);
   switch (schema.type) {
@@ -193,7 +201,7 @@ function hostile(schema: Schema, random: Random, size: number): unknown {
   }
 }
 
-/** `value` with something hostile somewhere in it. */
+/** Returns a copy of `value` with a hostile value at one random place in it. */
 export function forged(schema: Schema, value: unknown, random: Random, size: number): unknown {
   if (!isCollection(schema) || random() < 0.12) return hostile(schema, random, size);
   if (schema.type === 'list') {
@@ -216,7 +224,10 @@ export function forged(schema: Schema, value: unknown, random: Random, size: num
   return recordOf([...Object.entries(given), [name, forged(field.schema, given[name], random, size)]]);
 }
 
-/** @param name empty for an object that gets one when it is created. */
+/**
+ * Returns a small object of `kind` that the API server accepts.
+ * @param name the object's name. Pass an empty string for an object that is named when it is created.
+ */
 export function acceptedObject(kind: Kind, name: string): Json {
   const { apiVersion, namespaced } = kind;
   const metadata = {

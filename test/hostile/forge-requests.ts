@@ -1,4 +1,7 @@
-/** Requests to the API server that nobody would send, by every way in: encodings, patches, paths, queries, headers, gRPC. */
+/**
+ * Generates hostile REST requests for fuzzing the API server. They cover all of its inputs: body encodings, patch
+ * types, paths, query parameters and headers.
+ */
 import { type Kind, type Subresource, encodeProtobuf, hasProtobuf } from '@flotilla/api';
 import { acceptedObject, forged, pick } from './forge-objects.ts';
 import type { Random } from './forge.ts';
@@ -17,7 +20,10 @@ export function collectionPath({ apiVersion, namespaced, plural }: Kind): string
   return `${root}${namespaced ? '/namespaces/default' : ''}/${plural}`;
 }
 
-/** The text of an object in which a key may come twice, or some bytes are others. */
+/**
+ * Returns a corrupted version of a request body: truncated, with a byte changed or inserted, replaced by deep nesting,
+ * or with a duplicate key.
+ */
 function damaged(random: Random, body: Buffer): Buffer {
   const at = Math.floor(body.length * random());
   switch (Math.floor(random() * 5)) {
@@ -52,7 +58,7 @@ function encoded(random: Random, object: unknown): Pick<ForgedRequest, 'headers'
 }
 
 export function encodeMessage(type: string, object: unknown): Buffer {
-  // JSON is YAML; after a comment it is read as such.
+  // JSON is valid YAML. The leading comment forces the server to use its YAML parser.
   if (type === yamlType) return Buffer.from(`# YAML\n${JSON.stringify(object)}`);
   if (type === protobufType && typeof object === 'object' && object !== null && hasProtobuf(object))
     return encodeProtobuf(object);
@@ -105,7 +111,7 @@ function operations(random: Random, kind: Kind, size: number): unknown {
     value: forged(kind.model, {}, random, size / 4),
   });
   if (random() < 0.2) {
-    // Each copy doubles what is there.
+    // Build a patch in which each `copy` operation doubles the size of the object.
     return [
       { op: 'add', path: '/metadata/x', value: [1] },
       ...Array.from({ length: Math.min(40, size / 64) }, () => ({
@@ -126,7 +132,10 @@ const queries = {
   pretty: ['true'],
 };
 
-/** Each write is a dry run, so the stored objects stay the same for the next request. */
+/**
+ * Returns a random query string for a write. It always has `dryRun=All`, so that the stored objects stay the same for
+ * the next request.
+ */
 function writeQuery(random: Random): string {
   const query = new URLSearchParams({ dryRun: 'All' });
   for (const [name, values] of Object.entries(queries)) if (random() < 0.15) query.append(name, pick(random, values));
@@ -136,7 +145,7 @@ function writeQuery(random: Random): string {
 export function forgeWrite(random: Random, kind: Kind, size: number): ForgedRequest {
   const collection = collectionPath(kind);
   const query = writeQuery(random);
-  // Behind `proxy` others answer, or nobody does.
+  // Skip the `proxy` subresource, because its response comes from another server, if it comes at all.
   const subresources = kind.resource.subresources.filter(({ name }) => name !== 'proxy');
   const object = `${collection}/${kind.kind === 'IPAddress' ? '10.96.0.7' : seedName}`;
   const way = random();
@@ -192,7 +201,10 @@ function selector(random: Random, size: number): string {
 const tokenOf = (content: unknown): string =>
   Buffer.from(typeof content === 'string' ? content : JSON.stringify(content)).toString('base64url');
 
-/** Queries of reads. Text that no URL could hold is left to gRPC. */
+/**
+ * Generators of hostile values for the query parameters of reads, by parameter name. Values too long for a URL are
+ * tested over gRPC instead.
+ */
 export const readQueries: Readonly<Record<string, (random: Random) => string>> = {
   labelSelector: (random) => selector(random, 6_000),
   fieldSelector: (random) => selector(random, 6_000),
@@ -271,7 +283,10 @@ const oddPaths = [
   '/%f0%28%8c%28',
 ];
 
-/** Node refuses a larger head with 431 and ends the connection, which a client that still writes sees as a reset. */
+/**
+ * The maximum size of a forged request's path and headers, in bytes. Node.js rejects a larger head with 431 and closes
+ * the connection, which a client that is still writing sees as a reset.
+ */
 const headMaxBytes = 15_000;
 
 export function forgeRead(random: Random, kinds: readonly Kind[]): ForgedRequest {
@@ -279,7 +294,7 @@ export function forgeRead(random: Random, kinds: readonly Kind[]): ForgedRequest
   const collection = collectionPath(kind);
   const query = new URLSearchParams();
   for (const [name, valueOf] of Object.entries(readQueries)) if (random() < 0.15) query.append(name, valueOf(random));
-  // Watches end after a second, whatever else the query says.
+  // Override `timeoutSeconds`, so that every watch ends after one second.
   if (query.has('watch')) query.set('timeoutSeconds', '1');
   const method = pick(random, ['GET', 'GET', 'GET', 'HEAD', 'OPTIONS', 'TRACE', 'X', 'DELETE']);
   const path =

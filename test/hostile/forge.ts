@@ -1,7 +1,10 @@
-/** Requests that look like requests: every field of a message may hold what nobody would send, or something of another type. */
+/**
+ * Generates hostile protobuf and JSON messages for fuzzing. They follow a message's schema, but any field may hold an
+ * extreme value or a value of the wrong type.
+ */
 import type { Field, Message } from '@flotilla/wire/descriptor';
 
-/** In [0, 1). */
+/** A source of random numbers in the range [0, 1). */
 export type Random = () => number;
 
 const maxDepth = 4;
@@ -11,7 +14,7 @@ function pick<T>(random: Random, values: readonly T[]): T {
   return values[Math.floor(random() * values.length)] as T;
 }
 
-/** The bytes of a message; `fields` by their numbers. */
+/** Returns a protobuf encoding of `message` with random, often extreme, field values. */
 export function forgeMessage(random: Random, message: Message, depth = 0): Buffer {
   const parts: Buffer[] = [];
   for (const field of message.fields) {
@@ -19,7 +22,7 @@ export function forgeMessage(random: Random, message: Message, depth = 0): Buffe
     const times = field.isRepeated ? Math.floor(4 * random()) : random() < 0.05 ? 2 : 1;
     for (let time = 0; time < times; time++) parts.push(forgeField(random, field, depth));
   }
-  // Unknown fields, groups, and numbers that no field has.
+  // Sometimes add an unknown field, an invalid field number, or the deprecated group wire type.
   if (random() < 0.1) parts.push(tagged(pick(random, [99, 536_870_911, 0]), 0, varint(7n)));
   if (random() < 0.03) parts.push(Buffer.of((1 << 3) | 3));
   return Buffer.concat(random() < 0.1 ? parts.reverse() : parts);
@@ -27,7 +30,7 @@ export function forgeMessage(random: Random, message: Message, depth = 0): Buffe
 
 function forgeField(random: Random, field: Field, depth: number): Buffer {
   const { number } = field;
-  // A field with another wire type than its own.
+  // Sometimes encode the field with the wrong wire type.
   if (random() < 0.03) return tagged(number, pick(random, [0, 1, 5]), Buffer.from([1, 2, 3, 4, 5, 6, 7, 8]));
   const message = field.message();
   if (message) {
@@ -57,7 +60,7 @@ export function forgeBytes(random: Random): Buffer {
   return Buffer.from(Array.from({ length: Math.floor(20 * random()) }, () => Math.floor(256 * random())));
 }
 
-/** Bytes of no meaning, or a message that was damaged. */
+/** Returns either random bytes, or a forged message that has been truncated or has one byte changed. */
 export function forgeGarbage(random: Random, message: Message): Buffer {
   if (random() < 0.4)
     return Buffer.from(Array.from({ length: Math.floor(200 * random()) }, () => Math.floor(256 * random())));
@@ -68,7 +71,7 @@ export function forgeGarbage(random: Random, message: Message): Buffer {
   return bytes;
 }
 
-/** The JSON form of a message, with the same care. */
+/** Like {@link forgeMessage}, but returns the message in its JSON form. */
 export function forgeJson(random: Random, message: Message, depth = 0): unknown {
   if (random() < 0.04) return pick<unknown>(random, [null, 1, 'text', [], true]);
   const object: Record<string, unknown> = random() < 0.05 ? { nobody: 1, __proto__: 2 } : {};

@@ -1,6 +1,7 @@
 /**
- * The published HTTP/2 floods against each listener that speaks HTTP/2. The store and the API server use our own engine. The
- * ingress, and the store with `--grpc-server=grpc-js`, use Node's. The kubelet speaks only HTTP/1.1.
+ * Sends the publicly known HTTP/2 flood attacks to each listener that supports HTTP/2. The store and the API server use
+ * Flotilla's own HTTP/2 engine. The ingress controller, and the store with `--grpc-server=grpc-js`, use Node's. The
+ * kubelet is not tested, because it only supports HTTP/1.1.
  */
 import { once } from 'node:events';
 import { createServer } from 'node:http';
@@ -20,13 +21,19 @@ import { createServers, listen } from '../../packages/node/ingress/dist/proxy/li
 
 interface Listener {
   connect(): Socket;
-  /** Connects as another user, where there are users. Default: `connect`. */
+  /**
+   * Opens the connection of the well-behaved client. If the server authenticates users, this connects as a different
+   * user than the attacker. Default: `connect`.
+   */
   readonly connectHonestly?: () => Socket;
   /** The header fields of a valid request. */
   readonly request: Fields;
-  /** The limit on concurrent streams that it must announce. */
+  /** The limit on concurrent streams that the listener must announce in its SETTINGS frame. */
   readonly maxStreams: number;
-  /** The floods that it may read to their end, because they cost it little. It must disconnect all others. */
+  /**
+   * Matches the names of the floods that are cheap enough for the listener to read to the end. For all other floods it
+   * must disconnect the attacker.
+   */
   readonly absorbs: RegExp;
 }
 
@@ -41,7 +48,10 @@ const secureTo =
   () =>
     connectTls(port, '127.0.0.1', { ...identity, rejectUnauthorized: false, ALPNProtocols: ['h2'] });
 const ourEngineAbsorbs = /data dribble|zero-length headers|data buffering|HPACK bomb/;
-/** nghttp2 does not count PRIORITY frames. */
+/**
+ * The floods that Node's HTTP/2 server may read to the end. They include the "resource loop" flood, because nghttp2
+ * does not limit PRIORITY frames.
+ */
 const nodeAbsorbs = new RegExp(`${ourEngineAbsorbs.source}|resource loop`);
 
 async function startStore(
@@ -77,7 +87,7 @@ async function startApiServer(t: Test): Promise<Listener> {
   };
 }
 
-/** Its backend has a response of 1 MiB for each request. */
+/** Starts an ingress proxy whose backend answers every request with 1 MiB. */
 async function startIngress(t: Test): Promise<Listener> {
   const page = Buffer.alloc(1 << 20);
   const pod = createServer((_request, response) => response.end(page)).listen(0, '127.0.0.1');
@@ -96,7 +106,7 @@ async function startIngress(t: Test): Promise<Listener> {
   return { connect: secureTo(ingress.https), request: get('/'), maxStreams: 128, absorbs: nodeAbsorbs };
 }
 
-/** Returns the HTTP status of the answer to a valid request on a new connection. */
+/** Sends a valid request on a new connection, and returns the HTTP status of the response. */
 async function askHonestly({ connect, connectHonestly = connect, request }: Listener): Promise<unknown> {
   const session = connectHttp2('http://localhost', { createConnection: connectHonestly });
   try {
@@ -113,7 +123,7 @@ const listeners: Readonly<Record<string, (t: Test) => Promise<Listener>>> = {
   'the API server': startApiServer,
   "the store's client port": (t) => startStore(t, { port: 'clientPort', engine: 'flotilla' }),
   "the store's peer port": (t) => startStore(t, { port: 'peerPort', engine: 'flotilla' }),
-  'the store on grpc-js': (t) => startStore(t, { port: 'clientPort', engine: 'grpc-js' }),
+  'the store with --grpc-server=grpc-js': (t) => startStore(t, { port: 'clientPort', engine: 'grpc-js' }),
   'the ingress': startIngress,
 };
 
@@ -122,7 +132,8 @@ for (const [name, start] of Object.entries(listeners)) {
     const listener = await start(t);
     t.equal(await askHonestly(listener), 200);
     const before = retainedBytes();
-    // The store has no engine of its own, so the small size sends it only a sample.
+    // In the small suite the store gets only a sample of the floods, because it uses the same HTTP/2 engines as the
+    // other listeners.
     const floods = sampledTests(Object.entries(floodsOfClients), name.includes('store') ? 5 : 1);
     for (const [[title, flood], sample] of floods) {
       await t.test(title, sample, async (t) => {

@@ -1,9 +1,12 @@
-/** Loaded into a member that is attacked (`node --expose-gc --import`): tells what is in use once all garbage is gone. */
+/**
+ * A module that tests preload into a store member with `node --expose-gc --import`. On the IPC message `memory`, it
+ * runs a garbage collection and replies with the memory that is still in use.
+ */
 
-/** The answer to the message `memory`. */
+/** The reply to the IPC message `memory`. */
 export interface MemoryAnswer {
   readonly type: 'memory';
-  /** On the heap and outside of it. */
+  /** The bytes in use after a garbage collection, both on the JavaScript heap and outside it. */
   readonly usedBytes: number;
 }
 

@@ -1,11 +1,14 @@
-/** Calls whose every byte is the caller's: gRPC over Node's HTTP/2, and HTTP/1.1. */
+/**
+ * Low-level gRPC (over Node's HTTP/2) and HTTP/1.1 clients that send exactly the bytes that the caller supplies, so
+ * that tests can send malformed requests.
+ */
 import http from 'node:http';
 import http2, { type ClientHttp2Session, type OutgoingHttpHeaders } from 'node:http2';
 import { once } from 'node:events';
 
 export interface RawAnswer {
   readonly httpStatus: number | undefined;
-  /** Undefined: the stream ended without one. */
+  /** The gRPC status code, or undefined if the stream ended without one. */
   readonly grpcStatus: number | undefined;
   readonly message: string;
 }
@@ -17,7 +20,7 @@ export async function openSession(port: number): Promise<ClientHttp2Session> {
   return session;
 }
 
-/** A message as gRPC frames it. */
+/** Prefixes a message with gRPC's five-byte frame header. Pass `announced` to put a false length in the header. */
 export function framed(message: Uint8Array, announced = message.length): Buffer {
   const head = Buffer.alloc(5);
   head.writeUInt32BE(announced, 1);
@@ -28,11 +31,11 @@ export interface RawCall {
   readonly path: string;
   readonly body: Uint8Array;
   readonly headers?: OutgoingHttpHeaders;
-  /** Streams have no end of their own: they are cancelled after this time, milliseconds. */
+  /** Milliseconds after which the call is cancelled, which is how streaming calls end. Default: 300. */
   readonly timeoutMs?: number;
 }
 
-/** Resolves when the call has ended, or was cancelled. */
+/** Sends a raw gRPC call. Resolves with its status when the call has ended or was cancelled by the timeout. */
 export function callRaw(
   session: ClientHttp2Session,
   { path, body, headers, timeoutMs = 300 }: RawCall,
@@ -73,7 +76,10 @@ export interface HttpCall {
   readonly timeoutMs?: number;
 }
 
-/** The status, and the body as far as it came; no status when the connection was broken. */
+/**
+ * Sends an HTTP/1.1 request, and returns the status and as much of the body as arrived. The status is undefined if the
+ * connection closed before a response.
+ */
 export function callHttp(
   port: number,
   { method, path, body, headers, timeoutMs = 300 }: HttpCall,

@@ -1,4 +1,7 @@
-/** The API server that is attacked, as a process on a real etcd, and what must hold after each attack: it runs, serves, and noticed no bug. */
+/**
+ * Starts the API server that the fuzz tests attack, as a child process backed by a real etcd. After an attack, the
+ * tests check that it is still running and has logged no errors.
+ */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
@@ -12,12 +15,18 @@ import { flotillaCommand } from '../e2e/support/cluster.ts';
 import type { Teardown } from './target-member.ts';
 
 export interface ApiVictim {
-  /** Carries REST and gRPC. */
+  /**
+   * Returns an open HTTP/2 session to the API server, for both REST and gRPC. Reconnects if the previous session was
+   * closed.
+   */
   session(): Promise<ClientHttp2Session>;
   readonly port: number;
-  /** The CPU time of the server's main thread since its start, milliseconds. Other requests waited that long, even on a busy machine. */
+  /**
+   * Returns the CPU time of the server's main thread since its start, in milliseconds. This measures how long a request
+   * blocks other requests, regardless of the machine's load.
+   */
   workedMs(): number;
-  /** Whether it runs, and lines that tell of a bug. */
+  /** Returns the server's error and warning log lines, and a note if it has exited. Empty if all is well. */
   problems(): readonly string[];
 }
 
@@ -73,7 +82,10 @@ export async function startApiVictim(t: Teardown): Promise<ApiVictim> {
   };
 }
 
-/** @returns the port, once the server serves. */
+/**
+ * Appends the server's output to `log`, and waits until the server is listening.
+ * @returns the server's port
+ */
 async function listening(server: ChildProcess, log: string[]): Promise<number> {
   const found = new Promise<number>((resolve, reject) => {
     for (const output of [server.stdout, server.stderr]) {
@@ -89,7 +101,10 @@ async function listening(server: ChildProcess, log: string[]): Promise<number> {
   return found;
 }
 
-/** The first number is the time on a processor, nanoseconds. */
+/**
+ * Returns the CPU time of a process's main thread in milliseconds. The first field of `schedstat` has it in
+ * nanoseconds.
+ */
 function workedMs(pid: number): number {
   return Number(readFileSync(`/proc/${pid}/task/${pid}/schedstat`, 'utf8').split(' ')[0]) / 1e6;
 }

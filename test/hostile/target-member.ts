@@ -1,4 +1,7 @@
-/** The member that is attacked, as a process, and what must hold after each attack: it runs, serves, and noticed no bug. */
+/**
+ * Starts the store member that the hostile tests attack, as a child process. After an attack, the tests check that it
+ * is still running, still serves, and has logged no bug.
+ */
 import type { ChildProcess } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
@@ -14,7 +17,7 @@ import {
 import { flotillaCommand } from '../e2e/support/cluster.ts';
 import type { MemoryAnswer } from './memory-hook.ts';
 
-/** Small, so that what is too large is soon reached. */
+/** The member's `--max-request-bytes`. It is small, so that tests can exceed it cheaply. */
 export const maxRequestBytes = 256 * 1024;
 
 const hook = fileURLToPath(new URL('memory-hook.js', import.meta.url));
@@ -24,13 +27,13 @@ export interface Victim {
   readonly plan: ClusterPlan;
   readonly clientPort: number;
   readonly peerPort: number;
-  /** Resident memory, MiB. */
+  /** Returns the member's resident memory in MiB. */
   residentMebibytes(): number;
-  /** In use without what is garbage, MiB. */
+  /** Returns the MiB that the member uses after a garbage collection. */
   usedMebibytes(): Promise<number>;
-  /** Lines that tell of a bug: a handler that threw what it did not mean to. */
+  /** Returns the member's log lines that indicate a bug, such as an unexpected exception in a handler. */
   bugs(): readonly string[];
-  /** Puts and reads a key; throws when the member does not serve. */
+  /** Writes a key and reads it back. Throws if the member does not serve. */
   probe(): Promise<void>;
 }
 
@@ -38,7 +41,10 @@ export interface Teardown {
   teardown(end: () => Promise<void>): void;
 }
 
-/** @param size of the cluster; the first member is the victim. */
+/**
+ * Starts a store cluster, and returns its first member as the target of an attack.
+ * @param size the number of members
+ */
 export async function startVictim(t: Teardown, size = 1): Promise<Victim> {
   const plan = await planCluster(size, { 'max-request-bytes': maxRequestBytes });
   const members = plan.members.map((member) => spawnMember(member, {}, command));
@@ -67,7 +73,7 @@ export async function startVictim(t: Teardown, size = 1): Promise<Victim> {
 }
 
 async function probe({ kv, maintenance }: TestClient, text: string): Promise<void> {
-  // Attackers may have raised alarms, in the name of any member, which is anybody's right.
+  // Clear all alarms first. The fuzzer may have raised some, because any client may raise an alarm for any member.
   const { alarms } = await maintenance.Alarm({ action: 0 }, { waitForReady: true });
   for (const { memberID, alarm } of alarms) {
     await maintenance.Alarm({ action: 2, memberID: memberID ?? null, alarm: alarm ?? null });
@@ -83,7 +89,10 @@ function residentMebibytes(pid: number): number {
   return Number(kibibytes) / 1024;
 }
 
-/** Asked twice: what the first collection frees lets the second free more. */
+/**
+ * Returns the MiB that a member uses after garbage collection. It collects twice, because the first collection makes
+ * more memory collectable.
+ */
 async function usedMebibytes(child: ChildProcess): Promise<number> {
   let usedBytes = 0;
   for (let time = 0; time < 2; time++) {

@@ -1,6 +1,7 @@
 /**
- * A test host that boots a minimal Debian under systemd-nspawn, with its own systemd, logind, sshd, ufw and firewalld. Both firewalls are
- * off at first. The kernel is the machine's, so the host has no udev, and only the cgroup controllers that the machine has on cgroup v2.
+ * A test host that boots a minimal Debian under systemd-nspawn, with its own systemd, logind, sshd, ufw and firewalld.
+ * Both firewalls are initially off. The host shares this machine's kernel, so it has no udev, and only the cgroup
+ * controllers that this machine has on cgroup v2.
  */
 import { existsSync, mkdirSync, readFileSync, realpathSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -16,20 +17,20 @@ import type { HostPlace } from './host.ts';
 import { segments } from './network.ts';
 
 export interface BootedHostOptions {
-  /** Runs this machine's containerd as a unit of the host. Default: false. */
+  /** Whether to run this machine's containerd binary as a systemd unit of the test host. Default: false. */
   readonly containerd?: boolean;
-  /** Files and directories of this machine that the host sees too, read-only and at the same paths. */
+  /** Files and directories of this machine to bind-mount into the test host, read-only and at the same paths. */
   readonly shared?: readonly string[];
 }
 
-/** Its commands run as root, outside of any login session. */
+/** A running test host that has booted Debian. Commands on it run as root, outside any login session. */
 export interface BootedHost extends Commands {
   readonly name: string;
   readonly address: string;
   flotilla(...args: readonly string[]): Promise<ProgramResult>;
-  /** Logs in by SSH as `ann`, an ordinary user who may use sudo, runs `sh -e`, and logs out. */
+  /** Logs in over SSH as `ann`, an ordinary user who may use sudo, and runs `script` with `sh -e`. */
   login(script: string): Promise<ProgramResult>;
-  /** The path at which the test finds a file of the running host. */
+  /** Converts a path on the running test host to a path that the test process can open. */
   path(pathOnHost: string): string;
   /** Runs `systemctl reboot`, and resolves when the host has booted again, in a new network namespace. */
   reboot(): Promise<void>;
@@ -37,7 +38,10 @@ export interface BootedHost extends Commands {
 
 const repository = resolve(toolSources, '../..');
 const env = { PATH: '/usr/local/bin:/usr/sbin:/usr/bin', HOME: '/root' };
-/** runc refuses to start a container if a controller for its limits is missing. */
+/**
+ * The containerd config for booted hosts, with cgroups disabled. Such a host may lack cgroup controllers, and runc
+ * refuses to start a container if a controller for its limits is missing.
+ */
 const containerdConfigWithoutLimits = containerdConfig.replace(/^ +sandbox_image/m, '  disable_cgroup = true\n$&');
 
 export async function bootHost(place: HostPlace, options: BootedHostOptions): Promise<BootedHost> {
@@ -69,7 +73,8 @@ export async function bootHost(place: HostPlace, options: BootedHostOptions): Pr
       init = (existsSync(initScope) ? pidsIn(initScope).find(isInit) : undefined) ?? 0;
       return init !== 0 && existsSync(`/proc/${init}/root/run/systemd/private`);
     });
-    // A user namespace may mount /proc and /sys only if they are visible somewhere without the masks of systemd-nspawn.
+    // Mount extra copies of /proc and /sys without systemd-nspawn's masks. The kernel lets a user namespace mount these
+    // file systems only if an unmasked copy is visible somewhere.
     await commands.sh(`mkdir -p -m 700 /run/unmasked; cd /run/unmasked; mkdir proc sys; mount -t proc proc proc; mount -t sysfs sysfs sys
       systemctl is-system-running --wait || { systemctl --failed; false; }`);
   };
@@ -85,7 +90,7 @@ export async function bootHost(place: HostPlace, options: BootedHostOptions): Pr
     login: (script) => outside.run([...ssh, `ann@${address}`, 'sh -e'], { input: script }),
     path: (pathOnHost) => `/proc/${init}/root${pathOnHost}`,
     async reboot() {
-      // The shutdown may kill the command.
+      // Ignore the exit code, because the shutdown may kill `systemctl` itself.
       await commands.run(['systemctl', 'reboot']);
       await nspawn.exited;
       await outside.sh('find "$@" -mindepth 1 -depth -type d -delete', ...cgroups);
@@ -98,7 +103,10 @@ function isInit(pid: number): boolean {
   return existsSync(`/proc/${pid}`) && /^NSpid:.*\s1$/m.test(readFileSync(`/proc/${pid}/status`, 'latin1'));
 }
 
-/** Writes the files that differ from the shared root. @returns the options of systemd-nspawn that show it this machine's programs */
+/**
+ * Creates a booted host's disk, and writes the files in which it differs from the shared Debian root.
+ * @returns the systemd-nspawn options that bind-mount this machine's programs into the host
+ */
 async function prepareDisk(
   { name, directory, outside }: HostPlace,
   options: BootedHostOptions,
@@ -128,7 +136,8 @@ async function prepareDisk(
     tr -d - </proc/sys/kernel/random/uuid >changes/etc/machine-id`,
     directory,
     root,
-    // A character device with the numbers 0 and 0 hides a file of the overlay's lower layer.
+    // Disable firewalld by hiding its unit link. In overlayfs, a character device with the numbers 0 and 0 hides a file
+    // of the lower layer.
     changed(`${wanted}/firewalld.service`),
   );
   const shared = [repository, ...(options.shared ?? [])];
@@ -140,7 +149,8 @@ async function prepareDisk(
     shared.push(unit, '/usr/lib/cni', ...programs.split('\n').map((path) => realpathSync(path)));
     symlinkSync(unit, changed(`${wanted}/containerd.service`));
   }
-  // Like all test hosts it shares root's cache of compiled code, without which each process starts slowly.
+  // Share root's compiled code cache with the host, as all test hosts do. Without it, every Flotilla process starts
+  // slowly.
   const codeCache = join(tmpdir(), 'flotilla-code-0');
   mkdirSync(codeCache, { recursive: true, mode: 0o700 });
   const readOnly = [`${process.execPath}:/usr/local/bin/node`, ...shared];

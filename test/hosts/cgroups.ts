@@ -1,8 +1,11 @@
-/** Each test host has a cgroup in every hierarchy, which is the root of its cgroup namespace. */
+/**
+ * Functions that manage the cgroups of test hosts. Each host has one cgroup in every hierarchy, which is the root of
+ * its cgroup namespace.
+ */
 import { existsSync, mkdirSync, readFileSync, readdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 
-/** The directories of this process's cgroups. */
+/** Returns the directories of this process's cgroups, one for each mounted hierarchy. */
 export function ownCgroups(): readonly string[] {
   const rows = (path: string, separator: string) =>
     readFileSync(path, 'utf8')
@@ -22,7 +25,7 @@ export function ownCgroups(): readonly string[] {
 
 export function makeCgroup(directory: string): void {
   mkdirSync(directory, { recursive: true });
-  // A new cpuset of cgroup v1 is empty and takes no process.
+  // On cgroup v1, a new cpuset has no CPUs or memory nodes and accepts no process, so copy those of its parent.
   if (!existsSync(join(directory, 'cpuset.cpu_exclusive'))) return;
   for (const file of ['cpuset.cpus', 'cpuset.mems']) {
     writeFileSync(join(directory, file), readFileSync(join(dirname(directory), file)));
@@ -30,10 +33,12 @@ export function makeCgroup(directory: string): void {
 }
 
 /**
- * Gives a cgroup the CPU share of about ten processes. By default it gets that of one, however many it has, and starves on a busy machine.
+ * Gives the test hosts' cgroup the CPU weight of about ten processes. By default a cgroup has the weight of one process
+ * however many it contains, so the hosts would starve on a busy machine.
  *
- * Where the kernel groups the processes of the root cgroup by session (autogroup), all other tests of a run, and the test that drives the
- * hosts, count as one process together. Ten times their share would starve them whenever the hosts are busy, so the cgroup gets twice.
+ * If the kernel groups the root cgroup's processes by session (autogroup), all other tests of the run and the test that
+ * drives the hosts together have the weight of one process. Ten times that would starve them whenever the hosts are
+ * busy, so in this case the cgroup gets only twice the weight.
  */
 export function weighForHosts(directory: string): void {
   const autogroup = '/proc/sys/kernel/sched_autogroup_enabled';
@@ -44,9 +49,12 @@ export function weighForHosts(directory: string): void {
   }
 }
 
-/** Limits a cgroup to a share of one core, or lifts the limit for `Infinity`. Does nothing in a hierarchy without the cpu controller. */
+/**
+ * Limits a cgroup to `cores` CPUs, which may be a fraction, or removes the limit if `cores` is `Infinity`. Does nothing
+ * in a hierarchy without the cpu controller.
+ */
 export function setCpuLimit(directory: string, cores: number): void {
-  // The default period is 100 ms.
+  // The quota applies to the default CFS period of 100 ms.
   const quotaUs = Math.round(cores * 100_000);
   for (const [file, unlimited] of Object.entries({ 'cpu.cfs_quota_us': '-1', 'cpu.max': 'max' })) {
     if (existsSync(join(directory, file)))
@@ -54,20 +62,20 @@ export function setCpuLimit(directory: string, cores: number): void {
   }
 }
 
-/** A prefix of an argv that runs the rest in these cgroups. */
+/** Returns an argv prefix that runs the command after it in the given cgroups. */
 export function inCgroups(directories: readonly string[]): readonly string[] {
   const script = 'while [ "$1" != -- ]; do echo $$ >"$1/cgroup.procs" || exit; shift; done; shift; exec "$@"';
   return ['sh', '-c', script, 'sh', ...directories, '--'];
 }
 
-/** The processes of a cgroup and of those below it. */
+/** Returns the IDs of the processes in a cgroup and its descendants. */
 export function pidsIn(directory: string): readonly number[] {
   const own = readFileSync(join(directory, 'cgroup.procs'), 'latin1').split('\n').filter(Boolean).map(Number);
   const children = readdirSync(directory, { withFileTypes: true }).filter((entry) => entry.isDirectory());
   return [...own, ...children.flatMap(({ name }) => pidsIn(join(directory, name)))];
 }
 
-/** The CPU time of a cgroup v2 and of those below it. */
+/** Returns the CPU seconds used by a cgroup (v2) and its descendants. */
 export function cpuSecondsIn(directory: string): number {
   return Number(/^usage_usec (\d+)$/m.exec(readFileSync(join(directory, 'cpu.stat'), 'latin1'))?.[1]) / 1e6;
 }

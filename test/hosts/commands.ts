@@ -1,4 +1,4 @@
-/** Commands in the namespaces of a test host, or of the network around the hosts. */
+/** Runs commands in the namespaces of a test host, or of the router that connects the hosts. */
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { setImmediate } from 'node:timers/promises';
@@ -7,35 +7,45 @@ import { type ProgramResult, runProgram, spawn } from '@flotilla/base/child-proc
 import { until } from '../e2e/support/until.ts';
 
 export interface CommandOptions {
-  /** Added to the environment. */
+  /** Additional environment variables for the command. */
   readonly env?: NodeJS.ProcessEnv;
   readonly input?: string;
 }
 
-/** A command that runs in the background, at most until its host loses power. */
+/** A command that runs in the background on a test host. It is killed at the latest when the host loses power. */
 export interface Daemon {
-  /** Its stdout and stderr so far. */
+  /** Returns the command's combined stdout and stderr so far. */
   output(): string;
-  /** Resolves with the first match in the output. Rejects, with the output, if the command exits before. */
+  /**
+   * Waits until the command's output matches `pattern`, and returns the first match. Rejects with the output if the
+   * command exits first.
+   */
   printed(pattern: RegExp): Promise<RegExpExecArray>;
-  /** Its exit code; null after a signal. */
+  /** Resolves to the command's exit code, or to null if a signal killed it. */
   readonly exited: Promise<number | null>;
   hasExited(): boolean;
-  /** Its pid, as the test sees it. Undefined once it has exited. */
+  /** Returns the command's PID in the test's PID namespace, or undefined once it has exited. */
   pid(): number | undefined;
   /** Sends a signal, by default SIGTERM, and waits for the exit. */
   stop(signal?: NodeJS.Signals): Promise<number | null>;
 }
 
 export interface Commands {
-  /** Runs a program to completion, whatever its exit code. */
+  /** Runs a program until it exits, and returns its exit code and output. Does not reject if the program fails. */
   run(argv: readonly string[], options?: CommandOptions): Promise<ProgramResult>;
-  /** Runs `sh -e` and returns its trimmed stdout. Rejects if it fails. `args` are `$1`, `$2`, …. */
+  /**
+   * Runs `script` with `sh -e` and returns its trimmed stdout. Rejects if the script fails. `args` become `$1`, `$2`,
+   * ….
+   */
   sh(script: string, ...args: readonly string[]): Promise<string>;
   start(argv: readonly string[], options?: Pick<CommandOptions, 'env'>): Daemon;
 }
 
-/** @param enter returns an argv that ends in `nsenter`, which forks the command */
+/**
+ * Returns functions that run commands inside a set of namespaces.
+ * @param enter returns the argv prefix that enters the namespaces. Its last program must be `nsenter`, which forks the
+ *   command.
+ */
 export function commandsIn(enter: () => readonly string[], baseEnv: NodeJS.ProcessEnv): Commands {
   const run: Commands['run'] = (argv, options = {}) =>
     runProgram([...enter(), ...argv], { ...options, env: { ...baseEnv, ...options.env } });
@@ -57,7 +67,8 @@ function startDaemon([file = '', ...args]: readonly string[], env: NodeJS.Proces
     stream.setEncoding('utf8').on('data', (text: string) => (output += text));
   }
   let isOver = false;
-  // Node may report the exit one turn before the last output. `close` would wait for the command's orphans too.
+  // Wait two more turns of the event loop, because Node.js may emit `exit` before the last output. The `close` event is
+  // not an option, because it also waits for the command's orphaned children.
   const exited = once(child, 'exit').then(async () => {
     await setImmediate();
     await setImmediate();
@@ -89,13 +100,16 @@ function startDaemon([file = '', ...args]: readonly string[], env: NodeJS.Proces
   };
 }
 
-/** The first child of a running process. */
+/** Returns the PID of the first child of a running process, or undefined if it has none. */
 export function findFirstChild(pid: number | undefined): number | undefined {
   const [first] = readFileSync(`/proc/${pid}/task/${pid}/children`, 'latin1').split(' ');
   return first ? Number(first) : undefined;
 }
 
-/** The path of a file of this folder that the compiler does not copy. */
+/**
+ * Returns the source path of a non-TypeScript file in `test/hosts`, such as a shell script. The compiler does not copy
+ * those files to its output directory.
+ */
 export function sourceFile(name: string): string {
   return fileURLToPath(new URL(`../../test/hosts/${name}`, import.meta.url));
 }

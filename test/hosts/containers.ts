@@ -1,4 +1,4 @@
-/** An image for test hosts, and containerd on one of them. */
+/** Builds the BusyBox image that tests run on test hosts, and starts containerd on a host. */
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -6,10 +6,10 @@ import { type LayerEntry, buildImage, busyboxEntries, copyImage } from '@flotill
 import type { Daemon } from './commands.ts';
 import type { Host } from './host.ts';
 
-/** Has all of BusyBox's programs, and sleeps by default. */
+/** The name of the test image. It contains all BusyBox commands, and its default command sleeps. */
 export const busyboxImage = 'localhost/busybox:test';
 
-/** Returns the path of an OCI archive of {@link busyboxImage}. */
+/** Builds {@link busyboxImage} as an OCI archive in `directory`, and returns the archive's path. */
 export async function buildBusyboxArchive(directory: string): Promise<string> {
   const programs = execFileSync('busybox', ['--list'], { encoding: 'utf8' }).trim().split('\n');
   const links = programs.map((name): LayerEntry => ({ name: `bin/${name}`, type: 'symlink', linkname: 'busybox' }));
@@ -28,7 +28,10 @@ export async function buildBusyboxArchive(directory: string): Promise<string> {
   return archive;
 }
 
-/** Debian's configuration, with a pause image that needs no registry. */
+/**
+ * The containerd config for test hosts. It follows Debian's, but uses the BusyBox test image as the pause image, so
+ * that no registry is needed.
+ */
 export const containerdConfig = `version = 2
 [plugins."io.containerd.internal.v1.opt"]
   path = "/var/lib/containerd/opt"
@@ -40,7 +43,10 @@ export const containerdConfig = `version = 2
     conf_dir = "/etc/cni/net.d"
 `;
 
-/** Starts containerd at its usual socket, with the image of `archive` and no CNI configuration. Call it again after a boot. */
+/**
+ * Starts containerd on a host at its default socket, without any CNI config, and imports the image in `archive`. Call
+ * it again after the host has rebooted.
+ */
 export async function startContainerd(host: Host, archive: string): Promise<Daemon> {
   mkdirSync(host.path('/etc/containerd'), { recursive: true });
   writeFileSync(host.path('/etc/containerd/config.toml'), containerdConfig);

@@ -1,4 +1,7 @@
-/** A test host: network, mount, UTS, IPC, PID and cgroup namespaces, and a disk that outlives a loss of power. */
+/**
+ * Creates a test host: a simulated machine made of network, mount, UTS, IPC, PID and cgroup namespaces, with a disk
+ * image that survives a simulated power loss.
+ */
 import { randomBytes } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -11,58 +14,82 @@ import { type Commands, type Daemon, findFirstChild, commandsIn, sourceFile } fr
 import { type Heal, segments } from './network.ts';
 
 export interface HostOptions {
-  /** The index in {@link segments}. Default: 0. */
+  /** The network segment to attach the host to, as an index into {@link segments}. Default: 0. */
   readonly segment?: 0 | 1;
-  /** Default: 2048. The image is sparse. */
+  /** The size of the host's disk in MiB. The image file is sparse. Default: 2048. */
   readonly diskMegabytes?: number;
-  /** Allows {@link Host.shiftClock}. Needs a C compiler. Default: false. */
+  /** Whether {@link Host.shiftClock} can be used on this host. Requires a C compiler. Default: false. */
   readonly movableClock?: boolean;
-  /** Makes each sync take 500 ms longer, except in statically linked programs. Needs a C compiler. Default: false. */
+  /**
+   * Whether to delay every sync to disk by 500 ms. This does not affect statically linked programs, and requires a C
+   * compiler. Default: false.
+   */
   readonly slowSyncs?: boolean;
 }
 
-/** `/etc`, `/var/lib` (with `$HOME`) and `/var/log` are on its disk, `/run` is its own; all else, `/tmp` too, is the machine's. */
+/**
+ * A simulated machine for tests. `/etc`, `/var/lib` (including `$HOME`) and `/var/log` are on the host's own disk, and
+ * `/run` is private to it. Everything else, including `/tmp`, is shared with the real machine.
+ */
 export interface Host extends Commands {
   readonly name: string;
   /** The address of `eth0`, which has the default route. */
   readonly address: string;
-  /** Runs `flotilla`, which is also on the host's PATH, to completion. */
+  /** Runs a `flotilla` command on the host until it exits. `flotilla` is also on the PATH of the host's scripts. */
   flotilla(...args: readonly string[]): Promise<ProgramResult>;
-  /** The path at which the test finds a file of the running host. Absolute symbolic links lead astray. */
+  /**
+   * Converts a path on the running host to a path that the test process can open. Absolute symbolic links in it resolve
+   * against the real machine's root, not the host's.
+   */
   path(pathOnHost: string): string;
-  /** Its processes, as the test sees them. */
+  /** Returns the IDs of the host's processes, in the test's PID namespace. */
   pids(): readonly number[];
-  /** CPU time of all its processes, also of those that have ended. */
+  /** Returns the total CPU seconds of the host's processes, including those that have exited. */
   cpuSeconds(): number;
-  /** Cuts the cable, drops all that was not synced to the disk, and ends all processes. No peer hears a reset. */
+  /**
+   * Simulates a power loss: disconnects the network, discards all unsynced writes, and kills all processes. Peers
+   * receive no TCP reset.
+   */
   powerOff(): Promise<void>;
-  /** Boots with the same disk and address. Starts no program. */
+  /** Boots the host again with the same disk and address. It does not start any program. */
   powerOn(): Promise<void>;
-  /** Gives a host that is off a new, empty disk, and with it a new machine id. Its name and address stay. */
+  /** Gives a powered-off host a new, empty disk, and therefore a new machine ID. Its name and address stay the same. */
   replaceDisk(): Promise<void>;
-  /** Freezes all processes and cuts the cable, as the pause of a virtual machine does. */
+  /**
+   * Freezes all processes and disconnects the network, like pausing a virtual machine. Returns a function that resumes
+   * the host.
+   */
   pause(): Promise<Heal>;
   fillDisk(): Promise<Heal>;
-  /** Limits the host to this share of one core. `Infinity` lifts the limit. */
+  /** Limits the host to `cores` CPUs, which may be a fraction. `Infinity` removes the limit. */
   limitCpu(cores: number): void;
-  /** Sets the wall clock this far from the true time, also in running programs. Statically linked ones keep the true time. */
+  /**
+   * Offsets the host's wall clock from the real time by `seconds`, also in running programs. Statically linked programs
+   * keep seeing the real time.
+   */
   shiftClock(seconds: number): void;
-  /** Replaces the address by another of its segment, with a lifetime as DHCP gives it. Works on a host that is off, too. */
+  /**
+   * Changes the host's IP address to another one in its segment. The address gets a finite lifetime, like a DHCP lease.
+   * This also works while the host is powered off.
+   */
   changeAddress(address: string): Promise<void>;
 }
 
 export interface HostPlace {
   readonly name: string;
-  /** The last byte of its address. */
+  /** The last byte of the host's IPv4 address. */
   readonly number: number;
   readonly directory: string;
   readonly cgroups: readonly string[];
   readonly outside: Commands;
-  /** The prefix of an argv that runs the rest on the router. */
+  /** An argv prefix that runs the command after it on the test network's router. */
   readonly enterOutside: readonly string[];
 }
 
-/** EXT4_IOC_SHUTDOWN with EXT4_GOING_FLAGS_NOLOGFLUSH. */
+/**
+ * A Perl script that shuts down the host's ext4 file system without flushing anything, as in a power loss. It uses the
+ * ioctl EXT4_IOC_SHUTDOWN with EXT4_GOING_FLAGS_NOLOGFLUSH.
+ */
 const shutDownDisk = `open my $disk, '<', '/var/lib' or die $!; ioctl $disk, 0x8004587D, my $flags = pack 'L', 2 or die $!`;
 
 export async function createHost(place: HostPlace, options: HostOptions): Promise<Host> {

@@ -1,11 +1,14 @@
-/** The faults of test hosts are real: a test that passes on them has met what it claims. */
+/**
+ * Checks that the faults that test hosts simulate, such as partitions and power loss, really take effect. Otherwise a
+ * test that relies on them could pass without proving anything.
+ */
 import { readFileSync } from 'node:fs';
 import t from 'tap';
 import { until } from '../e2e/support/until.ts';
 import type { Host } from './host.ts';
 import { hostsMissing, openHosts } from './hosts.ts';
 
-await t.test('test hosts', { skip: hostsMissing() }, async (t) => {
+await t.test('the faults that test hosts simulate take effect', { skip: hostsMissing() }, async (t) => {
   const hosts = await openHosts(t);
   const [a, b, c] = await Promise.all([
     hosts.add('a', { diskMegabytes: 64, movableClock: true }),
@@ -18,7 +21,7 @@ await t.test('test hosts', { skip: hostsMissing() }, async (t) => {
   const reaches = async (from: Host, to: Host) => (await fetch(from, to, 60)) === to.name;
   const isCutOff = async (from: Host, to: Host) => (await fetch(from, to, 0.2)) === '';
 
-  await t.test('partitions and blocked ports drop packets until they are healed', async (t) => {
+  await t.test('partitions and blocked ports between test hosts drop packets until they are healed', async (t) => {
     const heal = await hosts.partition([a], [b, c], { oneWay: true });
     t.same(await Promise.all([isCutOff(a, b), isCutOff(a, c), reaches(b, c)]), [true, true, true]);
     await heal();
@@ -28,14 +31,14 @@ await t.test('test hosts', { skip: hostsMissing() }, async (t) => {
     t.ok(await reaches(a, b));
   });
 
-  await t.test('a paused host runs nothing', async (t) => {
+  await t.test('a paused test host does not respond until it is resumed', async (t) => {
     const resume = await b.pause();
     t.ok(await isCutOff(a, b));
     await resume();
     t.ok(await reaches(a, b));
   });
 
-  await t.test('the address, the clock and the free space change', async (t) => {
+  await t.test("a test host's address can be changed, its clock shifted, and its disk filled", async (t) => {
     await a.changeAddress('192.0.2.99');
     t.ok(await reaches(c, a));
     a.shiftClock(86_400);
@@ -45,7 +48,7 @@ await t.test('test hosts', { skip: hostsMissing() }, async (t) => {
     await empty();
   });
 
-  await t.test('a loss of power keeps only what was synced', async (t) => {
+  await t.test('a test host that loses power keeps only the data that was synced to disk', async (t) => {
     const daemon = b.start(['sleep', '1000']);
     await until('the daemon runs', () => b.pids().includes(daemon.pid() ?? 0));
     await b.sh('cd /var/lib; echo kept >synced; touch unsynced; sync synced unsynced .; echo lost >unsynced');

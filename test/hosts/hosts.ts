@@ -1,6 +1,6 @@
 /**
- * Test hosts: machines made of namespaces, on a network of the test's own. Nothing of the real machine changes, and all of it ends
- * with the test, also after `kill -9`. Needs root.
+ * The entry point for test hosts: simulated machines made of Linux namespaces, on a private network. They change
+ * nothing on the real machine, and are cleaned up when the test ends, even after `kill -9`. They require root. Example:
  *
  *     const hosts = await openHosts(t);
  *     const [a, b] = await Promise.all([hosts.add('a'), hosts.add('b', { segment: 1 })]);
@@ -26,21 +26,33 @@ import { type Network, openNetwork } from './network.ts';
 export interface Hosts extends Network {
   /** A directory that the test and all hosts see at the same path. */
   readonly directory: string;
-  /** Boots a new host. Addresses end in 11, 12, … in the order of the calls. The name has at most 15 characters. */
+  /**
+   * Creates and boots a new host. The hosts' addresses end in 11, 12, … in the order of the calls. `name` may have at
+   * most 15 characters.
+   */
   add(name: string, options?: HostOptions): Promise<Host>;
-  /** Like `add`, for a host that boots Debian. Skip its test with {@link bootedHostsMissing}. */
+  /**
+   * Like `add`, but the host boots a full Debian with systemd. Use {@link bootedHostsMissing} as the `skip` option of
+   * tests that call this.
+   */
   boot(name: string, options?: BootedHostOptions): Promise<BootedHost>;
-  /** Limits all hosts together to this share of one core. `Infinity` lifts the limit. */
+  /** Limits all hosts together to `cores` CPUs, which may be a fraction. `Infinity` removes the limit. */
   limitCpu(cores: number): void;
-  /** The path of an archive of `busyboxImage`, built on first use. */
+  /** Returns the path of an archive of `busyboxImage`. The archive is built on the first call. */
   busyboxArchive(): Promise<string>;
-  /** Starts containerd on a host. It has `busyboxImage`, which is also its pause image. */
+  /** Starts containerd on a host, and imports `busyboxImage`, which also serves as the pause image. */
   startContainerd(host: Host): Promise<Daemon>;
-  /** A client of the API server at `port` of a host (default: 6443), with the credentials of a kubeconfig on that host. */
+  /**
+   * Returns a client for the API server that listens on `port` (default: 6443) of a host. `kubeconfig` is the path on
+   * that host of the kubeconfig whose credentials are used.
+   */
   apiClient(host: Pick<Host, 'path' | 'address'>, kubeconfig: string, port?: number): Promise<ApiClient>;
 }
 
-/** The value of tap's `skip` for a test on hosts. */
+/**
+ * Returns the value of tap's `skip` option for a test that needs test hosts: the reason why this machine cannot run
+ * them, or false.
+ */
 export function hostsMissing(): string | false {
   if (process.getuid?.() !== 0 || !existsSync('/dev/loop-control')) return 'needs root, and loop devices';
   return missingTools('ip', 'nft', 'mkfs.ext4', 'busybox', 'umoci', 'skopeo');

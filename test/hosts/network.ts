@@ -1,4 +1,7 @@
-/** The network between test hosts: two segments with a router, which knows nothing of pods, and faults on the wire. */
+/**
+ * The network that connects test hosts. It has two segments joined by a router, which has no routes to pods. Tests can
+ * inject partitions and block ports.
+ */
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { type Duplex, pipeline } from 'node:stream';
@@ -6,30 +9,39 @@ import type { DialTarget } from '@flotilla/base';
 import { createSocketFactory } from '@flotilla/linux';
 import type { Commands } from './commands.ts';
 
-/** The first three bytes of each segment's addresses. The router has `.1`. */
+/**
+ * The first three bytes of the IPv4 addresses in each network segment. The router's address in each segment ends in
+ * `.1`.
+ */
 export const segments = ['192.0.2', '198.51.100'] as const;
-/** An address beyond the router, for what a test serves as "the internet". */
+/** An address on the router that is outside both segments. Tests use it for servers that represent the internet. */
 export const internetAddress = '203.0.113.1';
 
-/** Ends a fault. */
+/** A function that undoes an injected fault. */
 export type Heal = () => Promise<void>;
 
-/** A host as the network knows it. Its port on the bridge has its name. */
+/** A host that is attached to the test network. Its bridge port has the same name as the host. */
 interface Attached {
   readonly name: string;
   readonly address: string;
 }
 
 export interface Network {
-  /** Commands on the router, which is no part of any cluster. */
+  /** Runs commands on the router, which is not part of any cluster. */
   readonly outside: Commands;
-  /** Sockets of the test process on the router: `dial`, `listen`, `openDatagrams`, `listenDatagrams`. */
+  /**
+   * Lets the test process open sockets in the router's network namespace, with `dial`, `listen`, `openDatagrams` and
+   * `listenDatagrams`.
+   */
   readonly sockets: Omit<ReturnType<typeof createSocketFactory>, 'close'>;
-  /** Returns a port of the test's loopback that leads to `target`, from the router. */
+  /**
+   * Opens a port on the test process's loopback that forwards connections to `target` through the router, and returns
+   * the port.
+   */
   forward(target: DialTarget): Promise<number>;
   /** Drops all packets between the two groups; with `oneWay`, only those from the first to the second. */
   partition(from: readonly Attached[], to: readonly Attached[], options?: { readonly oneWay?: boolean }): Promise<Heal>;
-  /** Drops packets to this port of the host, as a firewall in front of it does. */
+  /** Drops all packets to a port of the host, like an external firewall in front of it. */
   blockPort(host: Attached, protocol: 'tcp' | 'udp', port: number): Promise<Heal>;
 }
 
@@ -46,7 +58,10 @@ export async function openNetwork(outside: Commands, namespace: string): Promise
   const relays: Relay[] = [];
   let faults = 0;
 
-  /** Bridged packets pass `forward`, routed ones `output`. */
+  /**
+   * Drops the packets that match any of the nftables expressions. The rules go in two hooks, because bridged packets
+   * pass through `forward` and routed packets through `output`.
+   */
   const drop = async (matches: readonly string[]): Promise<Heal> => {
     const table = `table bridge fault${++faults}`;
     const rules = matches.map((match) => `${match} drop;`).join(' ');

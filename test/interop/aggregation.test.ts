@@ -1,4 +1,7 @@
-/** The real `apiextensions-apiserver` behind ours, with kubectl: our API server is its core, and our store keeps its objects. */
+/**
+ * Tests API aggregation with kubectl and the upstream `apiextensions-apiserver`. It runs as an extension server behind
+ * Flotilla's API server, and keeps its objects in Flotilla's store.
+ */
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
@@ -36,7 +39,7 @@ const definition = {
 };
 const place = { namespace: 'default', name: 'extension' };
 
-/** The objects that make the server at a port a part of the cluster. */
+/** Returns the Service, EndpointSlice and APIService that register the extension server at `port` with the cluster. */
 const registration = (port: number): object => ({
   apiVersion: 'v1',
   kind: 'List',
@@ -78,7 +81,7 @@ const thing = (namespace: string): object => ({
 });
 
 t.test(
-  'an extension server of Kubernetes runs behind ours',
+  "the upstream apiextensions-apiserver works as an aggregated API server behind Flotilla's",
   { skip: skipWithout('apiextensions-apiserver') },
   async (t) => {
     const cluster = await startCluster(t, smallCluster);
@@ -107,7 +110,8 @@ t.test(
       return file;
     };
 
-    // It is asked directly: the definitions of the cluster itself are our own.
+    // Send the CustomResourceDefinition directly to the extension server. Through the cluster's endpoint, Flotilla's
+    // own API server would handle it.
     const itself = [`--server=https://127.0.0.1:${server.port}`, '--insecure-skip-tls-verify'];
     const definitions = '/apis/apiextensions.k8s.io/v1/customresourcedefinitions';
     await until('the extension server is ready', async () => {
@@ -127,7 +131,7 @@ t.test(
     t.match(await cluster.kubectl(...asJane), { code: 1, stderr: /cannot list resource "things"/ });
     await kubectl('create', 'role', 'reader', '--verb=get,list', `--resource=things.${group}`);
     await kubectl('create', 'rolebinding', 'reader', '--role=reader', '--user=jane');
-    // Both servers ask who may do what, and each remembers a refusal for a while.
+    // Poll, because both servers authorize the request, and each may cache the earlier denial for a while.
     await until('jane may read', async () => (await cluster.kubectl(...asJane)).code === 0);
 
     const missing = await cluster.kubectl('create', '-f', await fileOf('nowhere', thing('nowhere')));

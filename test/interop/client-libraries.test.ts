@@ -1,4 +1,7 @@
-/** Client libraries of other languages, as their users have them: each has a program in its own language that does the work. */
+/**
+ * Tests Kubernetes client libraries for Python, Java and Go against a cluster. Each library has a test program in its
+ * own language, which performs the checks.
+ */
 import { join } from 'node:path';
 import t from 'tap';
 import { smallCluster, startCluster } from '../e2e/support/cluster.ts';
@@ -7,7 +10,7 @@ import { type Tool, programPath, skipWithout, toolSources } from '../tools/progr
 interface Client {
   readonly library: Tool;
   readonly skip: string | false;
-  /** Default: the library's name. */
+  /** The name of the client in the test's title. Default: the library's name. */
   readonly sentence?: string;
   /** The command that runs the client program, given the path of the built library. */
   readonly command: (library: string) => readonly [string, ...string[]];
@@ -26,7 +29,8 @@ const clients: readonly Client[] = [
     skip: skipWithout('java-fabric8'),
     command: (library) => [
       'java',
-      // The Java libraries log only how busy the machine is, and that their log goes nowhere.
+      // Turn off the Java libraries' logging. They only warn about a busy machine and about having no logger
+      // configured.
       '-Dslf4j.internal.verbosity=ERROR',
       '-Djava.util.logging.config.file=/dev/null',
       '-cp',
@@ -38,18 +42,18 @@ const clients: readonly Client[] = [
   {
     library: 'controller-runtime',
     skip: skipWithout('controller-runtime'),
-    sentence: 'an operator with a kind of its own, set up by envtest',
+    sentence: 'controller-runtime and a CRD that envtest installs',
     command: (program) => [program, join(toolSources, 'controller/shop.yaml')],
     env: () => ({ USE_EXISTING_CLUSTER: 'true' }),
   },
 ];
 
 for (const { library, skip, sentence = library, command, env } of clients) {
-  t.test(sentence, { skip }, async (t) => {
+  t.test(`a client that uses ${sentence} works against a cluster`, { skip }, async (t) => {
     const cluster = await startCluster(t, smallCluster);
     const path = programPath(library);
     const [program, ...args] = command(path);
     const options = { env: { ...process.env, KUBECONFIG: cluster.kubeconfig, ...env?.(path) } };
-    await t.spawn('env', ['-u', 'NODE_OPTIONS', program, ...args], options, 'what its users do');
+    await t.spawn('env', ['-u', 'NODE_OPTIONS', program, ...args], options, "the client program's own checks pass");
   });
 }

@@ -1,4 +1,7 @@
-/** `@kubernetes/client-node`, as people install it: typed and untyped objects, patches, watches, informers, logs. */
+/**
+ * Tests the unmodified npm package `@kubernetes/client-node` against a cluster: typed and untyped objects, patches,
+ * watches, informers and logs.
+ */
 import { once } from 'node:events';
 import { PassThrough } from 'node:stream';
 import {
@@ -45,7 +48,7 @@ function deployment(name: string, replicas = 1): V1Deployment {
   };
 }
 
-/** The Status of a call that the server refuses. */
+/** Awaits a call that the API server must reject, and returns the Status from the error response. */
 async function refusal(call: Promise<unknown>): Promise<V1Status> {
   try {
     await call;
@@ -59,7 +62,7 @@ async function refusal(call: Promise<unknown>): Promise<V1Status> {
   throw new Error('the call was not refused');
 }
 
-t.test('@kubernetes/client-node', async (t) => {
+t.test('@kubernetes/client-node works against a cluster', async (t) => {
   const cluster = await startCluster(t, smallCluster);
   const config = configOf(cluster);
   const core = config.makeApiClient(CoreV1Api);
@@ -68,21 +71,24 @@ t.test('@kubernetes/client-node', async (t) => {
   const createMap = (name: string, data: Record<string, string> = {}): Promise<V1ConfigMap> =>
     core.createNamespacedConfigMap({ namespace, body: { metadata: { name, labels: { kind: name } }, data } });
 
-  await t.test('objects are created, replaced, listed and deleted; refusals come with their Status', async (t) => {
-    const made = await createMap('typed', { a: '1' });
-    made.data = { a: '2' };
-    const replace = (): Promise<V1ConfigMap> =>
-      core.replaceNamespacedConfigMap({ name: 'typed', namespace, body: made });
-    await replace();
-    const { items } = await core.listNamespacedConfigMap({ namespace, labelSelector: 'kind=typed' });
-    t.match(items, [{ data: { a: '2' } }]);
-    t.match(await refusal(replace()), { reason: 'Conflict' });
-    t.match(await refusal(createMap('typed')), { reason: 'AlreadyExists' });
-    await core.deleteNamespacedConfigMap({ name: 'typed', namespace });
-    t.match(await refusal(core.readNamespacedConfigMap({ name: 'typed', namespace })), { reason: 'NotFound' });
-  });
+  await t.test(
+    'client-node creates, replaces, lists and deletes objects, and gets a Status for each rejected call',
+    async (t) => {
+      const made = await createMap('typed', { a: '1' });
+      made.data = { a: '2' };
+      const replace = (): Promise<V1ConfigMap> =>
+        core.replaceNamespacedConfigMap({ name: 'typed', namespace, body: made });
+      await replace();
+      const { items } = await core.listNamespacedConfigMap({ namespace, labelSelector: 'kind=typed' });
+      t.match(items, [{ data: { a: '2' } }]);
+      t.match(await refusal(replace()), { reason: 'Conflict' });
+      t.match(await refusal(createMap('typed')), { reason: 'AlreadyExists' });
+      await core.deleteNamespacedConfigMap({ name: 'typed', namespace });
+      t.match(await refusal(core.readNamespacedConfigMap({ name: 'typed', namespace })), { reason: 'NotFound' });
+    },
+  );
 
-  await t.test('patches of all forms', async (t) => {
+  await t.test('client-node sends merge, JSON, strategic merge and server-side apply patches', async (t) => {
     const name = 'patched';
     await createMap(name, { a: '1' });
     const patch = async (strategy: PatchStrategy, body: unknown): Promise<unknown> => {
@@ -96,21 +102,24 @@ t.test('@kubernetes/client-node', async (t) => {
     t.same(await patch(PatchStrategy.ServerSideApply, applied), { c: '3', d: '4' });
   });
 
-  await t.test('objects of any kind are applied; a field of another manager is a conflict', async (t) => {
-    const apply = (replicas: number, manager: string, force = false): Promise<V1Deployment> => {
-      const object = deployment('applied', replicas);
-      return objects.patch(object, undefined, undefined, manager, force, PatchStrategy.ServerSideApply);
-    };
-    t.match(await apply(0, 'one'), { spec: { replicas: 0 } });
-    const { details } = await refusal(apply(1, 'two'));
-    t.match(details?.causes, [{ reason: 'FieldManagerConflict', field: '.spec.replicas' }]);
-    t.match(await apply(1, 'two', true), { spec: { replicas: 1 } });
-    const { items } = await objects.list<V1Deployment>('apps/v1', 'Deployment', namespace);
-    t.match(items, [{ metadata: { name: 'applied' } }]);
-    await objects.delete(deployment('applied'));
-  });
+  await t.test(
+    "client-node's untyped API applies objects, and gets a conflict for a field that another manager owns",
+    async (t) => {
+      const apply = (replicas: number, manager: string, force = false): Promise<V1Deployment> => {
+        const object = deployment('applied', replicas);
+        return objects.patch(object, undefined, undefined, manager, force, PatchStrategy.ServerSideApply);
+      };
+      t.match(await apply(0, 'one'), { spec: { replicas: 0 } });
+      const { details } = await refusal(apply(1, 'two'));
+      t.match(details?.causes, [{ reason: 'FieldManagerConflict', field: '.spec.replicas' }]);
+      t.match(await apply(1, 'two', true), { spec: { replicas: 1 } });
+      const { items } = await objects.list<V1Deployment>('apps/v1', 'Deployment', namespace);
+      t.match(items, [{ metadata: { name: 'applied' } }]);
+      await objects.delete(deployment('applied'));
+    },
+  );
 
-  await t.test('a watch goes on where a list ended', async (t) => {
+  await t.test('a client-node watch resumes from the resourceVersion of a list', async (t) => {
     const { metadata } = await core.listNamespacedConfigMap({ namespace });
     await createMap('watched');
     await core.deleteNamespacedConfigMap({ name: 'watched', namespace });
@@ -123,26 +132,29 @@ t.test('@kubernetes/client-node', async (t) => {
     t.same(seen, ['ADDED watched', 'DELETED watched']);
   });
 
-  await t.test('an informer has what is there, and hears of what changes', async (t) => {
-    await createMap('informed');
-    const labelSelector = 'kind=informed';
-    const list = (): Promise<{ items: V1ConfigMap[] }> => core.listNamespacedConfigMap({ namespace, labelSelector });
-    const informer = makeInformer(config, mapsPath, list, labelSelector);
-    const heard: string[] = [];
-    for (const verb of ['add', 'update', 'delete'] as const) informer.on(verb, () => void heard.push(verb));
-    await informer.start();
-    t.match(informer.get('informed', namespace), { metadata: { name: 'informed' } });
-    const body = { data: { a: '1' } };
-    const asMerge = setHeaderOptions('Content-Type', PatchStrategy.MergePatch);
-    await core.patchNamespacedConfigMap({ name: 'informed', namespace, body }, asMerge);
-    await until('the cache has the change', () => informer.get('informed', namespace)?.data?.['a'] === '1');
-    await core.deleteNamespacedConfigMap({ name: 'informed', namespace });
-    await until('the cache is empty', () => informer.list().length === 0);
-    await informer.stop();
-    t.same(heard, ['add', 'update', 'delete']);
-  });
+  await t.test(
+    'a client-node informer caches existing objects, and reports additions, updates and deletions',
+    async (t) => {
+      await createMap('informed');
+      const labelSelector = 'kind=informed';
+      const list = (): Promise<{ items: V1ConfigMap[] }> => core.listNamespacedConfigMap({ namespace, labelSelector });
+      const informer = makeInformer(config, mapsPath, list, labelSelector);
+      const heard: string[] = [];
+      for (const verb of ['add', 'update', 'delete'] as const) informer.on(verb, () => void heard.push(verb));
+      await informer.start();
+      t.match(informer.get('informed', namespace), { metadata: { name: 'informed' } });
+      const body = { data: { a: '1' } };
+      const asMerge = setHeaderOptions('Content-Type', PatchStrategy.MergePatch);
+      await core.patchNamespacedConfigMap({ name: 'informed', namespace, body }, asMerge);
+      await until('the cache has the change', () => informer.get('informed', namespace)?.data?.['a'] === '1');
+      await core.deleteNamespacedConfigMap({ name: 'informed', namespace });
+      await until('the cache is empty', () => informer.list().length === 0);
+      await informer.stop();
+      t.same(heard, ['add', 'update', 'delete']);
+    },
+  );
 
-  await t.test('a deployment runs, is scaled, and its log is followed', async (t) => {
+  await t.test("client-node creates a Deployment, follows its pod's log and scales it", async (t) => {
     const running = new Set<string>();
     const watch = await new Watch(config).watch(
       `/api/v1/namespaces/${namespace}/pods`,

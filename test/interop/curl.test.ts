@@ -1,4 +1,7 @@
-/** The JSON gateway as people try it: real curl, with the flags of etcd's own documentation, against every kind of server. */
+/**
+ * Tests the store's JSON gateway with the real curl, using the flags from etcd's documentation. The tests run against
+ * every server implementation of the etcd conformance suite.
+ */
 import t from 'tap';
 import { runCommand } from '../e2e/support/cluster.ts';
 import { missingTools } from '../e2e/support/tools.ts';
@@ -6,7 +9,10 @@ import { type Setting, conformance } from '../conformance/etcd/support/rules.ts'
 
 const base64 = (value: string | Uint8Array): string => Buffer.from(value).toString('base64');
 
-/** @returns the answer's status and its body */
+/**
+ * Posts a JSON body to the gateway with curl.
+ * @returns the status code and the body of the response
+ */
 async function curl({ client }: Setting, path: string, body: string, ...flags: string[]): Promise<[string, string]> {
   const url = `http://${client.target}/v3/${path}`;
   const args = ['-sS', '-L', url, '-X', 'POST', '-d', '@-', '-w', '\n%{http_code}', ...flags];
@@ -21,9 +27,9 @@ if (missing !== false) {
 } else {
   conformance('curl', ({ rule }) => {
     for (const flags of [[], ['--http2']]) {
-      rule(`puts and reads ${flags.join()}`, async (setting) => {
+      rule(`curl puts and reads a large value through the JSON gateway ${flags.join()}`, async (setting) => {
         const { t, key } = setting;
-        // Longer than what arrives with the head of a request.
+        // The value is large enough that the body does not arrive in the same packet as the request headers.
         const value = base64('v'.repeat(200_000));
         const body = JSON.stringify({ key: base64(key('a')), value });
         t.match(await curl(setting, 'kv/put', body, ...flags), ['200', /"revision"/]);
@@ -33,7 +39,7 @@ if (missing !== false) {
       });
     }
 
-    rule('one connection goes on after an offer of HTTP/2', async (setting) => {
+    rule('the JSON gateway keeps a connection usable after curl offers an upgrade to HTTP/2', async (setting) => {
       const { t, client } = setting;
       const url = `http://${client.target}/v3/maintenance/status`;
       const { stdout } = await runCommand('curl', [
@@ -49,7 +55,7 @@ if (missing !== false) {
       t.same(stdout.match(/^\d$/gm), ['1', '0']);
     });
 
-    rule('ids may be numbers, to the last digit', async (setting) => {
+    rule('the JSON gateway accepts 64-bit lease IDs as JSON numbers without losing precision', async (setting) => {
       const { t, key } = setting;
       const id = '9007199254740993';
       t.match(await curl(setting, 'lease/grant', `{"TTL": 600, "ID": ${id}}`), ['200', new RegExp(`"ID":"${id}"`)]);

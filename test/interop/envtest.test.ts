@@ -1,4 +1,7 @@
-/** An operator's own tests, written for the envtest package of controller-runtime, on the programs of `flotilla envtest`. */
+/**
+ * Runs an operator's test suite, written for controller-runtime's envtest package, against the replacement binaries
+ * that `flotilla envtest` provides.
+ */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import t from 'tap';
@@ -11,14 +14,18 @@ const suites = [
   { controllers: 'all', title: 'all controllers do their work' },
 ];
 
-t.test('the suite of an operator', { skip: skipWithout('envtest') }, (t) => {
-  const assets = execFileSync(process.execPath, [flotillaCommand, 'envtest'], { encoding: 'utf8' }).trim();
-  for (const { controllers, title } of suites) {
-    const env = { ...process.env, KUBEBUILDER_ASSETS: assets, FLOTILLA_CONTROLLERS: controllers };
-    const options = { cwd: join(toolSources, 'envtest'), env, encoding: 'utf8' } as const;
-    const { status, stdout, stderr } = spawnSync(programPath('envtest'), ['-test.v'], options);
-    t.equal(status, 0, title, { stdout, stderr });
-    t.match(stdout, /^--- PASS: /m, 'the suite ran');
-  }
-  t.end();
-});
+t.test(
+  "an operator's envtest suite passes on flotilla envtest with no, some and all controllers enabled",
+  { skip: skipWithout('envtest') },
+  (t) => {
+    const assets = execFileSync(process.execPath, [flotillaCommand, 'envtest'], { encoding: 'utf8' }).trim();
+    for (const { controllers, title } of suites) {
+      const env = { ...process.env, KUBEBUILDER_ASSETS: assets, FLOTILLA_CONTROLLERS: controllers };
+      const options = { cwd: join(toolSources, 'envtest'), env, encoding: 'utf8' } as const;
+      const { status, stdout, stderr } = spawnSync(programPath('envtest'), ['-test.v'], options);
+      t.equal(status, 0, title, { stdout, stderr });
+      t.match(stdout, /^--- PASS: /m, 'the suite ran');
+    }
+    t.end();
+  },
+);

@@ -1,6 +1,6 @@
 /**
- * The same etcdctl commands against a real etcd and against Flotilla, one after the other: what they print and how they end
- * has to be the same, ids, times, sizes and versions aside.
+ * Runs the same etcdctl commands against a real etcd and against Flotilla's store. Their output and exit codes must
+ * match, apart from IDs, times, sizes and versions.
  */
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
@@ -22,7 +22,7 @@ interface Ended {
   readonly stderr: string;
 }
 
-/** Runs a command to its end. Names in capitals stand for what an earlier command printed. */
+/** Runs etcdctl against `target` until it exits, and returns its exit code and output. */
 function run(target: string, args: readonly string[], stdin = ''): Promise<Ended> {
   return new Promise((resolve) => {
     const child = execFile(etcdctl, [`--endpoints=${target}`, ...args], { env }, (error, stdout, stderr) => {
@@ -32,7 +32,10 @@ function run(target: string, args: readonly string[], stdin = ''): Promise<Ended
   });
 }
 
-/** Replaces the parts that differ between any two runs by their names. */
+/**
+ * Normalizes etcdctl's output for comparison. It replaces the parts that differ between any two runs, such as IDs and
+ * times, with placeholders.
+ */
 function comparable(target: string, text: string): string {
   return (
     text
@@ -44,9 +47,10 @@ function comparable(target: string, text: string): string {
       .replaceAll(/"(ClusterID|MemberID|RaftTerm|Lease)" : \d+/g, '"$1" : N')
       .replaceAll(/\b[0-9a-f]{12,16}\b/g, 'ID')
       .replaceAll(/\b\d{15,20}\b/g, 'ID')
-      // A member's id is made of its URLs and of the second in which it is added.
+      // Treat these two errors as the same. A member's ID is derived from its URLs and the second in which it is added,
+      // so timing decides which error a duplicate gets.
       .replaceAll('member ID already exist', 'Peer URLs already exists')
-      // Ids are padded to 16 digits.
+      // etcdctl pads IDs with spaces to 16 digits.
       .replaceAll(/ +ID\b/g, ' ID')
       .replaceAll(/"keys":\[(.*?)\]/g, (_, keys: string) => `"keys":[${keys.split(',').sort().join()}]`)
       .replaceAll(
@@ -60,14 +64,17 @@ function comparable(target: string, text: string): string {
       .replaceAll(/"ttl":\d+/g, '"ttl":TIME')
       .replaceAll(/ETCD_INITIAL_CLUSTER="(.*?)"/g, (_, list: string) => `CLUSTER ${list.split(',').sort().join()}`)
       .replaceAll(/http:\/\/127\.0\.0\.1:\d+/g, 'URL')
-      // A table's columns are as wide as the ids in them.
+      // The width of a table's columns depends on the IDs in them.
       .replaceAll(/-{4,}/g, '----')
       .replaceAll(/ {2,}/g, '  ')
   );
 }
 
 interface Step {
-  /** Words; `LEASE` and `MEMBER` stand for what the last command that made one printed. */
+  /**
+   * The arguments of etcdctl. `LEASE` and `MEMBER` are replaced by the ID of the most recently granted lease and added
+   * member.
+   */
   readonly args: readonly string[];
   readonly stdin?: string;
 }
@@ -174,7 +181,7 @@ const steps: readonly Step[] = [
   step('no-such-command'),
 ];
 
-/** Returns the output of every command against a server, in comparable form. */
+/** Runs all steps against a server, and returns the normalized exit code and output of each. */
 async function transcript({ targets }: Server): Promise<readonly string[]> {
   const [target = ''] = targets;
   const lines: string[] = [];
@@ -189,19 +196,25 @@ async function transcript({ targets }: Server): Promise<readonly string[]> {
   return lines;
 }
 
-t.test('commands print the same', { skip }, async (t) => {
-  const flotilla = await serverKinds[0]?.start({});
-  const etcd = await startEtcd(1, { all: { name: 'm0' } });
-  if (!flotilla) throw new Error('no server');
-  try {
-    const [ours, theirs] = [await transcript(flotilla), await transcript(etcd)];
-    for (const [i, { args }] of steps.entries()) t.equal(ours[i], theirs[i], args.join(' '));
-  } finally {
-    await Promise.all([flotilla.stop(), etcd.stop()]);
-  }
-});
+t.test(
+  'etcdctl commands print the same output and exit with the same code against Flotilla and etcd',
+  { skip },
+  async (t) => {
+    const flotilla = await serverKinds[0]?.start({});
+    const etcd = await startEtcd(1, { all: { name: 'm0' } });
+    if (!flotilla) throw new Error('no server');
+    try {
+      const [ours, theirs] = [await transcript(flotilla), await transcript(etcd)];
+      for (const [i, { args }] of steps.entries()) t.equal(ours[i], theirs[i], args.join(' '));
+    } finally {
+      await Promise.all([flotilla.stop(), etcd.stop()]);
+    }
+  },
+);
 
-/** A command that runs until it is stopped, and the lines it prints. */
+/**
+ * Starts a long-running etcdctl command. Returns the lines that it has printed so far, and a function that stops it.
+ */
 function start(
   target: string,
   line: string,
@@ -227,7 +240,7 @@ function start(
   };
 }
 
-/** Runs the flotilla command; what it says. */
+/** Runs the `flotilla` command, and returns its combined stdout and stderr. */
 function restore(args: readonly string[]): Promise<string> {
   const main = fileURLToPath(new URL('../../packages/cli/dist/main.js', import.meta.url));
   return new Promise((resolve) => {
@@ -237,119 +250,130 @@ function restore(args: readonly string[]): Promise<string> {
 
 for (const kind of [serverKinds[0], serverKinds[2]]) {
   if (!kind) continue;
-  t.test(`commands that go on: ${kind.name}`, { skip }, async (t) => {
-    const server = await kind.start({});
-    const [target = ''] = server.targets;
-    const directory = await mkdtemp(join(tmpdir(), 'flotilla-etcdctl-'));
-    try {
-      await t.test('watch', async (t) => {
-        await run(target, ['put', 'w', '1']);
-        await run(target, ['put', 'w', '2']);
-        const watch = start(target, 'watch w --rev=2 --prev-kv');
-        await until(() => watch.lines.length >= 7);
-        await run(target, ['del', 'w']);
-        await until(() => watch.lines.length >= 13);
-        await watch.stop();
-        t.equal(watch.lines.join(' '), 'PUT w 1 PUT w 1 w 2 DELETE w 2 w ');
-      });
-
-      await t.test('lock: one holds it, the next gets it when the first is stopped', async (t) => {
-        const first = start(target, 'lock l');
-        await until(() => first.lines.length >= 1);
-        const second = start(target, 'lock l');
-        await until(
-          async () => (await run(target, ['get', 'l/', '--prefix', '--keys-only'])).stdout.split('\n\n').length === 3,
-        );
-        t.strictSame(second.lines, []);
-        await first.stop();
-        await until(() => second.lines.length >= 1);
-        t.match(second.lines[0], /^l\/[0-9a-f]+$/);
-        t.not(second.lines[0], first.lines[0]);
-        await second.stop();
-        t.equal((await run(target, ['get', 'l/', '--prefix'])).stdout, '');
-      });
-
-      await t.test('elect: a leader, an observer, the next leader', async (t) => {
-        const first = start(target, 'elect e one');
-        await until(() => first.lines.length === 2);
-        t.equal(first.lines[1], 'one');
-        const observer = start(target, 'elect -l e');
-        await until(() => observer.lines.includes('one'));
-        const second = start(target, 'elect e two');
-        await until(
-          async () =>
-            (await run(target, ['get', 'e/', '--prefix', '--print-value-only'])).stdout.length === 'one\ntwo\n'.length,
-        );
-        t.strictSame(second.lines, []);
-        await first.stop();
-        await until(() => second.lines.length === 2);
-        await until(() => observer.lines.includes('two'));
-        await Promise.all([second.stop(), observer.stop()]);
-      });
-
-      await t.test('lease keep-alive', async (t) => {
-        const granted = await run(target, ['lease', 'grant', '2']);
-        const [, id = ''] = /lease (\S+) granted/.exec(granted.stdout) ?? [];
-        const keeper = start(target, `lease keep-alive ${id}`);
-        await until(() => keeper.lines.length >= 2);
-        t.match(keeper.lines[1], `lease ${id} keepalived with TTL(2)`);
-        await run(target, ['lease', 'revoke', id]);
-        await until(() => keeper.lines.some((line) => line.includes('expired or revoked')));
-        await keeper.stop();
-      });
-
-      await t.test('snapshot save', async (t) => {
-        const file = join(directory, 'snapshot.db');
-        const { code, stdout } = await run(target, ['snapshot', 'save', file]);
-        t.strictSame([code, stdout], [0, `Snapshot saved at ${file}\n`]);
-        if (kind !== serverKinds[0]) return;
-        const [hash = '', revision, keys, size] = (await restore(['brain', 'snapshot', 'status', file]))
-          .trim()
-          .split(', ');
-        t.match([hash, revision, keys, size], [/^[0-9a-f]{1,8}$/, /^\d+$/, /^\d+$/, /^[\d.]+ k?B$/]);
-        const told: unknown = JSON.parse(await restore(['brain', 'snapshot', 'status', file, '--write-out=json']));
-        t.match(told, {
-          hash: parseInt(hash, 16),
-          revision: Number(revision),
-          totalKey: Number(keys),
-          totalSize: Number,
+  t.test(
+    `etcdctl's long-running and maintenance commands work against the store (${kind.name})`,
+    { skip },
+    async (t) => {
+      const server = await kind.start({});
+      const [target = ''] = server.targets;
+      const directory = await mkdtemp(join(tmpdir(), 'flotilla-etcdctl-'));
+      try {
+        await t.test('etcdctl watch replays earlier revisions and follows new changes', async (t) => {
+          await run(target, ['put', 'w', '1']);
+          await run(target, ['put', 'w', '2']);
+          const watch = start(target, 'watch w --rev=2 --prev-kv');
+          await until(() => watch.lines.length >= 7);
+          await run(target, ['del', 'w']);
+          await until(() => watch.lines.length >= 13);
+          await watch.stop();
+          t.equal(watch.lines.join(' '), 'PUT w 1 PUT w 1 w 2 DELETE w 2 w ');
         });
-        t.match(await restore(['brain', 'snapshot', 'save', file]), /name the snapshot/);
-        const dataDir = join(directory, 'restored');
-        const restored = await restore(['brain', 'restore', file, '--name=r', `--data-dir=${dataDir}`]);
-        t.match(restored, `restored revision ${revision} into `);
-        t.match(await restore(['brain', 'restore', file, '--name=r', `--data-dir=${dataDir}`]), /is not empty/);
-        const raised = ['brain', 'restore', file, '--name=r', `--data-dir=${join(directory, 'raised')}`];
-        t.match(await restore([...raised, '--bump-revision=1000']), /go together/);
-        t.match(await restore([...raised, '--mark-compacted']), /go together/);
-        const [, plain = 0] = /revision (\d+)/.exec(restored) ?? [];
-        const raisedTo = Number(plain) + 1000;
-        t.match(
-          await restore([...raised, '--bump-revision=1000', '--mark-compacted']),
-          `restored revision ${raisedTo} `,
+
+        await t.test('etcdctl lock blocks a second client until the first one is stopped', async (t) => {
+          const first = start(target, 'lock l');
+          await until(() => first.lines.length >= 1);
+          const second = start(target, 'lock l');
+          await until(
+            async () => (await run(target, ['get', 'l/', '--prefix', '--keys-only'])).stdout.split('\n\n').length === 3,
+          );
+          t.strictSame(second.lines, []);
+          await first.stop();
+          await until(() => second.lines.length >= 1);
+          t.match(second.lines[0], /^l\/[0-9a-f]+$/);
+          t.not(second.lines[0], first.lines[0]);
+          await second.stop();
+          t.equal((await run(target, ['get', 'l/', '--prefix'])).stdout, '');
+        });
+
+        await t.test(
+          'etcdctl elect hands leadership to the second candidate when the first stops, and an observer sees both',
+          async (t) => {
+            const first = start(target, 'elect e one');
+            await until(() => first.lines.length === 2);
+            t.equal(first.lines[1], 'one');
+            const observer = start(target, 'elect -l e');
+            await until(() => observer.lines.includes('one'));
+            const second = start(target, 'elect e two');
+            await until(
+              async () =>
+                (await run(target, ['get', 'e/', '--prefix', '--print-value-only'])).stdout.length ===
+                'one\ntwo\n'.length,
+            );
+            t.strictSame(second.lines, []);
+            await first.stop();
+            await until(() => second.lines.length === 2);
+            await until(() => observer.lines.includes('two'));
+            await Promise.all([second.stop(), observer.stop()]);
+          },
         );
-      });
 
-      await t.test('endpoint status and hashkv', async (t) => {
-        const status = (await run(target, ['endpoint', 'status'])).stdout.trim().split(', ');
-        t.strictSame([status.length, status[0], status[4], status[5]], [9, target, 'true', 'false']);
-        t.match((await run(target, ['endpoint', 'status', '-w', 'table'])).stdout, /RAFT APPLIED INDEX/);
-        t.match((await run(target, ['endpoint', 'hashkv'])).stdout, new RegExp(`^${target}, \\d+\n$`));
-        const { stdout } = await run(target, ['endpoint', 'hashkv', '-w', 'json']);
-        t.match(JSON.parse(stdout), [{ Endpoint: target, HashKV: { compact_revision: Number } }]);
-      });
+        await t.test('etcdctl lease keep-alive renews a lease, and reports when it is revoked', async (t) => {
+          const granted = await run(target, ['lease', 'grant', '2']);
+          const [, id = ''] = /lease (\S+) granted/.exec(granted.stdout) ?? [];
+          const keeper = start(target, `lease keep-alive ${id}`);
+          await until(() => keeper.lines.length >= 2);
+          t.match(keeper.lines[1], `lease ${id} keepalived with TTL(2)`);
+          await run(target, ['lease', 'revoke', id]);
+          await until(() => keeper.lines.some((line) => line.includes('expired or revoked')));
+          await keeper.stop();
+        });
 
-      await t.test('alarm disarm', async (t) => {
-        t.equal((await run(target, ['alarm', 'disarm'])).stdout, '');
-      });
-    } finally {
-      await rm(directory, { recursive: true, force: true });
-      await server.stop();
-    }
-  });
+        await t.test(
+          'etcdctl snapshot save writes a snapshot that flotilla brain can inspect and restore',
+          async (t) => {
+            const file = join(directory, 'snapshot.db');
+            const { code, stdout } = await run(target, ['snapshot', 'save', file]);
+            t.strictSame([code, stdout], [0, `Snapshot saved at ${file}\n`]);
+            if (kind !== serverKinds[0]) return;
+            const [hash = '', revision, keys, size] = (await restore(['brain', 'snapshot', 'status', file]))
+              .trim()
+              .split(', ');
+            t.match([hash, revision, keys, size], [/^[0-9a-f]{1,8}$/, /^\d+$/, /^\d+$/, /^[\d.]+ k?B$/]);
+            const told: unknown = JSON.parse(await restore(['brain', 'snapshot', 'status', file, '--write-out=json']));
+            t.match(told, {
+              hash: parseInt(hash, 16),
+              revision: Number(revision),
+              totalKey: Number(keys),
+              totalSize: Number,
+            });
+            t.match(await restore(['brain', 'snapshot', 'save', file]), /name the snapshot/);
+            const dataDir = join(directory, 'restored');
+            const restored = await restore(['brain', 'restore', file, '--name=r', `--data-dir=${dataDir}`]);
+            t.match(restored, `restored revision ${revision} into `);
+            t.match(await restore(['brain', 'restore', file, '--name=r', `--data-dir=${dataDir}`]), /is not empty/);
+            const raised = ['brain', 'restore', file, '--name=r', `--data-dir=${join(directory, 'raised')}`];
+            t.match(await restore([...raised, '--bump-revision=1000']), /go together/);
+            t.match(await restore([...raised, '--mark-compacted']), /go together/);
+            const [, plain = 0] = /revision (\d+)/.exec(restored) ?? [];
+            const raisedTo = Number(plain) + 1000;
+            t.match(
+              await restore([...raised, '--bump-revision=1000', '--mark-compacted']),
+              `restored revision ${raisedTo} `,
+            );
+          },
+        );
+
+        await t.test("etcdctl endpoint status and endpoint hashkv print a member's status and hash", async (t) => {
+          const status = (await run(target, ['endpoint', 'status'])).stdout.trim().split(', ');
+          t.strictSame([status.length, status[0], status[4], status[5]], [9, target, 'true', 'false']);
+          t.match((await run(target, ['endpoint', 'status', '-w', 'table'])).stdout, /RAFT APPLIED INDEX/);
+          t.match((await run(target, ['endpoint', 'hashkv'])).stdout, new RegExp(`^${target}, \\d+\n$`));
+          const { stdout } = await run(target, ['endpoint', 'hashkv', '-w', 'json']);
+          t.match(JSON.parse(stdout), [{ Endpoint: target, HashKV: { compact_revision: Number } }]);
+        });
+
+        await t.test('etcdctl alarm disarm prints nothing when there is no alarm', async (t) => {
+          t.equal((await run(target, ['alarm', 'disarm'])).stdout, '');
+        });
+      } finally {
+        await rm(directory, { recursive: true, force: true });
+        await server.stop();
+      }
+    },
+  );
 }
 
-t.test('make-mirror, from one to the other and back', { skip }, async () => {
+t.test('etcdctl make-mirror copies changes from Flotilla to etcd, and from etcd to Flotilla', { skip }, async () => {
   const flotilla = await serverKinds[0]?.start({});
   const etcd = await startEtcd(1, {});
   if (!flotilla) throw new Error('no server');

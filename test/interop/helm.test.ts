@@ -1,4 +1,7 @@
-/** Helm 4, unmodified: a release's whole life, with a hook that is a Job and a test that is a pod. */
+/**
+ * Tests the unmodified Helm 4 against a cluster, through the whole life cycle of a release. The test chart has a hook
+ * that is a Job, and a Helm test that is a pod.
+ */
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -13,7 +16,7 @@ const skip = skipWithout('kubernetes');
 
 interface Helm {
   readonly cluster: Cluster;
-  /** Runs a command in the cluster's directory. */
+  /** Runs `helm` with these arguments in the cluster's directory. */
   run(...args: string[]): Promise<Output>;
 }
 
@@ -38,10 +41,10 @@ async function startHelm(t: Test): Promise<Helm> {
   };
 }
 
-t.test('Helm', { skip }, async (t) => {
+t.test('Helm 4 manages releases in a cluster', { skip }, async (t) => {
   const { cluster, run } = await startHelm(t);
 
-  await t.test('a release is installed, upgraded, tested, rolled back and removed', async (t) => {
+  await t.test('Helm installs, upgrades, tests, rolls back and uninstalls a release', async (t) => {
     const replicas = async (): Promise<string> => {
       await cluster.kubectl('rollout', 'status', 'deploy/one');
       const path = 'jsonpath={.spec.replicas} {.status.readyReplicas}';
@@ -62,24 +65,31 @@ t.test('Helm', { skip }, async (t) => {
     t.equal(left.stdout.replace('service/kubernetes\n', ''), '');
   });
 
-  await t.test('a chart as `helm create` makes it is taken', fullSizeOnly, async (t) => {
-    t.match(await run('create', 'made'), { code: 0 });
-    const values = 'autoscaling.enabled=true,ingress.enabled=true';
-    t.match(await run('install', 'made', './made', '--set', values), { code: 0, stdout: /STATUS: deployed/ });
-    t.match(await run('uninstall', 'made'), { code: 0, stdout: /uninstalled/ });
-  });
+  await t.test(
+    'Helm installs the default chart from `helm create`, with autoscaling and ingress enabled',
+    fullSizeOnly,
+    async (t) => {
+      t.match(await run('create', 'made'), { code: 0 });
+      const values = 'autoscaling.enabled=true,ingress.enabled=true';
+      t.match(await run('install', 'made', './made', '--set', values), { code: 0, stdout: /STATUS: deployed/ });
+      t.match(await run('uninstall', 'made'), { code: 0, stdout: /uninstalled/ });
+    },
+  );
 
-  await t.test('a chart brings its own kind and an object of it', async (t) => {
-    const specOf = async (): Promise<string> =>
-      (await cluster.kubectl('get', 'gadget/one', '-o', 'jsonpath={.spec.size} {.spec.colour}')).stdout;
+  await t.test(
+    'Helm installs a chart that contains a CRD and a custom resource, which the API server validates',
+    async (t) => {
+      const specOf = async (): Promise<string> =>
+        (await cluster.kubectl('get', 'gadget/one', '-o', 'jsonpath={.spec.size} {.spec.colour}')).stdout;
 
-    t.match(await run('install', 'one', chartWithDefinitions), { code: 0, stdout: /STATUS: deployed/ });
-    t.equal(await specOf(), '1 green');
-    t.match(await run('upgrade', 'one', chartWithDefinitions, '--set', 'size=2'), { code: 0, stdout: /REVISION: 2/ });
-    t.equal(await specOf(), '2 green');
-    const refused = await run('upgrade', 'one', chartWithDefinitions, '--set', 'size=0');
-    t.match(refused, { code: 1, stderr: /spec.size in body should be greater than or equal to 1/ });
-    t.match(await run('uninstall', 'one'), { code: 0, stdout: /release "one" uninstalled/ });
-    t.equal((await cluster.kubectl('get', 'gadgets', '-o', 'name')).stdout, '', 'Helm keeps definitions');
-  });
+      t.match(await run('install', 'one', chartWithDefinitions), { code: 0, stdout: /STATUS: deployed/ });
+      t.equal(await specOf(), '1 green');
+      t.match(await run('upgrade', 'one', chartWithDefinitions, '--set', 'size=2'), { code: 0, stdout: /REVISION: 2/ });
+      t.equal(await specOf(), '2 green');
+      const refused = await run('upgrade', 'one', chartWithDefinitions, '--set', 'size=0');
+      t.match(refused, { code: 1, stderr: /spec.size in body should be greater than or equal to 1/ });
+      t.match(await run('uninstall', 'one'), { code: 0, stdout: /release "one" uninstalled/ });
+      t.equal((await cluster.kubectl('get', 'gadgets', '-o', 'name')).stdout, '', 'Helm keeps definitions');
+    },
+  );
 });

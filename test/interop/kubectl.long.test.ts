@@ -1,6 +1,6 @@
 /**
- * A day's work with kubectl: the one from `make tools`, and the machine's versions from 1.27 on (at the small size only the oldest).
- * Each works in a namespace of its own.
+ * Runs a typical day's kubectl commands against a cluster. It uses the kubectl from `make tools`, and in the full-size
+ * suite also the kubectl releases installed on this machine, from 1.27 on. Each kubectl works in its own namespace.
  */
 import { copyFileSync, mkdirSync } from 'node:fs';
 import { basename, join } from 'node:path';
@@ -17,11 +17,11 @@ import {
 import { kubectlBinaries, missingTools } from '../e2e/support/tools.ts';
 import { kubernetesProgram, skipWithout } from '../tools/programs.ts';
 
-/** A line that a user types in a shell that has `web.yaml` at hand, and the output of that line. */
+/** A shell command, run in a directory that contains `web.yaml`, and a pattern that its output must match. */
 type Step = readonly [line: string, printed: RegExp];
 
 const steps: readonly Step[] = [
-  // The cluster, its kinds, and the user's rights.
+  // Inspect the cluster, its kinds and the user's permissions.
   ['kubectl version', /Server Version: .*v1\.36/],
   ['kubectl cluster-info', /control plane.* is running at/],
   ['kubectl get nodes', /node-1 +Ready/],
@@ -32,7 +32,7 @@ const steps: readonly Step[] = [
   ['kubectl explain cronjob --recursive', /concurrencyPolicy/],
   ['kubectl auth can-i delete pods', /^yes$/m],
 
-  // A deployment's life.
+  // Create, scale, update and roll back a Deployment.
   ['kubectl diff -f web.yaml || test $? = 1', /^\+kind: Deployment/m],
   ['kubectl apply -f web.yaml', /^deployment.apps\/web created\nservice\/web created\n$/],
   ['kubectl apply -f web.yaml', /^deployment.apps\/web unchanged\nservice\/web unchanged\n$/],
@@ -52,7 +52,7 @@ const steps: readonly Step[] = [
   ['kubectl rollout resume deploy/web', /resumed/],
   ['kubectl describe deploy/web', /Replicas: +1 desired/],
 
-  // Changes of all kinds.
+  // Change objects in every way that kubectl offers.
   ['kubectl label deploy/web tier=front', /labeled/],
   ['kubectl annotate deploy/web note=first', /annotate/],
   [`kubectl patch deploy/web -p '{"spec": {"minReadySeconds": 1}}'`, /patched/],
@@ -71,7 +71,7 @@ const steps: readonly Step[] = [
     /unknown field "spec\.replica"/,
   ],
 
-  // Objects of many kinds.
+  // Create objects of many kinds.
   ['kubectl expose deploy/web --name=again --port=8081 --target-port=http', /exposed/],
   ['kubectl autoscale deploy/web --min=1 --max=3', /autoscaled/],
   ['kubectl create configmap made --from-file=web.yaml', /created/],
@@ -90,7 +90,7 @@ const steps: readonly Step[] = [
   ["kubectl wait pod/once --for=jsonpath='{.status.phase}'=Succeeded", /condition met/],
   ['kubectl get pods --field-selector=status.phase=Succeeded -o custom-columns=:.metadata.name', /^\s*once\s*$/],
 
-  // The end.
+  // Delete everything.
   ['kubectl delete -f web.yaml', /deployment.apps "web" deleted/],
   ['kubectl delete all,pdb,ing --all', /pod "once" deleted/],
   ['kubectl get all -o name', /^$/],
@@ -114,18 +114,22 @@ async function walk(
   for (const [line, printed] of steps) t.match(await type(line), { code: 0, stdout: printed }, line);
 }
 
-t.test('kubectl', { skip: missingTools('kubectl'), jobs: 2 }, async (t) => {
+t.test('everyday kubectl commands work against a cluster', { skip: missingTools('kubectl'), jobs: 2 }, async (t) => {
   const cluster = await startCluster(t, smallCluster);
   const options = { skip: skipWithout('kubernetes'), buffered: true };
   await Promise.all([
-    t.test('conda-forge', options, (t) =>
+    t.test('everyday commands work with the kubectl from conda-forge', options, (t) =>
       walk(t, { cluster, name: 'conda-forge', binary: kubernetesProgram('kubectl') }),
     ),
-    t.test('the releases of kubectl on this machine', { ...fullSizeOnly, buffered: true }, async (t) => {
-      for (const binary of kubectlBinaries()) {
-        const name = basename(binary).replaceAll('.', '-');
-        await t.test(name, (t) => walk(t, { cluster, name, binary }));
-      }
-    }),
+    t.test(
+      'everyday commands work with each kubectl release installed on this machine',
+      { ...fullSizeOnly, buffered: true },
+      async (t) => {
+        for (const binary of kubectlBinaries()) {
+          const name = basename(binary).replaceAll('.', '-');
+          await t.test(name, (t) => walk(t, { cluster, name, binary }));
+        }
+      },
+    ),
   ]);
 });

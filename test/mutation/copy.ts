@@ -1,4 +1,7 @@
-/** Makes the copy of the built repository in which mutants are planted, so that the developer's own build is never changed. */
+/**
+ * Creates a copy of the built repository for mutation testing. Mutants are inserted only into the copy, so the
+ * developer's own build is never changed.
+ */
 import { execFileSync } from 'node:child_process';
 import { existsSync, mkdirSync, readdirSync, readlinkSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -6,7 +9,10 @@ import { transformSync } from 'esbuild';
 import { root } from '../runner/suites.ts';
 import type { Source } from './mutants.ts';
 
-/** The libraries are linked and not copied. The links to our own packages are relative, so they lead to the packages of the copy. */
+/**
+ * Fills the copy's `node_modules` with symlinks to the repository's libraries. The links to Flotilla's own packages are
+ * relative, so they resolve to the packages in the copy.
+ */
 function linkLibraries(copy: string): void {
   for (const folder of ['node_modules/@flotilla', 'node_modules/.bin']) {
     mkdirSync(join(copy, folder), { recursive: true });
@@ -25,7 +31,7 @@ export function copyRepository(copy: string): void {
   linkLibraries(copy);
 }
 
-/** Compiles `files` over their namesakes in the copy's `dist/` folders. Their types are not checked. */
+/** Compiles `files` without type checking, and overwrites the corresponding files in the copy's `dist/` directories. */
 export function compileInto(copy: string, files: readonly Source[]): void {
   for (const { name, content } of files) {
     const isCommonJs = name.endsWith('.cts');

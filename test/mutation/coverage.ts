@@ -1,6 +1,7 @@
 /**
- * `make coverage`: prints the lines that no test of `make test` runs. With `PACKAGE`, only that package's tests run and only its sources
- * are shown; `ONLY` chooses other test files. Code that a test runs inside the bundled `flotilla` command is not counted.
+ * The implementation of `make coverage`, which prints the lines that no test of `make test` executes. If `PACKAGE` is
+ * set, only that package's tests run and only its sources are shown. `ONLY` selects different test files. Code that
+ * runs inside the bundled `flotilla` command is not counted.
  */
 import { spawnSync } from 'node:child_process';
 import { chmodSync, mkdtempSync, rmSync } from 'node:fs';
@@ -17,7 +18,7 @@ const only = ONLY || directories.map((directory) => `${directory}/test/`).join('
 process.chdir(root);
 const profiles = mkdtempSync(join(tmpdir(), 'flotilla-coverage-'));
 try {
-  // Some tests run the code as another user.
+  // Make the directory world-writable, because some tests run the code as another user.
   chmodSync(profiles, 0o777);
   const env = { ...process.env, ONLY: only, NODE_V8_COVERAGE: profiles };
   const tests = spawnSync(process.execPath, ['dist-test/run.js', 'short'], { stdio: 'inherit', env });
@@ -30,11 +31,11 @@ try {
     exclude: ['**/dist/bundle/**', '**/*.d.{ts,cts}'],
     reportsDirectory: 'coverage',
     reporter: ['text', 'html'],
-    // With a limit on its width, the table would cut off the list of lines.
+    // Remove the width limit, which would truncate the table's list of uncovered lines.
     reporterOptions: { text: { maxCols: 0, skipFull: true } },
   };
   await new Report(options).run();
-  console.log('coverage/index.html shows each line.');
+  console.log('Open coverage/index.html to see the coverage of each line.');
   process.exitCode = tests.status ?? 1;
 } finally {
   rmSync(profiles, { recursive: true, force: true });

@@ -1,8 +1,10 @@
 /**
- * `make mutation`: plants a random sample of bugs in one package, and counts those that the package's tests in `make test` notice.
+ * The implementation of `make mutation`. It inserts a random sample of bugs (mutants) into one package, and counts how
+ * many of them the package's tests in `make test` detect.
  *
- * `PACKAGE` names the package, `SEED` chooses the sample (default: a fresh seed) and `MUTANTS` is its size (default: 40). `ONLY` chooses
- * other test files of `make test`, and `SOURCES` narrows the sample to the source files whose path contains it.
+ * `PACKAGE` names the package. `SEED` selects the sample (default: a new seed), and `MUTANTS` sets its size (default:
+ * 40). `ONLY` selects different test files of `make test`. `SOURCES` limits the sample to source files whose path
+ * contains that string.
  */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { chmodSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
@@ -21,14 +23,17 @@ const directory = packageDirectory(PACKAGE);
 const { SEED } = sizeAndSeed('full', process.env);
 const testFiles = selectFiles(allTestFiles(), { suite: 'short', only: ONLY || `${directory}/test/` });
 
-/** The dashboard's components (`.tsx`) run only in a browser, so they are not mutated. */
+/**
+ * The package's source files to mutate. The dashboard's components (`.tsx`) are excluded, because they run only in a
+ * browser.
+ */
 const sources: readonly Source[] = readdirSync(join(root, directory, 'src'), { recursive: true, encoding: 'utf8' })
   .filter((file) => /(?<![.]d)[.]c?ts$/.test(file) && file.includes(SOURCES))
   .map((file) => `${directory}/src/${file}`)
   .toSorted()
   .map((name) => ({ name, content: readFileSync(join(root, name), 'utf8') }));
 
-/** For example `plan/ports.ts:12: a > b → a >= b`. */
+/** Returns a one-line description of a mutant, such as `plan/ports.ts:12: a > b → a >= b`. */
 function describeMutant({ fileName, location: { start, end }, replacement }: Mutant): string {
   const lines = sources.find(({ name }) => name === fileName)?.content.split('\n') ?? [];
   const original = [...lines.slice(start.line, end.line), lines[end.line]?.slice(0, end.column)].join(' ');
@@ -37,7 +42,7 @@ function describeMutant({ fileName, location: { start, end }, replacement }: Mut
   return `${file}:${start.line + 1}: ${brief(original.slice(start.column))} → ${brief(replacement)}`;
 }
 
-/** Draws `size` mutants, each with the same chance, and keeps them in the order of the source. */
+/** Returns `size` mutants chosen uniformly at random, in source order. */
 function drawSample(mutants: readonly Mutant[], size: number): readonly Mutant[] {
   const randomness = seededRandomness(Number(SEED));
   const drawn = new Set<number>();
@@ -52,7 +57,7 @@ async function runTrial(workDirectory: string, sample: readonly Mutant[]): Promi
   const plan: Plan = { testFiles, mutants: mutants.map((one) => ({ id: one.id, description: describeMutant(one) })) };
   for (const [name, content] of Object.entries({ 'plan.json': JSON.stringify(plan), active: '', reached: '' })) {
     writeFileSync(join(controlDirectory, name), content);
-    // Some tests run the code as another user.
+    // Make the file world-writable, because some tests run the code as another user.
     chmodSync(join(controlDirectory, name), 0o666);
   }
   copyRepository(copy);
@@ -67,7 +72,8 @@ const all = await findMutants(sources);
 const sample = drawSample(all, Number(MUTANTS || 40));
 console.log(`${PACKAGE}: ${sample.length} of ${all.length} mutants, SEED=${SEED}, ${testFiles.length} test files`);
 
-// Ctrl-C ends the trial, and this process then removes the copy.
+// Ignore SIGINT in this process. Ctrl-C then stops only the child that runs the tests, and this process can still
+// remove the copy.
 process.on('SIGINT', () => undefined);
 const workDirectory = mkdtempSync(join(tmpdir(), 'flotilla-mutation-'));
 try {

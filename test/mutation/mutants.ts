@@ -1,22 +1,24 @@
 /**
- * Finds the mutants of source files and plants them, with Stryker's instrumenter and all of its mutators.
+ * Finds the possible mutants of source files and inserts them into the code, using Stryker's instrumenter with all of
+ * its mutators.
  *
- * All mutants of a sample are planted together, each behind a switch, so that the code is compiled and bundled once. The switches read
- * a control directory and no environment variable, because many tests start processes with an environment of their own:
- * - the file `active` holds the id of the mutant that is switched on, or nothing;
- * - each process appends the id of every switch that it reaches to the file `reached`.
+ * All mutants of a sample are inserted at once, each behind a run-time switch, so that the code is compiled and bundled
+ * only once. The switches use files in a control directory rather than environment variables, because many tests start
+ * processes with their own environment:
+ * - The file `active` contains the ID of the mutant that is switched on, or is empty.
+ * - Each process appends the ID of every switch that it executes to the file `reached`.
  */
 import { Instrumenter } from '@stryker-mutator/instrumenter';
 
 export interface Source {
-  /** The path in the repository. */
+  /** The file's path, relative to the repository's root. */
   readonly name: string;
   readonly content: string;
 }
 
 type Instrumented = Awaited<ReturnType<Instrumenter['instrument']>>;
 
-/** One change to the source. Its lines and columns count from 0. */
+/** One mutation of a source file. Its line and column numbers are zero-based. */
 export type Mutant = Instrumented['mutants'][number];
 
 const silent = (): void => undefined;
@@ -30,7 +32,10 @@ export async function findMutants(sources: readonly Source[]): Promise<readonly 
   return (await instrumenter.instrument(files, options)).mutants;
 }
 
-/** The two functions that Stryker's instrumented code calls. In a browser, which has no `process`, no mutant is active. */
+/**
+ * Returns the source of the functions that Stryker's instrumented code calls to check and record mutants. In a browser,
+ * which has no `process`, no mutant is ever active.
+ */
 function switches(controlDirectory: string): string {
   return `
     function stryControl() {
@@ -52,8 +57,9 @@ const describeChange = ({ fileName, location: { start, end }, replacement }: Mut
   [fileName, start.line, start.column, end.line, end.column, replacement].join(':');
 
 /**
- * Plants `sample`, which `findMutants` found in `sources`.
- * @returns the TypeScript of the files that have changed, and the sample again with the ids that its switches have there
+ * Inserts the mutants of `sample`, which `findMutants` found in `sources`, into the source code.
+ * @returns the TypeScript of the changed files, and the sample's mutants with the IDs that their switches have in that
+ *   code
  */
 export async function plantMutants(
   sample: readonly Mutant[],
@@ -66,7 +72,8 @@ export async function plantMutants(
     }))
     .filter(({ mutate }) => mutate.length > 0);
   const { files, mutants } = await instrumenter.instrument(affected, options);
-  // Stryker plants every mutant within the given ranges. Those outside the sample are never switched on.
+  // Stryker inserts every mutant within the given ranges, so look up those of the sample. The others are never switched
+  // on.
   const planted = new Map(mutants.map((mutant) => [describeChange(mutant), mutant]));
   return {
     files: files.map(({ name, content }) => ({ name, content: `${content}\n${switches(controlDirectory)}` })),

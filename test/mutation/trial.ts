@@ -1,8 +1,9 @@
 /**
- * Runs the tests against the mutants that `main.ts` has planted in this copy of the repository: `trial.js CONTROL-DIRECTORY`.
+ * Runs the tests against the mutants that `main.ts` has inserted into this copy of the repository. Usage:
+ * `trial.js CONTROL-DIRECTORY`.
  *
- * Each test file first runs without a mutant, which shows the mutants that it reaches. Then each mutant is switched on alone, and the
- * files that reach it run, the quickest first, until one fails or hangs.
+ * Each test file first runs without any active mutant, to record which mutants it reaches. Then each mutant is switched
+ * on alone, and the files that reach it run, fastest first, until one fails or hangs.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -30,12 +31,16 @@ const environment = testEnvironment({ SIZE: 'small', SEED: '1' });
 async function runTests(file: string, { active = '', timeoutSeconds = 600 } = {}): Promise<Outcome> {
   writeFileSync(controlFile('active'), active);
   writeFileSync(controlFile('reached'), '');
-  // One failure is enough, and the rest of a broken file often waits for what never comes.
+  // Stop at the first failure. One is enough to kill a mutant, and the remaining tests of a broken file often hang
+  // until they time out.
   const bailing = { ...environment, TAP_BAIL: '1' };
   return withStateHome(bailing, (env) => runFile(commandFor(file), { env, timeoutSeconds: () => timeoutSeconds }));
 }
 
-/** Leaves out a file that fails without a mutant, because it would seem to kill every mutant. */
+/**
+ * Runs each test file with no active mutant, and returns the runs sorted by duration. A file that fails even then is
+ * left out, because it would appear to kill every mutant.
+ */
 async function runWithoutMutant(): Promise<readonly CleanRun[]> {
   const runs: CleanRun[] = [];
   for (const file of testFiles) {
@@ -47,7 +52,10 @@ async function runWithoutMutant(): Promise<readonly CleanRun[]> {
   return runs.toSorted((a, b) => a.seconds - b.seconds);
 }
 
-/** Returns how the first of `runs` that notices the mutant has failed, or undefined if the mutant survives. */
+/**
+ * Runs the test files of `runs` with the mutant `active` switched on. Returns the first file that fails together with
+ * its failure, or undefined if the mutant survives.
+ */
 async function findKiller(active: string, runs: readonly CleanRun[]): Promise<string | undefined> {
   for (const { file, seconds } of runs) {
     const [failure] = (await runTests(file, { active, timeoutSeconds: 10 + 4 * seconds })).failures;

@@ -1,6 +1,7 @@
 /**
- * Builds only what the test files that `ONLY` chooses need, so that an edit reaches its tests in seconds: `build-for-tests.js short|all`.
- * Their packages are compiled and type-checked. The command is bundled only if one of the files runs it.
+ * Builds only what the test files selected by `ONLY` need, so that tests can run within seconds of an edit. Usage:
+ * `build-for-tests.js short|all`. It compiles and type-checks the packages of those files, and bundles the `flotilla`
+ * command only if one of them runs it.
  */
 import { spawnSync } from 'node:child_process';
 import { needsBundle, needsWholeBundle } from './needs-bundle.ts';

@@ -1,4 +1,4 @@
-/** Compares the skips of a test file with the list of `allowed-skips.ts`. */
+/** Compares the tests that a file skipped with the list in `allowed-skips.ts`. */
 import { allowedSkips, sampledFiles } from './allowed-skips.ts';
 import type { Skip } from './run-file.ts';
 
@@ -27,7 +27,7 @@ function findEntries(file: string): readonly Entry[] {
   return [...named, { description: 'the cases outside its sample', dependsOnMachine: false, covers }];
 }
 
-/** Returns a failure for each skip that the list does not name. */
+/** Returns a failure message for each skip that `allowed-skips.ts` does not list for this file. */
 export function findUnlistedSkips(file: string, skips: readonly Skip[]): readonly string[] {
   const entries = findEntries(file);
   return skips
@@ -35,14 +35,20 @@ export function findUnlistedSkips(file: string, skips: readonly Skip[]): readonl
     .map(({ test, reason }) => `skip "${reason}" is not in test/runner/allowed-skips.ts: ${test || 'the whole file'}`);
 }
 
-/** Returns a failure for each entry of the list that did not skip. The file must have run to its end, at the small size. */
+/**
+ * Returns a failure message for each test that `allowed-skips.ts` lists for this file but that was not skipped. Call it
+ * only if the file ran to completion in the small suite.
+ */
 export function findStaleEntries(file: string, skips: readonly Skip[]): readonly string[] {
   return findEntries(file)
     .filter((entry) => !entry.dependsOnMachine && !skips.some((skip) => entry.covers(skip)))
     .map(({ description }) => `test/runner/allowed-skips.ts lists a skip that did not happen: ${description}`);
 }
 
-/** Returns the summary's lines for the skips of a file: one for each scenario, and one for all cases outside a sample. */
+/**
+ * Returns the lines that the run's summary shows for a file's skips: one for each skipped test, and a single line for
+ * all cases that were left out of a sample.
+ */
 export function describeSkips(skips: readonly Skip[]): readonly string[] {
   const named = skips.filter(({ reason }) => reason !== sampleReason);
   const lines = named.map(({ test, reason }) => `${test || 'the whole file'} # ${reason || 'no reason'}`);

@@ -1,4 +1,7 @@
-/** Which tests run after an edit, and which of them have to wait for the bundler. */
+/**
+ * Tests the functions that decide which tests run after a source file is saved, and which of those tests need the
+ * bundled `flotilla` command.
+ */
 import t from 'tap';
 import { needsBundle, needsWholeBundle } from './needs-bundle.ts';
 import { testsAffectedBy } from './suites.ts';
@@ -12,11 +15,17 @@ const files = [
 ];
 
 const edits: Readonly<Record<string, readonly [saved: readonly string[], run: readonly (string | undefined)[]]>> = {
-  "a source file runs its package's short tests": [['packages/state-store/raft/src/log/log.ts'], raft],
-  'so does a support module': [['packages/state-store/raft/test/support/network.ts'], raft],
-  'a test file runs alone': [['packages/state-store/raft/test/a.test.ts'], [raft[0]]],
-  'a long test does not run': [['packages/state-store/raft/test/c.long.test.ts'], []],
-  'files of two packages run the tests of both': [['packages/cli/src/main.ts', 'test/e.test.ts'], files.slice(-2)],
+  "saving a source file selects its package's short tests": [['packages/state-store/raft/src/log/log.ts'], raft],
+  "saving a test support module selects its package's short tests": [
+    ['packages/state-store/raft/test/support/network.ts'],
+    raft,
+  ],
+  'saving a test file selects only that file': [['packages/state-store/raft/test/a.test.ts'], [raft[0]]],
+  'saving a long test selects nothing': [['packages/state-store/raft/test/c.long.test.ts'], []],
+  'saving files in two places selects the tests of both': [
+    ['packages/cli/src/main.ts', 'test/e.test.ts'],
+    files.slice(-2),
+  ],
 };
 for (const [title, [saved, run]] of Object.entries(edits)) t.strictSame(testsAffectedBy(saved, files), run, title);
 

@@ -1,19 +1,23 @@
 /**
- * Joins the modules that tests import into few files. A test of the API server imports some 1,400 modules, and Node takes longer to find and
- * load them than most tests take to run. Each module is in one file only, and `import.meta.url` stays that of the module, so the
- * programs and files that a test finds beside itself are the same.
+ * Bundles ("joins") the test files of a run and the modules that they import into a few files. A test of the API server
+ * imports about 1,400 modules, and Node.js takes longer to resolve and load them than most tests take to run. Each
+ * module ends up in exactly one output file. `import.meta.url` keeps its original value, so tests still find the
+ * programs and files next to their sources.
  */
 import { readFile } from 'node:fs/promises';
 import { pathToFileURL } from 'node:url';
 import { type Metafile, type OnResolveArgs, type Plugin, build } from 'esbuild';
 
-/** These libraries have many modules, and need no file beside them. Loading tap alone takes 0.4 s. */
+/**
+ * The third-party libraries that are bundled too. They consist of many modules and do not load other files at run time.
+ * Loading tap alone takes 0.4 s unbundled.
+ */
 const joinedLibraries = new Set(['@peculiar/x509', 'jose', 'tap', 'yaml']);
 
-/** Node loads all other packages itself. */
+/** Returns true if an import of a package should be bundled. Node.js loads all other packages at run time as usual. */
 function isJoined({ path, importer, kind }: OnResolveArgs): boolean {
   if (path.startsWith('@flotilla/') || importer.includes('/node_modules/')) return true;
-  // A joined CommonJS module has no named exports for `import()`.
+  // Dynamic imports stay external, because `import()` of a bundled CommonJS module has no named exports.
   return joinedLibraries.has(path) && kind !== 'dynamic-import';
 }
 
@@ -21,7 +25,8 @@ const ownModules: Plugin = {
   name: 'own-modules',
   setup(bundler) {
     bundler.onResolve({ filter: /^[^./]/ }, (imported) => (isJoined(imported) ? undefined : { external: true }));
-    // This module names `import.meta.url` inside of strings, where it must stay.
+    // Keep this module out of the bundle. Its string literals contain `import.meta.url`, which the replacement below
+    // would corrupt.
     bundler.onResolve({ filter: /\/joined-tests\.js$/ }, () => ({ path: import.meta.url, external: true }));
     bundler.onLoad({ filter: /\/dist(-test)?\/.*\.js$/ }, async ({ path }) => {
       if (path.includes('/node_modules/')) return undefined;
@@ -31,7 +36,10 @@ const ownModules: Plugin = {
   },
 };
 
-/** A test that asks V8's inspector counts the work of each module, and would find none of them in a joined file. */
+/**
+ * Returns true if a test imports `node:inspector`, directly or indirectly. Such a test must run unbundled, because it
+ * counts the work of each module by file name.
+ */
 function usesInspector(program: string, { inputs }: Metafile): boolean {
   const reached = new Set([program]);
   for (const file of reached) {
@@ -41,8 +49,9 @@ function usesInspector(program: string, { inputs }: Metafile): boolean {
 }
 
 /**
- * Writes each program into `directory`, under the path that it has in `root`. `directory` must lie where the libraries are found.
- * @returns the programs that may run from there
+ * Bundles each program into `directory`, under the same relative path that it has in `root`. `directory` must be in a
+ * place from which `node_modules` can be resolved.
+ * @returns the programs whose bundled version may be used
  */
 export async function joinTests(
   programs: readonly string[],
@@ -57,7 +66,8 @@ export async function joinTests(
     splitting: true,
     format: 'esm',
     platform: 'node',
-    // With `sideEffects: false` each test would get other parts of a package, in hundreds of files.
+    // Ignore `sideEffects: false`. Otherwise each test would get different parts of a package, and code splitting would
+    // produce hundreds of files.
     ignoreAnnotations: true,
     banner: {
       js: "import { createRequire as requireFrom } from 'node:module'; const require = requireFrom(import.meta.url);",

@@ -1,10 +1,13 @@
-/** Tells the tests that run the bundled `flotilla` command from those that only import packages, which need not wait for the bundler. */
+/**
+ * Determines whether a test needs the bundled `flotilla` command. Tests that only import packages can run without
+ * waiting for the bundler.
+ */
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { packageDirectory } from '../workspaces.ts';
 import { isLong, root } from './suites.ts';
 
-/** The ways in which a test names a file of the bundle, or an entry point such as `flotilla/cluster`. */
+/** Matches source code that refers to a file of the bundle, or imports an entry point such as `flotilla/cluster`. */
 const namesBundle = /dist\/bundle|\bpackageFiles\b|from 'flotilla\//;
 
 /** Returns the support modules that the test module `file` imports, also those of other packages. */
@@ -27,10 +30,16 @@ function isNamedBy(testFile: string, pattern: RegExp): boolean {
   return false;
 }
 
-/** True for every long test and every test outside the packages, and for a package's test that looks into the bundle. */
+/**
+ * Returns true if a test needs the complete bundle. That applies to every long test, every test outside `packages/`,
+ * and any package test that refers to the bundle's files.
+ */
 export const needsWholeBundle = (testFile: string): boolean =>
   isLong(testFile) || !testFile.startsWith('packages/') || isNamedBy(testFile, namesBundle);
 
-/** Also true for a test that only runs the command, for which the smaller bundle of `make up` is enough. */
+/**
+ * Returns true if a test needs any bundle. Unlike `needsWholeBundle`, this includes tests that only run the `flotilla`
+ * command, for which the smaller bundle of `make up` is enough.
+ */
 export const needsBundle = (testFile: string): boolean =>
   needsWholeBundle(testFile) || isNamedBy(testFile, /bin\/flotilla/);

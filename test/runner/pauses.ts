@@ -1,9 +1,10 @@
 /**
- * `PAUSES=1` makes the runner load this before each test. It holds the thread still at random moments, as a busy machine does, while sockets,
- * disks and other processes go on. A race that fails once in a hundred runs then fails in most of them.
+ * A preload module that the test runner adds when `PAUSES=1` is set. It blocks the test's thread at random moments, as
+ * a busy machine would, while sockets, disks and other processes continue. A race that normally fails once in a hundred
+ * runs then fails in most runs.
  */
 
-/** Pauses take at most this share of the time. */
+/** The maximum fraction of the elapsed time that may be spent in pauses. */
 const maxShare = 0.35;
 const cell = new Int32Array(new SharedArrayBuffer(4));
 const { setTimeout: later, setImmediate: nextTurn } = globalThis;
@@ -22,7 +23,7 @@ function pauseNowAndThen(): void {
 }
 
 pauseNowAndThen();
-// Code that counts turns of the event loop meets a pause between them.
+// Also pause at random in `setImmediate`, so that code that counts event loop turns sees time pass between them.
 globalThis.setImmediate = new Proxy(nextTurn, {
   apply(target, self, args) {
     if (Math.random() < 0.3) pause(1 + 6 * Math.random());

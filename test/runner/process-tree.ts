@@ -1,4 +1,4 @@
-/** Finds and ends all processes of a test file. */
+/** Finds and signals all processes that a test file has started. */
 import { execFileSync } from 'node:child_process';
 import { readFileSync, readdirSync } from 'node:fs';
 
@@ -8,7 +8,9 @@ export interface ProcessEntry {
   readonly environment: string;
 }
 
-/** Returns undefined if the process has gone or belongs to another user. */
+/**
+ * Returns the result of `action`, or undefined if it fails because its process has exited or belongs to another user.
+ */
 function unlessOutOfReach<T>(action: () => T): T | undefined {
   try {
     return action();

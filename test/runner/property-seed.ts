@@ -1,4 +1,7 @@
-/** Preloaded into each test that uses fast-check, which would otherwise take its seed from the clock. */
+/**
+ * A preload module for tests that use fast-check. It sets fast-check's seed to the seed of the test run, because
+ * fast-check would otherwise derive one from the clock.
+ */
 import { seed } from '@flotilla/base/test/support/test-run';
 import fc from 'fast-check';
 

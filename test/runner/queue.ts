@@ -1,6 +1,7 @@
 /**
- * One queue of test files, longest first. Many files mostly wait, so the number that run at once is not fixed: a file starts if its usual
- * CPU share fits beside those of the running files, or if the machine is seen to idle.
+ * Schedules test files from a single queue, longest first. Many files spend most of their time waiting, so the number
+ * that run concurrently is not fixed. A file starts if its usual CPU use fits alongside that of the running files, or
+ * if the machine is measured to be idle.
  */
 import { cpus } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -17,35 +18,48 @@ export interface Limits {
 }
 
 const idleSampleMs = 400;
-/** A file starts beyond its share when this much of a core was idle during the last sample. */
+/**
+ * If at least this fraction of a core was idle during the last sample, another file starts even though the estimated
+ * CPU use says that the machine is full.
+ */
 const minIdleCores = 0.6;
 
-/** These files run whole clusters against real deadlines. At most one runs per core, and lighter files fill the gaps. */
+/**
+ * Returns true for test files that run whole clusters with real deadlines. At most one of them runs per core, and
+ * lighter files use the remaining capacity.
+ */
 const isTimingSensitive = ({ file }: Job): boolean => /^test\/(e2e|chaos)\//.test(file);
 
 /**
- * The five machines of these files need about two cores, which the table of times does not show. With half of that their leaders lose
- * their leases faster than they can use them, so nothing else runs beside them on a small machine.
+ * Returns true for the cluster chaos tests. Their five test hosts need about two cores, which the table of times does
+ * not show. With only one core, their leaders lose their leases before they can do any work, so on a small machine
+ * nothing else runs at the same time.
  */
 const needsTwoCores = ({ file }: Job): boolean => file.startsWith('test/chaos/cluster/');
 
-/** This file has five machines too. It tolerates one light neighbor, but beside three others an eviction once took minutes. */
+/**
+ * Returns true for the test of a cluster of five test hosts. It tolerates one light file next to it, but next to three
+ * others an eviction once took minutes.
+ */
 const needsMostOfTwoCores = ({ file }: Job): boolean => file === 'test/e2e/machines/cluster.test.ts';
 
-/** The lower bound covers detached processes, whose CPU time is not measured. */
+/**
+ * Returns the estimated number of cores that a test file uses. The minimum of 0.25 accounts for detached processes,
+ * whose CPU time is not measured.
+ */
 function cpuShare(job: Job): number {
   const { cpuSeconds, wallSeconds } = job.usual;
   if (needsTwoCores(job)) return 2;
   return needsMostOfTwoCores(job) ? 1.5 : Math.min(1, Math.max(0.25, cpuSeconds / wallSeconds || 1));
 }
 
-/** Returns the first of `waiting` that may start now. */
+/** Returns the job in `waiting` to start next, or undefined if none may start now. */
 export function nextJob<J extends Job>(
   waiting: readonly J[],
   { running, idleCores, cores, maxJobs }: Limits & { readonly running: readonly Job[]; readonly idleCores: number },
 ): J | undefined {
   if (running.length >= maxJobs || (cores <= 2 && running.some(needsTwoCores))) return undefined;
-  // Once no lighter file is left to fill the gaps, one more of these may use a core that idles.
+  // If only timing-sensitive files are still waiting and a core is idle, allow one more of them than there are cores.
   const extra = waiting.every(isTimingSensitive) && idleCores >= minIdleCores ? 1 : 0;
   const admitsSensitive = running.filter(isTimingSensitive).length < cores + extra;
   const job = waiting.find((job) => admitsSensitive || !isTimingSensitive(job));
@@ -54,7 +68,7 @@ export function nextJob<J extends Job>(
   return running.length === 0 || load <= cores || idleCores >= minIdleCores ? job : undefined;
 }
 
-/** Resolves to the number of cores that were idle on average during one sample. */
+/** Measures for `idleSampleMs`, and returns the average number of idle cores during that time. */
 async function sampleIdleCores(signal: AbortSignal): Promise<number> {
   const idleMs = (): number => cpus().reduce((sum, { times }) => sum + times.idle, 0);
   const [before, startMs] = [idleMs(), performance.now()];

@@ -1,4 +1,7 @@
-/** The runner’s output: a line per file, the output of failed files, and a summary that ends with `N passed, N failed`. */
+/**
+ * Formats the test runner's output: one line for each file, the output of failed files, and a summary that ends with
+ * `N passed, N failed`.
+ */
 import { describeSkips } from './check-skips.ts';
 import type { Outcome } from './run-file.ts';
 
@@ -15,7 +18,10 @@ const lines = (texts: readonly string[]): string => texts.map((text) => `${text}
 const section = (title: string, rows: readonly string[]): string =>
   rows.length === 0 ? '' : lines([`${title}:`, ...rows.map((row) => `  ${row.slice(0, 300)}`)]);
 
-/** Returns the TAP of a failed file without its passed assertions, and the stderr of any file. */
+/**
+ * Returns the output to show for a file: its TAP without the passed assertions if it failed, followed by its stderr in
+ * any case.
+ */
 export function formatFileOutput({ failures, stdout, stderr }: FileResult): string {
   return (failures.length === 0 ? '' : stdout.replaceAll(/^ *ok \d+\b.*\n/gm, '')) + stderr;
 }
@@ -26,7 +32,10 @@ export function resultLine(result: FileResult, progress: string): string {
   return lines([line, ...failures.slice(0, 10).map((failure) => `  ${failure}`)]);
 }
 
-/** The first failure of a file, and the error of a crash, which is in no TAP line. */
+/**
+ * Returns a failed file's row in the summary. It has the first failure, and the first error from stderr, because a
+ * crash does not appear in the TAP.
+ */
 function failureRow({ file, failures, stderr }: FileResult): string {
   const more = failures.length > 1 ? ` (and ${failures.length - 1} more)` : '';
   const error = /^\w*Error\b.*/m.exec(stderr)?.[0];

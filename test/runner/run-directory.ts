@@ -1,14 +1,20 @@
-/** A temporary directory for what the test files of one run share: their joined modules, and results that are costly to make. */
+/**
+ * Provides a temporary directory that all test files of one run share. It holds their bundled modules and other results
+ * that are slow to produce.
+ */
 import { existsSync, mkdtempSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { root } from './suites.ts';
 
-/** The environment variable by which the runner tells a test file where the directory of its run is. */
+/** The environment variable in which the runner passes the run's shared directory to each test file. */
 export const runVariable = 'TEST_RUN_DIRECTORY';
 
 let own: string | undefined;
 
-/** Returns this process's own directory, which is removed at its exit. It lies in the repository, where the libraries are found. */
+/**
+ * Returns this process's run directory, which is created on the first call and removed at exit. It is inside the
+ * repository, so that code in it can resolve `node_modules`.
+ */
 export function runDirectory(): string {
   if (own !== undefined) return own;
   const directory = mkdtempSync(join(root, 'dist-test', 'run-'));
@@ -16,7 +22,10 @@ export function runDirectory(): string {
   return (own = directory);
 }
 
-/** Returns a directory that `fill` has filled, here or in an earlier test file of this run. The caller must not change it. */
+/**
+ * Returns the run's shared directory `name`. If no earlier test file of this run has created it, calls `fill` to create
+ * its contents. The caller must not modify the directory.
+ */
 export async function oncePerRun(name: string, fill: (directory: string) => Promise<void>): Promise<string> {
   const directory = join(process.env[runVariable] ?? runDirectory(), name);
   if (existsSync(directory)) return directory;
@@ -25,7 +34,8 @@ export async function oncePerRun(name: string, fill: (directory: string) => Prom
   try {
     renameSync(draft, directory);
   } catch (error) {
-    // Another file may have done the same work meanwhile, and its result is as good.
+    // The rename fails if another test file has created the same directory in the meantime. Its contents are equally
+    // good.
     if (!existsSync(directory)) throw error;
   }
   return directory;

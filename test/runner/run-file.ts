@@ -1,4 +1,4 @@
-/** Runs one test file in a process of its own: measures it, enforces its time-out, and reads its TAP. */
+/** Runs one test file in its own process, measures its time, enforces its timeout, and parses its TAP output. */
 import { spawn } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
@@ -12,7 +12,7 @@ import type { Command } from './spawn-tests.ts';
 import type { Times } from './times.ts';
 
 export interface Skip {
-  /** The names of the test and its parents; empty for a whole file. */
+  /** The titles of the skipped test and its parents, joined with ` > `. Empty if the whole file was skipped. */
   readonly test: string;
   readonly reason: string;
 }
@@ -20,7 +20,7 @@ export interface Skip {
 interface Tally {
   passed: number;
   readonly failures: string[];
-  /** Includes TODOs. */
+  /** The skipped tests, including those marked as TODO. */
   readonly skips: Skip[];
 }
 
@@ -31,17 +31,23 @@ export interface Outcome extends Readonly<Tally>, Times {
 
 interface RunOptions {
   readonly env: NodeJS.ProcessEnv;
-  /** Asked again and again while the file runs, as the limit follows the machine's speed. */
+  /**
+   * Returns the file's timeout in seconds. It is called repeatedly while the file runs, because the timeout adapts to
+   * the machine's speed.
+   */
   readonly timeoutSeconds: () => number;
-  /** Ends the file as a time-out does. */
+  /** Aborting this signal stops the file in the same way as a timeout. */
   readonly signal?: AbortSignal;
-  /** Pass the file's output through while it runs. Default: false. */
+  /** Whether to copy the file's output to this process's stdout and stderr while it runs. Default: false. */
   readonly echo?: boolean;
 }
 
-/** Node can't ask for the CPU time of a child, but a shell can. `times` prints a line for the shell and one for its children. */
+/**
+ * A shell script that runs a command and writes its CPU time to descriptor 3. Node.js cannot query a child's CPU time,
+ * but the shell's `times` can. It prints one line for the shell and one for its children.
+ */
 const timed = '"$@" 3>&-; status=$?; times >&3; exit $status';
-/** The time that tap gets after SIGALRM to report which test hangs. */
+/** The milliseconds that tap gets after SIGALRM to report which test is hanging, before it is killed. */
 const graceMs = 3000;
 
 function parseCpuSeconds(times: string): number {
@@ -49,7 +55,10 @@ function parseCpuSeconds(times: string): number {
   return parts.reduce((sum, [, minutes, seconds]) => sum + 60 * Number(minutes) + Number(seconds), 0);
 }
 
-/** Counts the results of `parser` and its subtests, at any depth. A subtest's own result counts only if it adds something. */
+/**
+ * Adds the results of `parser` and of its subtests, at any depth, to `tally`. A subtest's own result line counts only
+ * if it is a skip, or a failure that none of its assertions has reported.
+ */
 function tallyResults(parser: Parser, tally: Tally, parents: readonly string[] = []): void {
   let failuresBeforeChild: number | undefined;
   parser.on('child', (child: Parser) => {
@@ -57,7 +66,8 @@ function tallyResults(parser: Parser, tally: Tally, parents: readonly string[] =
     tallyResults(child, tally, [...parents, child.name]);
   });
   parser.on('plan', ({ end, comment }: Plan) => {
-    // A subtest without assertions is common: it fails by throwing.
+    // An empty plan means a skip only for a whole file or with a skip comment. Many subtests have no assertions and
+    // simply throw if they fail.
     const isSkipped = end === 0 && (parents.length === 0 || /^skip/i.test(comment));
     if (isSkipped) tally.skips.push({ test: parents.join(' > '), reason: comment.replace(/^skip\s*/i, '') });
   });
@@ -121,13 +131,14 @@ export async function runFile(
   }
   const wallSeconds = elapsedSeconds();
   if (isCutOff) {
-    // Listed first: once the test has died, its children are no longer descendants.
+    // List the processes before signaling the test. Once it has died, its children are reparented and no longer show up
+    // as descendants.
     const tree = processTree(pid, marker);
     const test = tree.filter(({ parentPid }) => parentPid === pid);
     signalAll(test, 'SIGALRM');
     await endsWithin(closed, graceMs);
     signalAll([...tree, ...processTree(pid, marker)], 'SIGKILL');
-    // A process that escaped may hold the pipes open.
+    // Close the pipes if they are still open, which means that a process escaped the kill and still holds them.
     if (!(await endsWithin(closed, graceMs))) for (const pipe of [out, error]) pipe.destroy();
   }
   await closed;

@@ -1,3 +1,4 @@
+/** Tests the test runner: how it schedules files, applies timeouts, counts results and checks skips. */
 import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -23,7 +24,7 @@ function runScript(script: string, timeoutSeconds = (): number => Infinity, sign
   return runFile([process.execPath, '--input-type=module', '-e', program], options);
 }
 
-t.test('files start longest first, and each once', async (t) => {
+t.test('runQueue starts the longest file first, and runs each file once', async (t) => {
   const events: string[] = [];
   await runQueue([job('b', 2), job('c', 1), job('a', 30)], { cores: 2, maxJobs: 1 }, async ({ file }) => {
     events.push(`+${file}`);
@@ -33,7 +34,7 @@ t.test('files start longest first, and each once', async (t) => {
   t.equal(events.join(' '), '+a -a +b -b +c -c');
 });
 
-t.test('a file starts if its CPU share fits or the machine idles', async (t) => {
+t.test('nextJob starts a file only if its CPU share fits or the machine has idle capacity', async (t) => {
   const machine = { cores: 2, maxJobs: 4, idleCores: 0 };
   const [busy, sleepy, cluster] = [job('busy', 10), job('sleepy', 10, 1), job('test/e2e/x.test.ts', 10, 1)];
   t.equal(nextJob([busy], { ...machine, running: [busy] }), busy);
@@ -47,33 +48,41 @@ t.test('a file starts if its CPU share fits or the machine idles', async (t) => 
   t.equal(nextJob([cluster], { ...idling, running: [cluster, cluster, cluster] }), undefined);
 });
 
-t.test('the chaos test of five machines starts first, and has a machine of two cores to itself', async (t) => {
-  const [chaos, longer] = [job('test/chaos/cluster/chaos.long.test.ts', 10, 1), job('longer', 20, 1)];
-  const machine = { running: [chaos], idleCores: 2, maxJobs: 4 };
-  t.equal(nextJob([longer], { ...machine, cores: 2 }), undefined);
-  t.equal(nextJob([longer], { ...machine, cores: 4 }), longer);
-  const started: Job[] = [];
-  await runQueue([longer, chaos], { cores: 1, maxJobs: 2 }, async (job) => void started.push(job));
-  t.same(started, [chaos, longer]);
-});
+t.test(
+  'the test queue starts the cluster chaos test first, and runs nothing next to it on a machine with two cores',
+  async (t) => {
+    const [chaos, longer] = [job('test/chaos/cluster/chaos.long.test.ts', 10, 1), job('longer', 20, 1)];
+    const machine = { running: [chaos], idleCores: 2, maxJobs: 4 };
+    t.equal(nextJob([longer], { ...machine, cores: 2 }), undefined);
+    t.equal(nextJob([longer], { ...machine, cores: 4 }), longer);
+    const started: Job[] = [];
+    await runQueue([longer, chaos], { cores: 1, maxJobs: 2 }, async (job) => void started.push(job));
+    t.same(started, [chaos, longer]);
+  },
+);
 
-t.test('a time-out is a multiple of the usual time, at least five minutes, and longer on a slow machine', async (t) => {
-  const table = new Map([job('quick', 2), job('slow', 100)].map(({ file, usual }) => [file, usual]));
-  const usual = (file: string) => usualTimes(file, table, 'small');
-  t.same(
-    ['quick', 'slow', 'new'].map((file) => usual(file).timeoutSeconds),
-    [300, 400, 300],
-  );
-  const slowdown = new Slowdown();
-  slowdown.observe(usual('new'), job('new', 200).usual);
-  slowdown.observe(usual('quick'), job('quick', 1).usual);
-  t.equal(slowdown.factor, 1, 'neither a guess nor a fast machine changes it');
-  slowdown.observe(usual('slow'), job('slow', 300).usual);
-  t.equal(Math.round(slowdown.factor), 3);
-});
+t.test(
+  "a test file's timeout is a multiple of its usual time, at least five minutes, and grows on a slow machine",
+  async (t) => {
+    const table = new Map([job('quick', 2), job('slow', 100)].map(({ file, usual }) => [file, usual]));
+    const usual = (file: string) => usualTimes(file, table, 'small');
+    t.same(
+      ['quick', 'slow', 'new'].map((file) => usual(file).timeoutSeconds),
+      [300, 400, 300],
+    );
+    const slowdown = new Slowdown();
+    slowdown.observe(usual('new'), job('new', 200).usual);
+    slowdown.observe(usual('quick'), job('quick', 1).usual);
+    t.equal(slowdown.factor, 1, 'neither a guess nor a fast machine changes it');
+    slowdown.observe(usual('slow'), job('slow', 300).usual);
+    t.equal(Math.round(slowdown.factor), 3);
+  },
+);
 
-t.test('assertions, failures and skips are found at any depth, and CPU time includes children', async (t) => {
-  const outcome = await runScript(`
+t.test(
+  'runFile counts assertions, failures and skips at any depth, and includes child processes in the CPU time',
+  async (t) => {
+    const outcome = await runScript(`
     import { execFileSync } from 'node:child_process';
     execFileSync(process.execPath, ['-e', 'while (process.cpuUsage().user < 1e6);']);
     t.test('a', async (t) => {
@@ -86,16 +95,17 @@ t.test('assertions, failures and skips are found at any depth, and CPU time incl
       await t.test('e', (t) => t.plan(0, 'nothing here'));
     });
     t.test('f', async (t) => t.pass());`);
-  t.equal(outcome.passed, 2);
-  t.same(outcome.failures, ['a > b > wrong']);
-  t.same(
-    new Set(outcome.skips.map(({ test, reason }) => `${test}: ${reason}`)),
-    new Set(['a > b > c: no sandbox', 'a > b > d: ', 'a > e: nothing here']),
-  );
-  t.ok(outcome.cpuSeconds >= 1 && outcome.cpuSeconds < 30, `${outcome.cpuSeconds} s`);
-});
+    t.equal(outcome.passed, 2);
+    t.same(outcome.failures, ['a > b > wrong']);
+    t.same(
+      new Set(outcome.skips.map(({ test, reason }) => `${test}: ${reason}`)),
+      new Set(['a > b > c: no sandbox', 'a > b > d: ', 'a > e: nothing here']),
+    );
+    t.ok(outcome.cpuSeconds >= 1 && outcome.cpuSeconds < 30, `${outcome.cpuSeconds} s`);
+  },
+);
 
-t.test('a file that skips itself, stops early or exits with an error does not pass silently', async (t) => {
+t.test('runFile reports a file that skips itself, stops early or exits with an error', async (t) => {
   t.same((await runScript(`t.plan(0, 'no sandbox')`)).skips, [{ test: '', reason: 'no sandbox' }]);
   const run = (script: string) => runFile(['sh', '-c', script], { env: process.env, timeoutSeconds: () => Infinity });
   t.same((await run('true')).failures, ['ended before all its tests had run']);
@@ -104,7 +114,7 @@ t.test('a file that skips itself, stops early or exits with an error does not pa
 });
 
 t.test(
-  'a time-out names the test that hangs and ends all its processes',
+  'on a timeout, runFile names the hanging test and kills all processes that it started',
   { skip: process.platform !== 'linux' && 'needs Linux' },
   async (t) => {
     const pidFile = join(t.testdir({ pids: '' }), 'pids');
@@ -119,18 +129,18 @@ t.test(
       () => (pids().length === 2 ? 0 : Infinity),
     );
     t.match(failures, [/^timed out after \d+ s$/, /^hangs/]);
-    // A zombie has no command line.
+    // A killed process may remain as a zombie, which can be recognized by its empty command line.
     const isGone = (pid: string): boolean => spawnSync('cat', [`/proc/${pid}/cmdline`]).stdout.length === 0;
     await until(() => pids().every(isGone));
   },
 );
 
-t.test('an interrupted file is ended, even if its thread is stuck', async (t) => {
+t.test("runFile stops a file when its signal aborts, even if the file's thread is stuck in a loop", async (t) => {
   const { failures } = await runScript('for (;;);', undefined, AbortSignal.abort());
   t.equal(failures[0], 'interrupted');
 });
 
-t.test('a skip fails a run under CI=true only, and tests get the size and the seed', async (t) => {
+t.test('the runner passes the size and seed to tests, and fails on an unlisted skip only if CI=true', async (t) => {
   const run = (env: NodeJS.ProcessEnv) =>
     spawnSync(process.execPath, [join(root, 'dist-test/run.js'), '1', 'test/runner/fixtures/skipping.ts'], {
       env: { PATH: process.env['PATH'], ...env },
@@ -146,10 +156,13 @@ t.test('a skip fails a run under CI=true only, and tests get the size and the se
   });
 });
 
-t.test('a skip is allowed only with its file, its title and its reason', async (t) => {
+t.test('findUnlistedSkips allows a skip only if its file, title and reason all match an entry', async (t) => {
   const [file, listed] = [
     'test/interop/envtest.test.ts',
-    { test: 'the suite of an operator', reason: skipsWithoutBuild },
+    {
+      test: "an operator's envtest suite passes on flotilla envtest with no, some and all controllers enabled",
+      reason: skipsWithoutBuild,
+    },
   ];
   t.strictSame(findUnlistedSkips(file, [listed, { ...listed, test: `outer > ${listed.test}` }]), []);
   const others = [
@@ -161,23 +174,34 @@ t.test('a skip is allowed only with its file, its title and its reason', async (
   t.equal(findUnlistedSkips('test/interop/helm.test.ts', [listed]).length, 1);
 });
 
-t.test('only the listed files may run a sample', async (t) => {
+t.test('findUnlistedSkips allows cases outside a sample to be skipped only in the files of sampledFiles', async (t) => {
   const skips = [{ test: 'any case', reason: 'not in the sample: make test-long' }];
   t.strictSame(findUnlistedSkips('test/build/buildah.long.test.ts', skips), []);
   t.equal(findUnlistedSkips('test/interop/helm.test.ts', skips).length, 1);
 });
 
-t.test('an entry of the list that does not skip is an error, unless it depends on the machine', async (t) => {
-  const file = 'test/interop/envtest.test.ts';
-  t.strictSame(findStaleEntries(file, [{ test: 'the suite of an operator', reason: skipsWithoutBuild }]), []);
-  t.strictSame(findStaleEntries(file, []), [
-    'test/runner/allowed-skips.ts lists a skip that did not happen: the suite of an operator',
-  ]);
-  t.equal(findStaleEntries('test/build/buildah.long.test.ts', []).length, 1);
-  t.strictSame(findStaleEntries('test/components/dataplanes.test.ts', []), []);
-});
+t.test(
+  'findStaleEntries reports a listed test that was not skipped, unless its skip depends on the machine',
+  async (t) => {
+    const file = 'test/interop/envtest.test.ts';
+    t.strictSame(
+      findStaleEntries(file, [
+        {
+          test: "an operator's envtest suite passes on flotilla envtest with no, some and all controllers enabled",
+          reason: skipsWithoutBuild,
+        },
+      ]),
+      [],
+    );
+    t.strictSame(findStaleEntries(file, []), [
+      "test/runner/allowed-skips.ts lists a skip that did not happen: an operator's envtest suite passes on flotilla envtest with no, some and all controllers enabled",
+    ]);
+    t.equal(findStaleEntries('test/build/buildah.long.test.ts', []).length, 1);
+    t.strictSame(findStaleEntries('test/components/dataplanes.test.ts', []), []);
+  },
+);
 
-t.test('each path in the list of skips names one file', async (t) => {
+t.test('each path in allowed-skips.ts matches exactly one test file', async (t) => {
   const files = allTestFiles();
   const ends = [...sampledFiles, ...allowedSkips.flatMap(({ tests }) => Object.keys(tests))];
   t.strictSame(
@@ -186,22 +210,25 @@ t.test('each path in the list of skips names one file', async (t) => {
   );
 });
 
-t.test('suites and ONLY choose the files, and the files choose the tools', async (t) => {
-  const files = [
-    'packages/state-store/raft/test/a.test.ts',
-    'packages/state-store/raft/test/b.long.test.ts',
-    'test/chaos/c.test.ts',
-  ];
-  t.same(selectFiles(files, { suite: 'short' }), files.slice(0, 1));
-  t.same(selectFiles(files, { suite: 'all' }), files);
-  t.same(selectFiles(files, { suite: 'full', only: 'chaos, b.long' }), files.slice(1));
-  t.throws(() => selectFiles(files, { suite: 'full', only: 'raft kaos' }), /"kaos"/);
-  t.same(toolsNeededBy(['test/interop/helm.test.ts', 'test/interop/envtest.test.ts']), ['envtest', 'kubernetes']);
-  const short = selectFiles(allTestFiles(), { suite: 'short' }).filter((file) => !file.startsWith('test/runner/'));
-  t.same(toolsNeededBy(short), [], 'make test needs no tools');
-});
+t.test(
+  'selectFiles picks test files by suite and ONLY, and toolsNeededBy finds the tools that they need',
+  async (t) => {
+    const files = [
+      'packages/state-store/raft/test/a.test.ts',
+      'packages/state-store/raft/test/b.long.test.ts',
+      'test/chaos/c.test.ts',
+    ];
+    t.same(selectFiles(files, { suite: 'short' }), files.slice(0, 1));
+    t.same(selectFiles(files, { suite: 'all' }), files);
+    t.same(selectFiles(files, { suite: 'full', only: 'chaos, b.long' }), files.slice(1));
+    t.throws(() => selectFiles(files, { suite: 'full', only: 'raft kaos' }), /"kaos"/);
+    t.same(toolsNeededBy(['test/interop/helm.test.ts', 'test/interop/envtest.test.ts']), ['envtest', 'kubernetes']);
+    const short = selectFiles(allTestFiles(), { suite: 'short' }).filter((file) => !file.startsWith('test/runner/'));
+    t.same(toolsNeededBy(short), [], 'make test needs no tools');
+  },
+);
 
-t.test('only a full run draws a fresh seed, and SEED replays it', async (t) => {
+t.test('sizeAndSeed picks a random seed only for the full suite, and SEED overrides it', async (t) => {
   t.same(sizeAndSeed('all', {}), { SIZE: 'small', SEED: '1' });
   t.same(sizeAndSeed('full', { SEED: '42' }), { SIZE: 'full', SEED: '42' });
   t.ok(new Set([1, 2, 3, 4].map(() => sizeAndSeed('full', {}).SEED)).size > 1);

@@ -1,8 +1,9 @@
 /**
- * The command that runs a test file. Files are named by their sources, so that the output of a deleted source is never run.
+ * Builds the command that runs each test file. Files are identified by their source paths, so that the compiled output
+ * of a deleted source is never run.
  *
- * A single file runs as it was compiled, and a failure names the source line. Several files run joined and without source maps, which
- * saves each of them about a second.
+ * A single file runs as compiled, with source maps, so that a failure names the source line. When several files run,
+ * they are bundled (see `joined-tests.ts`) and run without source maps, which saves about a second for each.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { join, relative, resolve } from 'node:path';
@@ -14,12 +15,17 @@ import { root } from './suites.ts';
 export type Command = readonly [program: string, ...args: string[]];
 
 /**
- * tap loads its hooks into a process through the first variable. With the second, Node 20 reads all CA certificates at each start, which
- * takes three times as long as the rest of the start; no test talks to another machine. The third is set below where it helps.
+ * The `env` flags that remove three variables from a test's environment. tap loads its hooks into processes through
+ * NODE_OPTIONS. NODE_EXTRA_CA_CERTS makes Node 20 read all CA certificates at each start, which takes three times as
+ * long as the rest of the start, and no test connects to another machine. NODE_COMPILE_CACHE is set again below where
+ * it helps.
  */
 const unset = ['NODE_OPTIONS', 'NODE_EXTRA_CA_CERTS', 'NODE_COMPILE_CACHE'].flatMap((name) => ['-u', name]);
 
-/** These tests run clusters or mostly compute. They need a seventh to a quarter less CPU time on Node 24 than on Node 20, which lacks Maglev. */
+/**
+ * Patterns of the test files that run on Node 24 if it is available. They run clusters or are CPU-bound, and use a
+ * seventh to a quarter less CPU time on Node 24 than on Node 20, which lacks the Maglev compiler.
+ */
 const cheaperOnNode24 = [
   /^packages\/state-store\/(brain|raft|simulator|store)\//,
   /^packages\/control-plane\/(api|apiserver|cel|controllers|dashboard|scheduler)\//,
@@ -28,19 +34,23 @@ const cheaperOnNode24 = [
 ];
 
 /**
- * These files stay on the installed Node. The first ones follow a user's path through a whole cluster, which must work there too. The
- * regular expressions of the last one take three times as long on Node 24.
+ * Matches the test files that always run on the installed Node.js. Most of them follow a user's steps through a whole
+ * cluster, which must work on that version too. `hostile-custom-objects` is here because its regular expressions take
+ * three times as long on Node 24.
  */
 const keptOnInstalledNode = /\/(newcomer|readme|default-cluster|oldest-node|laptop|hostile-custom-objects)\./;
 
-/** All other tests run on the installed Node, with the same packages inside. */
+/**
+ * Returns the Node.js binary for a test file: Node 24 if it is installed and faster for that file, and otherwise the
+ * binary that runs the runner.
+ */
 function nodeFor(source: string): string {
   const node24 = join(root, '.node/24/bin/node');
   const isCheaper = cheaperOnNode24.some((pattern) => pattern.test(source)) && !keptOnInstalledNode.test(source);
   return isCheaper && existsSync(node24) ? node24 : process.execPath;
 }
 
-/** Returns the path of the compiled test in the repository. */
+/** Returns the path of a test's compiled JavaScript file, relative to the repository's root. */
 function compiled(source: string): string {
   return relative(root, resolve(root, source))
     .replace(/(^|\/)test\//, '$1dist-test/')
@@ -48,7 +58,7 @@ function compiled(source: string): string {
 }
 
 function preloads(source: string): readonly string[] {
-  // Loading fast-check takes a tenth of a second, so only the tests that use it get its seed.
+  // Preload the fast-check seed only for tests that use fast-check, because loading it takes a tenth of a second.
   const hasProperties = readFileSync(resolve(root, source), 'utf8').includes("'fast-check'");
   const modules = [
     'untraced-promises.js',
@@ -58,26 +68,32 @@ function preloads(source: string): readonly string[] {
   return modules.flatMap((name) => ['--import', new URL(name, import.meta.url).href]);
 }
 
-/** Returns the prefix of a command that keeps what a test does as root away from the machine. */
+/**
+ * Returns a command prefix that runs a test in its own network or mount namespace, if the test runs as root and would
+ * otherwise change the machine.
+ */
 function isolation(source: string): readonly string[] {
   if (process.getuid?.() !== 0) return [];
   const text = readFileSync(resolve(root, source), 'utf8');
-  // containerd's CNI plugins add links and routes, turn on forwarding, and cache their results. A guest adds a link and routes too.
+  // These tests need their own network namespace. containerd's CNI plugins add links and routes, turn on forwarding,
+  // and cache their results in /var/lib/cni. Booting a virtual machine adds a link and routes too.
   if (/containerd-(bench|cluster)|bootGuest/.test(text)) {
     const script = 'PATH=$PATH:/usr/sbin ip link set lo up; mount --mkdir -t tmpfs none /var/lib/cni; exec "$@"';
     return ['unshare', '--net', '--mount', 'sh', '-ec', script, 'sh'];
   }
-  // Root's image store is the machine's, and loaded or pulled images stay in it.
+  // Give these tests a private /var/lib/flotilla. Otherwise the images that they load or pull as root would stay in the
+  // machine's image store.
   if (text.includes('keepsRoot: true') && /loadImages\(|pushAttackerImage\(/.test(text)) {
     const script = 'own=$(mktemp -d); trap \'rm -rf "$own"\' EXIT; mount --mkdir --bind "$own" /var/lib/flotilla; "$@"';
     return ['unshare', '--mount', 'sh', '-ec', script, 'sh'];
   }
-  // Other tests compare the mounts before and after a step, and their namespaces inherit those of the machine.
+  // Tests that mount file systems get their own mount namespace. Other tests compare the list of mounts before and
+  // after a step, and would see these mounts through the machine's namespace.
   if (text.includes("execFileSync('mount'") && !text.includes("'unshare'")) return ['unshare', '--mount'];
   return [];
 }
 
-/** How Node finds a test's code: the variables that it needs, and its last arguments. */
+/** The environment variables and the final Node.js arguments that are needed to run one test file's code. */
 interface Program {
   readonly variables: readonly string[];
   readonly args: readonly string[];
@@ -87,12 +103,12 @@ async function preparePrograms(sources: readonly string[]): Promise<(source: str
   if (sources.length === 1)
     return (source) => ({ variables: [], args: ['--enable-source-maps', join(root, compiled(source))] });
   const directory = runDirectory();
-  // `make coverage` counts the lines of each module, so then no test is joined.
+  // Do not bundle under `make coverage`, which needs the lines of each original module.
   const joined = process.env['NODE_V8_COVERAGE']
     ? new Set()
     : await joinTests(sources.map(compiled), { root, directory });
   const shared = `${runVariable}=${directory}`;
-  // From Node 22 on, the joined modules are compiled only once for the whole run.
+  // With a shared compile cache, Node 22 and later compile the bundled modules only once for the whole run.
   const compileCache = `NODE_COMPILE_CACHE=${join(directory, 'compiled')}`;
   return (source) =>
     joined.has(compiled(source))
@@ -100,7 +116,10 @@ async function preparePrograms(sources: readonly string[]): Promise<(source: str
       : { variables: [shared], args: [join(root, compiled(source))] };
 }
 
-/** Returns a function that gives the command for each of `sources`. */
+/**
+ * Prepares the test files in `sources` to run, bundling them if there are several. Returns a function that returns the
+ * command for one of them.
+ */
 export async function prepareCommands(sources: readonly string[]): Promise<(source: string) => Command> {
   const findProgram = await preparePrograms(sources);
   return (source) => {
@@ -109,7 +128,10 @@ export async function prepareCommands(sources: readonly string[]): Promise<(sour
   };
 }
 
-/** Runs test files as subtests of `t`, with `env` added to their environment. Resolves when all are queued. */
+/**
+ * Runs test files as subtests of `t`, with `env` added to their environment. Resolves when all files have been queued,
+ * not when they have finished.
+ */
 export async function spawnTests(
   t: Test,
   sources: readonly string[],

@@ -1,4 +1,4 @@
-/** Which test files a run consists of, and at which size and seed. */
+/** Determines which test files belong to a run, and the size and seed that they run with. */
 import { randomInt } from 'node:crypto';
 import { existsSync, readdirSync } from 'node:fs';
 import { basename, join } from 'node:path';
@@ -7,7 +7,7 @@ import { workspaces } from '../workspaces.ts';
 
 export const root = fileURLToPath(new URL('../../', import.meta.url));
 
-/** `short` is `make test`, `all` is CI, and `full` is `make test-long`. */
+/** The names of the test suites. `make test` runs `short`, CI runs `all`, and `make test-long` runs `full`. */
 export const suites = ['short', 'all', 'full'] as const;
 export type Suite = (typeof suites)[number];
 
@@ -28,15 +28,19 @@ export function allTestFiles(): readonly string[] {
     .toSorted();
 }
 
-/** The tests of the packages and of the project's own scripts, and the README's first steps. None needs `make tools`. */
+/**
+ * Returns true if a file belongs to the `short` suite: the tests of the packages and of the project's own scripts, and
+ * the README's walkthrough. None of them needs `make tools`.
+ */
 function isShort(file: string): boolean {
   if (isLong(file)) return false;
   return /^(packages\/|test\/((runner|mutation)\/)?[^/]+$)/.test(file) || basename(file) === 'newcomer.test.ts';
 }
 
 /**
- * Returns the files of `suite`. `only` narrows them to the paths that contain one of its parts, which spaces or commas separate.
- * @throws if a part matches no file, so that a typo does not look like a green run
+ * Returns the test files of `suite`. If `only` is given, returns only the paths that contain one of its words, which
+ * are separated by spaces or commas.
+ * @throws Error if a word of `only` matches no file, so that a typo does not look like a successful run
  */
 export function selectFiles(
   files: readonly string[],
@@ -49,19 +53,25 @@ export function selectFiles(
   return parts.length === 0 ? inSuite : inSuite.filter((file) => parts.some((part) => file.includes(part)));
 }
 
-/** Returns the variables that `sized` and `seed` read. Only the `full` suite draws a fresh seed. */
+/**
+ * Returns the environment variables `SIZE` and `SEED` for a run, which tests read through `sized` and `seed`. Only the
+ * `full` suite defaults to a random seed.
+ */
 export function sizeAndSeed(
   suite: Suite | undefined,
   { SIZE = 'small', SEED }: NodeJS.ProcessEnv,
 ): { readonly SIZE: string; readonly SEED: string } {
   if (SIZE !== 'small' && SIZE !== 'full') throw new Error(`SIZE must be small or full, not "${SIZE}"`);
   if (SEED && !/^\d+$/.test(SEED)) throw new Error(`SEED must be a whole number, not "${SEED}"`);
-  // Tests add to the seed and multiply it, so it stays far below 2^31.
+  // Keep the random seed far below 2^31, because tests add to it and multiply it.
   if (suite === 'full') return { SIZE: 'full', SEED: SEED || String(randomInt(2, 1_000_000)) };
   return { SIZE, SEED: SEED || '1' };
 }
 
-/** Returns the files of `make test` to run after `saved` have changed: each saved test file, and the tests of each other file's package. */
+/**
+ * Returns the files of `make test` to run after the files in `saved` have changed. A saved test file selects itself,
+ * and any other file selects the tests of its package.
+ */
 export function testsAffectedBy(saved: readonly string[], files: readonly string[]): readonly string[] {
   const affects = (path: string, file: string): boolean =>
     path.endsWith('.test.ts') || !path.startsWith('packages/')

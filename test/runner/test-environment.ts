@@ -1,18 +1,22 @@
-/** The environment variables of a test file's process. */
+/** Builds the environment variables that each test file runs with. */
 import { chmodSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { programPath } from '../tools/programs.ts';
 
-/** Returns the variables that all files of a run share. */
+/** Returns the environment variables that are the same for all files of a run. */
 export function testEnvironment({ SIZE, SEED }: { readonly SIZE: string; readonly SEED: string }): NodeJS.ProcessEnv {
-  // On a machine without a kubectl, tests find the one from `make tools`.
+  // Append the directory of `make tools` to the PATH, so that tests find its kubectl if the machine has none.
   const PATH = [process.env['PATH'], join(programPath('kubernetes'), 'bin')].join(delimiter);
   // Without GOGC, kubectl spends a third of its CPU time collecting garbage while it starts.
   return { ...process.env, SIZE, SEED, PATH, GOGC: '800' };
 }
 
-/** `flotilla up` keeps its clusters in `$XDG_STATE_HOME`. Each file gets its own, open to the users that it runs clusters as. */
+/**
+ * Calls `run` with an environment whose `$XDG_STATE_HOME` is a new temporary directory, which is removed afterwards.
+ * `flotilla up` stores its clusters there, so each test file gets its own. The directory is writable by the other users
+ * that tests run clusters as.
+ */
 export async function withStateHome<T>(
   env: NodeJS.ProcessEnv,
   run: (env: NodeJS.ProcessEnv) => Promise<T>,

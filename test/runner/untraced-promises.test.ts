@@ -1,4 +1,6 @@
-/** Without tap's own hook, an error that nobody catches must still fail a test. */
+/**
+ * Tests that an uncaught error still fails the running test when `untraced-promises.ts` has replaced tap's async hook.
+ */
 import { fileURLToPath } from 'node:url';
 import t from 'tap';
 import { runCommand } from '../e2e/support/cluster.ts';
@@ -11,14 +13,17 @@ const program = `
   t.test('sound', async (t) => t.pass());
 `;
 
-t.test('an uncaught error fails the test that runs, which is torn down, and the next ones run', async (t) => {
-  const preload = new URL('untraced-promises.js', import.meta.url);
-  const args = ['--import', preload.href, '--input-type=module', '-e', program];
-  const { code, stdout } = await runCommand(process.execPath, args, { cwd: fileURLToPath(new URL('..', preload)) });
-  t.equal(code, 1);
-  t.match(
-    stdout,
-    /not ok 1 - thrown[^]*^not ok 1 - timer[^]*not ok 1 - rejected[^]*^not ok 2 - promise[^]*^ok 3 - sound/m,
-  );
-  t.equal(stdout.match(/^# torn down$/gm)?.length, 2);
-});
+t.test(
+  'with untraced-promises loaded, an uncaught error fails and tears down the running test, and later tests still run',
+  async (t) => {
+    const preload = new URL('untraced-promises.js', import.meta.url);
+    const args = ['--import', preload.href, '--input-type=module', '-e', program];
+    const { code, stdout } = await runCommand(process.execPath, args, { cwd: fileURLToPath(new URL('..', preload)) });
+    t.equal(code, 1);
+    t.match(
+      stdout,
+      /not ok 1 - thrown[^]*^not ok 1 - timer[^]*not ok 1 - rejected[^]*^not ok 2 - promise[^]*^ok 3 - sound/m,
+    );
+    t.equal(stdout.match(/^# torn down$/gm)?.length, 2);
+  },
+);

@@ -1,7 +1,7 @@
 /**
- * Each test loads this before tap. tap traces every promise with an async hook, only to know which test an uncaught error belongs to; that
- * takes a tenth of the time of a test that runs a server. Here tap gets a hook that traces nothing, and an uncaught error fails the innermost
- * test that runs.
+ * A preload module that every test loads before tap. tap traces every promise with an async hook, only to find out
+ * which test an uncaught error belongs to. That costs a tenth of the run time of a test that runs a server. This module
+ * gives tap a hook that traces nothing, and makes an uncaught error fail the innermost running test instead.
  */
 import asyncHooks, { type AsyncHook } from 'node:async_hooks';
 import { syncBuiltinESMExports } from 'node:module';
@@ -13,7 +13,8 @@ function innermost(test: Base | TestBase): Base {
 }
 
 function failRunningTest(error: unknown): void {
-  // Threads and forks of a test load this module too, and most of them have no tap.
+  // Import tap only when needed, because a test's worker threads and forked processes load this module too, and most of
+  // them do not use tap.
   void import('tap').then(({ default: root }) => innermost(root).threw(error));
 }
 

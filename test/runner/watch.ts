@@ -1,6 +1,7 @@
 /**
- * `make watch`: runs tests whenever a source file is saved, until Ctrl-C. A saved test file runs alone. Any other file runs the tests that
- * `make test` has for its package. If `ONLY` is set, its files run instead.
+ * The implementation of `make watch`, which runs tests whenever a source file is saved, until Ctrl-C. Saving a test
+ * file runs only that file. Saving any other file runs its package's tests from `make test`. If `ONLY` is set, the
+ * files that it selects run instead.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -10,7 +11,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { workspaces } from '../workspaces.ts';
 import { allTestFiles, root, testsAffectedBy } from './suites.ts';
 
-/** An editor that saves several files gets this long to write them all. */
+/** Milliseconds to wait after a file is saved, so that an editor that saves several files can finish writing them. */
 const settleMs = 100;
 const saved = new Set<string>();
 let isRunning = false;
@@ -28,7 +29,8 @@ async function runWhileFilesAreSaved(): Promise<void> {
 }
 
 const folders = ['test', ...[...workspaces.values()].flatMap((directory) => [`${directory}/src`, `${directory}/test`])];
-// Node's recursive watch on Linux loses a file that an editor has replaced, so each directory has a watch of its own.
+// Each directory is watched separately, because on Linux Node's recursive watch stops reporting a file after an editor
+// has replaced it.
 const watched = new Set<string>();
 function watchDirectories(folder: string): void {
   if (watched.has(folder) || !existsSync(join(root, folder))) return;

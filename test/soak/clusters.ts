@@ -27,7 +27,7 @@ export interface SoakCluster {
   readonly machines: readonly [SoakMachine, ...SoakMachine[]];
   /** A directory outside of the machines' disks, for files of the test that must not be counted. */
   readonly scratch: string;
-  /** The administrator's client. */
+  /** An API client with administrator credentials. */
   readonly api: ApiClient;
   /** Opens another client of the administrator, which the caller must close. */
   connect(transport: 'rest' | 'grpc'): ApiClient;

@@ -105,5 +105,5 @@ const passed = await withScope(async (scope) => {
   return (await Promise.all(clusters.map((cluster) => soak(cluster, probes, busyboxArchive)))).every(Boolean);
 });
 say(`the soak test has ${passed ? 'passed' : 'failed'}; see ${directory}`);
-// Clients may still be waiting for hosts that are gone.
+// Exit explicitly, because clients may still be waiting for hosts that no longer exist.
 process.exit(passed ? 0 : 1);

@@ -1,9 +1,16 @@
-/** The cells of the swap matrix. Each part is replaced by the real one among ours, and is put alone among real ones. */
+/**
+ * Defines the swap matrix, which tests that Flotilla's components are interchangeable with the upstream ("real") ones.
+ * Each cell is one mixed cluster. For each component, one cell runs the real one among Flotilla's, and another runs
+ * Flotilla's among the real ones.
+ */
 import type { Maker } from '../control-plane/control-plane.ts';
 
 const parts = ['store', 'apiserver', 'controllers', 'scheduler', 'kubelet', 'proxy', 'dns', 'ingress'] as const;
 
-/** The maker of each part. A cluster can do without DNS and ingress. */
+/**
+ * One cell of the swap matrix: for each component, whether the real one or Flotilla's runs. DNS and ingress may be
+ * undefined, which leaves them out.
+ */
 export type Cell = Readonly<Record<Exclude<(typeof parts)[number], AddOn>, Maker>> &
   Readonly<Record<AddOn, Maker | undefined>>;
 type AddOn = 'dns' | 'ingress';
@@ -14,15 +21,16 @@ export const allReal = madeBy('real');
 export const allOurs = madeBy('flotilla');
 export const withoutAddOns = { dns: undefined, ingress: undefined } as const;
 
-/** `all-real` is the oracle: a check that fails there is the test's fault. */
+/** All cells of the swap matrix, by name. `all-real` is the reference: if a check fails there, the check is wrong. */
 export const cells: Readonly<Record<string, Cell>> = {
   'all-real': allReal,
   'all-ours': allOurs,
   ...Object.fromEntries(parts.map((part) => [`real-${part}`, { ...allOurs, [part]: 'real' }])),
   ...Object.fromEntries(parts.map((part) => [`our-${part}`, { ...allReal, [part]: 'flotilla' }])),
-  // `make tools` installs neither CoreDNS nor Traefik.
+  // This cell leaves out DNS and ingress so that it can run in CI, where `make tools` installs neither CoreDNS nor
+  // Traefik.
   'our-apiserver-without-add-ons': { ...allReal, apiserver: 'flotilla', ...withoutAddOns },
 };
 
-/** The two that cover most. */
+/** The two cells that CI runs, chosen because they cover the most. */
 export const ciCells: readonly string[] = ['real-apiserver', 'our-apiserver-without-add-ons'];

@@ -1,4 +1,7 @@
-/** A cluster of two test hosts, set up by kubeadm: a control plane and one worker. A cell says who makes each part. */
+/**
+ * Starts a mixed cluster on two test hosts, a control plane and one worker, set up with kubeadm. A `Cell` determines
+ * whether each component is the upstream one or Flotilla's.
+ */
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -22,7 +25,7 @@ export interface MixedCluster {
   readonly cell: Cell;
   readonly plane: ControlPlane;
   readonly worker: Worker;
-  /** The proxy, the DNS server and the ingress controller. */
+  /** The running service proxy, DNS server and ingress controller, by name. */
   readonly network: Record<string, Daemon>;
   /** Runs a script on the control plane's host, where `kubectl` and `kubeadm` act as the administrator. */
   readonly sh: (script: string, ...args: readonly string[]) => Promise<string>;
@@ -38,12 +41,15 @@ const auditPolicy = {
   rules: [{ level: 'Metadata' }],
 };
 
-/** The path of a file of the repository. */
+/** Returns the absolute path of a file that is given relative to the repository's root. */
 export const repositoryFile = (path: string): string => fileURLToPath(new URL(`../../${path}`, import.meta.url));
 
 const rightsManifest = repositoryFile('examples/rights-on-kubernetes.yaml');
 
-/** With the default Lease, a leader exits when the machine stalls for 10 s. */
+/**
+ * Returns the additional flags of a control plane component. The API server gets an audit log. The scheduler and
+ * controller manager get a long Lease, because with the default one a leader exits when the machine stalls for 10 s.
+ */
 export function componentFlags(part: Part, maker: Maker): readonly string[] {
   if (part === 'store') return [];
   if (part === 'apiserver') return ['--audit-policy-file=/etc/audit.json', `--audit-log-path=${auditLog}`];
@@ -103,8 +109,10 @@ export function auditEvents({ plane }: MixedCluster): readonly AuditEvent[] {
 }
 
 /**
- * The requests of components that RBAC has refused. Left out are nodes, because the Node authorizer refuses what a pod needs until it has
- * seen the pod; kubeadm's requests for what may be absent; and the gRPC calls by which our components recognize kube-apiserver.
+ * Returns the requests of components that RBAC denied, according to the audit log. Three expected kinds are omitted:
+ * - requests of nodes, because the Node authorizer denies access to a pod's objects until it has seen the pod;
+ * - kubeadm's requests for objects that may not exist;
+ * - the gRPC calls with which Flotilla's components detect that the API server is kube-apiserver.
  */
 export function forbiddenRequests(cluster: MixedCluster): readonly string[] {
   const requests = auditEvents(cluster)
@@ -115,7 +123,10 @@ export function forbiddenRequests(cluster: MixedCluster): readonly string[] {
   return [...new Set(requests)];
 }
 
-/** `LOGS=DIRECTORY` keeps all logs. Else a failing test shows their ends. */
+/**
+ * Saves the logs of all components if the environment variable `LOGS` names a directory. Otherwise, prints the end of
+ * each log if the test has failed.
+ */
 function keepLogs(t: Owner, cluster: MixedCluster): void {
   const logs = listDaemons(cluster).map(([name, daemon]) => [name, daemon.output()] as const);
   const root = process.env['LOGS'];

@@ -1,4 +1,7 @@
-/** The manifests of `flotilla compose convert` run on a cluster that has no part of Flotilla. */
+/**
+ * Tests that the manifests from `flotilla compose convert` run on an upstream Kubernetes cluster that has no Flotilla
+ * component.
+ */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Test } from 'tap';

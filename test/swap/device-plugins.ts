@@ -1,4 +1,7 @@
-/** Kubernetes' kubelet passes the scenario of our kubelet's device plugin test, so the calls that it expects are Kubernetes' own. */
+/**
+ * Runs the device plugin test of Flotilla's kubelet against the upstream kubelet. This proves that the plugin calls
+ * that the test expects are the ones that Kubernetes makes.
+ */
 import { checkPluginCalls } from '@flotilla/kubelet/test/support/device-plugin';
 import type { Test } from 'tap';
 import { busyboxImage } from '../hosts/containers.ts';

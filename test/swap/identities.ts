@@ -1,4 +1,7 @@
-/** The effects of kubeadm's flags on who the components are, and on whom they believe. */
+/**
+ * Checks that components honor kubeadm's authentication flags: the identity that each controller uses, and which front
+ * proxy's headers are trusted.
+ */
 import type { Test } from 'tap';
 import { type MixedCluster, auditEvents } from './cluster.ts';
 import { createChecks } from './workload.ts';
@@ -16,7 +19,8 @@ export async function checkIdentities(t: Test, cluster: MixedCluster): Promise<v
     'each controller acts as its own ServiceAccount',
   );
 
-  // The controllers get the front proxy's CA by a flag, and the scheduler from the API server.
+  // Test both the controller manager (10257), which gets the front proxy's CA from a flag, and the scheduler (10259),
+  // which reads it from the API server.
   for (const port of [10_257, 10_259]) {
     const statusAs = (certificate: string, ...headers: readonly string[]): Promise<string> =>
       cluster.sh(

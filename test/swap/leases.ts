@@ -1,4 +1,7 @@
-/** Our scheduler and controllers take turns with the real ones, under the same Leases and users, on both API servers. */
+/**
+ * Tests that Flotilla's scheduler and controller manager can hand leadership to the upstream ones and take it from
+ * them. Both use the same Leases and users. The test runs against Flotilla's API server and against kube-apiserver.
+ */
 import { writeFileSync } from 'node:fs';
 import { deployments, leases, nodes, pods } from '@flotilla/api';
 import type { Test } from 'tap';
@@ -22,7 +25,10 @@ function startPair(plane: ControlPlane, maker: Maker): Promise<readonly Daemon[]
   );
 }
 
-/** Counts the processes of a maker whose metrics say that they lead. */
+/**
+ * Returns how many of `maker`'s two components (scheduler and controller manager) report in their metrics that they are
+ * the leader.
+ */
 async function leadersOf({ host }: ControlPlane, maker: Maker): Promise<number> {
   const scrape = 'curl --silent --fail --insecure --cert /etc/admin.pem "https://127.0.0.1:$1/metrics"';
   const pages = await Promise.all(elections.map(({ ports }) => host.sh(scrape, String(ports[maker]))));
@@ -40,7 +46,10 @@ export async function addNode({ api }: ControlPlane): Promise<void> {
   await api.resource(nodes).create({ apiVersion: 'v1', kind: 'Node', metadata, spec: {}, status });
 }
 
-/** A Deployment gets a pod, and the pod a node. */
+/**
+ * Creates a Deployment, and waits until it has a pod that is bound to a node. This shows that both the controller
+ * manager and the scheduler are working.
+ */
 export async function untilWorkIsDone({ api }: ControlPlane, name: string): Promise<void> {
   const labels = { app: name };
   const nodeSelector = { 'kubernetes.io/hostname': 'n1' };
@@ -59,7 +68,10 @@ export async function untilWorkIsDone({ api }: ControlPlane, name: string): Prom
   );
 }
 
-/** Starts the pair of `maker` beside the leaders, sees that it stands by, and kills the leaders. */
+/**
+ * Starts the scheduler and controller manager of `maker` next to the current leaders, and checks that they stay on
+ * standby. Then kills the leaders and checks that the standbys take over.
+ */
 async function handOver(t: Test, plane: ControlPlane, leaders: readonly Daemon[], maker: Maker) {
   const holders = (await readLeases(plane)).map((lease) => lease?.holderIdentity);
   const standbys = await startPair(plane, maker);

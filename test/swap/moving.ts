@@ -1,4 +1,8 @@
-/** The control plane of a running cluster moves in and out part by part, as docs/interchange.md says. No pod is replaced. */
+/**
+ * Tests the migration in docs/interchange.md. The control plane of a running cluster is replaced one component at a
+ * time, from upstream Kubernetes to Flotilla ("move in") or the reverse ("move out"). No pod may be replaced or
+ * restarted.
+ */
 import { isDeepStrictEqual } from 'node:util';
 import { type KubeObject, daemonSets, deployments, leases, replicaSets, statefulSets } from '@flotilla/api';
 import { type ResourceType, discoverResources, unlessNotFound } from '@flotilla/api-client';
@@ -52,13 +56,16 @@ async function mirror({ plane: { host } }: MixedCluster): Promise<void> {
   await etcd.stop();
 }
 
-/** Go writes some absent fields as `null` or `{}`. */
+/**
+ * Returns a copy of an object without its `null` and empty fields. Go serializes some absent fields that way, which
+ * would show up as false differences.
+ */
 function withoutEmpty(object: KubeObject): KubeObject {
   const isEmpty = (value: unknown): boolean => typeof value === 'object' && Object.keys(value ?? {}).length === 0;
   return JSON.parse(JSON.stringify(object), (_, value: unknown) => (isEmpty(value) ? undefined : value)) as KubeObject;
 }
 
-/** All stored objects by their UIDs. Leases and Events come and go. */
+/** Returns all stored objects by UID. Leases and Events are left out, because they change constantly. */
 async function inventory({ api }: ControlPlane): Promise<ReadonlyMap<string, KubeObject>> {
   const objects = new Map<string, KubeObject>();
   for (const type of (await discoverResources(api)).resources) {
@@ -69,7 +76,11 @@ async function inventory({ api }: ControlPlane): Promise<ReadonlyMap<string, Kub
   return objects;
 }
 
-/** An API server rewrites its default objects at its start, and makes the APIServices of its own groups anew. */
+/**
+ * Replaces the running API server with that of `maker`, and checks that all objects are still there and read the same.
+ * Objects that were rewritten in between are not compared, because an API server rewrites its default objects when it
+ * starts. APIServices are ignored, because it recreates those of its own groups.
+ */
 export async function replaceApiServer(
   t: Test,
   plane: ControlPlane,
@@ -103,7 +114,10 @@ async function replaceStore(cluster: MixedCluster, maker: Maker, apiserver: Make
   await plane.start('apiserver', apiserver, componentFlags('apiserver', apiserver));
 }
 
-/** Deleting the Lease spares the successor the wait. */
+/**
+ * Replaces the controller manager and the scheduler with those of `maker`. It deletes their Leases, so that the
+ * successors do not have to wait for them to expire.
+ */
 async function replaceLeaders({ plane }: MixedCluster, maker: Maker): Promise<void> {
   for (const [part, name] of [
     ['controllers', 'kube-controller-manager'],
@@ -126,7 +140,7 @@ async function podStates(cluster: MixedCluster): Promise<readonly unknown[]> {
 
 type Workload = KubeObject & { readonly status?: { readonly observedGeneration?: number | undefined } | undefined };
 
-/** Waits until the controllers have seen a change that replaces no pod. */
+/** Makes a change to each workload that replaces no pod, and waits until the new controllers have observed it. */
 async function untilAdopted(t: Test, cluster: MixedCluster): Promise<void> {
   const workloads: Record<string, ResourceType<Workload>> = { web: deployments, db: statefulSets, agent: daemonSets };
   for (const [name, type] of Object.entries(workloads)) {
@@ -137,7 +151,10 @@ async function untilAdopted(t: Test, cluster: MixedCluster): Promise<void> {
   }
 }
 
-/** The central step of moving in, for a cluster that runs on kube-apiserver. */
+/**
+ * Replaces kube-apiserver with Flotilla's API server in a running cluster, and checks that no pod is disturbed. This is
+ * the central step of migrating to Flotilla.
+ */
 export async function moveApiServerIn(t: Test, cluster: MixedCluster): Promise<void> {
   const before = await podStates(cluster);
   await replaceApiServer(t, cluster.plane, 'flotilla');
@@ -153,7 +170,8 @@ async function moveIn(t: Test, cluster: MixedCluster): Promise<void> {
 async function moveOut(t: Test, cluster: MixedCluster): Promise<void> {
   const { cell, worker, network } = cluster;
   await replaceApiServer(t, cluster.plane, 'real');
-  // The revisions begin anew, so every client must be restarted.
+  // The new etcd's revisions start from the beginning, so every API client, including the kubelet and the proxy, must
+  // be restarted.
   await worker.restart(async () => {
     await network['proxy']?.stop();
     await replaceStore(cluster, 'real', 'real');

@@ -1,4 +1,7 @@
-/** The Service proxy, the DNS server and the ingress controller of a mixed cluster: ours, or kube-proxy, CoreDNS and Traefik. */
+/**
+ * Starts the service proxy, the DNS server and the ingress controller of a mixed cluster. Each is either Flotilla's or
+ * its upstream counterpart: kube-proxy, CoreDNS or Traefik.
+ */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { endpointSlices, ingressClasses } from '@flotilla/api';
@@ -8,7 +11,7 @@ import type { Daemon } from '../hosts/commands.ts';
 import { addOnProgram, kubernetesProgram } from '../tools/programs.ts';
 import type { MixedCluster } from './cluster.ts';
 
-/** Returns the path of a kubeconfig with a certificate of this user. */
+/** Creates a kubeconfig with a client certificate for `user`, and returns its path. */
 async function kubeconfigOf({ plane, sh }: MixedCluster, user: string): Promise<string> {
   const path = join(plane.hosts.directory, `${user.replaceAll(':', '-')}.conf`);
   await sh('kubeadm kubeconfig user --config "$1" --client-name "$2" >"$3"', kubeadmConfig, user, path);
@@ -23,7 +26,7 @@ export async function startProxy(cluster: MixedCluster, maker: Maker): Promise<D
     kubernetesProgram('kube-proxy'),
     ...flags,
     '--proxy-mode=nftables',
-    // These leave the settings of the whole machine alone.
+    // The following flags keep kube-proxy from changing settings that affect the whole machine.
     '--conntrack-max-per-core=0',
     '--conntrack-tcp-timeout-established=0',
     '--conntrack-tcp-timeout-close-wait=0',
@@ -31,7 +34,10 @@ export async function startProxy(cluster: MixedCluster, maker: Maker): Promise<D
   ]);
 }
 
-/** It runs on the control plane's host, behind kubeadm's Service and with the rights that kubeadm gives to CoreDNS. */
+/**
+ * Starts the DNS server on the control plane's host. It sits behind kubeadm's `kube-dns` Service, and has the
+ * permissions that kubeadm gives CoreDNS.
+ */
 export async function startDns(cluster: MixedCluster, maker: Maker): Promise<Daemon> {
   const { host, api } = cluster.plane;
   await cluster.sh(
@@ -58,7 +64,7 @@ export async function startDns(cluster: MixedCluster, maker: Maker): Promise<Dae
   return host.start([addOnProgram('coredns'), '-conf', '/etc/Corefile']);
 }
 
-/** It serves the IngressClass `swap` at port 80 of the worker. */
+/** Starts the ingress controller, which serves the IngressClass `swap` on port 80 of the worker. */
 export async function startIngress(cluster: MixedCluster, maker: Maker): Promise<Daemon> {
   const { host } = cluster.worker;
   await cluster.plane.api.resource(ingressClasses).create({

@@ -1,6 +1,6 @@
 /**
- * kube-apiserver stores objects of every kind with random edits. None of them ends one of our components, and our API server then
- * reads them all as kube-apiserver did.
+ * Stores randomly edited objects of every kind through kube-apiserver. Checks that none of them crashes a Flotilla
+ * component, and that Flotilla's API server then reads them all exactly as kube-apiserver did.
  */
 import { ApiError, type KubeObject, builtinKinds, customResourceDefinitions, namespaces } from '@flotilla/api';
 import { type ApiClient, type ResourceType, discoverResources, isUnreachable } from '@flotilla/api-client';
@@ -21,14 +21,17 @@ const triesPerSeed = 12;
 const dice = createDice(seededRandomness(seed));
 const drawEdit = editDrawer(dice, { has: () => true, choices: () => [] });
 
-/** Returns undefined if the server rejects the write, or hangs up after a panic. */
+/** Returns the result of a write, or undefined if the API server rejects it or drops the connection after a panic. */
 const unlessRejected = <T>(write: Promise<T>): Promise<T | undefined> =>
   write.catch((error: unknown) => {
     if (!(error instanceof ApiError) && !isUnreachable(error)) throw error;
     return undefined;
   });
 
-/** Returns how many the server has accepted. */
+/**
+ * Tries to create several randomly edited variants of a sample object. Returns how many of them the API server
+ * accepted.
+ */
 async function storeVariants(api: ApiClient, type: ResourceType, { object, versions, subresources }: Seed) {
   const model = versions[0]?.model;
   if (!model) return 0;
@@ -51,7 +54,10 @@ async function storeVariants(api: ApiClient, type: ResourceType, { object, versi
   return count;
 }
 
-/** These could keep the test's own requests, or its pod, from getting through. */
+/**
+ * Returns true for kinds whose random variants, such as webhooks, could block the test's own requests or its pod. They
+ * are stored last.
+ */
 const isInTheWay = ({ object }: Seed): boolean =>
   /^(admissionregistration|apiregistration|apiextensions|flowcontrol)\./.test(object.apiVersion) ||
   object.kind === 'PriorityClass';

@@ -1,4 +1,7 @@
-/** Logs, exec, attach and port forwarding, with one subprotocol at a time: kubectl falls back to SPDY, which hides broken WebSockets. */
+/**
+ * Checks logs, exec, attach and port forwarding in a mixed cluster. Each streaming subprotocol is tested separately,
+ * because kubectl falls back to SPDY, which would hide a broken WebSocket implementation.
+ */
 import { once } from 'node:events';
 import type { Test } from 'tap';
 import { WebSocket } from 'ws';
@@ -10,7 +13,10 @@ import type { MixedCluster } from './cluster.ts';
 const [v4, v5] = ['v4.channel.k8s.io', 'v5.channel.k8s.io'];
 const [stdin, stdout, stderr, status, closeChannel] = [0, 1, 2, 3, 255];
 
-/** @param path below `pods/` */
+/**
+ * Opens a WebSocket to a pod's subresource with the given subprotocol.
+ * @param path the part of the URL after `pods/`
+ */
 async function connect({ plane }: MixedCluster, path: string, protocol: string) {
   const socket = new WebSocket(`${plane.server}/api/v1/namespaces/shop/pods/${path}`, [protocol], plane.tls);
   const messages: Buffer[] = [];
@@ -18,7 +24,7 @@ async function connect({ plane }: MixedCluster, path: string, protocol: string) 
   socket.on('message', (message: Buffer) => messages.push(message));
   socket.on('close', () => (isClosed = true));
   await once(socket, 'open');
-  // A kubelet may reset the connection after its last message.
+  // Ignore later errors, because a kubelet may reset the connection after its last message.
   socket.on('error', () => socket.terminate());
   return {
     messages,
@@ -44,7 +50,10 @@ export async function exec(
   return { stdout: stream.textOf(stdout), stderr: stream.textOf(stderr), status: stream.textOf(status) };
 }
 
-/** The pod `web` serves HTTP at 8080, and `agent` runs `cat`. */
+/**
+ * Checks logs, exec, attach and port forwarding over each protocol. The pod `pods.web` must serve HTTP on port 8080,
+ * and `pods.agent` must run `cat`.
+ */
 export async function checkStreams(
   t: Test,
   cluster: MixedCluster,
@@ -57,7 +66,8 @@ export async function checkStreams(
   t.equal(Buffer.concat(logs.messages).toString(), 'started open-sesame\n', 'logs by binary.k8s.io');
 
   for (const protocol of [v4, v5]) {
-    // Only v5 can close stdin.
+    // Only protocol v5 can close stdin, so with v4 the command reads a single line instead of waiting for the end of
+    // its input.
     const script = `${protocol === v5 ? 'cat' : 'head -n 1'}; echo oops >&2; exit 7`;
     t.match(
       await exec(cluster, web, script, { protocol, input: 'ping\n' }),
@@ -65,7 +75,7 @@ export async function checkStreams(
       `exec by ${protocol}`,
     );
     const attached = await connect(cluster, `${agent}/attach?stdin=true&stdout=true`, protocol);
-    // The runtime connects stdin and stdout one after the other, so the first echo may be lost.
+    // Keep sending until an echo arrives. The runtime attaches stdin before stdout, so the first echo may be lost.
     const echoes = (): boolean => {
       attached.send(stdin, `${protocol}\n`);
       return attached.textOf(stdout).includes(protocol);
@@ -95,7 +105,7 @@ async function checkKubectl(
     KUBECTL_PORT_FORWARD_WEBSOCKETS: String(usesWebSockets),
   };
   const protocol = usesWebSockets ? 'WebSocket' : 'SPDY';
-  // At this level kubectl logs a fallback.
+  // With `-v=4`, kubectl logs when it falls back from WebSocket to SPDY, which is checked below.
   const kubectl = [kubernetesProgram('kubectl'), '-n', 'shop', '-v=4'];
   const ran = await host.run([...kubectl, 'exec', '-i', pod, '--', 'sh', '-c', 'cat; exit 7'], { env, input: 'ping' });
   t.has(ran, { code: 7, stdout: 'ping' }, `kubectl exec by ${protocol}`);

@@ -1,4 +1,7 @@
-/** The swap matrix: clusters of our parts and Kubernetes' run a workload. `TAP_GREP=/real-kubelet/` chooses cells. */
+/**
+ * Runs the swap matrix: clusters that mix Flotilla's components with upstream ones must all run the same workload. To
+ * select cells, use for example `TAP_GREP=/real-kubelet/`.
+ */
 import { fullSizeOnly, fullSizeOnlyUnless, inThisPart } from '@flotilla/base/test/support/test-run';
 import t, { type Test } from 'tap';
 import { controlPlaneMissing } from '../control-plane/control-plane.ts';
@@ -32,11 +35,17 @@ for (const [name, cell] of inThisPart(Object.entries(cells))) {
       await checkStreams(t, cluster, { web: await podOf('web'), agent: await podOf('agent') });
       await checkRevisions(t, cluster);
       await checkIdentities(t, cluster);
-      await t.test('a ServiceCIDR is added, and the workload is removed', fullSizeOnly, (t) =>
-        Promise.all([addServiceCidr(t, cluster), remove(t, cluster)]),
+      await t.test(
+        'a mixed cluster accepts a new ServiceCIDR, and garbage-collects the workload when it is deleted',
+        fullSizeOnly,
+        (t) => Promise.all([addServiceCidr(t, cluster), remove(t, cluster)]),
       );
       t.same(forbiddenRequests(cluster), [], 'no component lacks a right');
-      if (name === 'real-apiserver') await t.test('our API server takes over', (t) => moveApiServerIn(t, cluster));
+      if (name === 'real-apiserver')
+        await t.test(
+          "Flotilla's API server replaces kube-apiserver in a running cluster without disturbing any pod",
+          (t) => moveApiServerIn(t, cluster),
+        );
       t.comment(`CPU: ${(cluster.plane.host.cpuSeconds() + cluster.worker.host.cpuSeconds()).toFixed(1)} s`);
     },
   );

@@ -1,4 +1,4 @@
-/** The life of `workload.yaml` in a mixed cluster. Each check waits until it holds. */
+/** Steps that deploy, update, check and remove `workload.yaml` in a mixed cluster. Each check polls until it passes. */
 import {
   type KubeObject,
   type Pod,
@@ -36,7 +36,10 @@ export const boats: ResourceType<KubeObject & { readonly spec: { readonly masts?
   namespaced: true,
 };
 
-/** Returns the checks of a test. They fail at once if a part has exited, and else show what they saw last. */
+/**
+ * Returns polling checks for a test. Each fails immediately if a cluster component has exited. If it times out, its
+ * error shows the last value that it saw.
+ */
 export function createChecks(t: Test, cluster: MixedCluster) {
   async function sees<T>(what: string, look: () => Promise<T>, holds: (seen: T) => boolean): Promise<T> {
     let last: { readonly seen: T } | undefined;
@@ -110,7 +113,9 @@ export async function addServiceCidr(t: Test, cluster: MixedCluster): Promise<vo
   await createChecks(t, cluster).gives('a new ServiceCIDR becomes Ready', readiness, 'True');
 }
 
-/** Replaces the pod of the Deployment. */
+/**
+ * Rolls the Deployment `web` by changing an environment variable, and waits until its Service points at the new pod.
+ */
 export async function roll(t: Test, cluster: MixedCluster, round: string): Promise<void> {
   const { sees } = createChecks(t, cluster);
   const { api } = cluster.plane;

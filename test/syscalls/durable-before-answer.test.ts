@@ -1,6 +1,7 @@
 /**
- * Three members under strace: for each put of a stream of them, an `fdatasync` of the log that covers it had returned on two
- * members before the first byte of its answer left.
+ * Runs three store members under strace, and checks that writes are durable before they are acknowledged. For each put,
+ * an `fdatasync` of the log that contains it must have returned on two members before the first byte of the response is
+ * sent.
  */
 import fs from 'node:fs/promises';
 import os from 'node:os';
@@ -13,7 +14,10 @@ import { startTraced, withoutSync } from './traced-members.ts';
 
 const majority = 2;
 
-/** Puts values by several clients of one member, one after the other each; the values by the revisions that they made. */
+/**
+ * Runs `clients` concurrent clients that each send 20 sequential puts to one member. Returns the written values by
+ * their revisions.
+ */
 async function putMany(target: string, clients: number): Promise<ReadonlyMap<number, string>> {
   const values = new Map<number, string>();
   await Promise.all(
@@ -35,7 +39,10 @@ async function putMany(target: string, clients: number): Promise<ReadonlyMap<num
   return values;
 }
 
-/** When a value was durable in a member's log: the end of the first sync that began after it was written. */
+/**
+ * Returns the time at which a value became durable in a member's log: the end of the first `fdatasync` that started
+ * after the value was written. Returns Infinity if there is none.
+ */
 function durableAt(calls: readonly Call[], logDirectory: string, value: string): number {
   const bytes = Buffer.from(value);
   const written = calls.find((call) => call.target.startsWith(logDirectory) && call.bytes.includes(bytes));
@@ -47,7 +54,7 @@ function durableAt(calls: readonly Call[], logDirectory: string, value: string):
   return sync?.ended ?? Number.POSITIVE_INFINITY;
 }
 
-/** When the first byte of the answer to each revision's put left a member. */
+/** Maps the revision of each put to the time at which the member sent the first byte of its response. */
 function answersOf(calls: readonly Call[], target: string): ReadonlyMap<number, number> {
   const outflows = new Map<string, Outflow>();
   for (const call of calls) {
@@ -66,7 +73,10 @@ function answersOf(calls: readonly Call[], target: string): ReadonlyMap<number, 
   return answers;
 }
 
-/** Puts through the first member, and what the traces say: how many puts were checked, and which answers came too early. */
+/**
+ * Starts three traced members and sends puts through the first. Returns how many puts were checked, and which of them
+ * were acknowledged before a majority had synced them.
+ */
 async function trace(
   t: Test,
   preload?: string,
@@ -94,13 +104,21 @@ async function trace(
 
 const skip = missingTools('strace');
 
-t.test('an answer leaves after two logs have synced what it says', { skip }, async (t) => {
-  const { checked, early } = await trace(t);
-  t.equal(checked, 20 * 9);
-  t.strictSame(early, []);
-});
+t.test(
+  'the store acknowledges a put only after two of three members have synced it to their logs',
+  { skip },
+  async (t) => {
+    const { checked, early } = await trace(t);
+    t.equal(checked, 20 * 9);
+    t.strictSame(early, []);
+  },
+);
 
-t.test('members that do not sync are found out', { skip }, async (t) => {
-  const { checked, early } = await trace(t, withoutSync);
-  t.equal(early.length, checked);
-});
+t.test(
+  "the strace check reports every put as acknowledged too early when the members' syncs are disabled",
+  { skip },
+  async (t) => {
+    const { checked, early } = await trace(t, withoutSync);
+    t.equal(early.length, checked);
+  },
+);

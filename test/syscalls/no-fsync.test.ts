@@ -1,4 +1,7 @@
-/** A member under strace with `--unsafe-no-fsync`: nothing that it writes is synced, but for what LevelDB does of its own accord. */
+/**
+ * Runs a store member under strace to test `--unsafe-no-fsync`. With that flag the member must sync nothing, apart from
+ * the files that LevelDB syncs internally.
+ */
 import fs from 'node:fs/promises';
 import os from 'node:os';
 import path from 'node:path';
@@ -8,7 +11,7 @@ import { missingTools } from '../e2e/support/tools.ts';
 import { readTrace } from './trace.ts';
 import { startTraced } from './traced-members.ts';
 
-/** Small values for the log, and large ones that the state keeps in files of their own. */
+/** Puts a mix of small values and large ones. The member stores the large ones in separate value files. */
 async function putValues(target: string): Promise<void> {
   const channel = openChannel({ target, maxReconnectBackoffMs: 100 });
   const kv = connectService(channel, kvService);
@@ -22,7 +25,10 @@ async function putValues(target: string): Promise<void> {
   }
 }
 
-/** Returns the files that a member synced, without LevelDB's tables and manifests: paths below its data directory. */
+/**
+ * Runs a member with `flags`, and returns the files that it synced, relative to its data directory. LevelDB's tables
+ * and manifests are left out.
+ */
 async function syncsOf(t: Test, flags: readonly string[]): Promise<readonly string[]> {
   const directory = await fs.mkdtemp(path.join(os.tmpdir(), 'flotilla-traced-'));
   t.teardown(() => fs.rm(directory, { recursive: true, force: true }));
@@ -42,25 +48,29 @@ async function syncsOf(t: Test, flags: readonly string[]): Promise<readonly stri
 
 const skip = missingTools('strace');
 
-t.test('a member syncs its log, the witness, the state, large values and their folders', { skip }, async (t) => {
-  const synced = new Set(await syncsOf(t, []));
-  const places = [
-    /^$/,
-    /^witness$/,
-    /^log$/,
-    /^log\/\d+/,
-    /^state$/,
-    /^state\/current/,
-    /values$/,
-    /generation-\d+\/\d+\.log$/,
-  ];
-  for (const place of places)
-    t.ok(
-      [...synced].some((file) => place.test(file)),
-      `${place} in ${[...synced].join(' ')}`,
-    );
-});
+t.test(
+  'by default, a store member syncs its log, witness file, state, large values and their directories',
+  { skip },
+  async (t) => {
+    const synced = new Set(await syncsOf(t, []));
+    const places = [
+      /^$/,
+      /^witness$/,
+      /^log$/,
+      /^log\/\d+/,
+      /^state$/,
+      /^state\/current/,
+      /values$/,
+      /generation-\d+\/\d+\.log$/,
+    ];
+    for (const place of places)
+      t.ok(
+        [...synced].some((file) => place.test(file)),
+        `${place} in ${[...synced].join(' ')}`,
+      );
+  },
+);
 
-t.test('with --unsafe-no-fsync it syncs none of them', { skip }, async (t) => {
+t.test('with --unsafe-no-fsync, a store member syncs none of its own files', { skip }, async (t) => {
   t.strictSame(await syncsOf(t, ['--unsafe-no-fsync']), []);
 });

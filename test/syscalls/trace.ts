@@ -1,15 +1,15 @@
-/** Reads the output of `strace -f -yy -xx -T -ttt` as calls. */
+/** Parses the output of `strace -f -yy -xx -T -ttt` into a list of system calls. */
 import fs from 'node:fs/promises';
 
 export interface Call {
   readonly name: string;
-  /** The first argument: the path of a file, or `TCP:[here->there]`. */
+  /** The file or socket of the call's first argument: a path, or `TCP:[local->remote]`. */
   readonly target: string;
-  /** The bytes that were handed over, as far as strace shows them. */
+  /** The data that was passed to the call, as far as strace prints it. */
   readonly bytes: Buffer;
-  /** The result; negative when the call failed. */
+  /** The call's return value, which is negative if it failed. */
   readonly result: number;
-  /** Seconds of the wall clock: when it was entered, when it had returned. */
+  /** The wall clock time at which the call was entered, in seconds. `ended` is the time at which it returned. */
   readonly began: number;
   readonly ended: number;
 }
@@ -44,7 +44,7 @@ function toCall(text: string, began: number): Call | undefined {
   const quoted = [...rest.matchAll(/"((?:\\x[0-9a-f]{2})*)"/g)].map(([, hex = '']) => hex);
   return {
     name,
-    // Paths are printed in hexadecimal, sockets are not.
+    // With `-xx`, strace prints file paths as hexadecimal escapes, but socket addresses as plain text.
     target: target.startsWith('\\x') ? bytesOf(target).toString() : target,
     bytes: bytesOf(quoted.join('')),
     result: Number(result),
@@ -57,7 +57,7 @@ function bytesOf(hex: string): Buffer {
   return Buffer.from(hex.replaceAll('\\x', ''), 'hex');
 }
 
-/** The bytes that left by a connection, and when each of them did. */
+/** Collects the bytes that were sent on one connection, with the time at which each of them was sent. */
 export class Outflow {
   readonly #chunks: { readonly offset: number; readonly began: number }[] = [];
   #bytes = Buffer.alloc(0);
@@ -68,7 +68,7 @@ export class Outflow {
     this.#bytes = Buffer.concat([this.#bytes, bytes.subarray(0, result)]);
   }
 
-  /** The payloads of HTTP/2 DATA frames, each with the time at which its first byte left. */
+  /** Yields the payload of each HTTP/2 DATA frame, with the time at which the frame's first byte was sent. */
   *dataFrames(): Generator<{ readonly payload: Buffer; readonly leftAt: number }> {
     const headBytes = 9;
     for (let at = 0; at + headBytes <= this.#bytes.length;) {

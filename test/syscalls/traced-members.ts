@@ -1,4 +1,4 @@
-/** Members under strace. */
+/** Starts store members under strace, so that tests can check the order of their writes and syncs. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import fs from 'node:fs/promises';
@@ -7,7 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { reservePorts } from '@flotilla/wire/test/support/reserve-ports';
 
-/** The module that turns syncs into nothing, for `preload`. */
+/** The URL of a module that turns `fdatasync` into a no-op. Pass it as `preload`. */
 export const withoutSync = new URL('without-fdatasync.js', import.meta.url).href;
 
 const command = fileURLToPath(new URL('../../node_modules/.bin/flotilla', import.meta.url));
@@ -17,11 +17,14 @@ export interface TracedMember {
   readonly target: string;
   readonly traceFile: string;
   readonly dataDir: string;
-  /** Ends it in good order, and its trace. */
+  /** Stops the member gracefully, and waits until its trace file is complete. */
   stop(): Promise<void>;
 }
 
-/** Starts members whose system calls are written down; `preload` is imported by each of them first, `flags` are more of its flags. */
+/**
+ * Starts a cluster of `count` members whose system calls are traced to files. Each member imports the module `preload`
+ * first, and gets `flags` as additional command-line flags.
+ */
 export async function startTraced(
   directory: string,
   {
@@ -38,7 +41,8 @@ export async function startTraced(
     const target = `127.0.0.1:${ports[2 * i + 1] ?? 0}`;
     const dataDir = path.join(directory, name);
     const traceFile = path.join(directory, `${name}.trace`);
-    // With -D the child is the member, and strace ends when it does.
+    // With -D, the spawned process is the member itself, so signals reach it directly. strace exits when the member
+    // does.
     const strace = ['-D', '-f', '-yy', '-xx', '-T', '-ttt', '-s', '65536', '-e', `trace=${watched}`, '-o', traceFile];
     const flags = [
       `--name=${name}`,

@@ -1,6 +1,6 @@
 /**
- * A member under strace that is given large values: LevelDB gets the place of a value only after an `fdatasync` of the value file that
- * covers it has returned.
+ * Runs a store member under strace and gives it large values, which it stores in separate value files. A value's
+ * location may be written to LevelDB only after an `fdatasync` of the value file that contains it has returned.
  */
 import fs from 'node:fs/promises';
 import os from 'node:os';
@@ -29,16 +29,21 @@ async function putLargeValues(target: string): Promise<void> {
 interface Place {
   readonly file: string;
   readonly end: number;
-  /** When LevelDB wrote it. */
+  /** The time at which LevelDB wrote this location to its log. */
   readonly writtenAt: number;
 }
 
-/** Put, a key of 14 bytes: the place of a page. */
+/**
+ * The bytes that begin a LevelDB log entry for a page's location: the Put tag, a key length of 14, and the key's
+ * prefix.
+ */
 const placeHead = Buffer.of(0x01, 0x0e, 0xfe, 0x70);
 const keyBytes = 14;
 const placeBytes = 20;
 
-/** The places in what LevelDB wrote to its log; one that a block of the log splits is left out. */
+/**
+ * Returns the value locations in one write to LevelDB's log. A location that is split across two log blocks is skipped.
+ */
 function placesIn({ bytes, began }: Call): readonly Place[] {
   const places: Place[] = [];
   for (let at = bytes.indexOf(placeHead); at >= 0; at = bytes.indexOf(placeHead, at + 1)) {
@@ -51,7 +56,7 @@ function placesIn({ bytes, began }: Call): readonly Place[] {
   return places;
 }
 
-/** When the bytes of a value file up to `end` were durable. */
+/** Returns the time at which a value file's bytes up to `end` became durable, or Infinity if they were never synced. */
 function durableAt(calls: readonly Call[], { file, end }: Place): number {
   const own = calls.filter(({ target }) => path.basename(target) === file);
   let length = 0;
@@ -89,14 +94,22 @@ async function trace(t: Test, preload?: string): Promise<{ readonly places: numb
 
 const skip = missingTools('strace');
 
-t.test('the place of a value is written after the value was synced', { skip }, async (t) => {
-  const { places, early } = await trace(t);
-  t.ok(places > putCount / 2, `${places} places`);
-  t.equal(early, 0);
-});
+t.test(
+  "a store member writes a large value's location to LevelDB only after syncing the value file",
+  { skip },
+  async (t) => {
+    const { places, early } = await trace(t);
+    t.ok(places > putCount / 2, `${places} places`);
+    t.equal(early, 0);
+  },
+);
 
-t.test('a member that does not sync is found out', { skip }, async (t) => {
-  const { places, early } = await trace(t, withoutSync);
-  t.ok(places > 0);
-  t.equal(early, places);
-});
+t.test(
+  "the strace check reports every value location as written too early when the member's syncs are disabled",
+  { skip },
+  async (t) => {
+    const { places, early } = await trace(t, withoutSync);
+    t.ok(places > 0);
+    t.equal(early, places);
+  },
+);

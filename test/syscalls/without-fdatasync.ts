@@ -1,4 +1,7 @@
-/** Imported before a member: the syncs of all its threads succeed without being done. */
+/**
+ * A preload module for a store member that makes `fdatasync` succeed without doing anything, in all of its threads.
+ * Tests use it to prove that their durability checks can fail.
+ */
 import fs from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
 import threads, { type WorkerOptions } from 'node:worker_threads';

@@ -1,5 +1,6 @@
 /**
- * Asks the packages that kube-apiserver is made of what is right (`apimachinery/main.go` beside this file answers).
+ * A client for a helper program, `apimachinery/main.go`, that exposes the Go packages that kube-apiserver is built
+ * from. Tests use it as the reference for correct behavior. Example:
  *
  *     const machinery = startApimachinery(t);
  *     await machinery.ask('quantity', { text: '0.5Gi' });   // { text: '512Mi', … }
@@ -17,26 +18,26 @@ interface KindName {
 }
 
 interface Write {
-  /** The stored object; absent when the write creates it. */
+  /** The currently stored object. Omit it if the write creates the object. */
   readonly live?: unknown;
-  /** The whole object of an update, or the fields that an apply states. */
+  /** The complete object of an update, or the fields that a server-side apply specifies. */
   readonly object: unknown;
   readonly manager: string;
   readonly force?: boolean;
   readonly subresource?: string;
-  /** Paths that this way of writing leaves alone, such as `['status']`. */
+  /** The field paths that this kind of write ignores, such as `['status']`. */
   readonly resetFields?: readonly (readonly string[])[];
 }
 
 interface Quantity {
   readonly text: string;
   readonly format: 'DecimalSI' | 'BinarySI' | 'DecimalExponent';
-  /** Whole units and thousandths, rounded up, in digits. */
+  /** The value in whole units, rounded up, as a decimal string. `millis` is the same in thousandths. */
   readonly units: string;
   readonly millis: string;
 }
 
-/** Method → what it takes and gives. */
+/** The methods of the helper program, each with the types of its parameters and result. */
 interface Methods {
   quantity: (params: { readonly text: string }) => Quantity;
   combineQuantities: (params: { readonly a: string; readonly b: string }) => {
@@ -45,22 +46,31 @@ interface Methods {
     readonly comparison: -1 | 0 | 1;
   };
   strategicMergePatch: (params: KindName & { readonly original: unknown; readonly patch: unknown }) => Json;
-  /** The patch of a client that edited `original` into `modified`. */
+  /** Returns the strategic merge patch that a client would send after editing `original` into `modified`. */
   twoWayMergePatch: (params: KindName & { readonly original: unknown; readonly modified: unknown }) => Json;
-  /** The patch of `kubectl apply`: `original` was applied last, `modified` is applied now, `current` is live. */
+  /**
+   * Returns the patch that `kubectl apply` would send. `original` is the last applied configuration, `modified` is the
+   * one being applied, and `current` is the live object.
+   */
   threeWayMergePatch: (
     params: KindName & { readonly original: unknown; readonly modified: unknown; readonly current: unknown },
   ) => Json;
-  /** `bytes` are a whole body in base64, the magic bytes and the envelope included. */
+  /**
+   * Encodes an object as protobuf. `bytes` is a complete request body in base64, including the magic prefix and the
+   * envelope.
+   */
   encodeProtobuf: (params: { readonly object: unknown }) => { readonly bytes: string };
   decodeProtobuf: (params: { readonly bytes: string }) => Json;
-  /** Server-side apply: the object with its managed fields. */
+  /** Performs a server-side apply, and returns the resulting object with its managed fields. */
   apply: (params: Write) => Json;
-  /** Any other write: the object with the managed fields that it has afterwards. */
+  /** Performs a write that is not an apply, and returns the resulting object with its managed fields. */
   update: (params: Write) => Json;
 }
 
-/** The machinery's own words, and its status where it has one (a conflict of managers, say). */
+/**
+ * An error from the Go packages. It has their original message, and a Status if they returned one, for example for a
+ * field manager conflict.
+ */
 export class Refusal extends Error {
   readonly status: Json | undefined;
 
@@ -94,7 +104,10 @@ export class Apimachinery {
     child.on('close', () => this.#end(new Error('apimachinery ended')));
   }
 
-  /** Many questions may be asked at once. @throws {Refusal} */
+  /**
+   * Calls a method of the helper program. Several calls may be in flight at once.
+   * @throws {Refusal} if the Go packages return an error
+   */
   ask<Name extends keyof Methods>(
     method: Name,
     params: Parameters<Methods[Name]>[0],
@@ -122,7 +135,7 @@ export class Apimachinery {
   }
 }
 
-/** Ends with the test. */
+/** Starts the helper program, and stops it when the test ends. */
 export function startApimachinery(t: Test): Apimachinery {
   const machinery = new Apimachinery();
   t.teardown(() => machinery.close());

@@ -1,6 +1,7 @@
 /**
- * Installs or builds the named tools (`programs.ts`) unless they are cached, and deletes outdated ones after a month. Without arguments
- * it is `make tools`: all that need no Go or Java build.
+ * Installs or builds the third-party tools (see `programs.ts`) that are named as arguments, unless they are already
+ * cached. It also deletes outdated versions after a month. Without arguments, as in `make tools`, it installs the tools
+ * that need no Go or Java build.
  */
 import { execFileSync, spawnSync } from 'node:child_process';
 import {
@@ -37,7 +38,10 @@ function run(command: string, args: readonly string[]): void {
   execFileSync(command, args, { cwd: toolSources, stdio: 'inherit' });
 }
 
-/** Kubernetes' programs v1.N are made of its modules v0.N, and don't know their own version: whoever links them says it. */
+/**
+ * Returns the Kubernetes version to link into the Go programs, which do not otherwise know it. It comes from `go.mod`,
+ * where module version v0.N corresponds to Kubernetes v1.N.
+ */
 function kubernetesVersion(): string {
   const modules = readFileSync(join(toolSources, 'go.mod'), 'utf8');
   return modules.replace(/^[^]*\tk8s\.io\/apimachinery v0\.(\S+)[^]*$/, 'v1.$1');
@@ -48,7 +52,10 @@ function buildGo(program: GoProgram, path: string): void {
   run('go', [...(program === 'envtest' ? ['test', '-c'] : ['build']), flags, '-o', path, goPackages[program]]);
 }
 
-/** Builds containerd's release with its own `go.mod`. Optimizations and unused plugins are left out to shorten the build. */
+/**
+ * Builds a containerd release using containerd's own `go.mod`. Optimizations and unused plugins are disabled to shorten
+ * the build.
+ */
 function installContainerd(manifest: string, directory: string): void {
   const packages = readFileSync(join(toolSources, manifest), 'utf8').trim().split('\n');
   const tags = '-tags=no_btrfs,no_devmapper,no_zfs,no_aufs,no_tracing';
@@ -56,7 +63,10 @@ function installContainerd(manifest: string, directory: string): void {
   run('env', ['CGO_ENABLED=0', `GOBIN=${join(directory, 'bin')}`, 'go', 'install', ...flags, ...packages]);
 }
 
-/** Some programs have the path of their libraries written into them, which must be the final one. */
+/**
+ * Installs a conda environment into `directory` with micromamba. It is relocated to `finalPath`, because some programs
+ * have the path of their libraries compiled in.
+ */
 function createEnvironment(manifest: string, directory: string, finalPath: string): void {
   const prefixes = ['--prefix', directory, '--relocate-prefix', finalPath];
   run('micromamba', ['create', '--yes', '--quiet', ...prefixes, '--file', manifest]);
@@ -68,7 +78,10 @@ function installPackages(manifest: string, directory: string): void {
   run('npm', ['install', '--prefix', directory, '--ignore-scripts', '--no-audit', '--no-fund', '--loglevel=error']);
 }
 
-/** Unpacks `bin/node` from the manifest's one dependency. `npm install` refuses a package for another architecture. */
+/**
+ * Extracts `bin/node` from the single npm dependency in `manifest`. It uses `npm pack`, because `npm install` rejects a
+ * package for another architecture.
+ */
 function unpackNode(manifest: string, directory: string): void {
   const { dependencies } = JSON.parse(readFileSync(join(toolSources, manifest), 'utf8')) as { dependencies: object };
   const packages = Object.entries(dependencies).map(([name, version]) => `${name}@${version}`);
@@ -127,7 +140,7 @@ const install: Readonly<Record<Library, (manifest: string, directory: string, fi
   'guestbook-packages': installPackages,
 };
 
-/** Returns the program that installs `tool`, and where to get that. */
+/** Returns the program that is needed to install `tool`, and a hint on how to get that program. */
 function installerOf(tool: Tool): readonly [program: string, source: string] {
   if (isLibrary(tool) && install[tool] === createEnvironment)
     return ['micromamba', 'see https://mamba.readthedocs.io, under Installation'];
@@ -139,12 +152,15 @@ function installerOf(tool: Tool): readonly [program: string, source: string] {
     : ['go', 'see https://go.dev/doc/install'];
 }
 
-/** A tool appears whole or not at all, even if a build is interrupted or two clones build at once. */
+/**
+ * Installs or builds a tool unless it is cached. It builds under a temporary name and then renames, so that the tool is
+ * never incomplete, even if the build is interrupted or two clones build at once.
+ */
 function build(tool: Tool): void {
   const path = programPath(tool);
   if (existsSync(path)) return;
   if (tool.startsWith('debian-') && (process.getuid?.() !== 0 || !existsSync('/etc/debian_version'))) {
-    console.log(`${tool} is left out: only root on Debian can build it, and the tests that boot it are skipped`);
+    console.log(`skipping ${tool}: only root on Debian can build it, so the tests that boot it will be skipped`);
     return;
   }
   const [installer, source] = installerOf(tool);
@@ -158,9 +174,10 @@ function build(tool: Tool): void {
   try {
     if (isLibrary(tool)) install[tool](libraryManifests[tool], unfinished, path);
     else buildGo(tool, unfinished);
-    // An unpacked folder can have the date of a package, and `deleteOld` of another clone goes by the date.
+    // Set the modification time to now. An unpacked directory may have an old date, and `deleteOld` in another clone
+    // would then remove it.
     utimesSync(unfinished, new Date(), new Date());
-    // Another clone may have been faster.
+    // Another clone of the repository may have installed the same tool in the meantime.
     if (!existsSync(path)) renameSync(unfinished, path);
   } finally {
     rmSync(unfinished, { force: true, recursive: true });

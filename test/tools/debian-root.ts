@@ -1,19 +1,23 @@
 /**
- * Builds the root file system of a minimal Debian for tests that boot one. The release and the package sources are those of this machine,
- * so this machine's programs run in it too. The result is as the packages leave it: users, keys and addresses are up to the test.
+ * Builds the root file system of a minimal Debian, for tests that boot one. It uses this machine's Debian release and
+ * package sources, so this machine's programs also run in it. The result contains only what the packages install. Tests
+ * add their own users, keys and addresses.
  */
 import { execFileSync } from 'node:child_process';
 import { existsSync, readFileSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 
-/** The content of a manifest in `debian/`. */
+/** The content of a manifest file in `test/tools/debian/`, which describes one root file system. */
 interface RootManifest {
   readonly packages: readonly string[];
-  /** Debian's name, such as `arm64`. Default: this machine's. */
+  /** The Debian name of the CPU architecture, such as `arm64`. Default: this machine's architecture. */
   readonly architecture?: string;
-  /** `extract` unpacks the packages and runs none of their scripts, so another architecture needs no emulator. Default: `apt`. */
+  /**
+   * The mmdebstrap variant. `extract` only unpacks the packages without running their scripts, so building for another
+   * architecture needs no emulator. Default: `apt`.
+   */
   readonly variant?: 'apt' | 'extract';
-  /** Further options of mmdebstrap, such as hooks. */
+  /** Additional mmdebstrap options, such as hooks. */
   readonly options?: readonly string[];
 }
 
@@ -27,13 +31,18 @@ function aptSourceFiles(): readonly string[] {
   );
 }
 
-/** Returns the settings that this machine's apt needs to reach its sources, such as a proxy. mmdebstrap does not read them. */
+/**
+ * Returns the settings that this machine's apt needs to reach its sources, such as a proxy. They must be passed
+ * explicitly, because mmdebstrap does not read the machine's apt configuration.
+ */
 function aptDownloadSettings(): readonly string[] {
   const settings = execFileSync('apt-config', ['dump', 'Acquire'], { encoding: 'utf8' }).split('\n');
   return settings.filter((line) => /^Acquire::(Check-|https?::|Retries)/i.test(line));
 }
 
-/** Creates `directory` from the manifest at `manifestPath`. Needs root, and mmdebstrap. */
+/**
+ * Builds a Debian root file system in `directory` from the manifest at `manifestPath`. Requires root and mmdebstrap.
+ */
 export function buildDebianRoot(manifestPath: string, directory: string): void {
   const manifest = JSON.parse(readFileSync(manifestPath, 'utf8')) as RootManifest;
   const [, suite = ''] = /^VERSION_CODENAME=(\w+)$/m.exec(readFileSync('/etc/os-release', 'utf8')) ?? [];
@@ -49,7 +58,8 @@ export function buildDebianRoot(manifestPath: string, directory: string): void {
     ...unusedFolders.map((pattern) => `--dpkgopt=path-exclude=${pattern}`),
     ...(manifest.options ?? []),
   ];
-  // In a mount namespace of its own, an interrupted build leaves no /dev or /proc mounted below the directory.
+  // Run mmdebstrap in its own mount namespace, so that an interrupted build leaves no /dev or /proc mounted in the
+  // directory.
   execFileSync('unshare', ['--mount', 'mmdebstrap', ...options, suite, directory, ...aptSourceFiles()], {
     stdio: 'inherit',
   });

@@ -1,6 +1,6 @@
 /**
- * The real `apiextensions-apiserver`: the part of kube-apiserver that serves custom resources. It runs on any store that speaks etcd v3, alone
- * or behind a core API server.
+ * Starts the upstream `apiextensions-apiserver`, which is the part of kube-apiserver that serves custom resources. It
+ * works with any etcd v3 store, either standalone or behind a core API server.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -16,13 +16,14 @@ export interface ExtensionServer {
 }
 
 export interface ExtensionServerOptions {
-  /** An empty folder, or one that does not exist yet. */
+  /** The directory for the server's certificates and other files. It must be empty or not exist yet. */
   readonly folder: string;
-  /** URLs. */
+  /** The client URLs of the etcd-compatible store. */
   readonly etcdServers: readonly string[];
   /**
-   * Either PEM: clients with a certificate of this authority in the group `system:masters` may do everything, nobody else anything. Or the
-   * kubeconfig for a core API server, which says whom to trust, who may do what, and what admission and flow control have to know.
+   * How the server authenticates and authorizes clients. With `clientCa` (PEM) it runs standalone, and allows only
+   * clients that have a certificate from that CA in the group `system:masters`. With `kubeconfig` it relies on that
+   * core API server for authentication, authorization, admission and flow control.
    */
   readonly trust: { readonly clientCa: string | Buffer } | { readonly kubeconfig: string };
   readonly flags?: readonly string[];
@@ -35,7 +36,7 @@ contexts: [{ name: none, context: { cluster: none } }]
 current-context: none
 `;
 
-/** The admission plugins that need a core API server. */
+/** The admission plugins that need a core API server, and are therefore disabled when the server runs standalone. */
 const idlePlugins = [
   'NamespaceLifecycle',
   'MutatingAdmissionWebhook',
@@ -44,7 +45,7 @@ const idlePlugins = [
   'MutatingAdmissionPolicy',
 ];
 
-/** Starts the server. Alone, it never reports that it is ready. */
+/** Starts the extension server without waiting for it. When it runs standalone, it never reports that it is ready. */
 export async function startExtensionServer(options: ExtensionServerOptions): Promise<ExtensionServer> {
   const { folder, etcdServers, trust, flags = [] } = options;
   await mkdir(folder, { recursive: true });

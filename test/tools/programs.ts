@@ -1,9 +1,10 @@
 /**
- * The third-party programs and client libraries that tests need. They are kept in the user's cache directory, under a name with a hash of
- * their sources: other clones share them, and a change of the sources leads to a new build. All Go programs but containerd come from the one
- * module in this folder, so that what they share is compiled once.
+ * Lists and locates the third-party programs and client libraries that tests need. Each is stored in the user's cache
+ * directory, under a name that includes a hash of its sources. Clones of the repository therefore share them, and a
+ * change to the sources causes a new build. All Go programs except containerd come from the single Go module in this
+ * directory, so that their shared dependencies are compiled once.
  *
- * `make tools` installs those that need no Go or Java build. `make test-long` builds whatever its files need.
+ * `make tools` installs the tools that need no Go or Java build. `make test-long` builds whatever its test files need.
  */
 import { spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
@@ -13,7 +14,10 @@ import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 
-/** Program → its Go package. Those that start with `./` are ours and lie beside this file; `envtest` is a test suite. */
+/**
+ * Maps each Go program to its package. Packages that start with `./` are Flotilla's own, and are in this directory.
+ * `envtest` is compiled as a Go test binary.
+ */
 export const goPackages = {
   apimachinery: './apimachinery',
   'controller-runtime': './controller',
@@ -24,7 +28,10 @@ export const goPackages = {
 } as const;
 export type GoProgram = keyof typeof goPackages;
 
-/** Library → the file beside this one that pins its version. Each is installed as a folder. */
+/**
+ * Maps each library or prebuilt tool to the manifest that pins its version, relative to this directory. Each is
+ * installed as a directory.
+ */
 export const libraryManifests = {
   buildah: 'buildah/environment.yml',
   containerd: 'containerd/packages.txt',
@@ -57,7 +64,7 @@ export type Library = keyof typeof libraryManifests;
 export type Tool = GoProgram | Library;
 export const tools = [...Object.keys(goPackages), ...Object.keys(libraryManifests)] as readonly Tool[];
 
-/** The tools of `make tools` and CI, which need no compiler. */
+/** The tools that `make tools` installs and that CI uses. None of them needs a compiler. */
 export const prebuiltTools: readonly Tool[] = [
   'buildah',
   'debian-booted',
@@ -74,7 +81,7 @@ export const prebuiltTools: readonly Tool[] = [
 
 export const isLibrary = (tool: Tool): tool is Library => tool in libraryManifests;
 
-/** This folder. */
+/** The absolute path of the source directory `test/tools/`. */
 export const toolSources = fileURLToPath(new URL('../../test/tools/', import.meta.url));
 export const programsDirectory = join(process.env['XDG_CACHE_HOME'] ?? join(homedir(), '.cache'), 'flotilla', 'tools');
 
@@ -87,13 +94,21 @@ function sourcesOf(tool: Tool): readonly string[] {
   return ['go.mod', 'go.sum', ...own.toSorted().map((name) => join(goPackage, name))];
 }
 
-/** Python's libraries have parts that only the version of Python can load for which they were installed. */
+/**
+ * Returns the installed Python's version. It is part of a Python library's hash, because compiled extensions only load
+ * in the version that they were installed for.
+ */
 const pythonVersion = (): string => spawnSync('python3', ['--version'], { encoding: 'utf8' }).stdout ?? '';
 
-/** A Debian root has the release of the machine that built it. */
+/**
+ * Returns the content of /etc/os-release. It is part of a Debian root's hash, because the root has the same release as
+ * the machine that builds it.
+ */
 const systemRelease = (): string => (existsSync('/etc/os-release') ? readFileSync('/etc/os-release', 'utf8') : '');
 
-/** The path of the program or the library, once it is built. */
+/**
+ * Returns the path at which a tool is installed in the cache. The path does not exist until the tool has been built.
+ */
 export function programPath(tool: Tool): string {
   const hash = createHash('sha256');
   for (const name of sourcesOf(tool)) hash.update(`${name}\0`).update(readFileSync(join(toolSources, name)));
@@ -102,15 +117,18 @@ export function programPath(tool: Tool): string {
   return join(programsDirectory, `${tool}-${hash.digest('hex').slice(0, 16)}`);
 }
 
-/** The path of a program from conda-forge, such as `kubectl`, `helm` or `kube-apiserver`. */
+/** Returns the path of a Kubernetes program from conda-forge, such as `kubectl`, `helm` or `kube-apiserver`. */
 export const kubernetesProgram = (name: string): string => join(programPath('kubernetes'), 'bin', name);
 
-/** The path of `coredns`, `traefik` or `prometheus`. */
+/** Returns the path of an add-on program: `coredns`, `traefik` or `prometheus`. */
 export const addOnProgram = (name: string): string => join(programPath('add-ons'), 'bin', name);
 
 export const skipsWithoutBuild = 'needs a Go or Java build: make test-long';
 
-/** Returns tap's `skip` for a test that needs `tool`. CI skips Go and Java even where they are cached, so that it is the same everywhere. */
+/**
+ * Returns the value of tap's `skip` option for a test that needs `tool`. In CI, tests that need a Go or Java build are
+ * skipped even if the tool is cached, so that CI behaves the same on every machine.
+ */
 export function skipWithout(tool: Tool): string | false {
   const isInstalled = existsSync(programPath(tool));
   if (prebuiltTools.includes(tool)) return !isInstalled && `${tool} is not installed: make tools`;
@@ -119,7 +137,10 @@ export function skipWithout(tool: Tool): string | false {
   return !(isInstalled && isWanted) && skipsWithoutBuild;
 }
 
-/** Returns the tools that test files pass to `skipWithout`, which they must do with a string literal. */
+/**
+ * Returns the tools that the given test files need. It searches their source for calls of `skipWithout`, so those calls
+ * must use a string literal.
+ */
 export function toolsNeededBy(files: readonly string[]): readonly Tool[] {
   const sources = files.map((file) => readFileSync(resolve(toolSources, '../..', file), 'utf8'));
   return tools.filter((tool) => sources.some((source) => source.includes(`skipWithout('${tool}')`)));

@@ -1,8 +1,8 @@
 /**
- * `make docs`: generates the reference of the package's entry points with TypeDoc, from the declarations that the package ships.
- * It fails if a public signature uses a type that is not exported.
+ * The implementation of `make docs`. It generates the API reference of the package's entry points with TypeDoc, from
+ * the type declarations that the package ships. It fails if a public signature uses a type that is not exported.
  *
- *   node dist-test/tools/reference.js [DIRECTORY]    Without a directory it only checks.
+ * Usage: `node dist-test/tools/reference.js [DIRECTORY]`. Without a directory, it only runs the checks.
  */
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -25,12 +25,12 @@ const typedocOptions = {
   readme: 'none',
   disableSources: true,
   excludeInternal: true,
-  // Members that are inherited from Error and the like.
+  // Hide members that are inherited from library types such as Error.
   excludeExternals: true,
   externalPattern: ['**/node_modules/{@types,typescript}/**', '**/types/libraries/**'],
-  // The package exports these types of json-schema-to-ts, and that library documents them.
+  // These types come from json-schema-to-ts. The package re-exports them, but that library documents them.
   intentionallyNotExported: ['FromSchema', 'JSONSchema'],
-  // The test of the packed package compiles the declarations.
+  // Skip type checking here, because the test of the packed package already compiles the declarations.
   skipErrorChecking: true,
   validation: { notExported: true, invalidLink: true },
   treatWarningsAsErrors: true,

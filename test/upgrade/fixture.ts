@@ -1,6 +1,8 @@
 /**
- * Data directories as earlier versions left them, kept in test/fixtures, and what is in them. Each format of the files has one, written
- * when the format was new, and so has a version that others may hold data of: `node dist-test/upgrade/make-fixture.js NAME` makes one.
+ * Reads the upgrade fixtures in test/fixtures: store data directories that earlier versions wrote, each with a JSON
+ * file that describes its contents. There is one fixture for each on-disk format, written when that format was
+ * introduced, and one for each release whose data users may have. Create one with
+ * `node dist-test/upgrade/make-fixture.js NAME`.
  */
 import { readdirSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
@@ -9,13 +11,13 @@ import { connect } from '@flotilla/brain/test/support/cluster';
 import { type KeyRow, toKeyRow } from '@flotilla/simulator';
 import { fromId, toId } from '@flotilla/wire';
 
-/** The version of the format of all files on disk. */
+/** The current version of the store's on-disk format, which covers all of its files. */
 export const formatVersion = 2;
 
 const fixtures = fileURLToPath(new URL('../../test/fixtures/', import.meta.url));
 const archiveName = /^data-directory-(.+)\.tar\.gz$/;
 
-/** Such as `format-1` or `0.1.0`. */
+/** The names of all existing fixtures, such as `format-1` or `0.1.0`. */
 export const fixtureNames: readonly string[] = readdirSync(fixtures)
   .map((file) => archiveName.exec(file)?.[1])
   .filter((name) => name !== undefined);
@@ -24,14 +26,14 @@ export function fixturePath(name: string, kind: 'tar.gz' | 'json'): string {
   return `${fixtures}data-directory-${name}.${kind}`;
 }
 
-/** The content of the directory, as a client sees it. */
+/** The contents of a data directory, as an etcd client sees them. */
 export interface Contents {
   readonly revision: string;
   readonly compactRevision: string;
-  /** Over all revisions, as HashKV answers it. */
+  /** The hash of all revisions, as returned by HashKV. */
   readonly hash: number;
   readonly rows: readonly KeyRow[];
-  /** Lease id → granted TTL in seconds, and keys. */
+  /** One entry for each lease: its ID, its granted TTL in seconds, and its attached keys. */
   readonly leases: readonly (readonly [id: string, ttlSeconds: string, keys: readonly string[]])[];
   readonly users: readonly string[];
   readonly roles: readonly string[];
@@ -39,7 +41,10 @@ export interface Contents {
 
 export type Client = ReturnType<typeof connect>;
 
-/** The flags that made the ids in the files. */
+/**
+ * Returns the member's options for a fixture directory. They must not change, because the member and cluster IDs in the
+ * fixtures were derived from them.
+ */
 function optionsOf(directory: string): Partial<BrainOptionValues> {
   const anyPort = ['http://127.0.0.1:0'];
   return {
@@ -54,7 +59,7 @@ function optionsOf(directory: string): Partial<BrainOptionValues> {
   };
 }
 
-/** Runs a member on the directory while `use` does. */
+/** Starts a store member on `directory`, calls `use` with a client, and then stops the member. */
 export async function withMember<T>(directory: string, use: (client: Client) => Promise<T>): Promise<T> {
   const brain = await startBrain({ settings: brainSettings(optionsOf(directory)), segmentBytes: 8 * 1024 });
   try {

@@ -1,4 +1,7 @@
-/** Makes a fixture of the code as it is, `make-fixture.js NAME`: a directory with several segments, tables, files of values, leases, users and compacted history. */
+/**
+ * Creates an upgrade fixture with the current code. Usage: `make-fixture.js NAME`. The fixture's data directory has
+ * several log segments, LevelDB tables, value files, leases, users and compacted history.
+ */
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -7,9 +10,13 @@ import { fromId } from '@flotilla/wire';
 import { type Client, readStoreContents, fixturePath, withMember } from './fixture.ts';
 
 const [, , name] = process.argv;
-if (name === undefined) throw new Error('make-fixture.js NAME: such as format-3, or 0.2.0');
+if (name === undefined)
+  throw new Error('usage: make-fixture.js NAME, where NAME is a format or a release, such as format-3 or 0.2.0');
 const archive = fixturePath(name, 'tar.gz');
-if (existsSync(archive)) throw new Error(`${archive} is there: a fixture is what an earlier version wrote, and stays`);
+if (existsSync(archive))
+  throw new Error(
+    `${archive} already exists. A fixture records what an earlier version wrote, so it must not be overwritten.`,
+  );
 
 const bytes = (text: string): Uint8Array => Buffer.from(text);
 const parent = mkdtempSync(join(tmpdir(), 'flotilla-fixture-'));
@@ -23,7 +30,8 @@ async function fill({ kv, lease, auth }: Client, from: number): Promise<void> {
       await kv.Txn({ success: [{ request_put: { key, value } }, { request_put: { key: bytes('also'), value } }] });
     else await kv.Put({ key, value });
   }
-  // At once: one batch of the state, with enough of large values for a file of values.
+  // Put the large values concurrently, so that they land in one batch of the state. That batch is then large enough to
+  // get its own value file.
   const large = Array.from({ length: 9 }, (_, i) => ({
     key: bytes(`large/${i}`),
     value: bytes(`${from + i} `.repeat(2500)),
@@ -45,7 +53,8 @@ async function fill({ kv, lease, auth }: Client, from: number): Promise<void> {
 try {
   for (const from of [0, 100, 200]) await withMember(directory, (client) => fill(client, from));
   const files = readdirSync(directory, { recursive: true }).map(String);
-  if (!files.some((file) => file.endsWith('.values'))) throw new Error('no large value has a file: try again');
+  if (!files.some((file) => file.endsWith('.values')))
+    throw new Error('no large value was written to a value file: run the command again');
   const contents = await withMember(directory, readStoreContents);
   writeFileSync(fixturePath(name, 'json'), `${JSON.stringify(contents, undefined, 2)}\n`);
   const packed = spawnSync('tar', ['-czf', archive, '--exclude=LOG', '--exclude=LOG.old', '-C', parent, 'data'], {

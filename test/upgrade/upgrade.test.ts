@@ -1,4 +1,7 @@
-/** Data of earlier versions opens with everything in it; data of later versions is refused. */
+/**
+ * Tests that a store member opens data directories from earlier versions with all their contents, and rejects data
+ * directories from later versions.
+ */
 import { spawnSync } from 'node:child_process';
 import { readFileSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -7,7 +10,7 @@ import { crc32 } from '@flotilla/base';
 import { openDiskDatabase } from '@flotilla/store';
 import { type Contents, readStoreContents, fixtureNames, fixturePath, formatVersion, withMember } from './fixture.ts';
 
-/** A copy of a fixture's directory. */
+/** Unpacks a fixture into a temporary directory, and returns the path of its data directory. */
 function unpacked(t: Test, name: string): string {
   const parent = t.testdir();
   const { status } = spawnSync('tar', ['-xzf', fixturePath(name, 'tar.gz'), '-C', parent], { stdio: 'inherit' });
@@ -17,27 +20,32 @@ function unpacked(t: Test, name: string): string {
 
 const formats = Array.from({ length: formatVersion }, (_, i) => `format-${i + 1}`);
 
-t.test('each format has a fixture', (t) => {
+t.test("every version of the store's on-disk format has an upgrade fixture", (t) => {
   const without = formats.filter((format) => !fixtureNames.includes(format));
   t.same(without, []);
   t.end();
 });
 
 for (const name of fixtureNames) {
-  t.test(`a directory of ${name} is opened with everything in it`, async (t) => {
-    const directory = unpacked(t, name);
-    const expected = JSON.parse(readFileSync(fixturePath(name, 'json'), 'utf8')) as Contents;
-    t.strictSame(await withMember(directory, readStoreContents), expected);
-    const written = await withMember(directory, async (client) => {
-      await client.kv.Put({ key: Buffer.from('later'), value: Buffer.from('written') });
-      return readStoreContents(client);
-    });
-    t.equal(written.revision, String(Number(expected.revision) + 1));
-    t.strictSame(await withMember(directory, readStoreContents), written, 'it goes on from there');
-  });
+  t.test(
+    `a store member opens the data directory of the fixture ${name} with all its contents, and can write to it`,
+    async (t) => {
+      const directory = unpacked(t, name);
+      const expected = JSON.parse(readFileSync(fixturePath(name, 'json'), 'utf8')) as Contents;
+      t.strictSame(await withMember(directory, readStoreContents), expected);
+      const written = await withMember(directory, async (client) => {
+        await client.kv.Put({ key: Buffer.from('later'), value: Buffer.from('written') });
+        return readStoreContents(client);
+      });
+      t.equal(written.revision, String(Number(expected.revision) + 1));
+      t.strictSame(await withMember(directory, readStoreContents), written, 'it goes on from there');
+    },
+  );
 }
 
-/** Changes a file of a copy so that it says, soundly, that a later version wrote it. */
+/**
+ * A function that edits one file in a data directory so that it claims the next format version, with a valid checksum.
+ */
 type Ageing = (directory: string) => Promise<void> | void;
 
 const nextVersion = formatVersion + 1;
@@ -58,7 +66,7 @@ const later: Readonly<Record<string, Ageing>> = {
     patchChecked(join(log, readdirSync(log).sort()[0] ?? ''), [0], 80);
   },
   'the witness': (directory) => patchChecked(join(directory, 'witness'), [0, 4096], 96),
-  'the record of the generation': (directory) => {
+  'the record of the current generation': (directory) => {
     const text = `flotilla-state 1${nextVersion}\ngeneration 1 ready\n`;
     writeFileSync(
       join(directory, 'state', 'current'),
@@ -80,7 +88,7 @@ const later: Readonly<Record<string, Ageing>> = {
 };
 
 for (const [what, age] of Object.entries(later)) {
-  t.test(`${what} of a later format is refused`, async (t) => {
+  t.test(`a store member refuses to start if ${what} has a later format version`, async (t) => {
     const directory = unpacked(t, `format-${formatVersion}`);
     await age(directory);
     const opened = withMember(directory, () => Promise.resolve());

@@ -1,11 +1,14 @@
-/** Calls while members come and go. */
+/** Helpers for calling the store while its members are being stopped and started, when any call may fail. */
 import { RpcError } from '@flotilla/wire';
 import { pause } from '../pause.ts';
 
-/** How long a client waits for an answer. */
+/** How long a client waits for a response, in milliseconds. */
 export const callTimeoutMs = 3000;
 
-/** The answer, or nothing when there was none: then it may or may not have happened. */
+/**
+ * Makes one call and returns its response. Returns undefined after an RPC error, in which case the call may or may not
+ * have taken effect.
+ */
 export async function attempt<T>(make: () => Promise<T> | undefined): Promise<T | undefined> {
   try {
     return await make();
@@ -16,7 +19,7 @@ export async function attempt<T>(make: () => Promise<T> | undefined): Promise<T 
   }
 }
 
-/** Asks until there is an answer. Rejects once `stopped` is aborted. */
+/** Retries a call until it returns a response. Rejects once `stopped` is aborted. */
 export async function insistently<T>(make: () => Promise<T> | undefined, stopped: AbortSignal): Promise<T> {
   for (;;) {
     stopped.throwIfAborted();

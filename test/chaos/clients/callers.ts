@@ -1,4 +1,4 @@
-/** Ways of clients to the members, whoever is one at the moment. */
+/** Manages the clients' connections to the store members, whose set changes during a chaos round. */
 import { type TestClient, createTestClient } from '@flotilla/brain/test/support/cluster';
 import { openChannel, largestMessageBytes } from '@flotilla/wire';
 import type { ChannelTarget } from '../network/network.ts';
@@ -14,20 +14,20 @@ export class Callers {
   readonly #random: () => number;
   readonly #clients = new Map<number, TestClient>();
 
-  /** @param random in [0, 1) */
+  /** @param random returns a random number in [0, 1) */
   constructor(stage: Stage, random: () => number) {
     this.#stage = stage;
     this.#random = random;
   }
 
-  /** Any member that takes calls, with or without luck. */
+  /** Returns a random member that clients may call, and its client. The member may be down or unreachable. */
   any(): Called {
     const { callable } = this.#stage;
     const member = callable[Math.floor(this.#random() * callable.length)] ?? 0;
     return { member, client: this.at(member) };
   }
 
-  /** A member, or another one once it takes no calls any more. */
+  /** Returns the given member and its client, or a random member if clients may no longer call the given one. */
   preferably(member: number): Called {
     return this.#stage.callable.includes(member) ? { member, client: this.at(member) } : this.any();
   }
@@ -47,7 +47,7 @@ export class Callers {
 }
 
 export function openClient(target: ChannelTarget): TestClient {
-  // Pings as of any client: a killed member whose last words were lost on a cut line would be waited for without end. Members are
-  // soon there again, and so are their clients.
+  // Keep the default keepalive pings. Without them, a client would wait forever for a killed member whose final packets
+  // were lost on a cut link. The reconnect backoff is short because members restart quickly.
   return createTestClient(openChannel({ ...target, maxReceiveBytes: largestMessageBytes, maxReconnectBackoffMs: 500 }));
 }

@@ -1,4 +1,4 @@
-/** Inputs of the model as calls. */
+/** Turns the inputs of the etcd model into real gRPC calls. */
 import {
   type EtcdInput,
   type EtcdOutput,
@@ -14,7 +14,10 @@ import {
 import type { TestClient } from '@flotilla/brain/test/support/cluster';
 import { callTimeoutMs } from './attempts.ts';
 
-/** @throws RpcError when it was refused, or nobody knows. */
+/**
+ * Sends a model input to the store, and returns the response as a model output.
+ * @throws RpcError if the call was rejected or its outcome is unknown
+ */
 export async function call({ kv }: TestClient, input: EtcdInput): Promise<EtcdOutput> {
   const options = { timeoutMs: callTimeoutMs };
   switch (input.kind) {

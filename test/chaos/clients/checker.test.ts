@@ -1,4 +1,7 @@
-/** The judge says nothing of a history that is right, and finds what is wrong with one that was spoilt. */
+/**
+ * Tests that the history checker (`judge`) reports nothing for a correct history, and detects each way in which a
+ * history is corrupted here.
+ */
 import t from 'tap';
 import { type Question, judge } from './checker.ts';
 import { type Memory, type SeenAnswer, type SeenEvent, createMemory } from './history.ts';
@@ -13,7 +16,10 @@ const row = (value: string, revision: number, more: { createRevision?: number; v
 });
 const [first, second] = [row('a', 2), row('b', 3, { createRevision: 2, version: 2 })];
 
-/** Two puts, a read between them, a watcher, a local read, a lease that ended in time. */
+/**
+ * Returns a correct history: two puts, a read between them, watchers, a serializable read, and a lease that expired on
+ * time.
+ */
 function rightMemory() {
   const memory = createMemory();
   const put = (value: string, at: number, revision: number) => ({
@@ -45,7 +51,8 @@ function rightMemory() {
   memory.localReads.push({ client: 1, member: 0, run: 1, revision: 2, key: 'k', end: undefined, rows: [first] });
   const pastRead = { client: 1, key: 'k', end: undefined, compacted: 3 };
   memory.pastReads.push({ ...pastRead, revision: 2, rows: [first] }, { ...pastRead, revision: 2, rows: 'compacted' });
-  // It came late: the first change was compacted by then, and what was before the second.
+  // This watcher started late, when the first change was already compacted, and with it the previous value of the
+  // second change.
   const late = { kind: 'shown' as const, revision: 3, events: [{ ...events[1], previous: undefined }], compacted: 3 };
   memory.watches.push({
     ...watch,
@@ -57,14 +64,14 @@ function rightMemory() {
 }
 
 const spoilt: Readonly<Record<string, readonly [Question, (memory: ReturnType<typeof rightMemory>) => void]>> = {
-  'an acknowledged write that nobody sees': [
+  'an acknowledged write that no watcher sees': [
     'linearizable',
     ({ operations }) => {
       const last = operations.at(-1) as Memory['operations'][number];
       operations.push({ ...last, calledAt: 7, input: { kind: 'put', key: 'k', value: 'c', lease: '' } });
     },
   ],
-  'a read that is stale': [
+  'a stale linearizable read': [
     'linearizable',
     ({ operations }) => {
       const read = operations[1] as Memory['operations'][number];
@@ -72,65 +79,65 @@ const spoilt: Readonly<Record<string, readonly [Question, (memory: ReturnType<ty
     },
   ],
   'a watcher that misses a change': ['watches', ({ watches }) => void watches[0]?.answers.shift()],
-  'a watcher that is told twice': [
+  'a watcher that receives an event twice': [
     'watches',
     ({ watches: [watch] }) => void (watch?.answers[1] && watch.answers.push(watch.answers[1])),
   ],
-  'a bookmark ahead of a change': [
+  'a progress notification that overtakes an event': [
     'watches',
     ({ watches: [watch] }) =>
       void watch?.answers.splice(1, 0, { kind: 'shown', revision: 3, events: [], compacted: 0 }),
   ],
-  'a gap that nobody had asked for': [
+  'a watch gap beyond the requested compaction': [
     'watches',
     ({ watches }) => void watches[2]?.answers.splice(0, 1, { kind: 'gap', from: 1, to: 3, compacted: 2 }),
   ],
-  'a gap that leads nowhere': [
+  'a watch gap that does not advance the revision': [
     'watches',
     ({ watches }) => void watches[2]?.answers.splice(0, 1, { kind: 'gap', from: 3, to: 3, compacted: 3 }),
   ],
-  'a change behind a gap that is missing': ['watches', ({ watches }) => void watches[2]?.answers.pop()],
-  'a change before a gap that is shown all the same': [
+  'a missing event after a watch gap': ['watches', ({ watches }) => void watches[2]?.answers.pop()],
+  'a compacted event that is delivered after a watch gap': [
     'watches',
     ({ watches }) => {
       const before = watches[0]?.answers[0];
       if (before) watches[2]?.answers.splice(1, 0, before);
     },
   ],
-  'a change that does not say what was before, though that is not compacted': [
+  'an event that lacks its previous value although that value is not compacted': [
     'watches',
     ({ watches }) => {
       const answer = watches[2]?.answers[1];
       if (answer?.kind === 'shown') watches[2]?.answers.splice(1, 1, { ...answer, compacted: 2 });
     },
   ],
-  'a past that never was': [
+  'a historical read of a state that never existed': [
     'past reads',
     ({ pastReads }) => {
       const read = pastReads[0];
       if (read) pastReads.push({ ...read, revision: 3 });
     },
   ],
-  'a past that is called compacted, though nobody asked for that': [
+  'a historical read that is rejected as compacted although no such compaction was requested': [
     'past reads',
     ({ pastReads }) => {
       const read = pastReads[1];
       if (read) pastReads.push({ ...read, compacted: 2 });
     },
   ],
-  'a lease that ended early': [
+  'a lease that expired early': [
     'leases',
     ({ tenancies: [tenancy] }) => {
       if (tenancy) tenancy.goneMs = 9;
     },
   ],
-  'a lease that never ended': [
+  'a lease that never expired': [
     'leases',
     ({ tenancies: [tenancy] }) => {
       if (tenancy) tenancy.goneMs = undefined;
     },
   ],
-  'a local read that goes back': [
+  'a serializable read that goes back to an older revision': [
     'local reads',
     ({ localReads }) =>
       void localReads.push(
@@ -138,19 +145,19 @@ const spoilt: Readonly<Record<string, readonly [Question, (memory: ReturnType<ty
         { client: 1, member: 0, run: 1, revision: 2, key: 'k', end: undefined, rows: [first] },
       ),
   ],
-  'a local read of a state that never was': [
+  'a serializable read of a state that never existed': [
     'local reads',
     ({ localReads }) =>
       void localReads.push({ client: 2, member: 0, run: 1, revision: 3, key: 'k', end: undefined, rows: [first] }),
   ],
 };
 
-t.test('a history that is right has nothing wrong', async (t) => {
+t.test('the history checker reports no violation for a correct history', async (t) => {
   t.strictSame(Object.values(judge(rightMemory()).verdicts).flat(), []);
 });
 
 for (const [what, [question, spoil]] of Object.entries(spoilt)) {
-  t.test(`${what} is found`, async (t) => {
+  t.test(`the history checker detects ${what}`, async (t) => {
     const memory = rightMemory();
     spoil(memory);
     t.not(judge(memory).verdicts[question].length, 0);

@@ -1,6 +1,7 @@
 /**
- * Holds what clients remember against what the store says in the end. The order of revisions is the store's own; the checker of
- * linearizability looks for an order that explains every answer, whatever revisions say.
+ * Checks the history that the clients recorded against the store's event history, as the watchers received it. Most
+ * checks rely on the store's own order of revisions. The linearizability check instead searches for any order of the
+ * operations that explains every response, regardless of revisions.
  */
 import {
   type EtcdInput,
@@ -18,15 +19,15 @@ export type Question = 'linearizable' | 'watches' | 'leases' | 'local reads' | '
 export type Verdicts = Readonly<Record<Question, readonly string[]>>;
 
 export interface Judgement {
-  /** Lines that say what is wrong, for each question. */
+  /** The violations that each check found, one line per violation. */
   readonly verdicts: Verdicts;
-  /** False: the search for an order was given up, because too much was of unknown outcome. */
+  /** False if the search for a linearization was abandoned because too many operations had an unknown outcome. */
   readonly isDecided: boolean;
-  /** Changes that some watcher was shown. */
+  /** The number of events that at least one watcher received. */
   readonly events: number;
 }
 
-/** The search for an order is given up after so many steps; some seconds. */
+/** The search for a linearization is abandoned after this many steps, which take a few seconds. */
 const maxSteps = 5_000_000;
 
 export function judge(memory: Memory): Judgement {
@@ -42,23 +43,24 @@ export function judge(memory: Memory): Judgement {
   return { verdicts, isDecided: linearizable !== undefined, events: past.events.length };
 }
 
-/** The store's own account of what happened. */
+/** The store's history, reconstructed from the events that the watchers received. */
 interface Past {
   readonly events: readonly SeenEvent[];
-  /** Keys as they were at a revision. */
+  /** The state of all keys at each revision, indexed by revision. */
   readonly states: readonly ReadonlyMap<string, KeyState>[];
   readonly contradictions: readonly string[];
 }
 
-/** An event that a watcher saw, and whether the version before may have been compacted by then. */
+/** An event that a watcher received, and whether the key's previous version may have been compacted by then. */
 interface Shown {
   readonly event: SeenEvent;
   readonly isPreviousGone: boolean;
 }
 
 /**
- * No watcher has seen everything when some of it was compacted before it got there, but each revision was shown to one before
- * anybody asked for that. Whoever saw most of a revision is believed; the others are compared with it.
+ * Merges the events of all watchers into one list, ordered by revision. A single watcher may have missed revisions that
+ * were compacted before it reached them, but a revision is only compacted after some watcher has received it. For each
+ * revision, the most complete version is used, and the other watchers are later compared with that version.
  */
 function shownByRevision({ watches }: Memory): readonly Shown[] {
   const revisions = new Map<number, readonly Shown[]>();
@@ -85,7 +87,10 @@ function groupByRevision(events: readonly SeenEvent[], compacted: number): Map<n
   return groups;
 }
 
-/** More events are more, and then those that say what was before. */
+/**
+ * Scores how completely a watcher saw a revision: first by the number of events, then by the number of events that
+ * include the previous value.
+ */
 function weightOf(shown: readonly Shown[]): number {
   return shown.length * 1000 + shown.filter(({ event }) => event.previous).length;
 }
@@ -110,14 +115,18 @@ function pastOf(memory: Memory): Past {
       contradictions.push(`${eventText(event)} does not follow ${formatRow(before && { key, ...before })}`);
     if (deleted) keys.delete(key);
     else keys.set(key, row);
-    // Revisions that change nothing do not exist; a later event of the same one replaces what stands there.
+    // Every revision changes at least one key. If a revision has several events, each one overwrites the state recorded
+    // for that revision.
     while (states.length < row.modRevision) states.push(states.at(-1) ?? new Map());
     states[row.modRevision] = new Map(keys);
   }
   return { events, states, contradictions };
 }
 
-/** Undefined when it was given up. */
+/**
+ * Checks that the recorded operations are linearizable, and returns the violations. Returns undefined if the search was
+ * abandoned.
+ */
 function linearizability({ operations, leases }: Memory, { events }: Past): readonly string[] | undefined {
   const written = new Map(events.filter(({ deleted }) => !deleted).map(({ row }) => [row.value, row.modRevision]));
   const history = [...operations, ...leaseEnds(leases, events)];
@@ -125,12 +134,15 @@ function linearizability({ operations, leases }: Memory, { events }: Past): read
   if (verdict.kind === 'linearizable') return [];
   if (verdict.kind === 'undecided') return undefined;
   return [
-    'no order explains all answers; none of these can come next:',
+    'the history is not linearizable; none of these operations can come next:',
     ...verdict.stuck.map((one) => JSON.stringify(one)),
   ];
 }
 
-/** Leases end without a call, and take their keys along. */
+/**
+ * Returns a synthetic revoke operation for each lease that expired. The model needs these, because an expiring lease
+ * deletes its keys without any client call.
+ */
 function leaseEnds(
   leases: ReadonlyMap<string, number>,
   events: readonly SeenEvent[],
@@ -145,8 +157,9 @@ function leaseEnds(
 }
 
 /**
- * Ordered, unique, complete but for what was compacted, a revision whole, the value before it, no bookmark ahead of what is
- * still to come.
+ * Checks one watcher and returns its violations. Events must be ordered, unique, and complete except for compacted
+ * revisions. A revision must not be split across responses, each event must carry the previous value, and no progress
+ * notification may overtake an event.
  */
 function wrongWatch(watch: WatchMemory, { events }: Past): readonly string[] {
   const { name, first, answers, cancellations, isVisitor } = watch;
@@ -160,7 +173,9 @@ function wrongWatch(watch: WatchMemory, { events }: Past): readonly string[] {
     if (answer.kind === 'gap') {
       const { from, to, compacted } = answer;
       if (to <= from || to > compacted)
-        return [`${name} at ${from} was told that ${to} is compacted, asked ${compacted}`];
+        return [
+          `${name} at revision ${from} was told that the compact revision is ${to}, but the highest one requested is ${compacted}`,
+        ];
       at = Math.max(at, indexFrom(to));
       continue;
     }
@@ -171,22 +186,28 @@ function wrongWatch(watch: WatchMemory, { events }: Past): readonly string[] {
       if (eventText(seen) !== eventText(wanted))
         return [`${name} was sent ${eventText(seen)}, not ${eventText(wanted)}`];
       if (seen.row.modRevision > answer.revision)
-        return [`${name}: ${eventText(seen)} in an answer of ${answer.revision}`];
+        return [`${name} was sent ${eventText(seen)} in a response with the older revision ${answer.revision}`];
     }
     const next = events[at]?.row.modRevision ?? Infinity;
     const last = answer.events.at(-1)?.row.modRevision;
     if (last === next) return [`${name} was sent a part of revision ${next}`];
-    if (last === undefined && next <= answer.revision) return [`${name} was sent a bookmark ahead of revision ${next}`];
+    if (last === undefined && next <= answer.revision)
+      return [`${name} was sent a progress notification before the events of revision ${next}`];
   }
   return at === events.length || isVisitor ? [] : [`${name} was never sent ${eventText(events[at])}`];
 }
 
 function wrongTenancy({ key, promisedUntilMs, goneMs }: Memory['tenancies'][number]): readonly string[] {
   if (goneMs === undefined) return [`the lease of ${key} never ended`];
-  return goneMs >= promisedUntilMs ? [] : [`${key} went ${(promisedUntilMs - goneMs).toFixed(0)} ms early`];
+  return goneMs >= promisedUntilMs
+    ? []
+    : [`${key} was deleted ${(promisedUntilMs - goneMs).toFixed(0)} ms before its lease was due to expire`];
 }
 
-/** They show a state that there was, and never go back within one run of a member for one client. */
+/**
+ * Checks the serializable reads and returns the violations. Each read must show a state that existed, and a client's
+ * revisions must never decrease while it reads from the same run of the same member.
+ */
 function wrongLocalReads(reads: readonly LocalRead[], { states }: Past): readonly string[] {
   const reached = new Map<string, number>();
   return reads.flatMap(({ client, member, run, revision, key, end, rows }) => {
@@ -199,13 +220,18 @@ function wrongLocalReads(reads: readonly LocalRead[], { states }: Past): readonl
   });
 }
 
-/** Compares a read of the past with what the key held then, or with the compaction that the client was told of. */
+/**
+ * Checks a read of a past revision. The result must match the keys at that revision, and a "compacted" error must match
+ * a compaction that was requested.
+ */
 function wrongPastRead(read: PastRead, past: Past): readonly string[] {
   const { client, revision, key, end, rows, compacted } = read;
   if (rows === 'compacted') {
     return revision < compacted
       ? []
-      : [`client ${client}: revision ${revision} is said to be compacted, asked was ${compacted}`];
+      : [
+          `client ${client}: revision ${revision} was reported as compacted, but compaction was only requested up to ${compacted}`,
+        ];
   }
   const [is, was] = [rows.map(formatRow).join(), rowsAt(past, revision, { key, end })];
   return is === was ? [] : [`client ${client}: a read of revision ${revision} showed ${is}, not ${was}`];

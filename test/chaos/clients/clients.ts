@@ -1,4 +1,7 @@
-/** Clients that read, write, watch, keep leases and house while the members under them come and go. */
+/**
+ * Starts the clients of a chaos round. They read, write, watch, renew leases, compact and defragment while store
+ * members are stopped and started.
+ */
 import { setMaxListeners } from 'node:events';
 import { putRequest } from '@flotilla/simulator';
 import { clampInteger } from '@flotilla/wire';
@@ -17,18 +20,20 @@ const leaseClients = 3;
 const visitors = 2;
 
 export interface CrowdOptions extends HousekeepingOptions {
-  /** In [0, 1) */
+  /** Returns a random number in [0, 1). */
   readonly random: () => number;
 }
 
 export interface Crowd {
   readonly memory: Memory;
   readonly callers: Callers;
-  /** Aborted once everything must end. */
+  /** Aborted when `stop` is called and all clients must end. */
   readonly stopped: AbortSignal;
-  /** Ends the work; resolves when every watcher has seen the last change, all leases ended. */
+  /**
+   * Tells the clients to finish. Resolves when all leases have expired and every watcher has received the last change.
+   */
   settle(): Promise<void>;
-  /** Ends everything at once, whatever was seen. Idempotent. */
+  /** Stops all clients immediately, without waiting for the watchers to catch up. Idempotent. */
   stop(): void;
 }
 
@@ -39,7 +44,7 @@ export function startCrowd(stage: Stage, { random, ...housekeeping }: CrowdOptio
   const ending = new AbortController();
   const stopping = new AbortController();
   const stopped = stopping.signal;
-  // As many as there are watchers, and what the operator waits for.
+  // Lift the listener limit, because every watcher and every wait of the operator adds an abort listener.
   setMaxListeners(0, ending.signal, stopped);
   const work: Work = { stage, callers, memory, random, isOver: () => isOver, stopped };
   const follow = (kind: string, first: number): Promise<void>[] =>
@@ -64,7 +69,8 @@ export function startCrowd(stage: Stage, { random, ...housekeeping }: CrowdOptio
       const end = putRequest({ kind: 'put', key: 'end', value: 'end', lease: '' });
       const last = await insistently(() => callers.any().client.kv.Put(end), stopped);
       const revision = clampInteger(last.header?.revision);
-      // One watcher looks at the whole history at the end, and so sees what each member holds.
+      // Start a new watcher on each member that replays the whole uncompacted history, which verifies the data that the
+      // member has stored.
       watching.push(...follow('a late watcher', Math.max(1, memory.compacted)));
       while (memory.watches.some(({ next, isVisitor }) => next <= revision && !isVisitor)) {
         stopped.throwIfAborted();

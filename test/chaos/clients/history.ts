@@ -1,25 +1,31 @@
-/** The memory of a round's clients, for the judge. */
+/** The types of the history that the clients record during a chaos round, and that `checker.ts` verifies afterwards. */
 import type { EtcdInput, EtcdOutput, KeyRow, Operation } from '@flotilla/simulator';
 
-/** One change of one key, as a watch shows it. */
+/** One change to one key, as a watcher received it. */
 export interface SeenEvent {
   readonly key: string;
-  /** Its mod revision is the event's. */
+  /** The key's state after the change. Its mod revision is the revision of the event. */
   readonly row: KeyRow;
   readonly deleted: boolean;
   readonly previous: KeyRow | undefined;
 }
 
-/** One answer of a watch. Without events: everything up to its revision has been shown. */
+/**
+ * One watch response. A response without events is a progress notification: all events up to its revision have been
+ * delivered.
+ */
 export interface SeenAnswer {
   readonly kind: 'shown';
   readonly revision: number;
   readonly events: readonly SeenEvent[];
-  /** The newest revision that somebody had asked to compact when it came. */
+  /** The highest revision that any client had asked to compact when this response arrived. */
   readonly compacted: number;
 }
 
-/** A watch that was told that what it waits for is compacted: it goes on at `to`. */
+/**
+ * Records that a watch was canceled because its next revision, `from`, was compacted. The watcher resumes at revision
+ * `to`.
+ */
 export interface Gap {
   readonly kind: 'gap';
   readonly from: number;
@@ -27,21 +33,21 @@ export interface Gap {
   readonly compacted: number;
 }
 
-/** A watcher of everything, over all the streams that it needed. */
+/** The record of one watcher of the whole keyspace, across all its reconnections. */
 export interface WatchMemory {
   readonly name: string;
-  /** The revision that it begins with. */
+  /** The revision at which the watcher starts. */
   readonly first: number;
   readonly answers: (SeenAnswer | Gap)[];
-  /** The first revision that it has not been told about. */
+  /** The first revision that the watcher has not received yet. */
   next: number;
-  /** Why it was cancelled, if it was for another reason than a compaction. */
+  /** The reasons for which the store canceled the watch, other than compaction. */
   readonly cancellations: string[];
-  /** It went away while there was more to come. */
+  /** True for a short-lived watcher, which may stop before it has received all events. */
   isVisitor: boolean;
 }
 
-/** A serializable read at one member. */
+/** A serializable read, which one store member served from its local state. */
 export interface LocalRead {
   readonly client: number;
   readonly member: number;
@@ -52,18 +58,21 @@ export interface LocalRead {
   readonly rows: readonly KeyRow[];
 }
 
-/** A read of an earlier revision, which may be compacted. */
+/** A read of a past revision, which may have been compacted. */
 export interface PastRead {
   readonly client: number;
   readonly revision: number;
   readonly key: string;
   readonly end: string | undefined;
   readonly rows: readonly KeyRow[] | 'compacted';
-  /** The newest revision that somebody had asked to compact when it was answered. */
+  /** The highest revision that any client had asked to compact when the read returned. */
   readonly compacted: number;
 }
 
-/** A lease with a key: until when it was promised, and when the key was first known to be gone. */
+/**
+ * A lease with one attached key. Records until when the store guaranteed the lease, and when a client first saw that
+ * the key was deleted.
+ */
 export interface Tenancy {
   readonly lease: string;
   readonly key: string;
@@ -77,11 +86,11 @@ export interface Memory {
   readonly pastReads: PastRead[];
   readonly watches: WatchMemory[];
   readonly tenancies: Tenancy[];
-  /** All leases that may have been granted: by name, when it was asked for. */
+  /** All leases that may have been granted. Maps the name of each lease to the time of its grant request. */
   readonly leases: Map<string, number>;
-  /** When writes were acknowledged. */
+  /** The times at which writes were acknowledged, in milliseconds. */
   readonly acknowledgedMs: number[];
-  /** The newest revision that somebody has asked to compact. */
+  /** The highest revision that any client has asked to compact. */
   compacted: number;
 }
 
@@ -98,7 +107,10 @@ export function createMemory(): Memory {
   };
 }
 
-/** Everything before this revision has been shown to some watcher. */
+/**
+ * Returns the first revision that no watcher has reached yet. Every earlier revision has been delivered to some
+ * watcher.
+ */
 export function shownBefore({ watches }: Memory): number {
   return Math.max(1, ...watches.map(({ next }) => next));
 }

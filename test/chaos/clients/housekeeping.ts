@@ -1,4 +1,7 @@
-/** Operators' work on the keyspace while clients write: compactions at any revision, with watchers behind them, and defragmentations. */
+/**
+ * Runs maintenance on the store while the clients write: compactions at random revisions, which may overtake slow
+ * watchers, and defragmentations. Also runs short-lived watchers.
+ */
 import { attempt, callTimeoutMs } from './attempts.ts';
 import type { ChangeName, Counts } from '../faults/counts.ts';
 import type { Work } from './key-clients.ts';
@@ -6,9 +9,9 @@ import { shownBefore } from './history.ts';
 import { pause } from '../pause.ts';
 import { followEverything } from './watchers.ts';
 
-/** Between two of them, at most. */
+/** Maximum pause between two maintenance operations, in milliseconds. */
 const restMs = 2500;
-/** A watcher that comes for a while, at most. */
+/** Maximum lifetime of a short-lived watcher, in milliseconds. */
 const visitMs = 1500;
 
 export interface HousekeepingOptions {
@@ -25,7 +28,10 @@ export async function keepHouse(work: Work, { counts, wanted }: HousekeepingOpti
   }
 }
 
-/** Never beyond what was shown to somebody: the judge must know what happened. */
+/**
+ * Compacts at a random revision, and returns whether the store acknowledged it. Only revisions that some watcher has
+ * received are compacted, because the checker needs the full history.
+ */
 async function compact({ callers, memory, random }: Work): Promise<boolean> {
   const before = memory.compacted;
   const revision = before + Math.floor(random() * (shownBefore(memory) - before));
@@ -40,7 +46,10 @@ async function defragment({ callers }: Work): Promise<boolean> {
   return (await attempt(() => client.maintenance.Defragment({}, { timeoutMs: 4 * callTimeoutMs }))) !== undefined;
 }
 
-/** Watchers that begin anywhere in the past, see a part of it, and go. */
+/**
+ * Runs one short-lived watcher after another. Each watcher starts at a random past revision and stops after a random
+ * time.
+ */
 export async function visit(work: Work, number: number): Promise<void> {
   const { callers, memory, random, isOver } = work;
   for (let visit = 1; !isOver(); visit++) {

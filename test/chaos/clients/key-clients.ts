@@ -1,4 +1,4 @@
-/** Clients that read and write keys, and remember what they asked and what they were told. */
+/** Chaos clients that read and write keys, and record each request and its response. */
 import {
   type Compare,
   type EtcdInput,
@@ -16,7 +16,7 @@ import { pause } from '../pause.ts';
 import type { Stage } from '../testbed/testbed.ts';
 
 const keys = 16;
-/** All keys of the key clients, and no lease's. */
+/** The range that covers all keys of the key clients, and none of the keys that are attached to leases. */
 const everyKey: KeyInterval = { key: 'k', end: 'k~' };
 
 export interface Work {
@@ -25,7 +25,7 @@ export interface Work {
   readonly memory: Memory;
   readonly random: () => number;
   readonly isOver: () => boolean;
-  /** Aborted when the round is broken off. */
+  /** Aborted when the chaos round is stopped. */
   readonly stopped: AbortSignal;
 }
 
@@ -53,7 +53,7 @@ export class KeyClient {
     }
   }
 
-  /** Also linearizable reads: all that has one place in the order of everything. */
+  /** Performs a write or a linearizable read, and records it for the linearizability check. */
   async #write(input: EtcdInput): Promise<void> {
     const { memory } = this.#work;
     const { client } = this.#work.callers.any();
@@ -83,7 +83,10 @@ export class KeyClient {
     memory.localReads.push({ client: this.#number, member, run, revision, rows, ...interval });
   }
 
-  /** At one member, which may be behind: then nobody knows. */
+  /**
+   * Reads a past revision from a random member and records the result. If the member lags behind that revision, the
+   * read fails and nothing is recorded.
+   */
   async #readPast(): Promise<void> {
     const { memory, random, callers } = this.#work;
     const interval = this.#interval();
@@ -112,7 +115,10 @@ export class KeyClient {
     return { kind: 'put', key, value: `${this.#number}.${++this.#values}`, lease: '' };
   }
 
-  /** Compare-and-put on what some watcher saw last, as a lock or a counter would do it, and sometimes more than one key. */
+  /**
+   * Returns a random compare-and-put transaction, such as a lock or a counter would use. It compares either a key's
+   * version or the mod revision that a watcher saw last, and sometimes also deletes a second key.
+   */
   #txn(): EtcdInput {
     const { random, memory } = this.#work;
     const put = this.#put();

@@ -1,4 +1,4 @@
-/** Clients that keep leases, and know until when these were promised. */
+/** Chaos clients that grant and renew leases, and record until when the store guaranteed each lease. */
 import { leaseName, rangeRequest } from '@flotilla/simulator';
 import type { TestClient } from '@flotilla/brain/test/support/cluster';
 import { RpcError, clampInteger, fromId } from '@flotilla/wire';
@@ -10,7 +10,7 @@ import { pause } from '../pause.ts';
 
 const leaseTtlSeconds = 2;
 
-/** Takes a lease for a key, renews it for a while, then lets it go; again and again. */
+/** Repeatedly grants a lease, attaches a key to it, renews the lease a few times, and then waits for it to expire. */
 export async function keepLeases(work: Work, worker: number): Promise<void> {
   const { memory, callers, isOver, stopped } = work;
   const any = (): TestClient => callers.any().client;
@@ -44,14 +44,14 @@ export async function keepLeases(work: Work, worker: number): Promise<void> {
   }
 }
 
-/** Puts the key of a lease; false when nobody knows whether it is there. */
+/** Puts the key that is attached to a lease. Returns false if the put failed or its outcome is unknown. */
 async function moveIn(
   member: TestClient,
   { memory, tenancy, client }: { readonly memory: Memory; readonly tenancy: Tenancy; readonly client: number },
 ): Promise<boolean> {
   const input = { kind: 'put', key: tenancy.key, value: tenancy.key, lease: tenancy.lease } as const;
   const calledAt = performance.now();
-  // Whether or not the answer comes: a watch may show the key go from now on.
+  // Record the lease before the put, because a watcher may see the key's deletion even before the put returns.
   memory.tenancies.push(tenancy);
   try {
     const output = await call(member, input);

@@ -1,4 +1,7 @@
-/** Watchers of everything that go on where they were when a stream breaks, at another member if theirs is gone. */
+/**
+ * Watchers of the whole keyspace. When a stream breaks, a watcher resumes at its last revision, on another member if
+ * its own member has been removed.
+ */
 import { toKeyRow } from '@flotilla/simulator';
 import { clampInteger, type etcdserverpb } from '@flotilla/wire';
 import { attempt } from './attempts.ts';
@@ -7,17 +10,17 @@ import type { Memory, SeenEvent, WatchMemory } from './history.ts';
 
 export interface WatcherOptions {
   readonly name: string;
-  /** The member that it asks as long as that is one. */
+  /** The store member that the watcher connects to, as long as that member belongs to the cluster. */
   readonly member: number;
-  /** The revision that it begins with. */
+  /** The revision at which the watcher starts. */
   readonly first: number;
   readonly memory: Memory;
   readonly end: AbortSignal;
-  /** It may end while there is more to come. */
+  /** True for a short-lived watcher, which may stop before it has received all events. */
   readonly isVisitor?: boolean;
 }
 
-/** Resolves when `end` is aborted. */
+/** Watches all keys and records every response in `memory`, reconnecting as needed. Resolves when `end` is aborted. */
 export async function followEverything(
   callers: Callers,
   { name, member, first, memory, end, isVisitor = false }: WatcherOptions,
@@ -64,7 +67,8 @@ function take(answer: etcdserverpb.WatchResponse, { watch, memory }: Notebook): 
   const events = answer.events.map(eventOf);
   const revision = clampInteger(answer.header?.revision);
   watch.answers.push({ kind: 'shown', revision, events, compacted: memory.compacted });
-  // A watcher that catches up is told the store's revision, and events of earlier ones.
+  // Resume after the last event, not after the header's revision: while a watcher catches up, the header carries the
+  // store's current revision but the events are older.
   watch.next = Math.max(watch.next, 1 + (events.at(-1)?.row.modRevision ?? revision));
   const nowMs = performance.now();
   for (const { key, deleted } of events) {

@@ -1,4 +1,7 @@
-/** `make chaos-cluster` as a test. The small size has one round with the default runtime. */
+/**
+ * Runs `make chaos-cluster` as a test, and tests its checkers. At the small size, it runs one round with the default
+ * runtime.
+ */
 import { fullSizeOnlyUnless, inThisPart, seed, sized } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { lostRows } from './database.ts';
@@ -9,15 +12,18 @@ import { faultKinds, faultKindForSeed, planRound } from './plan.ts';
 import { chaosMissing, runRounds } from './rounds.ts';
 import { type Observation, unnamedCauses } from './sickness.ts';
 
-void t.test('a write that is missing, and a revision that is given twice, are found', (t) => {
-  const write = (key: string, revision: number) => ({ configMap: 'm', key, revision, atMs: 0 });
-  const stored = new Map([['m', new Set(['a', 'b', 'unacknowledged'])]]);
-  t.same(lostWrites([write('a', 1), write('b', 2)], stored), []);
-  t.match(lostWrites([write('a', 1), write('c', 2), write('b', 1)], stored), [/m lacks c/, /two writes/]);
-  t.end();
-});
+void t.test(
+  'lostWrites detects a missing acknowledged write, and two writes that were acknowledged with the same revision',
+  (t) => {
+    const write = (key: string, revision: number) => ({ configMap: 'm', key, revision, atMs: 0 });
+    const stored = new Map([['m', new Set(['a', 'b', 'unacknowledged'])]]);
+    t.same(lostWrites([write('a', 1), write('b', 2)], stored), []);
+    t.match(lostWrites([write('a', 1), write('c', 2), write('b', 1)], stored), [/m lacks c/, /two writes/]);
+    t.end();
+  },
+);
 
-void t.test('a write after the election of a successor is found', (t) => {
+void t.test('deposedWrites detects a write that a leader made after its successor was elected', (t) => {
   const successor = { fence: 5, electedRevision: 20, atMs: 0, lastWrite: 30 };
   t.same(deposedWrites([{ fence: 3, electedRevision: 3, atMs: 0, lastWrite: 19 }, successor]), []);
   t.match(deposedWrites([{ fence: 3, electedRevision: 3, atMs: 0, lastWrite: 21 }, successor]), [
@@ -26,21 +32,27 @@ void t.test('a write after the election of a successor is found', (t) => {
   t.end();
 });
 
-void t.test('a committed row that is missing is found, unless it came after the backup of a destroyed disk', (t) => {
-  const [stored, mayBeLost] = [new Set(['a', 'unacknowledged']), new Set(['c'])];
-  t.same(lostRows(['a', 'c'], { stored, mayBeLost }), []);
-  t.same(lostRows(['a', 'b', 'c'], { stored, mayBeLost }), ['row 2 of 3 (b) is missing']);
-  t.end();
-});
+void t.test(
+  'lostRows detects a missing committed row, unless the row was committed after the last backup of a destroyed disk',
+  (t) => {
+    const [stored, mayBeLost] = [new Set(['a', 'unacknowledged']), new Set(['c'])];
+    t.same(lostRows(['a', 'c'], { stored, mayBeLost }), []);
+    t.same(lostRows(['a', 'b', 'c'], { stored, mayBeLost }), ['row 2 of 3 (b) is missing']);
+    t.end();
+  },
+);
 
-void t.test('a seed always has the same plan, and consecutive seeds have every kind of fault', (t) => {
-  const seeds = faultKinds.map((_, index) => 4711 + index);
-  t.same(seeds.map(planRound), seeds.map(planRound));
-  t.same(seeds.map(faultKindForSeed).toSorted(), faultKinds.toSorted());
-  t.end();
-});
+void t.test(
+  'planRound returns the same plan for the same seed, and consecutive seeds cover every kind of fault',
+  (t) => {
+    const seeds = faultKinds.map((_, index) => 4711 + index);
+    t.same(seeds.map(planRound), seeds.map(planRound));
+    t.same(seeds.map(faultKindForSeed).toSorted(), faultKinds.toSorted());
+    t.end();
+  },
+);
 
-void t.test('a pod that runs twice is found', (t) => {
+void t.test('duplicates detects a pod that runs on two machines at the same time', (t) => {
   const once = [
     { pod: 'db-0', machine: 'a' },
     { pod: 'db-1', machine: 'a' },
@@ -50,32 +62,35 @@ void t.test('a pod that runs twice is found', (t) => {
   t.end();
 });
 
-void t.test('a status that does not name the sickness is found, after 30 s of failures and at the end', (t) => {
-  const finding = (code: 'disk-full' | 'workload-down', subject: string) => ({
-    code,
-    subject,
-    cause: code,
-    remedy: '',
-  });
-  const named = [finding('disk-full', 'node/w')];
-  const at = (seconds: number, isWorkloadFailing: boolean, findings?: Observation['findings']): Observation => ({
-    atMs: seconds * 1_000,
-    isWorkloadFailing,
-    findings,
-  });
-  const check = (...observations: readonly Observation[]) =>
-    unnamedCauses({ kind: 'full', machine: 'w' }, observations);
-  t.same(check(at(0, true), at(29, true, []), at(30, true, named), at(45, true, named)), []);
-  t.same(check(at(0, true), at(10, false), at(20, true), at(40, true, []), at(45, true, named)), []);
-  const start = 'it does not report disk-full of node/w';
-  t.same(check(at(0, true), at(30, true, []), at(32, true), at(45, true, named)), [
-    `after 30 s ${start}: all is well`,
-    `after 32 s ${start}: it was not run`,
-  ]);
-  const others = [finding('disk-full', 'node/v'), finding('workload-down', 'node/w')];
-  t.same(check(at(0, false), at(45, false, others)), [`after 45 s ${start}: disk-full; workload-down`]);
-  t.end();
-});
+void t.test(
+  'unnamedCauses detects a flotilla status that omits the injected fault, after 30 s of failures and at the end',
+  (t) => {
+    const finding = (code: 'disk-full' | 'workload-down', subject: string) => ({
+      code,
+      subject,
+      cause: code,
+      remedy: '',
+    });
+    const named = [finding('disk-full', 'node/w')];
+    const at = (seconds: number, isWorkloadFailing: boolean, findings?: Observation['findings']): Observation => ({
+      atMs: seconds * 1_000,
+      isWorkloadFailing,
+      findings,
+    });
+    const check = (...observations: readonly Observation[]) =>
+      unnamedCauses({ kind: 'full', machine: 'w' }, observations);
+    t.same(check(at(0, true), at(29, true, []), at(30, true, named), at(45, true, named)), []);
+    t.same(check(at(0, true), at(10, false), at(20, true), at(40, true, []), at(45, true, named)), []);
+    const start = 'it does not report disk-full of node/w';
+    t.same(check(at(0, true), at(30, true, []), at(32, true), at(45, true, named)), [
+      `after 30 s ${start}: all is well`,
+      `after 32 s ${start}: it was not run`,
+    ]);
+    const others = [finding('disk-full', 'node/v'), finding('workload-down', 'node/w')];
+    t.same(check(at(0, false), at(45, false, others)), [`after 45 s ${start}: disk-full; workload-down`]);
+    t.end();
+  },
+);
 
 const roundsPerRuntime = sized({ small: 1, full: 50 });
 const rounds = inThisPart(
@@ -87,7 +102,11 @@ const rounds = inThisPart(
 for (const runtime of new Set(rounds.map((round) => round.runtime))) {
   const seeds = rounds.filter((round) => round.runtime === runtime).map((round) => round.seed);
   const skip = fullSizeOnlyUnless(runtime === runtimes[0]).skip || chaosMissing();
-  void t.test(`all rounds hold with the ${runtime} runtime`, { skip }, async (t) => {
-    await runRounds({ seeds, runtime, onRound: (summary, failure) => void t.same(failure, [], summary) });
-  });
+  void t.test(
+    `a five-machine cluster with the ${runtime} runtime passes all checks in every chaos round`,
+    { skip },
+    async (t) => {
+      await runRounds({ seeds, runtime, onRound: (summary, failure) => void t.same(failure, [], summary) });
+    },
+  );
 }

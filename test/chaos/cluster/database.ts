@@ -15,7 +15,10 @@ export const databaseClaim = 'data-pg-0';
 
 const start = '[ -e "$PGDATA/PG_VERSION" ] || echo "$NODE" >>/ledger/empty-starts; exec /entrypoint';
 
-/** Each row is a random id, so a row that only a second writer or a stale copy committed is missing from the database later. */
+/**
+ * A shell script that inserts one row per second and logs each commit in the ledger. Each row is a random id, so a row
+ * that was committed only on a duplicate instance or a stale copy of the volume is later detected as missing.
+ */
 const writer = `while sleep 1; do
   id=$(cat /proc/sys/kernel/random/uuid)
   psql -q -h 127.0.0.1 -c "create table if not exists rows (id text); insert into rows values ('$id')" 2>/dev/null && echo $id >>/ledger/rows
@@ -47,7 +50,10 @@ export class Database {
     for (const name of ['rows', 'empty-starts']) writeFileSync(join(this.#ledger, name), '');
   }
 
-  /** The StatefulSet. Its pod is stopped during a backup, which makes the copy consistent. */
+  /**
+   * Returns the manifest of the PostgreSQL StatefulSet. Its pod is stopped during a backup, so that the backup is
+   * consistent.
+   */
   manifest(): object {
     const env = [
       { name: 'POD', valueFrom: { fieldRef: { fieldPath: 'metadata.name' } } },
@@ -95,14 +101,14 @@ export class Database {
     return lostRows(acknowledged, { stored: new Set(rows.split('\n')), mayBeLost: this.#mayBeLost });
   }
 
-  /** Every start on an empty volume except the very first. */
+  /** Returns one violation for each time that PostgreSQL started on an empty volume, except for its first start. */
   emptyStarts(): readonly string[] {
     return this.#readLedger('empty-starts')
       .slice(1)
       .map((node) => `PostgreSQL started without its data on ${node}`);
   }
 
-  /** A last line that is still being written is left out. */
+  /** Returns the lines of a ledger file, without a last line that is still being written. */
   #readLedger(name: string): readonly string[] {
     return readFileSync(join(this.#ledger, name), 'utf8').split('\n').slice(0, -1);
   }

@@ -1,4 +1,7 @@
-/** Carries out a round's plan. Afterwards every fault is healed, and all five machines have been told to run. */
+/**
+ * Injects the faults that are planned for a chaos round. Afterwards every fault has been repaired, and Flotilla has
+ * been started on all five machines.
+ */
 import { rmSync, writeFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 import { seededRandomness } from '@flotilla/base';
@@ -11,7 +14,10 @@ import { beginSickness, observeSickness, unnamedCauses } from './sickness.ts';
 import { operateOnVolume } from './volume-operations.ts';
 import { type Workload, loadImage } from './workload.ts';
 
-/** @returns what `flotilla status` has got wrong meanwhile */
+/**
+ * Injects the fault that the seed selects, and repairs it again.
+ * @returns the mistakes that `flotilla status` made in diagnosing the fault
+ */
 export async function inject(seed: number, fleet: Fleet, workload: Workload): Promise<readonly string[]> {
   const plan = planRound(seed);
   if (plan.kind !== 'sickness') return await carryOut(plan, { seed, fleet, workload }).then(() => []);
@@ -37,7 +43,7 @@ async function carryOut(
     await delay(outage.seconds * 1_000);
     await heal();
   };
-  // An outage that fails must not leave the other one to run into the next round.
+  // Wait for all outages even if one of them throws. Otherwise the other outage would continue into the next round.
   const results = await Promise.allSettled([
     ...plan.outages.map(suffer),
     delay(1_000).then(() => workload.deletePods(seededRandomness(~seed))),
@@ -45,14 +51,18 @@ async function carryOut(
   for (const result of results) if (result.status === 'rejected') throw result.reason;
 }
 
-/** Each interrupted command is followed by what docs/machines.md advises, which must then succeed at the first try. */
+/**
+ * Removes a machine from the cluster and joins it again, interrupting both commands. After each interruption it runs
+ * the recovery steps from docs/machines.md, which must succeed on the first try.
+ */
 async function replace(plan: Replacement, fleet: Fleet): Promise<void> {
   const machine = fleet.machine(plan.machine);
   const server = fleet.serverBesides(machine);
   if (plan.kind === 'leave') await interrupt(machine.start('leave', '--yes'), plan.removal, machine);
   else {
     await machine.powerOff();
-    // A node that is still Ready would be drained, and nothing can confirm that on a machine that is off.
+    // `--force` is needed because a node that is still Ready would be drained, and a machine that is powered off cannot
+    // confirm that its pods have stopped.
     const remove = ['node', 'remove', machine.name, '--force', '--yes'];
     const by = plan.removal.by === 'power' ? 'SIGKILL' : plan.removal.by;
     await interrupt(server.start(...remove), { ...plan.removal, by }, server);
@@ -63,7 +73,8 @@ async function replace(plan: Replacement, fleet: Fleet): Promise<void> {
 
   let token = await tokenFor(machine, server);
   if (!(await interrupt(machine.startSetUp('join', token), plan.join, machine))) return;
-  // A server's token is bound to a file in /run, which a join removes when it is complete.
+  // A server's join token is bound to a file in /run, which a power cut or a completed join removes. In those cases a
+  // new token is needed.
   const isSpent = plan.join.by === 'power' || (plan.undoesJoin && machine.hasJoined);
   if (plan.undoesJoin && machine.hasRecord) await machine.run(['leave', '--yes']);
   if (isSpent && machine.role === 'server') token = await tokenFor(machine, server);
@@ -71,7 +82,10 @@ async function replace(plan: Replacement, fleet: Fleet): Promise<void> {
   await machine.setUp('join', token);
 }
 
-/** @returns false if the command was done before */
+/**
+ * Interrupts a command with a signal or a power cut, once it has printed the planned number of lines.
+ * @returns false if the command had already finished, so that no signal was sent
+ */
 async function interrupt(
   command: Daemon,
   { by, lines, afterMs }: Interruption,
@@ -93,7 +107,10 @@ async function interrupt(
   return true;
 }
 
-/** The lost servers come back empty, apart from their volumes. The workers are left to return by themselves. */
+/**
+ * Loses some or all servers, and rebuilds the control plane with `flotilla restore` or `flotilla recover`. The lost
+ * servers rejoin with no state except their volumes. The workers must reconnect by themselves.
+ */
 async function startOver({ kind, machine: name }: Disaster, fleet: Fleet, workload: Workload): Promise<void> {
   const first = fleet.machine(name);
   const others = fleet.servers.filter((server) => server !== first);
@@ -103,7 +120,7 @@ async function startOver({ kind, machine: name }: Disaster, fleet: Fleet, worklo
   const keptUntilMs = performance.now();
   writeFileSync(passphrase, 'chaos\n', { mode: 0o600 });
   rmSync(backup, { force: true });
-  // Either way `first` has all that was acknowledged until now.
+  // Both commands do a linearizable read, which ensures that `first` has every write that was acknowledged so far.
   if (kind === 'restore') await first.run(['backup', backup, passphraseFlag]);
   else await first.run(['get', 'nodes']);
   await delay(2_000);

@@ -1,4 +1,7 @@
-/** Three servers and two workers on test hosts, with the part of systemd and of the administrator played by the test. */
+/**
+ * A cluster of three servers and two workers on test hosts. The test plays the roles of systemd and of the
+ * administrator.
+ */
 import { cpSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ApiClient } from '@flotilla/api-client';
@@ -17,7 +20,10 @@ export type MachineName = (typeof machineNames)[number];
 
 const readyLine = /^This machine is /m;
 
-/** A host whose supervisor is the last `init`, `join`, `restore`, `recover` or `resume` that was started on it. */
+/**
+ * One machine of the chaos cluster. Its supervisor process is the last `flotilla init`, `join`, `restore`, `recover` or
+ * `resume` command that was started on the host.
+ */
 export class ChaosMachine {
   readonly name: MachineName;
   readonly host: Host;
@@ -46,7 +52,7 @@ export class ChaosMachine {
     return existsSync(this.host.path(`${stateDirectory}/machine.json`));
   }
 
-  /** Whether its record says that the set-up is complete. */
+  /** True if the machine's `machine.json` records that its setup is complete. */
   get hasJoined(): boolean {
     const record = this.hasRecord ? readFileSync(this.host.path(`${stateDirectory}/machine.json`), 'utf8') : '{}';
     return (JSON.parse(record) as { isComplete?: boolean }).isComplete === true;
@@ -77,7 +83,7 @@ export class ChaosMachine {
     await this.startSetUp(...args).printed(args[0] === 'recover' ? /Its old data is in/ : readyLine);
   }
 
-  /** Starts the supervisor unless it runs, as the unit's `Restart=always` does. */
+  /** Starts the supervisor if it is not running, as `Restart=always` in the systemd unit would. */
   resume(): void {
     if (this.#supervisor?.hasExited() !== false && this.hasRecord) this.#supervisor = this.start('resume');
   }
@@ -92,7 +98,7 @@ export class ChaosMachine {
     await this.#supervisor?.exited;
   }
 
-  /** Does not start Flotilla. */
+  /** Powers the host on and starts its container runtime, but does not start Flotilla. */
   async powerOn(): Promise<void> {
     await this.host.powerOn();
     this.#isOn = true;
@@ -103,7 +109,7 @@ export class ChaosMachine {
     if (this.#runtime === 'containerd') await this.#hosts.startContainerd(this.host);
   }
 
-  /** Powers the host on if it is off. */
+  /** Saves the output of all commands and the machine's logs in `directory`. Powers the host on first if it is off. */
   async saveLogs(directory: string): Promise<void> {
     mkdirSync(directory, { recursive: true });
     const transcript = this.#commands.map(({ title, daemon }) => `${title}\n${daemon.output()}\n`);
@@ -118,16 +124,18 @@ export interface Fleet {
   readonly hosts: Hosts;
   readonly machines: readonly ChaosMachine[];
   readonly servers: readonly ChaosMachine[];
-  /** The administrator's client of this server's API. It stays valid after a restore. */
+  /**
+   * Returns an administrator's client for the API server on the given machine. The client stays valid after a restore.
+   */
   apiOf(server: ChaosMachine): ApiClient;
   machine(name: MachineName): ChaosMachine;
-  /** The first server that is not this machine. */
+  /** Returns the first server other than the given machine. */
   serverBesides(machine: ChaosMachine): ChaosMachine;
 }
 
 export async function tokenFor({ role }: ChaosMachine, server: ChaosMachine): Promise<string> {
   const output = await server.run(['token', 'create', `--role=${role}`]);
-  // On a slow cluster the command also says what it is waiting for.
+  // Strip the progress lines that the command prints in addition to the token when the cluster is slow.
   return output.replace(/^still waiting .*$/gm, '').trim();
 }
 

@@ -1,24 +1,33 @@
-/** The writes that the API servers acknowledged, and the checks that need nothing but those. */
+/**
+ * Types for the writes that the API servers acknowledged during a chaos run, and pure functions that check those
+ * writes.
+ */
 
 /** A key that a writer added to its ConfigMap. */
 export interface Write {
   readonly configMap: string;
   readonly key: string;
   readonly revision: number;
-  /** When it was acknowledged, by `performance.now()`. */
+  /** The time at which the write was acknowledged, from `performance.now()`. */
   readonly atMs: number;
 }
 
-/** A term of the test's election. Its fence is the create revision of its key. */
+/**
+ * One leader's term in the election that the test runs. The term's fence is the create revision of the leader's
+ * election key.
+ */
 export interface Term {
   readonly fence: number;
   readonly electedRevision: number;
   readonly atMs: number;
-  /** The revision of its last acknowledged write. */
+  /** The revision of the leader's last acknowledged write. */
   lastWrite: number;
 }
 
-/** @param stored the keys that each ConfigMap has now */
+/**
+ * Returns a violation for each acknowledged write that is missing, or that shares its revision with another write.
+ * @param stored the keys that each ConfigMap has now
+ */
 export function lostWrites(
   writes: readonly Write[],
   stored: ReadonlyMap<string, ReadonlySet<string>>,

@@ -1,9 +1,15 @@
-/** Finds the processes of StatefulSets' pods on the hosts. The API is not asked: it can't see a machine that is cut off. */
+/**
+ * Finds the processes of StatefulSet pods by scanning the hosts. It does not query the API server, which cannot see
+ * what runs on a partitioned machine.
+ */
 import { readFileSync } from 'node:fs';
 import { errorCodeOf } from '@flotilla/base';
 import type { Fleet } from './fleet.ts';
 
-/** Never forks, because nothing connects to it. The kubelet expands the pod's name. */
+/**
+ * The command that marks a running instance of a pod. The kubelet expands `$(POD)` to the pod's name. This httpd never
+ * forks, because nothing connects to it.
+ */
 export const instanceCommand = ['httpd', '-f', '-p', '9999', '-r', '$(POD)'];
 
 const prefix = `${instanceCommand.slice(0, -1).join('\0')}\0`;
@@ -13,7 +19,10 @@ export interface Instance {
   readonly machine: string;
 }
 
-/** The processes of a paused host count: they will go on. */
+/**
+ * Returns the pod instances that run on all machines. Processes on a paused host are included, because they will
+ * resume.
+ */
 export function runningInstances({ machines }: Fleet): readonly Instance[] {
   const found = machines.flatMap(({ name, host }) =>
     (unlessGone(() => host.pids()) ?? []).flatMap((pid) => {
@@ -21,7 +30,8 @@ export function runningInstances({ machines }: Fleet): readonly Instance[] {
       return command.startsWith(prefix) ? [{ pid, pod: command.slice(prefix.length, -1), machine: name }] : [];
     }),
   );
-  // The scan takes time. Those that are still there all ran at its end; one that changed its cgroup may be listed twice.
+  // The scan is not atomic, so keep only the processes that still exist: these all ran at the same time, at the end of
+  // the scan. Deduplicate by pid, because a process that changed its cgroup may be listed twice.
   return [...new Map(found.map((one) => [one.pid, one])).values()].filter(({ pid }) => commandOf(pid) !== '');
 }
 
@@ -32,13 +42,16 @@ export function duplicates(instances: readonly Instance[]): readonly string[] {
   });
 }
 
-/** Empty for other programs, because reading a `cmdline` waits for the memory lock of its process. */
+/**
+ * Returns the command line of an httpd process, and an empty string for any other process. The name is checked first
+ * because reading `cmdline` blocks on the memory lock of the process.
+ */
 function commandOf(pid: number): string {
   const read = (file: string): string => unlessGone(() => readFileSync(`/proc/${pid}/${file}`, 'latin1')) ?? '';
   return read('comm') === 'httpd\n' ? read('cmdline') : '';
 }
 
-/** Processes and cgroups end while they are read. */
+/** Returns the result of `read`, or undefined if the process or cgroup that it reads has disappeared. */
 function unlessGone<T>(read: () => T): T | undefined {
   try {
     return read();

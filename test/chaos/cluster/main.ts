@@ -1,6 +1,7 @@
 /**
- * `make chaos-cluster`: `ROUNDS` rounds (default: nineteen, one for each kind of fault) with the seeds from `SEED` on, or one for each
- * of `SEEDS` (with commas between them). `RUNTIME` is `sandbox` or `containerd`. A seed fixes the faults, but not their timing.
+ * The entry point of `make chaos-cluster`. It runs `ROUNDS` rounds (default: nineteen, one for each kind of fault) with
+ * consecutive seeds starting at `SEED`, or one round for each seed in the comma-separated list `SEEDS`. `RUNTIME` is
+ * `sandbox` or `containerd`. A seed determines the faults, but not their exact timing.
  */
 import { endWithScopes } from '../../e2e/support/scope.ts';
 import { runtimes } from './fleet.ts';
@@ -34,6 +35,6 @@ await runRounds({
     if (failure.length === 0) held++;
   },
 });
-say(`${held} of ${seeds.length} rounds hold`);
-// Clients may still be waiting for hosts that are gone.
+say(`${held} of ${seeds.length} rounds passed`);
+// Exit explicitly, because clients may still be waiting for hosts that no longer exist.
 process.exit(held === seeds.length ? 0 : 1);

@@ -1,4 +1,7 @@
-/** Begins an outage of test hosts, and returns the function that heals it. */
+/**
+ * Starts outages on the test hosts: power cuts, pauses, full disks, partitions, clock shifts and killed components.
+ * `beginOutage` returns a function that ends the outage.
+ */
 import { readFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { RunningCluster } from '@flotilla/cluster';
@@ -28,7 +31,7 @@ export async function beginOutage(outage: Outage, fleet: Fleet): Promise<Heal> {
       host.shiftClock(outage.shiftSeconds);
       return async () => {
         host.shiftClock(0);
-        // Or a later power loss would bring the shift back.
+        // Sync the reset to disk. Otherwise a later power cut would bring the clock shift back.
         await host.sh('sync /etc/clock-shift');
       };
     }
@@ -48,7 +51,10 @@ export async function boot(machine: ChaosMachine): Promise<void> {
   machine.resume();
 }
 
-/** A component that is not back from an earlier kill yet is spared. */
+/**
+ * Kills a component with SIGKILL, and then restarts the supervisor if it is not running. A component that has not yet
+ * restarted after an earlier kill is skipped.
+ */
 async function kill(machine: ChaosMachine, component: Component): Promise<void> {
   if (component === 'supervisor') await machine.stopSupervisor('SIGKILL');
   else {

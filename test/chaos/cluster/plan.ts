@@ -1,17 +1,23 @@
-/** Draws the faults of a round from its seed. */
+/** Derives the faults of a chaos round from the round's seed. */
 import { type Randomness, assert, seededRandomness } from '@flotilla/base';
 import { type MachineName, machineNames, serverNames } from './fleet.ts';
 import type { Sickness } from './sickness.ts';
 
-/** These last for a time and are then healed. Two can overlap. */
+/** The kinds of outage. An outage lasts for some seconds and is then repaired. Two outages can overlap. */
 const outageKinds = ['power', 'partition', 'kill', 'pause', 'disk', 'one-way', 'clock', 'blackout'] as const;
-/** An administrator carries these out. */
+/** The kinds of round in which an administrator runs a command that changes or rebuilds the cluster. */
 const operationKinds = ['leave', 'remove', 'restore', 'recover'] as const;
 
-/** An administrator works on the database's volume, and a fault hits while the command runs. */
+/**
+ * The kinds of round in which an administrator runs a command on the database's volume, and a fault is injected during
+ * that command.
+ */
 const volumeKinds = ['move', 'backup', 'destroy'] as const;
 
-/** A machine stays up, but is sick for long enough that `flotilla status` must say why. */
+/**
+ * The kinds of "sickness": a machine stays up but is degraded, for long enough that `flotilla status` must report the
+ * cause.
+ */
 const sicknessKinds = ['slow', 'full', 'flush', 'port'] as const;
 
 export const faultKinds = [...outageKinds, ...operationKinds, ...volumeKinds, ...sicknessKinds];
@@ -28,7 +34,10 @@ export type Outage = { readonly seconds: number } & (
   | { readonly kind: 'kill'; readonly machine: MachineName; readonly components: readonly Component[] }
 );
 
-/** A command is hit `afterMs` after it has printed this many lines, unless it has finished by then. */
+/**
+ * Describes how and when a command is interrupted: `afterMs` milliseconds after it has printed `lines` lines, unless it
+ * has finished by then.
+ */
 export interface Interruption {
   readonly by: 'SIGINT' | 'SIGKILL' | 'power';
   readonly lines: number;
@@ -36,37 +45,52 @@ export interface Interruption {
 }
 
 export interface Replacement {
-  /** `leave` runs on the machine; `node remove` runs on a server while the machine is off. It then joins again. */
+  /**
+   * How the machine is removed before it joins again: `leave` runs on the machine itself, and `node remove` runs on a
+   * server while the machine is powered off.
+   */
   readonly kind: 'leave' | 'remove';
   readonly machine: MachineName;
   readonly removal: Interruption;
   readonly join: Interruption;
-  /** Whether an interrupted join is undone by `leave` before it is repeated. */
+  /** True if an interrupted join is undone with `flotilla leave` before the join is repeated. */
   readonly undoesJoin: boolean;
 }
 
-/** All servers are lost, or all but this one. The cluster starts over from it. */
+/**
+ * The loss of all servers (`restore`), or of all servers except `machine` (`recover`). The cluster is rebuilt starting
+ * from `machine`.
+ */
 export interface Disaster {
   readonly kind: 'restore' | 'recover';
   readonly machine: MachineName;
 }
 
-/** The machines that take part in a volume command. Which machine plays which part depends on where the volume is by then. */
+/**
+ * The roles that machines play in a volume command. Which machine has which role depends on where the volume is when
+ * the round starts.
+ */
 export type Participant = 'source' | 'target' | 'operator';
 
 /**
- * `move` moves the database's volume, and `backup` backs up the cluster. `destroy` destroys the database's machine with its disk, and
- * restores the volume on another one.
+ * A command on the database's volume, and the fault that is injected during it. `move` moves the volume, and `backup`
+ * backs up the cluster. `destroy` destroys the database's machine with its disk, and restores the volume on another
+ * machine.
  */
 export interface VolumeOperation {
   readonly kind: (typeof volumeKinds)[number];
-  /** Chooses the target among the four machines that do not have the volume. */
+  /** The index of the target machine among the four machines that do not have the volume. */
   readonly targetIndex: number;
-  /** A signal goes to the command. Any other fault hits `victim`, and lasts for `seconds`. */
+  /**
+   * The fault to inject. A signal is sent to the command. Any other fault affects the `victim` machine and lasts for
+   * `seconds`.
+   */
   readonly fault: 'SIGINT' | 'SIGKILL' | 'power' | 'partition' | 'pause' | 'disk' | 'kill';
   readonly victim: Participant;
   readonly seconds: number;
-  /** The fault begins `afterMs` after the command has printed this many lines. */
+  /**
+   * The number of lines that the command must print before the fault is injected, after a further delay of `afterMs`.
+   */
   readonly lines: number;
   readonly afterMs: number;
 }
@@ -80,7 +104,10 @@ export type Plan =
 
 const day = 86_400;
 
-/** Consecutive seeds take the kinds in turn, so that nineteen rounds have them all. */
+/**
+ * Returns the plan of the round with the given seed. Consecutive seeds cycle through the kinds of fault, so nineteen
+ * rounds cover all kinds.
+ */
 export function planRound(seed: number): Plan {
   const random = seededRandomness(seed);
   const kind = faultKindForSeed(seed);
@@ -112,7 +139,8 @@ export function faultKindForSeed(seed: number): FaultKind {
 }
 
 function drawOutage(random: Randomness, kind: Outage['kind'], machine: MachineName): Outage {
-  // Shorter than an election, than a node's grace period, and longer than both together.
+  // The durations include outages shorter than an election, shorter than a node's grace period, and longer than both
+  // together.
   const seconds = pick(random, [1, 5, 12, 28]);
   switch (kind) {
     case 'power':
@@ -144,7 +172,8 @@ function drawOutage(random: Randomness, kind: Outage['kind'], machine: MachineNa
 }
 
 function drawVolumeOperation(random: Randomness, kind: VolumeOperation['kind']): VolumeOperation {
-  // A backup has no target, and the source of a restore has been destroyed.
+  // Not every role can be the victim: a backup has no target machine, and for `destroy` the source machine is already
+  // destroyed.
   const victims: Readonly<Record<typeof kind, readonly Participant[]>> = {
     move: ['source', 'target', 'operator'],
     backup: ['source', 'operator'],

@@ -1,4 +1,7 @@
-/** Rounds of faults on one cluster, each followed by the checks. After a round that fails, the next gets a new cluster. */
+/**
+ * Runs rounds of faults on one cluster, and checks the cluster after each round. After a failed round, the next round
+ * gets a new cluster.
+ */
 import { mkdtempSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -17,14 +20,17 @@ import { readFindings } from './sickness.ts';
 import { Workload } from './workload.ts';
 
 export interface RoundsOptions {
-  /** A round for each. */
+  /** The seeds to run, one round per seed. */
   readonly seeds: readonly number[];
   readonly runtime: Runtime;
-  /** @param failure lines that say what is wrong and how to replay it; empty if all checks hold */
+  /**
+   * Called after each round with its one-line summary.
+   * @param failure lines that describe what failed and how to replay the round; empty if all checks passed
+   */
   onRound(summary: string, failure: readonly string[]): void;
 }
 
-/** Returns what this machine lacks for the rounds, or false. */
+/** Returns a description of what this machine lacks for running the chaos rounds, or false if nothing is missing. */
 export function chaosMissing(): string | false {
   return hostsMissing() || postgresMissing || missingTools('restic');
 }
@@ -71,7 +77,8 @@ async function runRound(
     };
     check('status', await inject(seed, fleet, workload));
     const convergence = await converge(fleet, workload);
-    // It runs beside the other checks, so that the round takes no longer.
+    // Start the status check now and await it later, so that it runs in parallel with the other checks and does not
+    // lengthen the round.
     const lastingFindings = awaitHealthyStatus(fleet);
     check('lost write', await writers.lost());
     check('lost data', await workload.lostData(`${seed}`));
@@ -92,7 +99,11 @@ async function runRound(
   };
 }
 
-/** @returns how long it took, and what settled last. @throws Error that lists what has not converged */
+/**
+ * Waits until the cluster has converged after the faults, and restarts any supervisor that exits meanwhile.
+ * @returns a text that says how long it took, and which problem was resolved last
+ * @throws Error listing the remaining problems if the cluster does not converge in time
+ */
 async function converge({ machines }: Fleet, workload: Workload): Promise<string> {
   const startMs = performance.now();
   for (let last = ''; ; await delay(1_000)) {
@@ -105,7 +116,10 @@ async function converge({ machines }: Fleet, workload: Workload): Promise<string
   }
 }
 
-/** Returns what `status` still reports after two minutes. Never rejects. */
+/**
+ * Polls `flotilla status` until it has no findings, and returns the findings that remain after two minutes. Never
+ * rejects.
+ */
 async function awaitHealthyStatus(fleet: Fleet): Promise<readonly string[]> {
   const endMs = performance.now() + timeoutMs;
   for (; ; await delay(3_000)) {

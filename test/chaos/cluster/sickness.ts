@@ -1,4 +1,7 @@
-/** Makes a machine sick while it stays up, and checks that `flotilla status` names the cause. */
+/**
+ * Injects a "sickness", which degrades a machine while it stays up, and checks that `flotilla status` reports the
+ * cause.
+ */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Finding, FindingCode } from '@flotilla/api';
 import { flushAndBreakNft } from '../../e2e/security/pod-links/attacks.ts';
@@ -11,22 +14,25 @@ export type Sickness = { readonly machine: string } & (
   | { readonly kind: 'port'; readonly port: 4789 | 6443 | 10250 }
 );
 
-/** The state of the workload at one moment of a sickness. */
+/** The state of the workload at one moment while a machine is degraded. */
 export interface Observation {
   readonly atMs: number;
   readonly isWorkloadFailing: boolean;
-  /** Present if `status` was run. */
+  /** The findings of `flotilla status`, if it was run at this moment. */
   readonly findings?: readonly Finding[] | undefined;
 }
 
-/** `status` must name the cause once the workload has been failing for this long, and at the end of a sickness in any case. */
+/**
+ * `flotilla status` must report the cause once the workload has been failing for this many milliseconds. It must always
+ * report the cause at the end of the fault.
+ */
 const graceMs = 30_000;
 const sicknessMs = 45_000;
 
 export async function beginSickness(sickness: Sickness, host: Host, hosts: Hosts): Promise<Heal> {
   switch (sickness.kind) {
     case 'slow': {
-      // A limit alone would not slow an idle machine down.
+      // Start a busy loop as well, because a CPU limit alone would not slow down an idle machine.
       const hog = host.start(['sh', '-c', 'while :; do :; done']);
       host.limitCpu(0.03);
       return async () => {
@@ -37,7 +43,7 @@ export async function beginSickness(sickness: Sickness, host: Host, hosts: Hosts
     case 'full':
       return await host.fillDisk();
     case 'flush': {
-      // Flushed rules would be back within a second if `nft` still worked.
+      // Break `nft` as well, because otherwise the flushed rules would be restored within a second.
       const heal = await flushAndBreakNft(host);
       return async () => void (await heal());
     }
@@ -48,7 +54,7 @@ export async function beginSickness(sickness: Sickness, host: Host, hosts: Hosts
 
 const portCodes = { 4789: 'pod-network-blocked', 6443: 'api-server-blocked', 10250: 'kubelet-unreachable' } as const;
 
-/** The code of the finding that names the sickness. */
+/** Returns the code of the finding that `flotilla status` must report for the given fault. */
 export function expectedCode(sickness: Sickness): FindingCode {
   if (sickness.kind === 'port') return portCodes[sickness.port];
   return ({ slow: 'node-starved', full: 'disk-full', flush: 'rules-missing' } as const)[sickness.kind];
@@ -60,7 +66,10 @@ export function hasFailedForLong(observations: readonly Observation[]): boolean 
   return first !== undefined && (observations.at(-1)?.atMs ?? 0) - first.atMs >= graceMs;
 }
 
-/** Returns a line for each observation at which `status` had to name the sickness, and did not. */
+/**
+ * Returns one line for each observation at which `flotilla status` should have reported the injected fault, but did
+ * not.
+ */
 export function unnamedCauses(sickness: Sickness, observations: readonly Observation[]): readonly string[] {
   const [code, subject] = [expectedCode(sickness), `node/${sickness.machine}`];
   return observations.flatMap(({ atMs, findings }, index) => {
@@ -71,7 +80,7 @@ export function unnamedCauses(sickness: Sickness, observations: readonly Observa
   });
 }
 
-/** Runs `flotilla status` on a host. Rejects if its exit code contradicts its findings. */
+/** Runs `flotilla status` on a host and returns its findings. Rejects if the exit code contradicts the findings. */
 export async function readFindings(host: Host): Promise<readonly Finding[]> {
   const { code, stdout, stderr } = await host.flotilla('status', '-o', 'json');
   if (stdout === '') throw new Error(`status on ${host.name} exited with ${code}: ${stderr}`);
@@ -80,7 +89,10 @@ export async function readFindings(host: Host): Promise<readonly Finding[]> {
   return findings;
 }
 
-/** Watches the workload for the duration of a sickness, and runs `status` on `observer` whenever it must name the cause. */
+/**
+ * Samples the workload every 2 s while a machine is degraded. Runs `flotilla status` on the `observer` host at each
+ * sample at which the cause must be reported.
+ */
 export async function observeSickness(observer: Host, isFailing: () => boolean): Promise<readonly Observation[]> {
   const startMs = performance.now();
   const observations: Observation[] = [];

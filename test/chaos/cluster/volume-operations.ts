@@ -1,4 +1,7 @@
-/** Moves, backs up or restores the database's volume while a fault hits. A command that fails is repeated, as its error advises. */
+/**
+ * Moves, backs up or restores the database's volume while a fault is injected. A command that fails is retried, as its
+ * error message advises.
+ */
 import { writeFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 import { assert } from '@flotilla/base';
@@ -38,7 +41,8 @@ export async function operateOnVolume(plan: VolumeOperation, fleet: Fleet, datab
   await source.host.replaceDisk();
   database.rollBackTo(keptCount);
   await operator.run(['node', 'remove', source.name, '--force', '--yes']);
-  // The new machine has the old name, and joins first: its empty disk must not pass for the lost volumes.
+  // The replacement machine has the old name, and joins before the volumes are restored. This checks that its empty
+  // disk is not mistaken for the lost volumes.
   await boot(source);
   await joinAll([source], operator);
   for (const [claim, node] of claims) {
@@ -48,19 +52,22 @@ export async function operateOnVolume(plan: VolumeOperation, fleet: Fleet, datab
   }
 }
 
-/** Returns the node of each claim, by the claim's name. */
+/** Returns the node that has each PersistentVolumeClaim's volume, keyed by the claim's name. */
 async function listClaims(server: ChaosMachine): Promise<ReadonlyMap<string, string>> {
   const listed = await server.run(['volume', 'list', `--namespace=${namespace}`, '--output=json']);
   const claims = JSON.parse(listed) as readonly { readonly name: string; readonly node: string }[];
   return new Map(claims.map(({ name, node }) => [name, node]));
 }
 
-/** The repository is a directory that all hosts share, as a network file system would be. */
+/**
+ * Schedules the cluster's backups. The backup repository is a directory that all hosts share, like a network file
+ * system.
+ */
 async function scheduleBackups({ hosts }: Fleet, server: ChaosMachine): Promise<void> {
   const password = `${hosts.directory}/repository-password`;
   writeFileSync(password, 'chaos\n', { mode: 0o600 });
   const repository = [`--repository=${hosts.directory}/repository`, `--password-file=${password}`];
-  // The interval resumes the backups, which a restore of the cluster has paused.
+  // Passing `--interval` resumes the scheduled backups, in case an earlier restore of the cluster has paused them.
   await server.run(['backup', 'schedule', ...repository, '--interval=24h']);
 }
 
@@ -70,7 +77,11 @@ interface Scene {
   readonly participants: Participants;
 }
 
-/** @param alreadyDone matches the error of a repeated command whose first run had done its work before the fault ended it */
+/**
+ * Runs a `flotilla` command, injects the planned fault while it runs, and retries the command if it fails.
+ * @param alreadyDone matches the error that a retry gives if the first run had already done its work before the fault
+ *   ended it
+ */
 async function runWithFault(scene: Scene, args: readonly string[], alreadyDone?: RegExp): Promise<void> {
   const { plan, participants } = scene;
   const command = participants.operator.start(...args);
@@ -102,7 +113,10 @@ async function injectFault({ plan, fleet, participants }: Scene, command: Daemon
   await heal();
 }
 
-/** A command may refuse while a machine is still starting, or while the claim is still held for a command that was killed. */
+/**
+ * Retries a `flotilla` command until it succeeds or the timeout expires. A command may be rejected while a machine is
+ * still starting, or while the claim is still locked for a command that was killed.
+ */
 async function repeatUntilDone(server: ChaosMachine, args: readonly string[], alreadyDone?: RegExp): Promise<void> {
   for (const startMs = performance.now(); ; await delay(3_000)) {
     try {

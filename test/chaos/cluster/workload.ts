@@ -1,6 +1,7 @@
 /**
- * Runs on the cluster throughout: the writers, the Deployment `web` behind a LoadBalancer under HTTP load, the StatefulSet
- * `db` with volumes, the StatefulSet `free`, whose pods have no volume that ties them to a machine, and the PostgreSQL `pg`.
+ * The workload that runs on the cluster throughout a chaos run: the API writers, the Deployment `web` behind a
+ * LoadBalancer under HTTP load, the StatefulSet `db` with volumes, the StatefulSet `free`, whose pods have no volume
+ * that ties them to a machine, and the PostgreSQL StatefulSet `pg`.
  */
 import { type Node, type Pod, isTerminating, nodes, pods } from '@flotilla/api';
 import { type Randomness, errorMessageOf, timeoutSignal } from '@flotilla/base';
@@ -19,7 +20,10 @@ import { type Writers, startWriters } from './writers.ts';
 const replicas = { web: machineNames.length, db: 3, free: 3, pg: 1 };
 const dbPods = Array.from({ length: replicas.db }, (_, ordinal) => `db-${ordinal}`);
 
-/** A converged cluster has acknowledged writes, and failed no request, for this long. */
+/**
+ * The cluster counts as converged only if it has acknowledged writes, and failed no request, for this many
+ * milliseconds.
+ */
 const calmMs = 2_000;
 
 export class Workload {
@@ -28,7 +32,7 @@ export class Workload {
   readonly database: Database;
   readonly #fleet: Fleet;
   readonly #duplicates = new Set<string>();
-  /** The lines that each pod of `db` has synced to its volume. */
+  /** The lines that every pod of the StatefulSet `db` has synced to its volume so far. */
   readonly #lines: string[] = [];
 
   static async start(t: Teardown, fleet: Fleet): Promise<Workload> {
@@ -58,7 +62,10 @@ export class Workload {
     });
   }
 
-  /** Deletes a pod of each kind with its grace period, through any server that can. It may well be that none can. */
+  /**
+   * Tries to gracefully delete one pod each of `db`, `free` and `web`, through every API server. Failures are ignored,
+   * because during an outage no server may be able to delete.
+   */
   async deletePods(random: Randomness): Promise<void> {
     const names = [pick(random, dbPods), `free-${Math.floor(random.next() * replicas.free)}`];
     const attempt = async (server: ChaosMachine): Promise<void> => {
@@ -80,12 +87,15 @@ export class Workload {
     return this.load.failures.some(({ atMs }) => atMs > sinceMs) || this.writers.stalledSince(sinceMs).length > 0;
   }
 
-  /** The pods that were seen to run twice. */
+  /** Returns one line for each pod that was seen running twice at the same time. */
   duplicates(): readonly string[] {
     return [...this.#duplicates];
   }
 
-  /** Compares each volume with what was written to it, and appends this line. */
+  /**
+   * Returns a violation for each volume of `db` whose content differs from what was written to it. Also appends `line`
+   * to each volume, for the next check.
+   */
   async lostData(line: string): Promise<readonly string[]> {
     const kubectl = kubectlOn(this.#fleet.machine('a').host);
     const expected = this.#lines.join('\n');
@@ -97,7 +107,10 @@ export class Workload {
     );
   }
 
-  /** Says what has not converged since the faults were healed. Empty: everything has. */
+  /**
+   * Returns the problems that remain since the faults were repaired at `healedMs`. An empty list means that the cluster
+   * has converged.
+   */
   async unsettled(healedMs: number): Promise<readonly string[]> {
     const calmSinceMs = performance.now() - calmMs;
     const problems = [
@@ -131,7 +144,7 @@ export class Workload {
       ),
     );
     for (const [app, count] of Object.entries(replicas)) {
-      // A Deployment's evicted pod stays as Failed, as in Kubernetes.
+      // Ignore evicted pods, because an evicted pod of a Deployment remains in phase Failed, as in Kubernetes.
       const own = all.items.filter((pod) => pod.metadata.labels?.['app'] === app && pod.status?.reason !== 'Evicted');
       const ready = await readyPods(api, app);
       if (own.length !== count || ready.length !== count)
@@ -150,7 +163,10 @@ export class Workload {
   }
 }
 
-/** A backup in a single file holds no images, so this is needed after a restore too. */
+/**
+ * Loads the workload's images into the cluster. This is also needed after a restore, because a single-file backup
+ * contains no images.
+ */
 export async function loadImage({ hosts }: Fleet, server: ChaosMachine): Promise<void> {
   await server.run(['image', 'load', await hosts.busyboxArchive()]);
   await server.run(['image', 'load', await writePostgresArchive(hosts.directory)]);
@@ -165,7 +181,8 @@ function statefulSet(name: 'db' | 'free'): object {
   const volumeMounts = name === 'db' ? [{ name: 'data', mountPath: '/data' }] : [];
   const containers = [{ name, image: busyboxImage, command: instanceCommand, env, volumeMounts }];
   const metadata = { labels: { app: name } };
-  // A grace period of 0 would be a forced deletion, which gives up "at most one".
+  // The grace period must not be 0, because that would be a forced deletion, which gives up the StatefulSet's guarantee
+  // of at most one running instance per pod.
   const template = { metadata, spec: { containers, terminationGracePeriodSeconds: 2 } };
   const set = {
     replicas: replicas[name],

@@ -1,4 +1,7 @@
-/** A writer and a candidate for leadership at each server's API. The test's network reaches a server on either side of a partition. */
+/**
+ * Runs one ConfigMap writer and one leader election candidate against each API server. The test process can reach the
+ * servers on both sides of a partition.
+ */
 import { readFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 import { configMaps } from '@flotilla/api';
@@ -18,13 +21,13 @@ import type { ChaosMachine, Fleet } from './fleet.ts';
 import { type Term, type Write, deposedWrites, lostWrites } from './history.ts';
 
 export interface Writers {
-  /** Each round has its own ConfigMaps, which keeps them small. */
+  /** Creates new ConfigMaps for a round and switches the writers to them, so that no ConfigMap grows large. */
   beginRound(seed: number): Promise<void>;
-  /** Forgets what was acknowledged after this time, as a restore does. */
+  /** Forgets the writes that were acknowledged after `atMs`, because a restore discards them. */
   rollBackTo(atMs: number): void;
-  /** Names the writers that have had no write acknowledged since this time. */
+  /** Returns the names of the writers that have had no write acknowledged since `atMs`. */
   stalledSince(atMs: number): readonly string[];
-  /** Checks all writes so far against each API server. */
+  /** Checks all acknowledged writes against each API server, and returns one line for each lost write. */
   lost(): Promise<readonly string[]>;
   deposed(): readonly string[];
   counts(): { readonly writes: number; readonly terms: number };
@@ -46,7 +49,8 @@ export async function startWriters(t: Teardown, fleet: Fleet): Promise<Writers> 
     for (; !signal.aborted; await delay(pauseMs)) {
       if (round === undefined) continue;
       const [configMap, key] = [`round-${round}-${writer}`, `k${count++}`];
-      // A write that fails promises nothing. A writer that keeps failing is reported as stalled.
+      // A failed write is not recorded, because it may or may not have been applied. A writer that keeps failing is
+      // reported as stalled.
       const [result] = await Promise.allSettled([patchData(api, configMap, { [key]: '' })]);
       if (result.status === 'rejected') continue;
       writes.push({ configMap, key, revision: result.value, atMs: performance.now() });
@@ -54,7 +58,10 @@ export async function startWriters(t: Teardown, fleet: Fleet): Promise<Writers> 
     }
   };
 
-  /** Ignores the end of its term, as a leader does that has not heard of it: only the fence stops it. */
+  /**
+   * Keeps writing as the leader even after the term has ended, like a leader that has not noticed that it was deposed.
+   * Only a rejection by the fence stops the loop.
+   */
   const writeAsLeader = async ({ client, fence, electedRevision }: LeaderTerm): Promise<void> => {
     const term = { fence: fence?.createRevision ?? 0, electedRevision, atMs: performance.now(), lastWrite: 0 };
     terms.push(term);
@@ -126,7 +133,7 @@ function emptyConfigMap(name: string): object {
   return { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name } };
 }
 
-/** @returns the revision of the write */
+/** Merges `data` into a ConfigMap, and returns the revision of the write. */
 async function patchData(api: ApiClient, name: string, data: Record<string, string>): Promise<number> {
   const patch = { type: 'application/merge-patch+json', body: { data } } as const;
   const { metadata } = await api
@@ -135,7 +142,7 @@ async function patchData(api: ApiClient, name: string, data: Record<string, stri
   return parseResourceVersion(metadata.resourceVersion);
 }
 
-/** Fenced elections need gRPC. */
+/** Creates the API client of an election candidate. It uses the gRPC transport, which fenced elections require. */
 async function candidateClient({ hosts }: Fleet, { host }: ChaosMachine, token: string): Promise<ApiClient> {
   const server = `https://127.0.0.1:${await hosts.forward({ host: host.address, port: 6443 })}`;
   const ca = readFileSync(host.path(`${stateDirectory}/pki/ca.crt`));

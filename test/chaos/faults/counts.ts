@@ -1,7 +1,7 @@
-/** How often each thing befell the members of a round. */
+/** Counts how often each fault and each administrative change occurred in a chaos round. */
 import { type FaultName, faultNames } from './faults.ts';
 
-/** Changes that operators make on purpose. */
+/** The changes that an administrator makes on purpose, as opposed to faults. */
 export const changeNames = ['grow', 'shrink', 'removeLeader', 'replace', 'compact', 'defragment'] as const;
 
 export type ChangeName = (typeof changeNames)[number];

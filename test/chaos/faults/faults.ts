@@ -1,4 +1,7 @@
-/** The faults of members. Each begins, lasts a while, and is undone. */
+/**
+ * The faults that can be injected into store members. Each fault is a function that starts the fault and returns a
+ * function that undoes it.
+ */
 import { cp, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { findContentEnd, cut, deletion, filesUnder, flip } from '../../corruption/damage.ts';
@@ -6,12 +9,12 @@ import type { CableFaults } from '../network/network.ts';
 import { pause } from '../pause.ts';
 import type { Stage } from '../testbed/testbed.ts';
 
-/** Undoes what began. */
+/** A function that undoes an injected fault. */
 export type Undo = () => Promise<void> | void;
 
 export interface FaultContext {
   readonly stage: Stage;
-  /** In [0, 1). */
+  /** Returns a random number in [0, 1). */
   readonly random: () => number;
 }
 
@@ -24,7 +27,7 @@ function someMember(context: FaultContext): number {
   return members[below(context, members.length)] ?? 0;
 }
 
-/** Different members, at least one and at most a minority by default. */
+/** Picks between one and `atMost` distinct members at random. By default, it picks at most a minority. */
 function someMembers(
   context: FaultContext,
   atMost = Math.max(1, Math.floor((context.stage.members.length - 1) / 2)),
@@ -42,7 +45,9 @@ async function kill(stage: Stage, members: readonly number[], signal: 'SIGTERM' 
   };
 }
 
-/** Holds or slows all bytes of the given ways. */
+/**
+ * Blocks or delays all traffic on the given one-way links between members. Returns a function that restores the links.
+ */
 function disturb(
   { stage, random }: FaultContext,
   ways: readonly (readonly [from: number, to: number])[],
@@ -54,7 +59,7 @@ function disturb(
   for (const link of links) Object.assign(link, change);
   network.update();
   return () => {
-    // Messages that were held back are lost, or arrive late.
+    // Choose at random whether the blocked messages are lost or arrive late.
     if (random() < 0.5) for (const [from, to] of named) network.breakConnections(from, to);
     for (const link of links) Object.assign(link, { held: false, delayMs: 0 });
     network.update();
@@ -83,7 +88,7 @@ export const faultsByName = {
   kill: (context) => kill(context.stage, someMembers(context), 'SIGKILL'),
   killMost: (context) => kill(context.stage, someMembers(context, context.stage.members.length), 'SIGKILL'),
   killAll: ({ stage }) => kill(stage, others(stage, []), 'SIGKILL'),
-  /** Killed, left behind, and killed again while it catches up. */
+  /** Kills a member, lets it fall behind, and then kills it three more times while it catches up. */
   async relapse(context) {
     const { stage, random } = context;
     const member = someMember(context);
@@ -177,16 +182,22 @@ export type FaultName = keyof typeof faultsByName;
 
 export const faultNames = Object.keys(faultsByName) as readonly FaultName[];
 
-/** Whether the fault is possible at present. */
+/**
+ * Returns true if the fault can be injected now: `fillDisk` needs a small disk, and cable faults need network
+ * namespaces.
+ */
 export function isPossible(name: FaultName, { smallDisk, network }: Stage): boolean {
   if (name === 'fillDisk') return smallDisk !== undefined;
   return (name !== 'unplug' && name !== 'loseSome') || network.cables !== undefined;
 }
 
-/** Faults that come alone: the reason why a member ends must be known. */
+/** The faults that are never combined with another fault, because the test must be sure why a member exits. */
 export const lonelyFaults: ReadonlySet<FaultName> = new Set(['fillDisk', 'damageFile']);
 
-/** A file is flipped, cut or gone while its member is stopped; if that is refused, everything is put back. */
+/**
+ * Stops a member, damages one of its files (flips a bit, truncates or deletes it), and starts the member again. If the
+ * member refuses to start, the undo function restores its data directory.
+ */
 async function damageFile(context: FaultContext): Promise<Undo> {
   const { stage, random } = context;
   const member = someMember(context);
@@ -205,7 +216,8 @@ async function damageFile(context: FaultContext): Promise<Undo> {
   return async () => {
     const words = await stage.served(member);
     if (words === undefined) return stage.pardon(member);
-    if (!words.includes(directory)) stage.endings.push(`a member with a damaged ${name} does not name it: ${words}`);
+    if (!words.includes(directory))
+      stage.endings.push(`a member with a damaged ${name} exited without naming its data directory: ${words}`);
     await rm(directory, { recursive: true });
     await cp(saved, directory, { recursive: true });
     await stage.start(member);

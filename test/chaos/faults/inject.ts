@@ -1,22 +1,25 @@
-/** Faults, one after the other or two at a time, all undone in the end. */
+/** Injects random faults for a given time, one after another or two at once, and undoes all of them at the end. */
 import type { Counts } from './counts.ts';
 import { type FaultName, type Undo, faultsByName, isPossible, lonelyFaults } from './faults.ts';
 import { pause } from '../pause.ts';
 import type { Stage } from '../testbed/testbed.ts';
 import type { Turns } from './mutex.ts';
 
-/** Between faults, at most. */
+/** Maximum pause between two faults, in milliseconds. */
 const calmMs = 600;
-/** A fault lasts, at most. */
+/** Maximum duration of a fault, in milliseconds. */
 const faultMs = 2500;
 
 export interface InjectionOptions {
-  /** In [0, 1) */
+  /** Returns a random number in [0, 1). */
   readonly random: () => number;
   readonly seconds: number;
   readonly wanted: readonly FaultName[];
   readonly counts: Counts;
-  /** A lonely fault takes one: nobody changes the members meanwhile. */
+  /**
+   * The lock that is shared with membership changes. A fault in `lonelyFaults` holds it, so that the membership does
+   * not change during that fault.
+   */
   readonly turns: Turns;
 }
 
@@ -44,7 +47,7 @@ export async function injectFaults(
       await undoAll();
       await turns.run(async () => {
         await stage.allServe();
-        // The stage may have changed since the fault was chosen.
+        // Check again, because the membership may have changed since the fault was chosen.
         if (!isPossible(name, stage)) return;
         await begin(name);
         await undoAll();
@@ -52,7 +55,7 @@ export async function injectFaults(
       });
     } else {
       await begin(name);
-      // Sometimes the next fault comes on top.
+      // Sometimes leave this fault active, so that the next fault overlaps with it.
       if (active.length <= 1 && random() >= 0.7) continue;
       await undoAll();
       if (random() < 0.5) await stage.allServe();

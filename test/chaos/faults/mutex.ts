@@ -1,4 +1,4 @@
-/** Runs tasks that must not overlap: one after the other, in the order of asking. */
+/** A mutex for async tasks: it runs the tasks one after another, in the order in which they were submitted. */
 export class Turns {
   #last: Promise<unknown> = Promise.resolve();
 

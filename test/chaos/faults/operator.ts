@@ -1,6 +1,7 @@
 /**
- * Changes the members while anything befalls them: new ones come as learners, are promoted, removed, replaced on an empty disk.
- * One change after the other, each asked for until it is done, as a persistent operator would.
+ * Changes the store's membership while faults are injected. New members join as learners and are promoted, and members
+ * are removed or replaced with an empty disk. Changes run one at a time, and each request is retried until it has taken
+ * effect, as a persistent administrator would do.
  */
 import { once } from 'node:events';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -12,17 +13,17 @@ import type { Stage } from '../testbed/testbed.ts';
 type Listed = etcdserverpb.Member.$Properties;
 
 const options = { timeoutMs: callTimeoutMs };
-/** Before it is looked at again. */
+/** Pause before a request is retried or the member list is checked again, in milliseconds. */
 const againMs = 50;
-/** Some newcomers are killed within so long after their start. */
+/** Some new members are killed while they join, at most this many milliseconds after their start. */
 const infancyMs = 1200;
 
 export interface OperatorOptions {
   readonly stage: Stage;
   readonly callers: Callers;
-  /** In [0, 1) */
+  /** Returns a random number in [0, 1). */
   readonly random: () => number;
-  /** Aborted when the round is broken off: then all that is asked for rejects. */
+  /** Aborted when the chaos round is stopped. All pending operations then reject. */
   readonly stopped: AbortSignal;
 }
 
@@ -33,17 +34,18 @@ export class Operator {
     this.#options = options;
   }
 
-  /** One more member: a learner, then a voter. */
+  /** Adds one member, first as a learner, and then promotes it to a voter. */
   async grow(): Promise<void> {
     await this.#bring(await this.#options.stage.addSeat());
   }
 
-  /** A member is removed, and must end because of it. */
+  /** Removes a member from the cluster, and waits until its process exits because of the removal. */
   async shrink(member = this.#someVoter()): Promise<void> {
     const { stage } = this.#options;
     stage.setStanding(member, 'leaving');
     await this.#remove(member);
-    // A member that was down at its removal learns of it when it comes back. If it is killed again, it must learn it again.
+    // A member that was down when it was removed learns of the removal after a restart. Restart it each time that a
+    // fault kills it first.
     while ((await this.#unlessStopped(stage.ended(member))) === undefined) await stage.start(member);
     stage.setStanding(member, 'gone');
   }
@@ -52,7 +54,10 @@ export class Operator {
     await this.shrink(await this.#leader());
   }
 
-  /** The disk of a member is lost: it is removed, and comes back to the same place as another one. */
+  /**
+   * Simulates the loss of a member's disk: removes the member, and adds a new member with the same address and an empty
+   * disk.
+   */
   async replace(): Promise<void> {
     const { stage } = this.#options;
     const member = this.#someVoter();
@@ -80,7 +85,7 @@ export class Operator {
     );
   }
 
-  /** From an empty disk to a vote. */
+  /** Adds a member with an empty disk as a learner, kills it up to twice while it joins, and promotes it to a voter. */
   async #bring(member: number): Promise<void> {
     const { stage, random } = this.#options;
     const url = stage.peerUrlOf(member);
@@ -111,7 +116,7 @@ export class Operator {
     stage.setStanding(member, 'voting');
   }
 
-  /** Asks until the members are as they should be. */
+  /** Repeats a request until the member list satisfies `isDone`. */
   async #until(isDone: (members: readonly Listed[]) => boolean, ask: () => Promise<void>): Promise<void> {
     while (!isDone(await this.#members())) {
       await ask();
@@ -165,7 +170,10 @@ function isAt({ peerURLs }: Listed, url: string): boolean {
   return peerURLs?.includes(url) === true;
 }
 
-/** As `etcdctl member add` prints it; the newcomer has no name among the others yet. */
+/**
+ * Returns the `--initial-cluster` value for a new member, as `etcdctl member add` prints it. The member list does not
+ * contain the new member's name yet, so it is taken from `own`.
+ */
 function initialCluster(members: readonly Listed[], own: { readonly name: string; readonly url: string }): string {
   return members
     .flatMap((member, i) =>

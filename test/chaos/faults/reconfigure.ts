@@ -1,28 +1,31 @@
-/** The members of a round change: two more than it began with, and back, with some replaced on the way. */
+/**
+ * Changes the store's membership throughout a chaos round: the cluster grows by two members and shrinks back, and some
+ * members are replaced along the way.
+ */
 import type { ChangeName, Counts } from './counts.ts';
 import type { Operator } from './operator.ts';
 import { pause } from '../pause.ts';
 import type { Stage } from '../testbed/testbed.ts';
 import type { Turns } from './mutex.ts';
 
-/** Between two changes, at most. */
+/** Maximum pause between two membership changes, in milliseconds. */
 const restMs = 2000;
-/** So many come, and go again. */
+/** The number of members that are added to the initial cluster before it shrinks again. */
 const more = 2;
 
 export interface ReconfigureOptions {
   readonly stage: Stage;
-  /** In [0, 1) */
+  /** Returns a random number in [0, 1). */
   readonly random: () => number;
   readonly isOver: () => boolean;
-  /** Members in the beginning. */
+  /** The number of members at the start of the round. */
   readonly size: number;
   readonly wanted: ReadonlySet<ChangeName>;
   readonly counts: Counts;
   readonly turns: Turns;
 }
 
-/** Resolves when it is over, and the change that was under way is done. */
+/** Makes random membership changes. Resolves when `isOver` returns true and the change in progress has finished. */
 export async function reconfigure(operator: Operator, options: ReconfigureOptions): Promise<void> {
   const { stage, random, isOver, size, wanted, counts, turns } = options;
   let grows = true;

@@ -1,8 +1,11 @@
 /**
- * Members in network namespaces of their own: one cable each to a bridge, on which clients are too, and TLS between members. For
- * a process that has a namespace to itself (`namespaces.ts`), so that nothing is changed outside of it. Namespaces have no names:
- * the kernel removes them, their cables and the bridge when their last process has ended, however it does. What holds a member's
- * namespace while the member is dead ends with this process.
+ * A network in which each member has its own network namespace, connected by a veth pair (its "cable") to a bridge. The
+ * clients are on the same bridge, and the members use TLS between each other.
+ *
+ * Use it only in a process that has its own network namespace (see `namespaces.ts`), so that the host's network is not
+ * changed. The namespaces are anonymous, so the kernel removes them, their veth pairs and the bridge when their last
+ * process exits, for whatever reason. A holder process keeps each namespace alive while its member is down, and exits
+ * with this process.
  */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
@@ -14,34 +17,40 @@ import { type CableFaults, type Link, Links, type Network, type Place } from './
 
 const bridge = 'flotilla0';
 const addressOf = (number: number): string => `10.77.0.${number}`;
-/** Addresses of the clients. */
+/** The last octet of the bridge's IP address, which the clients use. */
 const ownNumber = 1;
 const firstNumber = 10;
 const [clientPort, peerPort] = [2379, 2380];
-/** Nobody's: what is sent there arrives nowhere. */
+/** A MAC address that no interface has. Packets that are sent to it are lost. */
 const nowhere = '02:00:00:00:00:01';
-/** Without netem: for so long, so often, no packet passes. */
+/** Packet loss without netem: all packets are dropped for `outageMs` once in every `outagePeriodMs`. */
 const [outageMs, outagePeriodMs] = [60, 250];
 
 interface Cable {
   readonly address: string;
   readonly holder: ChildProcess;
-  /** Runs a program where the member lives. */
+  /** The command prefix that runs a program in the member's network namespace. */
   readonly launcher: readonly string[];
-  /** The present faults: the members that it does not reach, and the delay of packets. */
+  /**
+   * The addresses that this member currently cannot send to. Together with `delayMs`, these are the active faults of
+   * the cable.
+   */
   readonly held: Set<string>;
   delayMs: number;
 }
 
 export class NamespaceNetwork implements Network {
   readonly cables: CableFaults;
-  /** False: the kernel has no netem, so lines are slow because they are narrow, and lose packets in moments of silence. */
+  /**
+   * True if the kernel has netem. Without it, latency is simulated with a bandwidth limit, and packet loss with short,
+   * complete outages.
+   */
   readonly hasNetem: boolean;
   readonly #links = new Links();
   readonly #cables = new Map<string, Cable>();
   readonly #certificates = mkdtempSync(join(tmpdir(), 'flotilla-chaos-certs-'));
 
-  /** Lays the bridge. */
+  /** Creates the bridge, and detects whether the kernel has netem. */
   constructor() {
     command('ip', 'link', 'set', 'lo', 'up');
     command('ip', 'link', 'add', bridge, 'type', 'bridge');
@@ -107,7 +116,10 @@ export class NamespaceNetwork implements Network {
     }
   }
 
-  /** Nothing is lost: what was on its way is sent again, as on any network that was away for a moment. */
+  /**
+   * Does nothing in this network: TCP retransmits the packets that were in flight, as after any short outage, so no
+   * message is lost.
+   */
   breakConnections(): void {}
 
   async close(): Promise<void> {
@@ -120,7 +132,7 @@ export class NamespaceNetwork implements Network {
     if (spawnSync('ip', ['link', 'show', bridge]).status === 0) command('ip', 'link', 'del', bridge);
   }
 
-  /** One way: what it sends to an address goes astray, what comes from there arrives. */
+  /** Blocks or unblocks the packets from a member to one address. Packets in the opposite direction still arrive. */
   #reach({ held, launcher }: Cable, address: string, reaches: boolean): void {
     if (held.has(address) !== reaches) return;
     const neighbour = ['dev', 'eth0', 'nud', 'permanent'];
@@ -133,7 +145,7 @@ export class NamespaceNetwork implements Network {
     }
   }
 
-  /** All that it sends waits, also what it sends to clients. */
+  /** Delays all packets that a member sends, including those to clients. A delay of 0 removes the fault. */
   #slow(cable: Cable, delayMs: number): void {
     const { launcher } = cable;
     if (cable.delayMs > 0) command(...launcher, 'tc', 'qdisc', 'del', 'dev', 'eth0', 'root');
@@ -144,7 +156,10 @@ export class NamespaceNetwork implements Network {
     command(...launcher, 'tc', 'qdisc', 'add', 'dev', 'eth0', 'root', ...(this.hasNetem ? late : narrow));
   }
 
-  /** On the bridge's end: of what is sent to it. */
+  /**
+   * Drops, duplicates and reorders the packets that are sent to a member, with netem on the bridge's end of its veth
+   * pair. Returns a function that ends the fault.
+   */
   #loseByNetem(name: string): () => void {
     const disturbance = ['netem', 'loss', '20%', 'duplicate', '5%', 'delay', '5ms', 'reorder', '75%'];
     command('tc', 'qdisc', 'add', 'dev', name, 'root', ...disturbance);
@@ -152,7 +167,10 @@ export class NamespaceNetwork implements Network {
   }
 }
 
-/** Both ways. */
+/**
+ * Simulates packet loss in both directions by periodically detaching a member's veth from the bridge. Returns a
+ * function that ends the fault.
+ */
 function loseBySilence(name: string): () => void {
   const silence = (is: boolean): void =>
     command('ip', 'link', 'set', name, ...(is ? ['nomaster'] : ['master', bridge]));

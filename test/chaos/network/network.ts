@@ -1,52 +1,58 @@
-/** The network between members, as the stage uses it: proxies on loopback implement it, and so do namespaces. */
+/**
+ * The interface of the network between store members, which the testbed (`Stage`) uses. It has two implementations: TCP
+ * proxies on loopback, and network namespaces.
+ */
 import type { BrainOptionValues } from '@flotilla/brain';
 import type { ChannelOptions } from '@flotilla/wire';
 
 export type ChannelTarget = Pick<ChannelOptions, 'target' | 'tls'>;
 
-/** The state of the way from one member to another. */
+/** The state of the one-way link from one member to another. */
 export interface Link {
-  /** Nothing passes, and nobody is told. */
+  /** True if the link is blocked. No traffic passes, and neither end gets an error. */
   held: boolean;
   delayMs: number;
 }
 
-/** The place of one member. */
+/** The network location of one store member: its addresses, and how to start a process there. */
 export interface Place {
-  /** The flags that say so: URLs, and certificates if it has any. */
+  /** The member's command-line options for this location: its URLs, and its certificates if it uses TLS. */
   readonly options: Partial<BrainOptionValues>;
   /** The member's address for clients, and the CA that they trust. */
   readonly endpoint: ChannelTarget;
-  /** The command that runs a program there; none where it needs none. */
+  /** The command prefix that runs a program at this location. Empty if no prefix is needed. */
   readonly launcher: readonly string[];
-  /** To be called before a process is started there. */
+  /** Prepares the location. Call it before the member's process starts. */
   open(): Promise<void>;
-  /** To be called after it has ended. */
+  /** Closes the location. Call it after the member's process has exited. */
   shut(): Promise<void>;
 }
 
-/** Faults of a whole place, besides those of its links. */
+/** Faults that affect all traffic of one member, as opposed to the faults of a single link. */
 export interface CableFaults {
-  /** Nothing comes or goes, as when the cable is pulled. Undone by what it returns. */
+  /** Stops all traffic to and from a member, as if its cable were pulled. Returns a function that ends the fault. */
   unplug(name: string): () => void;
-  /** Again and again packets are lost for a moment. Undone by what it returns. */
+  /** Makes a member lose packets intermittently. Returns a function that ends the fault. */
   loseSome(name: string): () => void;
 }
 
 export interface Network {
-  /** Undefined where there are no cables. */
+  /** The cable faults of this network. Undefined if the network has no virtual cables, as on loopback. */
   readonly cables: CableFaults | undefined;
-  /** @param memberOf tells whose process a process is */
+  /**
+   * Allocates a network location for the member `name`.
+   * @param memberOf returns the name of the member whose process id satisfies `holds`
+   */
   settle(name: string, memberOf: (holds: (pid: number) => boolean) => string | undefined): Promise<Place>;
   link(from: string, to: string): Link;
-  /** To be called when links changed. */
+  /** Applies the current state of the links. Call it after changing a link. */
   update(): void;
-  /** Loses the messages that are on their way between two members. */
+  /** Drops the messages that are in flight between two members. */
   breakConnections(one: string, other: string): void;
   close(): Promise<void>;
 }
 
-/** Links by the names of both ends; all pass unless somebody changes them. */
+/** The state of all links, keyed by the names of both ends. A link passes all traffic until a fault changes it. */
 export class Links {
   readonly #links = new Map<string, Link>();
 

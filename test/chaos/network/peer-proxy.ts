@@ -1,7 +1,6 @@
 /**
- * The link between a member and its callers: a TCP proxy in front of its peer port that knows which member each
- * connection comes from (the system tells whose socket it is), and that can hold or slow what passes, for each of them and
- * each direction. Nothing needs root.
+ * A TCP proxy in front of a member's peer port, which can block or delay traffic separately for each calling member and
+ * each direction. It identifies the caller by looking up in /proc which process owns the socket. It does not need root.
  */
 import { once } from 'node:events';
 import { readFileSync, readdirSync, readlinkSync } from 'node:fs';
@@ -12,9 +11,14 @@ import { pause } from '../pause.ts';
 export interface PeerProxyOptions {
   readonly port: number;
   readonly targetPort: number;
-  /** The member whose process holds a socket, by its inode; undefined when it is gone already. */
+  /**
+   * Returns the name of the member whose process id satisfies the predicate, or undefined if that process has already
+   * exited.
+   */
   readonly callerOf: (pids: (pid: number) => boolean) => string | undefined;
-  /** Returns the link of a caller. `forth` leads from the caller to this member. */
+  /**
+   * Returns the link between a calling member and this member. `forth` is the direction from the caller to this member.
+   */
   readonly linkOf: (caller: string, direction: 'forth' | 'back') => Link;
 }
 
@@ -40,7 +44,7 @@ export class PeerProxy {
     await once(this.#server, 'listening');
   }
 
-  /** As for a process that is dead: connections break, and the port refuses. */
+  /** Behaves like the port of a dead process: breaks all connections, and refuses new ones. */
   async refuse(): Promise<void> {
     const server = this.#server;
     if (!server) return;
@@ -50,7 +54,7 @@ export class PeerProxy {
     await once(server, 'close');
   }
 
-  /** Breaks the connections of a caller, or all: what was held is lost. */
+  /** Breaks the connections of one caller, or of all callers. Data that was held back is lost. */
   breakAll(caller?: string): void {
     for (const pipe of this.#pipes) {
       if (caller !== undefined && pipe.caller !== caller) continue;
@@ -59,7 +63,7 @@ export class PeerProxy {
     }
   }
 
-  /** To be called when links changed. */
+  /** Pauses or resumes each connection to match the state of its link. Call it after changing a link. */
   update(): void {
     for (const { caller, client, upstream } of this.#pipes) {
       flow(client, this.#options.linkOf(caller, 'forth'));
@@ -72,7 +76,7 @@ export class PeerProxy {
     client.on('error', () => client.destroy());
     const inode = inodeOf(client.remotePort ?? 0, (client.address() as AddressInfo).port);
     const caller = inode === undefined ? undefined : callerOf((pid) => holdsSocket(pid, inode));
-    // Gone before it could be told who it was.
+    // The caller closed its socket or exited before it could be identified.
     if (caller === undefined) return void client.destroy();
     const upstream = connect({ host: '127.0.0.1', port: targetPort });
     const pipe: Pipe = { caller, client, upstream };
@@ -98,7 +102,10 @@ function flow(socket: Socket, { held }: Link): void {
   else socket.resume();
 }
 
-/** A slow link passes one piece after the other. */
+/**
+ * Forwards data from one socket to another. On a slow link, the chunks are delayed one after another, which preserves
+ * their order.
+ */
 function pass(from: Socket, to: Socket, link: () => Link): void {
   let last: Promise<void> | undefined;
   from.on('data', (bytes) => {
@@ -113,7 +120,7 @@ function pass(from: Socket, to: Socket, link: () => Link): void {
   });
 }
 
-/** The inode of the caller's end of a connection over loopback, as /proc/net/tcp lists it. */
+/** Returns the inode of the caller's socket of a loopback connection, from /proc/net/tcp. */
 function inodeOf(callerPort: number, ownPort: number): string | undefined {
   const hex = (port: number): string => port.toString(16).toUpperCase().padStart(4, '0');
   const wanted = `0100007F:${hex(callerPort)} 0100007F:${hex(ownPort)} `;

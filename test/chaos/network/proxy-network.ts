@@ -1,4 +1,7 @@
-/** Members on loopback, each behind a proxy that the others call it through. */
+/**
+ * A network in which all store members run on loopback. Each member is behind a TCP proxy, through which the other
+ * members connect to it.
+ */
 import { reservePorts } from '@flotilla/wire/test/support/reserve-ports';
 import { type Link, Links, type Network, type Place } from './network.ts';
 import { PeerProxy } from './peer-proxy.ts';

@@ -1,21 +1,29 @@
 /**
- * Loaded into a member before anything else (`NODE_OPTIONS=--import`), and into each of its threads: a wall clock that can be set
- * wrong, and a disk that can be made slow. What is wrong at the moment stands in the file that `CHAOS_FAULTS` names, as JSON. Slow
- * are the syncs of the log and the witness, whoever makes them, and the batches and compactions of LevelDB. What LevelDB
- * reads, and writes of its own accord behind its log, is as fast as the disk.
+ * Fault hooks that are preloaded into a store member (`NODE_OPTIONS=--import`) and into each of its threads. They can
+ * offset the wall clock and slow down the disk. The current faults are read from the JSON file that `CHAOS_FAULTS`
+ * names.
+ *
+ * A slow disk delays the syncs of the log and of the witness file, on any thread, and LevelDB's batches and compaction
+ * calls. LevelDB's reads and its own background writes are not delayed.
  */
 import fs from 'node:fs';
 import { createRequire, syncBuiltinESMExports } from 'node:module';
 import threads, { type WorkerOptions } from 'node:worker_threads';
 
 export interface ProcessFaults {
-  /** Added to the wall clock. */
+  /** Milliseconds that are added to the wall clock. */
   readonly wallOffsetMs: number;
-  /** Before each sync of the log, and each write of LevelDB: one does not wait for the other. */
+  /**
+   * The delay before each sync of the log and each LevelDB write, in milliseconds. Log syncs and LevelDB writes do not
+   * wait for each other.
+   */
   readonly diskDelayMs: number;
 }
 
-/** The native part of LevelDB that writes. All of a process share it, bundled or not. */
+/**
+ * The write functions of LevelDB's native binding. All code in a process shares this binding, whether it is bundled or
+ * not.
+ */
 interface LevelWrites {
   batch_do(...args: never[]): Promise<void>;
   db_compact_range(...args: never[]): Promise<void>;
@@ -29,7 +37,10 @@ function readFaults(file: string): ProcessFaults {
   return JSON.parse(fs.readFileSync(file, 'utf8')) as ProcessFaults;
 }
 
-/** @param delayMs of a sync that is made now */
+/**
+ * Patches `fs.fdatasync` and `fs.fdatasyncSync` so that they wait before syncing.
+ * @param delayMs returns the delay for a sync that starts now
+ */
 function slowSyncs(delayMs: () => number): void {
   const { fdatasync, fdatasyncSync } = fs;
   const pause = new Int32Array(new SharedArrayBuffer(4));
@@ -40,14 +51,14 @@ function slowSyncs(delayMs: () => number): void {
   fs.fdatasync = ((fd, done) => void setTimeout(() => fdatasync(fd, done), delayMs())) as typeof fdatasync;
 }
 
-/** Threads are given this module too, and where the faults stand. */
+/** A Worker that also preloads this module, and receives the path of the faults file. */
 class SlowWorker extends threads.Worker {
   constructor(entryPoint: string | URL, options?: WorkerOptions) {
     super(entryPoint, { ...options, execArgv: [`--import=${import.meta.url}`], env: { CHAOS_FAULTS: path } });
   }
 }
 
-/** Calls of one method, each made later, in their order. */
+/** Wraps a LevelDB method so that each call is delayed by `diskDelayMs`. The calls keep their order. */
 function slowed<Result>(method: (...args: never[]) => Promise<Result>): typeof method {
   return async (...args) => {
     const before = lastOfLevel;
@@ -64,7 +75,7 @@ let lastOfLevel = Promise.resolve();
 
 const path = process.env['CHAOS_FAULTS'];
 if (path !== undefined && !threads.isMainThread) {
-  // This thread has no event loop that would tell it.
+  // Read the faults file on every sync, because this thread does not run an event loop that could poll the file.
   slowSyncs(() => readFaults(path).diskDelayMs);
   syncBuiltinESMExports();
 } else if (path !== undefined) {
@@ -78,11 +89,12 @@ if (path !== undefined && !threads.isMainThread) {
   slowSyncs(() => faults.diskDelayMs);
   threads.Worker = SlowWorker;
   syncBuiltinESMExports();
-  // The store calls these two, and only so.
+  // The store writes to LevelDB only through these two functions of the binding, so patching them delays all its
+  // writes.
   const level = require('../../../packages/cli/dist/bundle/level-binding.cjs') as LevelWrites;
   level.batch_do = slowed(level.batch_do);
   level.db_compact_range = slowed(level.db_compact_range);
-  // The parent process has ended.
+  // Exit when the parent process has exited.
   process.once('disconnect', () => process.exit(1));
   process.channel?.unref();
 }

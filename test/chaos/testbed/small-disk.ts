@@ -1,4 +1,7 @@
-/** A small file system for one member's directory, where root allows: it can be filled to the last byte, and emptied again. */
+/**
+ * A small tmpfs for one store member's directory, which tests can fill to the last byte and empty again. Mounting it
+ * needs root.
+ */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { closeSync, existsSync, mkdirSync, openSync, rmSync, writeSync } from 'node:fs';
 import { type FileHandle, open } from 'node:fs/promises';
@@ -6,19 +9,22 @@ import { join } from 'node:path';
 
 export interface SmallDisk {
   fill(): Promise<void>;
-  /** In one go: nobody in this process comes between. */
+  /** Fills the disk synchronously, so that no other code in this process runs in between. */
   fillAtOnce(): void;
   empty(): void;
-  /** Everything on it is gone. */
+  /** Unmounts the disk, which discards all its files. */
   unmount(): void;
 }
 
-/** Room for a member's log and state, and little more. */
+/** The default size of the disk: enough for a member's log and state, and little more. */
 const usualMegabytes = 96;
 
-/** The value of tap's `skip` for a test that mounts a small disk. */
+/**
+ * Returns the value for tap's `skip` option of a test that mounts a small disk: a reason, or false if this process may
+ * mount.
+ */
 export function needsMount(): string | false {
-  // Root in a container may lack the capability too.
+  // Probe instead of checking the uid, because root in a container may also lack the capability to mount.
   return spawnSync('unshare', ['--mount', 'true']).status !== 0 && 'needs the right to mount';
 }
 
@@ -53,7 +59,7 @@ function fillAtOnce(path: string): void {
   }
 }
 
-/** Bytes of the writes, until the smallest finds no room. */
+/** Yields decreasing write sizes in bytes, from 1 MiB down to 1, so that the disk is filled to the last byte. */
 function* pieceSizes(): Generator<number> {
   for (let size = 1024 * 1024; size >= 1; size = Math.floor(size / 16)) yield size;
 }

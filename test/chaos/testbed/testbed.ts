@@ -1,6 +1,7 @@
 /**
- * The members that chaos befalls: processes of `flotilla brain` on directories of their own, on a network that can be disturbed.
- * Members come and go; a number stays one member's place for good. Whatever ends by itself without an excuse is remembered.
+ * The testbed of a chaos round (`Stage`): `flotilla brain` processes, each with its own data directory, on a network
+ * into which faults can be injected. Members are added and removed, but each member index keeps its address and
+ * directory for the whole round. Every unexpected exit of a member is recorded.
  */
 import { mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -12,21 +13,25 @@ import type { ProcessFaults } from './fault-hooks.ts';
 import type { ChannelTarget, Network, Place } from '../network/network.ts';
 import { type SmallDisk, mountSmallDisk, needsMount } from './small-disk.ts';
 
-/** Small enough that a member that was away needs a snapshot. Members come and go while others are dead: nobody is asked for health. */
+/**
+ * The flags of every member. The snapshot thresholds are so low that a member that was down needs a snapshot. The
+ * strict reconfiguration check is off, because the membership changes while other members are down.
+ */
 const memberOptions = { 'snapshot-count': 300, 'snapshot-catchup-entries': 100, 'strict-reconfig-check': false };
 const hooks = fileURLToPath(new URL('fault-hooks.js', import.meta.url));
 const noFaults: ProcessFaults = { wallOffsetMs: 0, diskDelayMs: 0 };
 
 /**
- * - joining: added, and may be refused until those it asks know of it
- * - learning: serves, but has no vote, and takes no calls of clients
- * - voting: a member as all others
- * - leaving: being removed; it must end, and say so
- * - gone: not a member; nothing starts it
+ * The membership state of a member, as the testbed tracks it:
+ * - joining: added to the cluster, but its join may be rejected until the members that it contacts know about it
+ * - learning: running as a learner, without a vote; clients do not call it
+ * - voting: a regular voting member
+ * - leaving: being removed; it must exit and log that it was removed
+ * - gone: not a member; it is never started
  */
 export type Standing = 'joining' | 'learning' | 'voting' | 'leaving' | 'gone';
 
-/** The termination message that a process must print when it exits on its own. */
+/** For each membership state in which a member may exit on its own, the message that it must log when it does. */
 const lastWordsOf: Partial<Readonly<Record<Standing, string>>> = {
   joining: "can't be joined",
   leaving: 'has been permanently removed from the cluster',
@@ -39,22 +44,27 @@ interface Seat {
   process: MemberProcess | undefined;
   runs: number;
   isExcused: boolean;
-  /** When it ended by itself. */
+  /** The member's last log lines, if it exited on its own. */
   lastWords: string | undefined;
 }
 
 export class Stage {
-  /** Why members ended that nobody had stopped. */
+  /** One line for each member that exited or failed to serve unexpectedly, with the reason. */
   readonly endings: string[] = [];
   readonly logs: string[] = [];
   readonly network: Network;
   readonly #directory = mkdtempSync(join(tmpdir(), 'flotilla-chaos-'));
   readonly #seats: Seat[] = [];
-  /** On the directory of the last of the first members, where root allows. */
+  /**
+   * The small disk that is mounted on the directory of the last initial member. Undefined without the right to mount.
+   */
   #smallDisk: { readonly disk: SmallDisk; readonly member: number } | undefined;
   #closing: Promise<void> | undefined;
 
-  /** It is closed with `t`, also while it is being opened. */
+  /**
+   * Creates a testbed with `size` voting members, without starting them. The teardown of `t` closes it, even if it is
+   * still being opened.
+   */
   static async open(t: Teardown, size: number, network: Network): Promise<Stage> {
     const stage = new Stage(network);
     t.teardown(() => stage.close());
@@ -70,12 +80,12 @@ export class Stage {
     this.network = network;
   }
 
-  /** Members that anything may befall. */
+  /** The members into which faults may be injected: the learners and voters. */
   get members(): readonly number[] {
     return this.#inStanding('learning', 'voting');
   }
 
-  /** Members that clients may call, those that are being removed too. */
+  /** The members that clients may call: the voters, including those that are being removed. */
   get callable(): readonly number[] {
     return this.#inStanding('voting', 'leaving');
   }
@@ -84,7 +94,10 @@ export class Stage {
     return this.#inStanding('voting');
   }
 
-  /** A disk that can be filled, and whose it is; undefined when that member is gone. */
+  /**
+   * The disk that can be filled, and the member that uses it. Undefined if there is no such disk or that member has
+   * been removed.
+   */
   get smallDisk(): { readonly disk: SmallDisk; readonly member: number } | undefined {
     return this.#smallDisk && this.members.includes(this.#smallDisk.member) ? this.#smallDisk : undefined;
   }
@@ -105,12 +118,18 @@ export class Stage {
     return this.#seat(i).place.options['initial-advertise-peer-urls']?.[0] ?? '';
   }
 
-  /** How often a member was started: what it says may only be compared within one run. */
+  /**
+   * Returns how many times a member has been started. A member's serializable reads may only be compared within one
+   * such run.
+   */
   runOf(i: number): number {
     return this.#seat(i).runs;
   }
 
-  /** A place for one more member, which nothing starts yet by default; returns its number. */
+  /**
+   * Allocates the address and directory for one more member, and returns its index. With the default state, `gone`, the
+   * member cannot be started yet.
+   */
   async addSeat(standing: Standing = 'gone'): Promise<number> {
     const name = `m${this.#seats.length + 1}`;
     const place = await this.network.settle(name, (holds) => this.#memberOf(holds));
@@ -124,7 +143,7 @@ export class Stage {
     return this.#seats.length - 1;
   }
 
-  /** Sets the flag with which a joining member starts: all members, by name and URL. */
+  /** Sets the `--initial-cluster` flag of a joining member, which lists the names and URLs of all members. */
   setInitialCluster(i: number, initialCluster: string): void {
     const seat = this.#seat(i);
     seat.plan = withOptions(seat.plan, {
@@ -137,7 +156,7 @@ export class Stage {
     this.#seat(i).standing = standing;
   }
 
-  /** Deletes the disk's content for good. */
+  /** Simulates the loss of a member's disk by deleting its data directory. */
   loseDisk(i: number): void {
     rmSync(this.dataDirOf(i), { recursive: true, force: true });
   }
@@ -163,12 +182,12 @@ export class Stage {
     void started.exited.then((code) => this.#ended(i, started, code));
   }
 
-  /** From now on a member may end by itself: its end is no failure. */
+  /** Allows the member to exit on its own once, without that being recorded as a failure. */
   excuse(i: number): void {
     this.#seat(i).isExcused = true;
   }
 
-  /** It did not. */
+  /** Reverts `excuse`: an exit of the member counts as a failure again. */
   pardon(i: number): void {
     this.#seat(i).isExcused = false;
   }
@@ -180,7 +199,7 @@ export class Stage {
     seat.process = undefined;
     seat.lastWords = undefined;
     const stopped = stopProcess(member, signal);
-    // A process that is frozen hears nothing.
+    // Send SIGCONT, because a process that was frozen with SIGSTOP does not handle SIGTERM.
     member.child.kill('SIGCONT');
     await stopped;
     this.logs.push(...member.log.map((line) => `${this.nameOf(i)} ${line}`));
@@ -191,7 +210,7 @@ export class Stage {
     this.#seat(i).process?.child.kill(signal);
   }
 
-  /** Resolves when a member serves, or with its termination message if it exited instead. */
+  /** Resolves with undefined once a member is serving, or with its last log lines if it exits instead. */
   async served(i: number): Promise<string | undefined> {
     const { process: member, lastWords } = this.#seat(i);
     if (!member) return lastWords ?? 'it does not run';
@@ -201,7 +220,10 @@ export class Stage {
     );
   }
 
-  /** Resolves when a member has exited; with its termination message if nobody stopped it. */
+  /**
+   * Resolves when a member has exited: with its last log lines if it exited on its own, and with undefined if the test
+   * stopped it.
+   */
   async ended(i: number): Promise<string | undefined> {
     await this.#seat(i).process?.exited;
     return this.#seat(i).lastWords;
@@ -216,7 +238,7 @@ export class Stage {
       this.members.map(async (i) => {
         const run = this.runOf(i);
         const words = await this.served(i);
-        // Unless it was removed or replaced meanwhile.
+        // A member that does not serve is a failure, unless it was removed or replaced in the meantime.
         const isStillThere = this.members.includes(i) && this.runOf(i) === run;
         return words === undefined || !isStillThere ? [] : [`${this.nameOf(i)} does not serve: ${words}`];
       }),
@@ -224,7 +246,7 @@ export class Stage {
     this.endings.push(...silent.flat());
   }
 
-  /** Ends all members, and nothing is left of them. From now on none can be started. Idempotent. */
+  /** Kills all members and deletes their directories. No member can be started afterwards. Idempotent. */
   close(): Promise<void> {
     return (this.#closing ??= this.#close());
   }
@@ -240,9 +262,12 @@ export class Stage {
     await this.network.close();
   }
 
-  /** Faults may still go on after a round was broken off. They must not start its members again. */
+  /**
+   * Throws if the testbed is closed. Faults may still be running after a round was stopped, and they must not restart
+   * its members.
+   */
   #refuseOnceClosed(): void {
-    if (this.#closing) throw new Error('the members are gone: the round is over');
+    if (this.#closing) throw new Error('cannot start or add a member: the round is over');
   }
 
   #seat(i: number): Seat {

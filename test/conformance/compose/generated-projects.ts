@@ -1,6 +1,7 @@
 /**
- * Random projects: each key in each of its spellings, spread over a file, its override, an extended file and an included project. The
- * spellings avoid the differences that docs/compose.md lists.
+ * Generates random Compose projects. Each service key appears in each of its syntaxes, spread over a compose file, its
+ * override file, an extended file and an included project. The values avoid the known differences that docs/compose.md
+ * lists.
  */
 import type { Randomness } from '@flotilla/base';
 import type { Case } from './written-projects.ts';
@@ -27,7 +28,7 @@ const rollout = {
   order: ['start-first', 'stop-first'],
 };
 
-/** Key → its spellings, or its own keys. */
+/** Maps each key of a compose file to a list of possible YAML values, or to its nested keys. */
 interface Choices {
   readonly [key: string]: readonly string[] | Choices;
 }
@@ -144,7 +145,7 @@ configs: {inline: {content: "$SET $$"}, file: {file: ~/file}}`;
 export function generateProject(randomness: Randomness): Case {
   const pick = <T>(items: readonly T[]): T => items[Math.floor(randomness.next() * items.length)] as T;
   const isList = (choice: Choices[string]): choice is readonly string[] => Array.isArray(choice);
-  // The parts of a project draw from the same few keys, so that these get merged.
+  // All files of a project use the same small subset of keys, so that their values often have to be merged.
   const keys = Object.fromEntries(Object.entries(serviceKeys).filter(() => randomness.next() < 0.25));
   function block(choices: Choices, indent: string): string {
     const lines = Object.entries(choices)

@@ -1,4 +1,7 @@
-/** The loader of compose files gives what `docker-compose config --format json` gives, and refuses what that refuses. */
+/**
+ * Tests that the compose file loader produces the same result as `docker-compose config --format json`, and rejects the
+ * same projects.
+ */
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -52,30 +55,38 @@ function loadWithBoth({ files, env: variables, cwd: below = '.', flags = {} }: C
 
 const skip = skipWithout('docker-compose');
 
-await t.test('written projects load as in Compose', { skip }, async (t) => {
+await t.test('loadProject gives the same config as Docker Compose for hand-written projects', { skip }, async (t) => {
   for (const [name, project] of Object.entries(accepted)) {
     const { theirs, ours } = loadWithBoth(project);
     t.strictSame(ours, theirs, name);
   }
 });
 
-await t.test('an error names the file, the line and the key', { skip }, async (t) => {
-  for (const [project, message] of refused) {
-    const { theirs, ours } = loadWithBoth(project);
-    t.ok(theirs.error, `Compose refuses ${message.source}`);
-    t.match(ours.error, message);
-  }
-});
+await t.test(
+  'loadProject rejects the projects that Docker Compose rejects, with an error that names the file, line and key',
+  { skip },
+  async (t) => {
+    for (const [project, message] of refused) {
+      const { theirs, ours } = loadWithBoth(project);
+      t.ok(theirs.error, `Compose refuses ${message.source}`);
+      t.match(ours.error, message);
+    }
+  },
+);
 
-await t.test('generated projects load as in Compose', { skip }, async (t) => {
-  const rounds = sized({ small: 30, full: 1000 });
-  let loaded = 0;
-  for (let round = 0; round < rounds; round++) {
-    const project = generateProject(seededRandomness(seed * rounds + round));
-    const { theirs, ours } = loadWithBoth(project);
-    if (theirs.config) loaded++;
-    const isSame = theirs.config ? t.strictSame(ours, theirs) : t.ok(ours.error, `both refuse it: ${theirs.error}`);
-    if (!isSame) return t.comment(JSON.stringify(project.files, undefined, 2));
-  }
-  t.ok(loaded > rounds / 2, `most are valid: ${loaded}`);
-});
+await t.test(
+  'loadProject gives the same config as Docker Compose for randomly generated projects',
+  { skip },
+  async (t) => {
+    const rounds = sized({ small: 30, full: 1000 });
+    let loaded = 0;
+    for (let round = 0; round < rounds; round++) {
+      const project = generateProject(seededRandomness(seed * rounds + round));
+      const { theirs, ours } = loadWithBoth(project);
+      if (theirs.config) loaded++;
+      const isSame = theirs.config ? t.strictSame(ours, theirs) : t.ok(ours.error, `both refuse it: ${theirs.error}`);
+      if (!isSame) return t.comment(JSON.stringify(project.files, undefined, 2));
+    }
+    t.ok(loaded > rounds / 2, `most are valid: ${loaded}`);
+  },
+);

@@ -1,10 +1,10 @@
-/** Projects written by hand, each for one feature of the loader. */
+/** Hand-written Compose projects, each of which exercises one feature of the loader. */
 
 export interface Case {
-  /** Path → text. */
+  /** The content of each file of the project, keyed by path. */
   readonly files: Readonly<Record<string, string>>;
   readonly env?: Readonly<Record<string, string>>;
-  /** Default: the project's directory. */
+  /** The working directory, relative to the project. Default: the project's directory. */
   readonly cwd?: string;
   readonly flags?: {
     readonly files?: readonly string[];
@@ -121,7 +121,9 @@ secrets: {key: {file: key}}`,
   'a named service brings its dependencies': { files: profileFiles, flags: { services: ['web'] } },
 };
 
-/** Each project that Compose refuses too, with our message. */
+/**
+ * Invalid projects that Docker Compose also rejects, each with a pattern for the error message of Flotilla's loader.
+ */
 export const refused: readonly (readonly [Case, RegExp])[] = [
   [one('services:\n  web:\n    image: i\n    enviroment: []'), /yaml:4: services.web.enviroment: .*mean environment\?/],
   [one('services:\n  web:\n    image: i\n    image: j'), /yaml:4: .*unique/],

@@ -1,4 +1,7 @@
-/** `etcdserverpb.Cluster`: who the members are, how that changes, and what a learner answers. */
+/**
+ * Conformance tests for `etcdserverpb.Cluster`: listing members, changing the membership, and which calls a learner
+ * serves.
+ */
 import t, { type Test } from 'tap';
 import { type etcdserverpb, fromUnsignedId, toId } from '@flotilla/wire';
 import { type Client, bytes, connect, number, openStream, text } from './support/client.ts';
@@ -44,11 +47,11 @@ async function startLearner(
   return { id, place, member, client: learner };
 }
 
-// These rules mostly wait, so all servers are tested at the same time.
+// These tests spend most of their time waiting, so all servers are tested in parallel.
 t.jobs = 3;
 
 conformance('Cluster', ({ rule }) => {
-  rule('the members are listed by id, each with name and URLs', async ({ t, server, client }) => {
+  rule('MemberList returns the members sorted by id, each with its name and URLs', async ({ t, server, client }) => {
     for (const linearizable of [true, false]) {
       const { header, members } = await client.cluster.MemberList({ linearizable });
       const list = listed(members);
@@ -66,7 +69,7 @@ conformance('Cluster', ({ rule }) => {
     }
   });
 
-  rule('peer URLs must be URLs with a port and no path', async ({ t, client }) => {
+  rule('MemberAdd rejects peer URLs that lack an HTTP scheme or a port, or that have a path', async ({ t, client }) => {
     const bad = [
       [],
       [''],
@@ -85,7 +88,7 @@ conformance('Cluster', ({ rule }) => {
     }
   });
 
-  rule('a peer URL belongs to one member', async ({ t, client }) => {
+  rule('MemberAdd rejects a peer URL that another member already uses', async ({ t, client }) => {
     const [first] = await listMembers(client);
     const peerURLs = [elsewhere, first?.peerUrls[0] ?? ''];
     t.equal(await whenHealthy(() => client.cluster.MemberAdd({ peerURLs })), '9 etcdserver: Peer URLs already exists');
@@ -96,66 +99,78 @@ conformance('Cluster', ({ rule }) => {
     );
   });
 
-  rule('who is no member is not found', async ({ t, client }) => {
-    const notFound = '5 etcdserver: member not found';
-    for (const id of [1n, 0n]) {
-      for (const peerURLs of [[elsewhere], [], ['x']]) {
-        t.equal(await whenHealthy(() => client.cluster.MemberUpdate({ ID: Number(id), peerURLs })), notFound);
+  rule(
+    'MemberUpdate, MemberPromote and MemberRemove fail with "member not found" for an unknown id',
+    async ({ t, client }) => {
+      const notFound = '5 etcdserver: member not found';
+      for (const id of [1n, 0n]) {
+        for (const peerURLs of [[elsewhere], [], ['x']]) {
+          t.equal(await whenHealthy(() => client.cluster.MemberUpdate({ ID: Number(id), peerURLs })), notFound);
+        }
+        t.equal(await whenHealthy(() => promote(client, id)), notFound);
+        t.equal(await whenHealthy(() => remove(client, id)), notFound);
       }
-      t.equal(await whenHealthy(() => promote(client, id)), notFound);
-      t.equal(await whenHealthy(() => remove(client, id)), notFound);
-    }
-  });
+    },
+  );
 
-  rule('a learner is added, and there is one at a time', async ({ t, server, client }) => {
-    const before = await listMembers(client);
-    const peerURLs = ['http://127.0.0.1:3', 'http://127.0.0.1:2'];
-    let answer: etcdserverpb.MemberAddResponse | undefined;
-    t.equal(
-      await whenHealthy(async () => (answer = await client.cluster.MemberAdd({ peerURLs, isLearner: true }))),
-      'answered',
-    );
-    const [added] = listed(answer?.member ? [answer.member] : []);
-    const expected = { id: added?.id ?? 0n, name: '', peerUrls: peerURLs.toSorted(), clientUrls: [], isLearner: true };
-    t.strictSame(added, expected);
-    t.ok(expected.id > 0n);
-    const byId = (a: Listed, b: Listed): number => (a.id < b.id ? -1 : 1);
-    t.strictSame(listed(answer?.members), [...before, expected].toSorted(byId));
-    t.strictSame(await listMembers(client), [...before, expected].toSorted(byId));
-    t.strictSame([number(answer?.header?.revision), number(answer?.header?.raft_term) > 0], [0, true]);
+  rule(
+    'a learner can be added, updated and removed, and MemberAdd rejects a second learner',
+    async ({ t, server, client }) => {
+      const before = await listMembers(client);
+      const peerURLs = ['http://127.0.0.1:3', 'http://127.0.0.1:2'];
+      let answer: etcdserverpb.MemberAddResponse | undefined;
+      t.equal(
+        await whenHealthy(async () => (answer = await client.cluster.MemberAdd({ peerURLs, isLearner: true }))),
+        'answered',
+      );
+      const [added] = listed(answer?.member ? [answer.member] : []);
+      const expected = {
+        id: added?.id ?? 0n,
+        name: '',
+        peerUrls: peerURLs.toSorted(),
+        clientUrls: [],
+        isLearner: true,
+      };
+      t.strictSame(added, expected);
+      t.ok(expected.id > 0n);
+      const byId = (a: Listed, b: Listed): number => (a.id < b.id ? -1 : 1);
+      t.strictSame(listed(answer?.members), [...before, expected].toSorted(byId));
+      t.strictSame(await listMembers(client), [...before, expected].toSorted(byId));
+      t.strictSame([number(answer?.header?.revision), number(answer?.header?.raft_term) > 0], [0, true]);
 
-    await awaitLastChange(client);
-    const second = client.cluster.MemberAdd({ peerURLs: [elsewhere], isLearner: true });
-    t.equal(await refusal(second), '9 etcdserver: too many learner members in cluster');
-    t.equal(
-      await refusal(promote(client, expected.id)),
-      '9 etcdserver: can only promote a learner member which is in sync with leader',
-    );
+      await awaitLastChange(client);
+      const second = client.cluster.MemberAdd({ peerURLs: [elsewhere], isLearner: true });
+      t.equal(await refusal(second), '9 etcdserver: too many learner members in cluster');
+      t.equal(
+        await refusal(promote(client, expected.id)),
+        '9 etcdserver: can only promote a learner member which is in sync with leader',
+      );
 
-    const moved = { ID: fromUnsignedId(expected.id), peerURLs: [elsewhere] };
-    await awaitLastChange(client);
-    const { members } = await client.cluster.MemberUpdate(moved);
-    // etcd 3.4 forgets then that it is a learner.
-    const isLearner = server.level >= '3.5';
-    t.strictSame(listed(members), [...before, { ...expected, peerUrls: [elsewhere], isLearner }].toSorted(byId));
-    const taken = before[0]?.peerUrls[0] ?? '';
-    await awaitLastChange(client);
-    t.equal(
-      await refusal(client.cluster.MemberUpdate({ ...moved, peerURLs: [taken] })),
-      '9 etcdserver: Peer URLs already exists',
-    );
+      const moved = { ID: fromUnsignedId(expected.id), peerURLs: [elsewhere] };
+      await awaitLastChange(client);
+      const { members } = await client.cluster.MemberUpdate(moved);
+      // etcd 3.4 loses a member's learner flag on MemberUpdate.
+      const isLearner = server.level >= '3.5';
+      t.strictSame(listed(members), [...before, { ...expected, peerUrls: [elsewhere], isLearner }].toSorted(byId));
+      const taken = before[0]?.peerUrls[0] ?? '';
+      await awaitLastChange(client);
+      t.equal(
+        await refusal(client.cluster.MemberUpdate({ ...moved, peerURLs: [taken] })),
+        '9 etcdserver: Peer URLs already exists',
+      );
 
-    await awaitLastChange(client);
-    t.strictSame(listed((await client.cluster.MemberRemove({ ID: moved.ID })).members), before);
-    t.equal(await whenHealthy(() => remove(client, expected.id)), '5 etcdserver: member not found');
-  });
+      await awaitLastChange(client);
+      t.strictSame(listed((await client.cluster.MemberRemove({ ID: moved.ID })).members), before);
+      t.equal(await whenHealthy(() => remove(client, expected.id)), '5 etcdserver: member not found');
+    },
+  );
 
-  rule('a voter is not promoted', async ({ t, client }) => {
+  rule('MemberPromote rejects a member that is already a voter', async ({ t, client }) => {
     const [first] = await listMembers(client);
     t.equal(await refusal(promote(client, first?.id ?? 0n)), '9 etcdserver: can only promote a learner member');
   });
 
-  rule('the only voter stays', async ({ t, server, client }) => {
+  rule('MemberRemove refuses to remove the only voter', async ({ t, server, client }) => {
     const [only] = await listMembers(client);
     if (server.targets.length > 1) return;
     const text = '2 etcdserver: re-configuration failed due to not enough started members';
@@ -163,7 +178,7 @@ conformance('Cluster', ({ rule }) => {
   });
 
   rule(
-    'a learner answers for itself alone, and is promoted once it has caught up',
+    'a learner serves only Status and serializable reads, and can be promoted once it has caught up',
     async ({ t, server, client, clients, key }) => {
       await client.kv.Put({ key: key('a'), value: bytes('1') });
       const learner = await startLearner(t, { server, client, key: key('a') });
@@ -243,25 +258,28 @@ conformance('Cluster', ({ rule }) => {
     },
   );
 
-  rule('a voter joins, and leaves on its own request', async ({ t, server, client, key }) => {
-    const place = await server.place('voter');
-    let added: etcdserverpb.MemberAddResponse | undefined;
-    const add = async (): Promise<unknown> => (added = await client.cluster.MemberAdd({ peerURLs: [place.peerUrl] }));
-    t.equal(await whenHealthy(add), 'answered');
-    const member = await server.join(place, initialClusterFor(place, listed(added?.members)));
-    const own = connect(place.target);
-    t.teardown(() => own.close());
-    await own.kv.Put({ key: key('a'), value: bytes('1') }, { waitForReady: true, timeoutMs: 60_000 });
-    t.strictSame(
-      (await client.kv.Range({ key: key('a') })).kvs.map(({ value }) => text(value)),
-      ['1'],
-    );
-    const id = BigInt.asUintN(64, toId(added?.member?.ID ?? 0));
-    const answer = await whenHealthy(() => remove(own, id));
-    // One of etcd may have stopped before it answers.
-    if (server.isOurs || answer !== '14 etcdserver: server stopped') t.equal(answer, 'answered');
-    t.equal(await member.ended, true);
-    await client.kv.Put({ key: key('a'), value: bytes('2') });
-    t.equal((await listMembers(client)).length, server.targets.length);
-  });
+  rule(
+    'a new voter can join the cluster, and stops after a MemberRemove request that it serves itself',
+    async ({ t, server, client, key }) => {
+      const place = await server.place('voter');
+      let added: etcdserverpb.MemberAddResponse | undefined;
+      const add = async (): Promise<unknown> => (added = await client.cluster.MemberAdd({ peerURLs: [place.peerUrl] }));
+      t.equal(await whenHealthy(add), 'answered');
+      const member = await server.join(place, initialClusterFor(place, listed(added?.members)));
+      const own = connect(place.target);
+      t.teardown(() => own.close());
+      await own.kv.Put({ key: key('a'), value: bytes('1') }, { waitForReady: true, timeoutMs: 60_000 });
+      t.strictSame(
+        (await client.kv.Range({ key: key('a') })).kvs.map(({ value }) => text(value)),
+        ['1'],
+      );
+      const id = BigInt.asUintN(64, toId(added?.member?.ID ?? 0));
+      const answer = await whenHealthy(() => remove(own, id));
+      // A real etcd member may stop before it sends the response.
+      if (server.isOurs || answer !== '14 etcdserver: server stopped') t.equal(answer, 'answered');
+      t.equal(await member.ended, true);
+      await client.kv.Put({ key: key('a'), value: bytes('2') });
+      t.equal((await listMembers(client)).length, server.targets.length);
+    },
+  );
 });

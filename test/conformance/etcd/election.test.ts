@@ -1,4 +1,4 @@
-/** `v3electionpb.Election`: campaigns, proclamations, observers, resignation. */
+/** Conformance tests for `v3electionpb.Election`: Campaign, Proclaim, Leader, Observe and Resign. */
 import { type v3electionpb, fromId, toId } from '@flotilla/wire';
 import { type Client, bytes, number, text } from './support/client.ts';
 import { type Setting, conformance, refusal, until } from './support/rules.ts';
@@ -21,41 +21,47 @@ const campaign = (
   client.election.Campaign({ name, lease: fromId(lease), value: bytes(value) }, signal ? { signal } : {});
 
 conformance('Election', ({ rule }) => {
-  rule('the leader key is the name, a slash and the lease in hexadecimal', async (setting) => {
-    const { t, client, key } = setting;
-    const lease = await leaseOf(setting);
-    const { leader, header } = await campaign(client, key('e'), { lease, value: 'me' });
-    t.equal(text(leader?.key), `${text(key('e'))}/${lease.toString(16)}`);
-    t.strictSame([text(leader?.name), toId(leader?.lease)], [text(key('e')), lease]);
-    const { kvs } = await client.kv.Range({ key: leader?.key ?? null });
-    t.strictSame([text(kvs[0]?.value), toId(kvs[0]?.lease)], ['me', lease]);
-    t.equal(number(leader?.rev), number(kvs[0]?.create_revision));
-    t.equal(number(header?.revision), number(leader?.rev));
-    t.ok(number(header?.raft_term) > 0);
-  });
+  rule(
+    'Campaign creates a leader key that consists of the election name, a slash and the lease id in hexadecimal',
+    async (setting) => {
+      const { t, client, key } = setting;
+      const lease = await leaseOf(setting);
+      const { leader, header } = await campaign(client, key('e'), { lease, value: 'me' });
+      t.equal(text(leader?.key), `${text(key('e'))}/${lease.toString(16)}`);
+      t.strictSame([text(leader?.name), toId(leader?.lease)], [text(key('e')), lease]);
+      const { kvs } = await client.kv.Range({ key: leader?.key ?? null });
+      t.strictSame([text(kvs[0]?.value), toId(kvs[0]?.lease)], ['me', lease]);
+      t.equal(number(leader?.rev), number(kvs[0]?.create_revision));
+      t.equal(number(header?.revision), number(leader?.rev));
+      t.ok(number(header?.raft_term) > 0);
+    },
+  );
 
-  rule('the others wait until all before them are gone', async (setting) => {
-    const { t, client, clients, key } = setting;
-    const first = await campaign(client, key('e'), { lease: await leaseOf(setting), value: '0' });
-    const elected: string[] = [];
-    const waiting: Promise<Campaigned>[] = [];
-    for (const value of ['1', '2', '3']) {
-      const other = clients[Number(value) % clients.length] ?? client;
-      const won = campaign(other, key('e'), { lease: await leaseOf(setting), value });
-      void won.then(() => elected.push(value));
-      waiting.push(won);
-      await until(async () => (await contenders(setting)) === Number(value) + 1);
-    }
-    t.strictSame(elected, []);
-    let leader = first.leader ?? null;
-    for (const [i, won] of waiting.entries()) {
-      await client.election.Resign({ leader });
-      leader = (await won).leader ?? null;
-      t.strictSame(elected, ['1', '2', '3'].slice(0, i + 1));
-    }
-  });
+  rule(
+    'Campaign blocks until all earlier candidates have resigned, so candidates are elected in order',
+    async (setting) => {
+      const { t, client, clients, key } = setting;
+      const first = await campaign(client, key('e'), { lease: await leaseOf(setting), value: '0' });
+      const elected: string[] = [];
+      const waiting: Promise<Campaigned>[] = [];
+      for (const value of ['1', '2', '3']) {
+        const other = clients[Number(value) % clients.length] ?? client;
+        const won = campaign(other, key('e'), { lease: await leaseOf(setting), value });
+        void won.then(() => elected.push(value));
+        waiting.push(won);
+        await until(async () => (await contenders(setting)) === Number(value) + 1);
+      }
+      t.strictSame(elected, []);
+      let leader = first.leader ?? null;
+      for (const [i, won] of waiting.entries()) {
+        await client.election.Resign({ leader });
+        leader = (await won).leader ?? null;
+        t.strictSame(elected, ['1', '2', '3'].slice(0, i + 1));
+      }
+    },
+  );
 
-  rule('campaigning again changes the value and keeps the key', async (setting) => {
+  rule('a second Campaign with the same lease updates the value and keeps the leader key', async (setting) => {
     const { t, client, key } = setting;
     const lease = await leaseOf(setting);
     const first = await campaign(client, key('e'), { lease, value: 'a' });
@@ -66,7 +72,7 @@ conformance('Election', ({ rule }) => {
     t.strictSame([text(kvs[0]?.value), number(kvs[0]?.version)], ['b', 2]);
   });
 
-  rule('a campaign that is cancelled leaves no key behind', async (setting) => {
+  rule('a canceled Campaign deletes its candidate key', async (setting) => {
     const { t, client, key } = setting;
     await campaign(client, key('e'), { lease: await leaseOf(setting), value: 'a' });
     const abort = new AbortController();
@@ -77,7 +83,7 @@ conformance('Election', ({ rule }) => {
     await until(async () => (await contenders(setting)) === 1);
   });
 
-  rule("the end of the leader's lease elects the next", async (setting) => {
+  rule("revoking the lease of an election's leader elects the next candidate", async (setting) => {
     const { t, client, key } = setting;
     const lease = await leaseOf(setting);
     await campaign(client, key('e'), { lease, value: 'a' });
@@ -88,18 +94,21 @@ conformance('Election', ({ rule }) => {
     t.equal(text((await client.election.Leader({ name: key('e') })).kv?.value), 'b');
   });
 
-  rule('Leader answers the oldest key, and says when there is none', async (setting) => {
-    const { t, client, clients, key } = setting;
-    t.equal(await refusal(client.election.Leader({ name: key('e') })), '2 election: no leader');
-    const { leader } = await campaign(client, key('e'), { lease: await leaseOf(setting), value: 'a' });
-    for (const { election } of clients) {
-      const { kv, header } = await election.Leader({ name: key('e') });
-      t.strictSame([text(kv?.key), text(kv?.value)], [text(leader?.key), 'a']);
-      t.ok(number(header?.revision) >= number(leader?.rev));
-    }
-  });
+  rule(
+    'Election.Leader returns the oldest candidate key, and fails with "no leader" when there is none',
+    async (setting) => {
+      const { t, client, clients, key } = setting;
+      t.equal(await refusal(client.election.Leader({ name: key('e') })), '2 election: no leader');
+      const { leader } = await campaign(client, key('e'), { lease: await leaseOf(setting), value: 'a' });
+      for (const { election } of clients) {
+        const { kv, header } = await election.Leader({ name: key('e') });
+        t.strictSame([text(kv?.key), text(kv?.value)], [text(leader?.key), 'a']);
+        t.ok(number(header?.revision) >= number(leader?.rev));
+      }
+    },
+  );
 
-  rule('the leader proclaims; who is none may not', async (setting) => {
+  rule('Proclaim updates the value for the current leader, and rejects a stale leader key', async (setting) => {
     const { t, client, key } = setting;
     const { leader = null } = await campaign(client, key('e'), { lease: await leaseOf(setting), value: 'a' });
     const { header } = await client.election.Proclaim({ leader, value: bytes('b') });
@@ -110,7 +119,7 @@ conformance('Election', ({ rule }) => {
     t.equal(text((await client.election.Leader({ name: key('e') })).kv?.value), 'b');
   });
 
-  rule('resigning deletes the key; a stale resignation does nothing', async (setting) => {
+  rule('Resign deletes the leader key, and does nothing for a stale leader key', async (setting) => {
     const { t, client, key } = setting;
     const { leader = null } = await campaign(client, key('e'), { lease: await leaseOf(setting), value: 'a' });
     const before = await client.election.Resign({ leader: { ...leader, rev: number(leader?.rev) + 1 } });
@@ -121,24 +130,27 @@ conformance('Election', ({ rule }) => {
     t.equal(await refusal(client.election.Resign({ leader })), 'answered');
   });
 
-  rule('a missing leader is refused', async ({ t, client }) => {
+  rule('Proclaim and Resign reject a request without the leader field', async ({ t, client }) => {
     const refused = '2 "leader" field must be provided';
     t.equal(await refusal(client.election.Proclaim({ value: bytes('a') })), refused);
     t.equal(await refusal(client.election.Resign({})), refused);
   });
 
-  rule('an unknown lease is refused with its text, under the status Unknown', async ({ t, client, key }) => {
-    const refused = '2 etcdserver: requested lease not found';
-    t.equal(await refusal(campaign(client, key('e'), { lease: 4711n, value: 'a' })), refused);
-  });
+  rule(
+    'Campaign rejects an unknown lease with "requested lease not found" and the gRPC status Unknown',
+    async ({ t, client, key }) => {
+      const refused = '2 etcdserver: requested lease not found';
+      t.equal(await refusal(campaign(client, key('e'), { lease: 4711n, value: 'a' })), refused);
+    },
+  );
 
-  rule('without a lease it makes one of sixty seconds', async ({ t, client, key }) => {
+  rule('Campaign without a lease grants a new lease with a TTL of 60 seconds', async ({ t, client, key }) => {
     const { leader } = await client.election.Campaign({ name: key('e'), value: bytes('a') });
     const { grantedTTL } = await client.lease.LeaseTimeToLive({ ID: leader?.lease ?? null });
     t.equal(number(grantedTTL), 60);
   });
 
-  rule('observers see the leader of now, what it proclaims, and who follows', async (setting) => {
+  rule('Observe streams the current leader, each value that it proclaims, and the next leader', async (setting) => {
     const { t, client, clients, key } = setting;
     const lease = await leaseOf(setting);
     const { leader = null } = await campaign(client, key('e'), { lease, value: 'a' });
@@ -169,7 +181,7 @@ conformance('Election', ({ rule }) => {
     await Promise.all(observing);
   });
 
-  rule('who observes before there is a leader sees the first one', async (setting) => {
+  rule('an Observe stream that is opened before there is a leader receives the first leader', async (setting) => {
     const { t, client, key } = setting;
     const abort = new AbortController();
     const responses = client.election.Observe({ name: key('e') }, { signal: abort.signal })[Symbol.asyncIterator]();

@@ -1,15 +1,19 @@
 /**
- * Names and numbers of the fields that clients know, against `proto/etcd`. Client and server of the other tests share our
- * codecs, so a wrong number of a field that the etcd at hand has not got would go unseen there.
+ * Checks the field names and numbers in `proto/etcd` against those that etcd clients use. In the other tests, client
+ * and server share Flotilla's codecs, so a wrong number would go unnoticed for any field that the installed etcd does
+ * not have.
  *
- * Source: etcd's `api/etcdserverpb/rpc.proto` and its neighbours, as of v3.7.1.
+ * Source: etcd's `api/etcdserverpb/rpc.proto` and the related proto files, as of v3.7.1.
  */
 import { readFileSync, readdirSync } from 'node:fs';
 import t from 'tap';
 
 const protoRoot = new URL('../../../proto/etcd/', import.meta.url);
 
-/** Message → its fields as `name=number`, those of oneofs among them. Enums → their values. */
+/**
+ * Parses a proto file. Maps each message to its fields as `name=number`, including those in oneofs, and each enum to
+ * its values.
+ */
 function declarations(proto: string): ReadonlyMap<string, readonly string[]> {
   const found = new Map<string, string[]>();
   const open: string[] = [];
@@ -140,7 +144,7 @@ const expected: Readonly<Record<string, string>> = {
   ResignRequest: 'leader=1',
 };
 
-t.test('messages and enums have the names and numbers that clients know', (t) => {
+t.test('the messages and enums in proto/etcd have the same field names and numbers as in etcd', (t) => {
   for (const [name, fields] of Object.entries(expected)) t.equal(all.get(name)?.join(' '), fields, name);
   t.end();
 });

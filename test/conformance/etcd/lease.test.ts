@@ -1,4 +1,4 @@
-/** `Lease`: grants, keep-alives, times left, revocation, expiry. */
+/** Conformance tests for etcd's `Lease` service: grants, keep-alives, remaining TTLs, revocation and expiry. */
 import t from 'tap';
 import { type etcdserverpb, fromId, toId } from '@flotilla/wire';
 import { type Client, type Stream, bytes, number, openStream, text } from './support/client.ts';
@@ -14,11 +14,11 @@ function openKeepAlive({ t }: Pick<Setting, 't'>, client: Client): KeepAlive {
   return stream;
 }
 
-// These rules mostly wait, so all servers are tested at the same time.
+// These tests spend most of their time waiting, so all servers are tested in parallel.
 t.jobs = 3;
 
 conformance('Lease', ({ rule }) => {
-  rule('the server draws a positive id where the client gives none', async ({ t, client }) => {
+  rule('LeaseGrant generates a unique positive id if the client provides none', async ({ t, client }) => {
     const ids: bigint[] = [];
     for (let i = 0; i < 5; i++) {
       const { ID, TTL, error } = await client.lease.LeaseGrant({ TTL: 600 });
@@ -30,7 +30,7 @@ conformance('Lease', ({ rule }) => {
     for (const id of ids) await client.lease.LeaseRevoke({ ID: fromId(id) });
   });
 
-  rule('a grant makes no revision; its header tells the current one', async ({ t, client, key }) => {
+  rule('LeaseGrant creates no revision, and returns the current revision in its header', async ({ t, client, key }) => {
     const { header } = await client.kv.Put({ key: key('a') });
     const granted = await client.lease.LeaseGrant({ TTL: 600 });
     t.equal(number(granted.header?.revision), number(header?.revision));
@@ -39,19 +39,22 @@ conformance('Lease', ({ rule }) => {
     t.equal(number(revoked.header?.revision), number(header?.revision), 'nor does revoking it without keys');
   });
 
-  rule('an id of the client is used, of all 64 bits but 0; one in use is refused', async ({ t, client }) => {
-    for (const id of [1n, 0x7fff_ffff_ffff_ffffn, 123_456_789n, 0x1234_5678_9abc_def0n, -1n, -(2n ** 63n)]) {
-      const { ID } = await client.lease.LeaseGrant({ TTL: 600, ID: fromId(id) });
-      t.equal(toId(ID), id);
-      t.equal(
-        await refusal(client.lease.LeaseGrant({ TTL: 600, ID: fromId(id) })),
-        '9 etcdserver: lease already exists',
-      );
-      await client.lease.LeaseRevoke({ ID: fromId(id) });
-    }
-  });
+  rule(
+    'LeaseGrant accepts any non-zero 64-bit id from the client, and rejects an id that is in use',
+    async ({ t, client }) => {
+      for (const id of [1n, 0x7fff_ffff_ffff_ffffn, 123_456_789n, 0x1234_5678_9abc_def0n, -1n, -(2n ** 63n)]) {
+        const { ID } = await client.lease.LeaseGrant({ TTL: 600, ID: fromId(id) });
+        t.equal(toId(ID), id);
+        t.equal(
+          await refusal(client.lease.LeaseGrant({ TTL: 600, ID: fromId(id) })),
+          '9 etcdserver: lease already exists',
+        );
+        await client.lease.LeaseRevoke({ ID: fromId(id) });
+      }
+    },
+  );
 
-  rule('a TTL below the minimum is raised, and the answer tells it', async ({ t, client }) => {
+  rule('LeaseGrant raises a TTL below the minimum, and returns the TTL that it granted', async ({ t, client }) => {
     for (const asked of [1, 0, -5, 2]) {
       const askedMs = performance.now();
       const { ID, TTL } = await client.lease.LeaseGrant({ TTL: asked });
@@ -60,7 +63,7 @@ conformance('Lease', ({ rule }) => {
     }
   });
 
-  rule('a TTL above the maximum is refused', async ({ t, client }) => {
+  rule('LeaseGrant rejects a TTL above the maximum', async ({ t, client }) => {
     const refused = '11 etcdserver: too large lease TTL';
     t.equal(await refusal(client.lease.LeaseGrant({ TTL: 9_000_000_001 })), refused);
     const { ID, TTL } = await client.lease.LeaseGrant({ TTL: 9_000_000_000 });
@@ -68,31 +71,34 @@ conformance('Lease', ({ rule }) => {
     await client.lease.LeaseRevoke({ ID });
   });
 
-  rule('headers of what changes no key tell the current revision', async (setting) => {
-    const { t, clients, key } = setting;
-    for (const { lease, kv, maintenance } of clients) {
-      const { ID } = await lease.LeaseGrant({ TTL: 600 });
-      const { header: put } = await kv.Put({ key: key('a') });
-      const keepAlive = openStream(lease.LeaseKeepAlive);
-      keepAlive.ask({ ID });
-      const answers = [
-        await keepAlive.next(),
-        await lease.LeaseTimeToLive({ ID }),
-        await lease.LeaseLeases({}),
-        await maintenance.Status({}),
-        await maintenance.Hash({}),
-        await maintenance.HashKV({}),
-        await lease.LeaseRevoke({ ID }),
-      ];
-      keepAlive.close();
-      for (const { header } of answers) {
-        t.equal(number(header?.revision), number(put?.revision));
-        t.strictSame([header?.member_id, header?.cluster_id], [put?.member_id, put?.cluster_id]);
+  rule(
+    'Lease and Maintenance calls that change no key return the current revision in their headers',
+    async (setting) => {
+      const { t, clients, key } = setting;
+      for (const { lease, kv, maintenance } of clients) {
+        const { ID } = await lease.LeaseGrant({ TTL: 600 });
+        const { header: put } = await kv.Put({ key: key('a') });
+        const keepAlive = openStream(lease.LeaseKeepAlive);
+        keepAlive.ask({ ID });
+        const answers = [
+          await keepAlive.next(),
+          await lease.LeaseTimeToLive({ ID }),
+          await lease.LeaseLeases({}),
+          await maintenance.Status({}),
+          await maintenance.Hash({}),
+          await maintenance.HashKV({}),
+          await lease.LeaseRevoke({ ID }),
+        ];
+        keepAlive.close();
+        for (const { header } of answers) {
+          t.equal(number(header?.revision), number(put?.revision));
+          t.strictSame([header?.member_id, header?.cluster_id], [put?.member_id, put?.cluster_id]);
+        }
       }
-    }
-  });
+    },
+  );
 
-  rule('a keep-alive answers the whole TTL, and 0 for an unknown lease', async (setting) => {
+  rule('LeaseKeepAlive returns the full TTL, and a TTL of 0 for an unknown lease', async (setting) => {
     const { t, clients } = setting;
     const { ID } = (await clients[0]?.lease.LeaseGrant({ TTL: 600 })) ?? {};
     for (const client of clients) {
@@ -111,7 +117,7 @@ conformance('Lease', ({ rule }) => {
     await clients[0]?.lease.LeaseRevoke({ ID: ID ?? null });
   });
 
-  rule('the end of the requests ends the stream', async ({ t, client }) => {
+  rule('the server ends a LeaseKeepAlive stream when the client ends its request stream', async ({ t, client }) => {
     const { ID } = await client.lease.LeaseGrant({ TTL: 600 });
     async function* once(): AsyncGenerator<{ ID: typeof ID }, void> {
       yield await Promise.resolve({ ID });
@@ -122,21 +128,24 @@ conformance('Lease', ({ rule }) => {
     await client.lease.LeaseRevoke({ ID });
   });
 
-  rule('the time to live counts down, and lists keys when asked', async ({ t, clients, client, key }) => {
-    const { ID } = await client.lease.LeaseGrant({ TTL: 600 });
-    for (const name of ['b', 'a']) await client.kv.Put({ key: key(name), lease: ID });
-    for (const { lease } of clients) {
-      const plain = await lease.LeaseTimeToLive({ ID });
-      t.strictSame([number(plain.grantedTTL), plain.keys.length], [600, 0]);
-      t.ok(number(plain.TTL) <= 600 && number(plain.TTL) > 500);
-      t.ok(number(plain.header?.revision) > 0);
-      const { keys } = await lease.LeaseTimeToLive({ ID, keys: true });
-      t.strictSame(keys.map((name) => text(name).slice(5)).sort(), ['a', 'b']);
-    }
-    await client.lease.LeaseRevoke({ ID });
-  });
+  rule(
+    'LeaseTimeToLive returns the remaining TTL, and lists the attached keys on request',
+    async ({ t, clients, client, key }) => {
+      const { ID } = await client.lease.LeaseGrant({ TTL: 600 });
+      for (const name of ['b', 'a']) await client.kv.Put({ key: key(name), lease: ID });
+      for (const { lease } of clients) {
+        const plain = await lease.LeaseTimeToLive({ ID });
+        t.strictSame([number(plain.grantedTTL), plain.keys.length], [600, 0]);
+        t.ok(number(plain.TTL) <= 600 && number(plain.TTL) > 500);
+        t.ok(number(plain.header?.revision) > 0);
+        const { keys } = await lease.LeaseTimeToLive({ ID, keys: true });
+        t.strictSame(keys.map((name) => text(name).slice(5)).sort(), ['a', 'b']);
+      }
+      await client.lease.LeaseRevoke({ ID });
+    },
+  );
 
-  rule('of an unknown lease it is -1, without an error', async ({ t, clients }) => {
+  rule('LeaseTimeToLive returns a TTL of -1 and no error for an unknown lease', async ({ t, clients }) => {
     for (const { lease } of clients) {
       const answer = await lease.LeaseTimeToLive({ ID: fromId(4711n), keys: true });
       t.strictSame([number(answer.TTL), number(answer.grantedTTL), answer.keys.length], [-1, 0, 0]);
@@ -144,7 +153,7 @@ conformance('Lease', ({ rule }) => {
     }
   });
 
-  rule('revoking deletes the attached keys in one revision', async ({ t, client, key, end }) => {
+  rule('LeaseRevoke deletes all attached keys in one revision', async ({ t, client, key, end }) => {
     const { ID } = await client.lease.LeaseGrant({ TTL: 600 });
     await client.kv.Put({ key: key('a'), lease: ID });
     const { header } = await client.kv.Put({ key: key('b'), lease: ID });
@@ -158,12 +167,12 @@ conformance('Lease', ({ rule }) => {
     );
   });
 
-  rule('revoking an unknown lease is refused', async ({ t, client }) => {
+  rule('LeaseRevoke rejects an unknown lease', async ({ t, client }) => {
     t.equal(await refusal(client.lease.LeaseRevoke({ ID: fromId(4711n) })), noLease);
     t.equal(await refusal(client.lease.LeaseRevoke({})), noLease);
   });
 
-  rule('leases are listed by the time of their end', async ({ t, clients, client }) => {
+  rule('LeaseLeases lists the leases in order of their expiry time', async ({ t, clients, client }) => {
     for (const [id, TTL] of [
       [11n, 900],
       [12n, 700],
@@ -180,7 +189,7 @@ conformance('Lease', ({ rule }) => {
     for (const id of [11n, 12n, 13n]) await client.lease.LeaseRevoke({ ID: fromId(id) });
   });
 
-  rule('an expired lease takes its keys along, and is unknown then', async (setting) => {
+  rule('an expired lease has its keys deleted, and is unknown to later calls', async (setting) => {
     const { t, client, key, end } = setting;
     const askedMs = performance.now();
     const { ID } = await client.lease.LeaseGrant({ TTL: 1 });
@@ -195,10 +204,13 @@ conformance('Lease', ({ rule }) => {
     t.equal(await refusal(client.kv.Put({ key: key('a'), lease: ID })), noLease);
   });
 
-  rule('keep-alives hold a lease beyond its TTL', async (setting) => {
+  rule("keep-alives keep a lease and its key alive beyond the lease's TTL", async (setting) => {
     const { t, client, key } = setting;
     const stream = openKeepAlive(setting, client);
-    /** False when it ended because this machine let a TTL go by between two of them. */
+    /**
+     * Runs one attempt of the test. Returns false, so that the test is retried, if this machine was so slow that a
+     * whole TTL passed between two keep-alives.
+     */
     const holds = async (): Promise<boolean> => {
       let confirmedMs = performance.now();
       const isLate = (): boolean => performance.now() - confirmedMs >= 2000;
@@ -224,13 +236,16 @@ conformance('Lease', ({ rule }) => {
     await until(holds);
   });
 
-  rule('a key that moved to another lease survives the first', async ({ t, client, key }) => {
-    const [one, two] = [await client.lease.LeaseGrant({ TTL: 600 }), await client.lease.LeaseGrant({ TTL: 600 })];
-    await client.kv.Put({ key: key('a'), lease: one.ID });
-    await client.kv.Put({ key: key('a'), lease: two.ID });
-    await client.lease.LeaseRevoke({ ID: one.ID });
-    t.equal(number((await client.kv.Range({ key: key('a') })).count), 1);
-    await client.lease.LeaseRevoke({ ID: two.ID });
-    t.equal(number((await client.kv.Range({ key: key('a') })).count), 0);
-  });
+  rule(
+    'a key that was moved to another lease survives the revocation of its first lease',
+    async ({ t, client, key }) => {
+      const [one, two] = [await client.lease.LeaseGrant({ TTL: 600 }), await client.lease.LeaseGrant({ TTL: 600 })];
+      await client.kv.Put({ key: key('a'), lease: one.ID });
+      await client.kv.Put({ key: key('a'), lease: two.ID });
+      await client.lease.LeaseRevoke({ ID: one.ID });
+      t.equal(number((await client.kv.Range({ key: key('a') })).count), 1);
+      await client.lease.LeaseRevoke({ ID: two.ID });
+      t.equal(number((await client.kv.Range({ key: key('a') })).count), 0);
+    },
+  );
 });

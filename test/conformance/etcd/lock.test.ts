@@ -1,4 +1,4 @@
-/** `v3lockpb.Lock`: order of waiters, keys, lost leases, cancelled waits. */
+/** Conformance tests for `v3lockpb.Lock`: the order of waiters, lock keys, lost leases and canceled waits. */
 import { type v3lockpb, fromId, toId } from '@flotilla/wire';
 import { type Client, bytes, number, text } from './support/client.ts';
 import { type Setting, conformance, refusal, until } from './support/rules.ts';
@@ -9,7 +9,7 @@ async function leaseOf({ client }: Setting, TTL = 600): Promise<bigint> {
   return toId((await client.lease.LeaseGrant({ TTL })).ID);
 }
 
-/** How many contend for the lock. */
+/** Returns the number of clients that hold the lock or wait for it. */
 async function contenders({ client, key, end }: Setting): Promise<number> {
   return number((await client.kv.Range({ key: key(), range_end: end, count_only: true })).count);
 }
@@ -18,18 +18,21 @@ const lock = (client: Client, name: Uint8Array, lease: bigint, signal?: AbortSig
   client.lock.Lock({ name, lease: fromId(lease) }, signal ? { signal } : {});
 
 conformance('Lock', ({ rule }) => {
-  rule('the key is the name, a slash and the lease in hexadecimal', async (setting) => {
-    const { t, client, key } = setting;
-    const lease = await leaseOf(setting);
-    const held = await lock(client, key('l'), lease);
-    t.equal(text(held.key), `${text(key('l'))}/${lease.toString(16)}`);
-    const { kvs, header } = await client.kv.Range({ key: held.key });
-    t.strictSame([text(kvs[0]?.value), toId(kvs[0]?.lease)], ['', lease]);
-    t.equal(number(held.header?.revision), number(header?.revision));
-    t.ok(number(held.header?.raft_term) > 0);
-  });
+  rule(
+    'Lock creates a key that consists of the lock name, a slash and the lease id in hexadecimal',
+    async (setting) => {
+      const { t, client, key } = setting;
+      const lease = await leaseOf(setting);
+      const held = await lock(client, key('l'), lease);
+      t.equal(text(held.key), `${text(key('l'))}/${lease.toString(16)}`);
+      const { kvs, header } = await client.kv.Range({ key: held.key });
+      t.strictSame([text(kvs[0]?.value), toId(kvs[0]?.lease)], ['', lease]);
+      t.equal(number(held.header?.revision), number(header?.revision));
+      t.ok(number(held.header?.raft_term) > 0);
+    },
+  );
 
-  rule('who holds it may lock again, and holds the same key', async (setting) => {
+  rule('a second Lock call by the holder succeeds and returns the same key', async (setting) => {
     const { t, client, key } = setting;
     const lease = await leaseOf(setting);
     const first = await lock(client, key('l'), lease);
@@ -38,7 +41,7 @@ conformance('Lock', ({ rule }) => {
     t.equal(number((await client.kv.Range({ key: first.key })).kvs[0]?.version), 1, 'it is written once');
   });
 
-  rule('waiters get it one after the other, in the order they came', async (setting) => {
+  rule('waiters acquire a lock one after another, in the order of their Lock calls', async (setting) => {
     const { t, client, clients, key } = setting;
     const first = await lock(client, key('l'), await leaseOf(setting));
     const order: number[] = [];
@@ -63,7 +66,7 @@ conformance('Lock', ({ rule }) => {
     t.equal(await contenders(setting), 0);
   });
 
-  rule("the end of the holder's lease passes it on", async (setting) => {
+  rule("revoking the lease of a lock's holder passes the lock to the next waiter", async (setting) => {
     const { t, client, key } = setting;
     const [one, two] = [await leaseOf(setting), await leaseOf(setting)];
     const held = await lock(client, key('l'), one);
@@ -75,7 +78,7 @@ conformance('Lock', ({ rule }) => {
     t.ok(number(header?.revision) > number(held.header?.revision));
   });
 
-  rule('a wait that is cancelled leaves no key behind', async (setting) => {
+  rule('a canceled Lock call deletes its waiter key', async (setting) => {
     const { t, client, key } = setting;
     const held = await lock(client, key('l'), await leaseOf(setting));
     const abort = new AbortController();
@@ -87,7 +90,7 @@ conformance('Lock', ({ rule }) => {
     t.equal(number((await client.kv.Range({ key: held.key })).count), 1);
   });
 
-  rule('a waiter in the middle may leave; those behind it still wait for those before it', async (setting) => {
+  rule('when a waiter cancels its Lock call, later waiters keep waiting for the holder', async (setting) => {
     const { t, client, key } = setting;
     const held = await lock(client, key('l'), await leaseOf(setting));
     const middle = await leaseOf(setting);
@@ -108,29 +111,36 @@ conformance('Lock', ({ rule }) => {
     t.equal(number((await client.kv.Range({ key: (await last).key })).count), 1);
   });
 
-  rule('a waiter whose own lease ends learns that its session is over', { since: '3.5' }, async (setting) => {
-    const { t, client, key } = setting;
-    const held = await lock(client, key('l'), await leaseOf(setting));
-    const lost = await leaseOf(setting);
-    const waiting = refusal(lock(client, key('l'), lost));
-    await until(async () => (await contenders(setting)) === 2);
-    await client.lease.LeaseRevoke({ ID: fromId(lost) });
-    await client.lock.Unlock({ key: held.key });
-    t.equal(await waiting, '2 mutex: session is expired');
-  });
+  rule(
+    'a waiting Lock call fails with "session is expired" if its own lease is revoked',
+    { since: '3.5' },
+    async (setting) => {
+      const { t, client, key } = setting;
+      const held = await lock(client, key('l'), await leaseOf(setting));
+      const lost = await leaseOf(setting);
+      const waiting = refusal(lock(client, key('l'), lost));
+      await until(async () => (await contenders(setting)) === 2);
+      await client.lease.LeaseRevoke({ ID: fromId(lost) });
+      await client.lock.Unlock({ key: held.key });
+      t.equal(await waiting, '2 mutex: session is expired');
+    },
+  );
 
-  rule('without a lease it makes one of sixty seconds', async ({ t, client, key }) => {
+  rule('Lock without a lease grants a new lease with a TTL of 60 seconds', async ({ t, client, key }) => {
     const { key: own } = await client.lock.Lock({ name: key('l') });
     const { kvs } = await client.kv.Range({ key: own });
     const { grantedTTL } = await client.lease.LeaseTimeToLive({ ID: kvs[0]?.lease ?? null });
     t.equal(number(grantedTTL), 60);
   });
 
-  rule('an unknown lease is refused with its text, under the status Unknown', async ({ t, client, key }) => {
-    t.equal(await refusal(lock(client, key('l'), 4711n)), '2 etcdserver: requested lease not found');
-  });
+  rule(
+    'Lock rejects an unknown lease with "requested lease not found" and the gRPC status Unknown',
+    async ({ t, client, key }) => {
+      t.equal(await refusal(lock(client, key('l'), 4711n)), '2 etcdserver: requested lease not found');
+    },
+  );
 
-  rule('unlocking deletes the key, whatever it is', async ({ t, client, key }) => {
+  rule('Unlock deletes the given key, even if it is not a lock key', async ({ t, client, key }) => {
     const { header } = await client.kv.Put({ key: key('any') });
     const unlocked = await client.lock.Unlock({ key: key('any') });
     t.equal(number(unlocked.header?.revision), number(header?.revision) + 1);

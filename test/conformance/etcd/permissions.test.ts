@@ -1,4 +1,6 @@
-/** `Auth`: the permissions that each service asks of its callers. */
+/**
+ * Conformance tests for the permissions that each etcd service requires of its callers when authentication is enabled.
+ */
 import { clampInteger, connectService, etcdserverpb, openChannel, reflectionServices } from '@flotilla/wire';
 import { READ, READWRITE, WRITE, authRules, denied, noUser, ok, withToken } from './support/auth-rules.ts';
 import { bytes, openStream, text } from './support/client.ts';
@@ -11,71 +13,77 @@ const txns = (...cases: readonly TxnCase[]): readonly TxnCase[] => cases;
 const everything = { key: bytes('\0'), range_end: bytes('\0') };
 
 authRules((rule) => {
-  rule('ranges: every key of a request is permitted, by one permission or by several that meet', async (setting) => {
-    const { t, client, enable, addUser, login } = setting;
-    await addUser('u', [READ, 'a', 'c'], [READ, 'c', 'e'], [READ, 'e'], [READ, 'g'], [WRITE, 'w'], [READ, 'x', '\0']);
-    await enable();
-    const asUser = await login('u');
-    for (const [key, end, answer] of [
-      ['a', '', ok],
-      ['a', 'c', ok],
-      ['b', 'd', ok],
-      ['a', 'e', ok],
-      ['a', 'e\0', ok],
-      ['a', 'e\0\0', denied],
-      ['a', 'f', denied],
-      ['e', '', ok],
-      ['f', '', denied],
-      ['g', 'g\0', ok],
-      ['g', 'h', denied],
-      ['0', 'b', denied],
-      ['w', '', denied],
-      ['x', '\0', ok],
-      ['z', '\0', ok],
-      ['w', '\0', denied],
-      ['a', '\0', denied],
-      ['\0', '\0', denied],
-      ['f', 'a', denied],
-      ['f', 'f', denied],
-    ] as const) {
-      const request = { key: bytes(key), range_end: bytes(end) };
-      t.equal(await refusal(client.kv.Range(request, asUser)), answer, `[${key}, ${end})`);
-      t.equal(await refusal(client.kv.Range({ ...request, serializable: true }, asUser)), answer, 'serializable');
-      t.equal(await refusal(client.kv.Txn({ success: [{ request_range: request }] }, asUser)), answer, 'in a txn');
-    }
-  });
-
-  rule('reading, writing and both', async ({ t, client: { kv }, enable, addUser, login }) => {
-    await addUser('r', [READ, 'a', 'c']);
-    await addUser('w', [WRITE, 'a', 'c']);
-    await addUser('b', [READWRITE, 'a', 'c']);
-    await addUser('n');
-    const asRoot = await enable();
-    const key = bytes('a');
-    const keys = { key, range_end: bytes('c') };
-    for (const [as, reads, writes, both] of [
-      [await login('r'), ok, denied, denied],
-      [await login('w'), denied, ok, denied],
-      [await login('b'), ok, ok, ok],
-      [await login('n'), denied, denied, denied],
-      [asRoot, ok, ok, ok],
-      [{}, noUser, noUser, noUser],
-    ] as const) {
-      t.equal(await refusal(kv.Range(keys, as)), reads);
-      t.equal(await refusal(kv.Put({ key }, as)), writes);
-      t.equal(await refusal(kv.Put({ key, prev_kv: true }, as)), both);
-      t.equal(await refusal(kv.DeleteRange(keys, as)), writes);
-      t.equal(await refusal(kv.DeleteRange({ ...keys, prev_kv: true }, as)), both);
-      t.equal(await refusal(kv.Txn({ compare: [{ key }], success: [{ request_put: { key } }] }, as)), both);
-      t.equal(await refusal(kv.Txn({ success: [{ request_put: { key } }] }, as)), writes);
-      t.equal(await refusal(kv.Txn({ failure: [{ request_delete_range: { ...keys, prev_kv: true } }] }, as)), both);
-    }
-    t.equal(await refusal(kv.Put({ key: bytes('z') }, await login('b'))), denied);
-    t.equal(await refusal(kv.Put({}, {})), '3 etcdserver: key is not provided', 'bad requests are found before');
-  });
+  rule(
+    'a Range is permitted only if one permission, or several adjacent ones, cover every key in the requested range',
+    async (setting) => {
+      const { t, client, enable, addUser, login } = setting;
+      await addUser('u', [READ, 'a', 'c'], [READ, 'c', 'e'], [READ, 'e'], [READ, 'g'], [WRITE, 'w'], [READ, 'x', '\0']);
+      await enable();
+      const asUser = await login('u');
+      for (const [key, end, answer] of [
+        ['a', '', ok],
+        ['a', 'c', ok],
+        ['b', 'd', ok],
+        ['a', 'e', ok],
+        ['a', 'e\0', ok],
+        ['a', 'e\0\0', denied],
+        ['a', 'f', denied],
+        ['e', '', ok],
+        ['f', '', denied],
+        ['g', 'g\0', ok],
+        ['g', 'h', denied],
+        ['0', 'b', denied],
+        ['w', '', denied],
+        ['x', '\0', ok],
+        ['z', '\0', ok],
+        ['w', '\0', denied],
+        ['a', '\0', denied],
+        ['\0', '\0', denied],
+        ['f', 'a', denied],
+        ['f', 'f', denied],
+      ] as const) {
+        const request = { key: bytes(key), range_end: bytes(end) };
+        t.equal(await refusal(client.kv.Range(request, asUser)), answer, `[${key}, ${end})`);
+        t.equal(await refusal(client.kv.Range({ ...request, serializable: true }, asUser)), answer, 'serializable');
+        t.equal(await refusal(client.kv.Txn({ success: [{ request_range: request }] }, asUser)), answer, 'in a txn');
+      }
+    },
+  );
 
   rule(
-    'a txn is checked in the parts that it does not take, too',
+    'reads need READ permission, writes need WRITE, and a write with prev_kv or a compare needs both',
+    async ({ t, client: { kv }, enable, addUser, login }) => {
+      await addUser('r', [READ, 'a', 'c']);
+      await addUser('w', [WRITE, 'a', 'c']);
+      await addUser('b', [READWRITE, 'a', 'c']);
+      await addUser('n');
+      const asRoot = await enable();
+      const key = bytes('a');
+      const keys = { key, range_end: bytes('c') };
+      for (const [as, reads, writes, both] of [
+        [await login('r'), ok, denied, denied],
+        [await login('w'), denied, ok, denied],
+        [await login('b'), ok, ok, ok],
+        [await login('n'), denied, denied, denied],
+        [asRoot, ok, ok, ok],
+        [{}, noUser, noUser, noUser],
+      ] as const) {
+        t.equal(await refusal(kv.Range(keys, as)), reads);
+        t.equal(await refusal(kv.Put({ key }, as)), writes);
+        t.equal(await refusal(kv.Put({ key, prev_kv: true }, as)), both);
+        t.equal(await refusal(kv.DeleteRange(keys, as)), writes);
+        t.equal(await refusal(kv.DeleteRange({ ...keys, prev_kv: true }, as)), both);
+        t.equal(await refusal(kv.Txn({ compare: [{ key }], success: [{ request_put: { key } }] }, as)), both);
+        t.equal(await refusal(kv.Txn({ success: [{ request_put: { key } }] }, as)), writes);
+        t.equal(await refusal(kv.Txn({ failure: [{ request_delete_range: { ...keys, prev_kv: true } }] }, as)), both);
+      }
+      t.equal(await refusal(kv.Put({ key: bytes('z') }, await login('b'))), denied);
+      t.equal(await refusal(kv.Put({}, {})), '3 etcdserver: key is not provided', 'bad requests are found before');
+    },
+  );
+
+  rule(
+    'Txn checks permissions for its compares and for both branches, including the branch that is not executed',
     async ({ t, client: { kv }, enable, addUser, login }) => {
       await addUser('u', [READWRITE, 'a']);
       await enable();
@@ -97,7 +105,7 @@ authRules((rule) => {
   );
 
   rule(
-    'nested txns, old values and leases in a txn are checked',
+    'Txn checks permissions for nested transactions, for prev_kv, and for the keys of an attached lease',
     async (setting) => {
       const { t, client, enable, addUser, login } = setting;
       const { kv, lease } = client;
@@ -123,40 +131,46 @@ authRules((rule) => {
     { since: '3.7' },
   );
 
-  rule('a lease is attached and revoked by who may write all of its keys', async (setting) => {
-    const { t, client, enable, addUser, login } = setting;
-    const { kv, lease } = client;
-    await addUser('u', [WRITE, 'a']);
-    await addUser('v', [WRITE, 'a', 'c']);
-    const asRoot = await enable();
-    const [asU, asV] = [await login('u'), await login('v')];
-    const { ID } = await lease.LeaseGrant({ TTL: 600 }, asRoot);
-    t.equal(await refusal(kv.Put({ key: bytes('a'), lease: ID }, asU)), ok);
-    t.equal(await refusal(kv.Put({ key: bytes('b'), lease: ID }, asV)), ok);
-    t.equal(await refusal(kv.Put({ key: bytes('a'), lease: ID }, asU)), denied);
-    t.equal(await refusal(lease.LeaseRevoke({ ID }, asU)), denied);
-    t.equal(await refusal(lease.LeaseRevoke({ ID }, asV)), ok);
-    t.equal((await kv.Range({ ...everything, count_only: true }, asRoot)).kvs.length, 0);
-    const unknown = '5 etcdserver: requested lease not found';
-    t.equal(await refusal(kv.Put({ key: bytes('a'), lease: ID }, asU)), unknown);
-    t.equal(await refusal(lease.LeaseRevoke({ ID }, asU)), unknown);
-  });
-
-  rule('an expired lease is revoked without a caller', async ({ t, client: { kv, lease }, enable }) => {
-    const asRoot = await enable();
-    const askedMs = performance.now();
-    const { ID } = await lease.LeaseGrant({ TTL: 1 }, asRoot);
-    await unlessExpired(askedMs, kv.Put({ key: bytes('a'), lease: ID }, asRoot));
-    const count = async (): Promise<number> =>
-      clampInteger((await kv.Range({ key: bytes('a'), count_only: true }, asRoot)).count);
-    await t.resolves(
-      until(async () => (await count()) === 0),
-      'its key is deleted',
-    );
-  });
+  rule(
+    'attaching a key to a lease or revoking the lease requires write permission on all keys of that lease',
+    async (setting) => {
+      const { t, client, enable, addUser, login } = setting;
+      const { kv, lease } = client;
+      await addUser('u', [WRITE, 'a']);
+      await addUser('v', [WRITE, 'a', 'c']);
+      const asRoot = await enable();
+      const [asU, asV] = [await login('u'), await login('v')];
+      const { ID } = await lease.LeaseGrant({ TTL: 600 }, asRoot);
+      t.equal(await refusal(kv.Put({ key: bytes('a'), lease: ID }, asU)), ok);
+      t.equal(await refusal(kv.Put({ key: bytes('b'), lease: ID }, asV)), ok);
+      t.equal(await refusal(kv.Put({ key: bytes('a'), lease: ID }, asU)), denied);
+      t.equal(await refusal(lease.LeaseRevoke({ ID }, asU)), denied);
+      t.equal(await refusal(lease.LeaseRevoke({ ID }, asV)), ok);
+      t.equal((await kv.Range({ ...everything, count_only: true }, asRoot)).kvs.length, 0);
+      const unknown = '5 etcdserver: requested lease not found';
+      t.equal(await refusal(kv.Put({ key: bytes('a'), lease: ID }, asU)), unknown);
+      t.equal(await refusal(lease.LeaseRevoke({ ID }, asU)), unknown);
+    },
+  );
 
   rule(
-    'leases are granted, kept and asked about by users; their keys are told to who may read them',
+    'with authentication enabled, the server still revokes an expired lease and deletes its keys',
+    async ({ t, client: { kv, lease }, enable }) => {
+      const asRoot = await enable();
+      const askedMs = performance.now();
+      const { ID } = await lease.LeaseGrant({ TTL: 1 }, asRoot);
+      await unlessExpired(askedMs, kv.Put({ key: bytes('a'), lease: ID }, asRoot));
+      const count = async (): Promise<number> =>
+        clampInteger((await kv.Range({ key: bytes('a'), count_only: true }, asRoot)).count);
+      await t.resolves(
+        until(async () => (await count()) === 0),
+        'its key is deleted',
+      );
+    },
+  );
+
+  rule(
+    "lease calls require a user, keep-alives need write permission on the lease's keys, and listing the keys needs read permission",
     async (setting) => {
       const { t, client, enable, addUser, login } = setting;
       const { kv, lease } = client;
@@ -188,7 +202,7 @@ authRules((rule) => {
   );
 
   rule(
-    'a watch is created by who may read its keys',
+    'creating a watch requires read permission on the watched keys',
     async ({ t, client, enable, addUser, login }) => {
       await addUser('u', [READ, 'a', 'c'], [READ, 'z', '\0']);
       await enable();
@@ -219,7 +233,7 @@ authRules((rule) => {
   );
 
   rule(
-    'a watch of all keys from one on needs permission for them all',
+    'an open-ended watch requires read permission on all keys from its start key onward',
     async (setting) => {
       const { t, client, enable, addUser, login } = setting;
       await addUser('u', [READ, 'a'], [READ, 'z', '\0']);
@@ -245,21 +259,25 @@ authRules((rule) => {
     { since: '3.7' },
   );
 
-  rule('events go on for a watch whose user lost the permission', async ({ t, client, enable, addUser, login }) => {
-    await addUser('u', [READ, 'a']);
-    const asRoot = await enable();
-    const watch = openStream(client.watch.Watch, await login('u'));
-    t.teardown(() => watch.close());
-    watch.ask({ create_request: { key: bytes('a') } });
-    await watch.next();
-    await client.auth.RoleRevokePermission({ role: 'u', key: bytes('a') }, asRoot);
-    await client.kv.Put({ key: bytes('a'), value: bytes('1') }, asRoot);
-    t.equal(text((await watch.next()).events[0]?.kv?.value), '1');
-  });
-
-  // A compaction asks for root in `v3rpc/key.go` since 3.6.9; users may ask for the status since 3.7 only.
   rule(
-    'moving the leader, alarms and compactions are for root; the status and alarms are told to users',
+    'an existing watch keeps receiving events after its user loses the read permission',
+    async ({ t, client, enable, addUser, login }) => {
+      await addUser('u', [READ, 'a']);
+      const asRoot = await enable();
+      const watch = openStream(client.watch.Watch, await login('u'));
+      t.teardown(() => watch.close());
+      watch.ask({ create_request: { key: bytes('a') } });
+      await watch.next();
+      await client.auth.RoleRevokePermission({ role: 'u', key: bytes('a') }, asRoot);
+      await client.kv.Put({ key: bytes('a'), value: bytes('1') }, asRoot);
+      t.equal(text((await watch.next()).events[0]?.kv?.value), '1');
+    },
+  );
+
+  // etcd requires root for a compaction since 3.6.9 (`v3rpc/key.go`). Users other than root may call Status only since
+  // 3.7.
+  rule(
+    'MoveLeader, Compact and alarm changes require root, while any user may call Status and list alarms',
     async (setting) => {
       const { t, client, enable, addUser, login } = setting;
       const { maintenance, kv } = client;
@@ -285,7 +303,7 @@ authRules((rule) => {
   );
 
   rule(
-    'members are told to users',
+    'MemberList requires an authenticated user, but not root',
     async ({ t, client: { cluster }, enable, addUser, login }) => {
       await addUser('u');
       await enable();
@@ -297,7 +315,7 @@ authRules((rule) => {
   );
 
   rule(
-    'reflection, which only Flotilla serves, is for users',
+    'gRPC reflection, which only Flotilla serves, requires an authenticated user',
     async ({ t, client, server, enable, addUser, login }) => {
       await addUser('u');
       await enable();
@@ -316,24 +334,27 @@ authRules((rule) => {
     },
   );
 
-  rule('changes of the members are for root', async ({ t, client: { cluster }, enable, addUser, login }) => {
-    await addUser('u', [READWRITE, '\0', '\0']);
-    const asRoot = await enable();
-    const asUser = await login('u');
-    const calls = (as: Parameters<typeof cluster.MemberAdd>[1]): Promise<string>[] =>
-      [
-        cluster.MemberAdd({ peerURLs: ['http://127.0.0.1:1'], isLearner: true }, as),
-        cluster.MemberUpdate({ ID: 1, peerURLs: ['http://127.0.0.1:1'] }, as),
-        cluster.MemberPromote({ ID: 1 }, as),
-        cluster.MemberRemove({ ID: 1 }, as),
-      ].map(refusal);
-    t.strictSame(await Promise.all(calls({})), [noUser, noUser, noUser, noUser]);
-    t.strictSame(await Promise.all(calls(asUser)), [denied, denied, denied, denied]);
-    t.equal(await refusal(cluster.MemberUpdate({ ID: 1, peerURLs: ['http://127.0.0.1:1'] }, asRoot)), notFound);
-  });
+  rule(
+    'MemberAdd, MemberUpdate, MemberPromote and MemberRemove require root',
+    async ({ t, client: { cluster }, enable, addUser, login }) => {
+      await addUser('u', [READWRITE, '\0', '\0']);
+      const asRoot = await enable();
+      const asUser = await login('u');
+      const calls = (as: Parameters<typeof cluster.MemberAdd>[1]): Promise<string>[] =>
+        [
+          cluster.MemberAdd({ peerURLs: ['http://127.0.0.1:1'], isLearner: true }, as),
+          cluster.MemberUpdate({ ID: 1, peerURLs: ['http://127.0.0.1:1'] }, as),
+          cluster.MemberPromote({ ID: 1 }, as),
+          cluster.MemberRemove({ ID: 1 }, as),
+        ].map(refusal);
+      t.strictSame(await Promise.all(calls({})), [noUser, noUser, noUser, noUser]);
+      t.strictSame(await Promise.all(calls(asUser)), [denied, denied, denied, denied]);
+      t.equal(await refusal(cluster.MemberUpdate({ ID: 1, peerURLs: ['http://127.0.0.1:1'] }, asRoot)), notFound);
+    },
+  );
 
   rule(
-    'a range stream is permitted like a range',
+    'RangeStream requires the same permissions as Range',
     async ({ t, client: { kv }, enable, addUser, login }) => {
       await addUser('u', [READ, 'a', 'c']);
       await enable();
@@ -346,7 +367,7 @@ authRules((rule) => {
   );
 
   rule(
-    'locks and elections are for who may read and write their keys',
+    'Lock and Election calls require permission on the keys of the lock or election',
     async ({ t, client, enable, addUser, login }) => {
       const { lock, election } = client;
       await addUser('u', [READWRITE, 'mine/', 'mine0']);
@@ -379,7 +400,7 @@ authRules((rule) => {
   );
 
   rule(
-    'an election is observed by who may read its keys',
+    "Election.Observe requires read permission on the election's keys",
     async ({ t, client: { election }, enable, addUser, login }) => {
       await addUser('u', [READ, 'mine/', 'mine0']);
       await enable();
@@ -390,7 +411,7 @@ authRules((rule) => {
   );
 
   rule(
-    'the gateway takes the token as Authorization',
+    'the JSON gateway accepts an auth token in the Authorization header, and maps auth errors to HTTP statuses',
     async ({ t, client: { target }, enable, addUser, login }) => {
       await addUser('u', [READ, 'a']);
       await enable();
@@ -419,7 +440,7 @@ authRules((rule) => {
   );
 
   rule(
-    'maintenance is for root',
+    'HashKV, Hash, Snapshot and Defragment require root',
     async ({ t, client: { maintenance }, enable, addUser, login }) => {
       await addUser('u', [READWRITE, '\0', '\0']);
       const asRoot = await enable();

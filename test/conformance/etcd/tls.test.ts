@@ -1,4 +1,7 @@
-/** TLS for clients: who gets in, certificates as users, and certificates that are renewed. */
+/**
+ * Conformance tests for TLS on the client port: which clients are accepted, certificates as user identities, and
+ * certificate renewal.
+ */
 import { execFile } from 'node:child_process';
 import { X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
@@ -26,7 +29,7 @@ const { ca } = files.authority;
 const list = join(files.directory, 'revoked.crl');
 await writeFile(list, derOf(await files.authority.revoke([])));
 
-/** etcd reads lists in PEM up to 3.4 only. */
+/** Converts PEM to DER. This is needed because etcd after 3.4 reads certificate revocation lists only in DER. */
 function derOf(pem: string): Buffer {
   return Buffer.from(pem.replace(/-----[^-]+-----/g, ''), 'base64');
 }
@@ -41,7 +44,7 @@ const pem = ({ cert, key }: PairFiles): Pem => ({ cert: readFileSync(cert, 'utf8
 const flags = { 'cert-file': server.cert, 'key-file': server.key, 'trusted-ca-file': files.ca };
 const rootTls: ChannelTls = { ca, ...pem(root) };
 
-/** How a put of somebody else is refused. */
+/** Makes a put on a new connection with the given TLS settings, and returns its outcome as `refusal` formats it. */
 async function putAs({ server: { targets }, key }: Setting, tls: ChannelTls | undefined, name = 'a'): Promise<string> {
   const client = connect(targets[0] ?? '', tls);
   try {
@@ -51,7 +54,7 @@ async function putAs({ server: { targets }, key }: Setting, tls: ChannelTls | un
   }
 }
 
-/** Status and body of a request; `failed` when there was no answer. */
+/** Sends an HTTP request, and returns its status and body as text, or `failed` if there was no response. */
 async function ask(
   { client: { target } }: Setting,
   path: string,
@@ -61,7 +64,7 @@ async function ask(
   const request = (scheme === 'http' ? http : https).request(`${scheme}://${target}${path}`, {
     ca,
     agent: false,
-    // etcd tells calls of its gateway by this header.
+    // etcd recognizes the calls that come through its gateway by this header.
     headers: { accept: '*/*' },
     ...rest,
     method: body === undefined ? 'GET' : 'POST',
@@ -77,7 +80,7 @@ async function ask(
   }
 }
 
-/** The serial number that a server shows now. */
+/** Returns the serial number of the certificate that the server currently presents. */
 async function serialOf({ client: { target } }: Setting): Promise<string> {
   const [host = '', port] = target.split(':');
   const socket = connectTls({ host, port: Number(port), ca, ...pem(root) });
@@ -92,26 +95,32 @@ const range = JSON.stringify({ key: Buffer.from('a').toString('base64') });
 conformance(
   'TLS',
   ({ rule }) => {
-    rule('one port for gRPC and HTTP, for those with a certificate of the CA', async (setting) => {
-      const { t } = setting;
-      t.equal(await putAs(setting, rootTls), 'answered');
-      t.match(await ask(setting, '/health', pem(root)), /^200 {"health":"true"/);
-      t.match(await ask(setting, '/version', pem(root)), /^200 {"etcdserver":/);
-      t.match(await ask(setting, '/v3/kv/range', { ...pem(root), body: range }), /^200 {"header"/);
-    });
-
-    rule('nobody else gets in: the CA alone asks for certificates', async (setting) => {
-      const { t } = setting;
-      t.match(await putAs(setting, { ca }), /^14 /, 'without a certificate');
-      t.match(await putAs(setting, { ca, ...foreign }), /^14 /, 'with one of another CA');
-      t.match(await putAs(setting, undefined), /^14 /, 'in clear text');
-      t.equal(await ask(setting, '/health', {}), 'failed');
-      t.equal(await ask(setting, '/health', foreign), 'failed');
-      t.notMatch(await ask(setting, '/health', { scheme: 'http' }), /^200/);
-    });
+    rule(
+      'one TLS port serves both gRPC and HTTP to clients with a certificate from the trusted CA',
+      async (setting) => {
+        const { t } = setting;
+        t.equal(await putAs(setting, rootTls), 'answered');
+        t.match(await ask(setting, '/health', pem(root)), /^200 {"health":"true"/);
+        t.match(await ask(setting, '/version', pem(root)), /^200 {"etcdserver":/);
+        t.match(await ask(setting, '/v3/kv/range', { ...pem(root), body: range }), /^200 {"header"/);
+      },
+    );
 
     rule(
-      'a certificate that is revoked is not let in, from the next connection after the list was written',
+      'with --trusted-ca-file alone, the server rejects clients that have no certificate from that CA',
+      async (setting) => {
+        const { t } = setting;
+        t.match(await putAs(setting, { ca }), /^14 /, 'without a certificate');
+        t.match(await putAs(setting, { ca, ...foreign }), /^14 /, 'with one of another CA');
+        t.match(await putAs(setting, undefined), /^14 /, 'in clear text');
+        t.equal(await ask(setting, '/health', {}), 'failed');
+        t.equal(await ask(setting, '/health', foreign), 'failed');
+        t.notMatch(await ask(setting, '/health', { scheme: 'http' }), /^200/);
+      },
+    );
+
+    rule(
+      'the server rejects a revoked client certificate on the first connection after the revocation list is updated',
       async (setting) => {
         const { t } = setting;
         const [early, late] = [await files.make('early'), await files.make('late')];
@@ -126,32 +135,40 @@ conformance(
       },
     );
 
-    rule('the common name is no user where certificates are only asked for', async (setting) => {
-      const { t, client } = setting;
-      await enable(setting);
-      t.equal(await putAs(setting, rootTls), '3 etcdserver: user name is empty');
-      t.match(await ask(setting, '/v3/kv/range', { ...pem(root), body: range }), /^400 {"/, 'nobody asked');
-      const { token } = await client.auth.Authenticate({ name: 'root', password: 'root' });
-      await client.auth.AuthDisable({}, { metadata: { token } });
-      for (const name of ['root', 'alice']) await client.auth.UserDelete({ name });
-      await client.auth.RoleDelete({ role: 'alice' });
-    });
+    rule(
+      "without --client-cert-auth, a client certificate's common name is not used as the user name",
+      async (setting) => {
+        const { t, client } = setting;
+        await enable(setting);
+        t.equal(await putAs(setting, rootTls), '3 etcdserver: user name is empty');
+        t.match(await ask(setting, '/v3/kv/range', { ...pem(root), body: range }), /^400 {"/, 'nobody asked');
+        const { token } = await client.auth.Authenticate({ name: 'root', password: 'root' });
+        await client.auth.AuthDisable({}, { metadata: { token } });
+        for (const name of ['root', 'alice']) await client.auth.UserDelete({ name });
+        await client.auth.RoleDelete({ role: 'alice' });
+      },
+    );
 
-    rule('a renewed certificate is shown from the next handshake on, and connections stay', async (setting) => {
-      const { t, client, key } = setting;
-      const before = pem(server);
-      t.equal(await serialOf(setting), new X509Certificate(before.cert).serialNumber);
-      await files.make('server');
-      t.equal(await serialOf(setting), new X509Certificate(readFileSync(server.cert)).serialNumber);
-      t.not(pem(server).cert, before.cert);
-      await client.kv.Put({ key: key('a'), value: bytes('still here') });
-      t.equal(text((await client.kv.Range({ key: key('a') })).kvs[0]?.value), 'still here');
-    });
+    rule(
+      'the server presents its renewed certificate from the next handshake on, and existing connections stay open',
+      async (setting) => {
+        const { t, client, key } = setting;
+        const before = pem(server);
+        t.equal(await serialOf(setting), new X509Certificate(before.cert).serialNumber);
+        await files.make('server');
+        t.equal(await serialOf(setting), new X509Certificate(readFileSync(server.cert)).serialNumber);
+        t.not(pem(server).cert, before.cert);
+        await client.kv.Put({ key: key('a'), value: bytes('still here') });
+        t.equal(text((await client.kv.Range({ key: key('a') })).kvs[0]?.value), 'still here');
+      },
+    );
   },
   { all: { ...flags, 'client-crl-file': list, 'bcrypt-cost': 4 }, tls: rootTls },
 );
 
-/** Makes root, and alice who may write below `alice/`, and turns authentication on. */
+/**
+ * Creates the users root and alice, lets alice read and write the keys from `alice/` on, and enables authentication.
+ */
 async function enable({ client: { auth }, key, end }: Setting): Promise<void> {
   for (const name of ['root', 'alice']) await auth.UserAdd({ name, password: name });
   await auth.UserGrantRole({ user: 'root', role: 'root' });
@@ -163,7 +180,7 @@ async function enable({ client: { auth }, key, end }: Setting): Promise<void> {
 
 const etcdctl = process.env['ETCDCTL_PATH'] ?? '/usr/bin/etcdctl';
 
-/** Returns the output of etcdctl, or its error, without its own log. */
+/** Runs etcdctl and returns its output. If it fails, returns its error output without the JSON log lines. */
 async function ctl({ client: { target } }: Setting, pair: PairFiles | undefined, ...args: string[]): Promise<string> {
   const own = pair ? [`--cert=${pair.cert}`, `--key=${pair.key}`] : [];
   const argv = [`--endpoints=https://${target}`, `--cacert=${files.ca}`, '--command-timeout=60s', ...own, ...args];
@@ -179,30 +196,36 @@ async function ctl({ client: { target } }: Setting, pair: PairFiles | undefined,
 conformance(
   'Certificates as users',
   ({ rule }) => {
-    rule('the common name of a certificate is the user of whoever shows no token', async (setting) => {
-      const { t, client } = setting;
-      await enable(setting);
-      const denied = '7 etcdserver: permission denied';
-      t.equal(await putAs(setting, rootTls), 'answered');
-      t.equal(await putAs(setting, { ca, ...pem(alice) }, 'alice/a'), 'answered');
-      t.equal(await putAs(setting, { ca, ...pem(alice) }), denied);
-      t.equal(await putAs(setting, { ca, ...pem(stranger) }), denied, 'a user that is not there may do nothing');
-      const { token } = await client.auth.Authenticate({ name: 'alice', password: 'alice' });
-      const asAlice = { metadata: { token } };
-      t.equal(await refusal(client.kv.Put({ key: setting.key('a') }, asAlice)), denied, 'a token counts for more');
-      await client.lease.LeaseLeases({});
-    });
+    rule(
+      "with --client-cert-auth, a certificate's common name is the user of any call that has no token",
+      async (setting) => {
+        const { t, client } = setting;
+        await enable(setting);
+        const denied = '7 etcdserver: permission denied';
+        t.equal(await putAs(setting, rootTls), 'answered');
+        t.equal(await putAs(setting, { ca, ...pem(alice) }, 'alice/a'), 'answered');
+        t.equal(await putAs(setting, { ca, ...pem(alice) }), denied);
+        t.equal(await putAs(setting, { ca, ...pem(stranger) }), denied, 'a user that is not there may do nothing');
+        const { token } = await client.auth.Authenticate({ name: 'alice', password: 'alice' });
+        const asAlice = { metadata: { token } };
+        t.equal(await refusal(client.kv.Put({ key: setting.key('a') }, asAlice)), denied, 'a token counts for more');
+        await client.lease.LeaseLeases({});
+      },
+    );
 
-    rule('the gateway takes no certificate for a user, and says so', async (setting) => {
-      const { t } = setting;
-      const ignored = /^400 CommonName of client sending a request against gateway will be ignored/;
-      t.match(await ask(setting, '/v3/kv/range', { ...pem(root), body: range }), ignored);
-      t.match(await ask(setting, '/v3beta/kv/range', { ...pem(root), body: range }), ignored);
-      t.match(await ask(setting, '/health', pem(root)), /^200/, "health is nobody's business");
-      t.match(await ask(setting, '/v3/kv/range', { ...pem(nameless), body: range }), /user name is empty/);
-    });
+    rule(
+      'the JSON gateway does not accept a client certificate as a user, and returns an error that explains this',
+      async (setting) => {
+        const { t } = setting;
+        const ignored = /^400 CommonName of client sending a request against gateway will be ignored/;
+        t.match(await ask(setting, '/v3/kv/range', { ...pem(root), body: range }), ignored);
+        t.match(await ask(setting, '/v3beta/kv/range', { ...pem(root), body: range }), ignored);
+        t.match(await ask(setting, '/health', pem(root)), /^200/, "health is nobody's business");
+        t.match(await ask(setting, '/v3/kv/range', { ...pem(nameless), body: range }), /user name is empty/);
+      },
+    );
 
-    rule('etcdctl with a certificate is its user', async (setting) => {
+    rule('etcdctl authenticates as the user that its client certificate names', async (setting) => {
       const { t, key } = setting;
       if (!existsSync(etcdctl)) return t.plan(0, 'SKIP etcdctl is not installed');
       const name = text(key('k'));

@@ -1,3 +1,7 @@
+/**
+ * A differential test of custom resources: Flotilla's API server and the real `apiextensions-apiserver` receive the
+ * same random requests, and must respond alike.
+ */
 import { env } from 'node:process';
 import { seed } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
@@ -6,7 +10,7 @@ import { compareSides } from './custom-resources/compare.ts';
 import { startSides } from './custom-resources/sides.ts';
 
 void t.test(
-  'random definitions, objects, patches and applies are answered as the real API server answers them',
+  'the API server responds like the real apiextensions-apiserver to random CRDs and to writes of their objects',
   { skip: skipWithout('apiextensions-apiserver') },
   async (t) => {
     const sides = await startSides();

@@ -1,6 +1,7 @@
 /**
- * Server-side apply beside apimachinery: random histories of updates and applies, of which each step leaves the same object with the
- * same managers, or is refused with the same conflicts. `SEED` draws others, `HISTORIES` says how many.
+ * Compares server-side apply with Kubernetes' apimachinery library, on random sequences of updates and applies. Each
+ * step must produce the same object with the same field managers, or be rejected with the same conflicts. `SEED`
+ * selects other sequences, and `HISTORIES` sets their number.
  */
 import {
   type KubeObject,
@@ -39,15 +40,18 @@ interface Step {
   readonly object: KubeObject;
 }
 
-/** The state after a step, without the times: the two sides ask at different ones. */
+/**
+ * The result of one step: the new object, or the rejection message. Timestamps are removed, because the two
+ * implementations run at different moments.
+ */
 interface Outcome {
   readonly object?: unknown;
   readonly refusal?: string;
 }
 
 /**
- * Returns the part of an object on which the two sides must agree. Left out: times, which are of different moments; the status; objects
- * without anything in them, and quantities of 0 that nobody set, which Go writes and we don't.
+ * Returns the part of an object on which both implementations must agree. It omits timestamps and the status. It also
+ * omits empty objects and unset quantities of 0, which Go serializes and Flotilla does not.
  */
 function comparable(kind: TestedKind, object: unknown): unknown {
   const { object: decoded } = decode(kind.model as Model<Pod>, object);
@@ -115,37 +119,44 @@ async function theirs(
 }
 
 for (const kind of kinds) {
-  t.test(`${kind.plural} have the same managers after the same writes`, { skip }, async (t) => {
-    const machinery = startApimachinery(t);
-    const wrong: unknown[] = [];
-    let refusals = 0;
-    for (let seed = firstSeed; seed < firstSeed + histories && wrong.length < 3; seed++) {
-      const random = seededRandomness(seed);
-      const objects = randomObjects(random, 0.15);
-      /** Some objects say what client-side apply has set: in part what is live, in part something else. */
-      const sent = (live: KubeObject | undefined): KubeObject => {
-        const object = objects.object(kind);
-        if (random.next() > 0.3) return object;
-        const applied = live && random.next() < 0.5 ? withoutManagers(live) : objects.object(kind);
-        const annotations = { 'kubectl.kubernetes.io/last-applied-configuration': JSON.stringify(applied) };
-        return { ...object, metadata: { ...object.metadata, annotations } };
-      };
-      let live: KubeObject | undefined;
-      for (let number = 0; number < stepsPerHistory; number++) {
-        const way = random.next() < 0.6 ? 'apply' : 'update';
-        const manager = ['a', 'b', 'kubectl'][Math.floor(random.next() * 3)] ?? 'a';
-        const step: Step = { way, manager, force: random.next() < 0.5, live, object: sent(live) };
-        const [own, right] = [ours(kind, step), await theirs(machinery, kind, step)];
-        const { next, ...outcome } = right;
-        if (outcome.refusal !== undefined) refusals++;
-        if (!deepEqual(own, outcome)) {
-          wrong.push({ seed, number, step, own, right: outcome });
-          break;
+  t.test(
+    `server-side apply gives ${kind.plural} the same managedFields as apimachinery after the same sequence of writes`,
+    { skip },
+    async (t) => {
+      const machinery = startApimachinery(t);
+      const wrong: unknown[] = [];
+      let refusals = 0;
+      for (let seed = firstSeed; seed < firstSeed + histories && wrong.length < 3; seed++) {
+        const random = seededRandomness(seed);
+        const objects = randomObjects(random, 0.15);
+        /**
+         * Returns a random object to write. Some objects carry the last-applied annotation of client-side apply, with
+         * either the live object or an unrelated one.
+         */
+        const sent = (live: KubeObject | undefined): KubeObject => {
+          const object = objects.object(kind);
+          if (random.next() > 0.3) return object;
+          const applied = live && random.next() < 0.5 ? withoutManagers(live) : objects.object(kind);
+          const annotations = { 'kubectl.kubernetes.io/last-applied-configuration': JSON.stringify(applied) };
+          return { ...object, metadata: { ...object.metadata, annotations } };
+        };
+        let live: KubeObject | undefined;
+        for (let number = 0; number < stepsPerHistory; number++) {
+          const way = random.next() < 0.6 ? 'apply' : 'update';
+          const manager = ['a', 'b', 'kubectl'][Math.floor(random.next() * 3)] ?? 'a';
+          const step: Step = { way, manager, force: random.next() < 0.5, live, object: sent(live) };
+          const [own, right] = [ours(kind, step), await theirs(machinery, kind, step)];
+          const { next, ...outcome } = right;
+          if (outcome.refusal !== undefined) refusals++;
+          if (!deepEqual(own, outcome)) {
+            wrong.push({ seed, number, step, own, right: outcome });
+            break;
+          }
+          live = next ?? live;
         }
-        live = next ?? live;
       }
-    }
-    t.strictSame(wrong, []);
-    t.ok(refusals > 0, 'conflicts were met');
-  });
+      t.strictSame(wrong, []);
+      t.ok(refusals > 0, 'conflicts were met');
+    },
+  );
 }

@@ -1,4 +1,7 @@
-/** Random objects of every kind that is served, as protobuf: byte for byte what Kubernetes' Go code writes, and read as it reads. `SEED` draws others. */
+/**
+ * Checks the protobuf codec against Kubernetes' Go code, with random objects of every served kind. Encoding must give
+ * identical bytes, and decoding must give the same object. `SEED` selects other objects.
+ */
 import { type KubeObject, decode, decodeProtobuf, encodeProtobuf, hasProtobuf, kinds } from '@flotilla/api';
 import { seededRandomness } from '@flotilla/base';
 import { seed } from '@flotilla/base/test/support/test-run';
@@ -9,35 +12,45 @@ import { randomObjects } from './random-objects.ts';
 
 const skip = skipWithout('apimachinery');
 const objectsPerKind = 60;
-/** The Go packages are of 1.37, which gave its drivers a field that is always written. */
+/**
+ * A kind that is not compared, because the Go packages are from Kubernetes 1.37, which added a field to CSINode drivers
+ * that is always serialized.
+ */
 const changedSince = 'CSINode';
-/** Their types are in packages of their own, which the program does not have. */
+/**
+ * API groups that are not compared, because their Go types are in separate packages that the apimachinery helper
+ * program does not include.
+ */
 const foreignGroups: readonly string[] = ['metrics.k8s.io', 'apiregistration.k8s.io', 'apiextensions.k8s.io'];
 
-t.test('protobuf, both ways', { skip }, async (t) => {
-  const machinery = startApimachinery(t);
-  const tested = kinds.filter(
-    (kind) => hasProtobuf(kind) && kind.kind !== changedSince && !foreignGroups.includes(kind.group),
-  );
-  for (const [index, kind] of tested.entries()) {
-    const objects = randomObjects(seededRandomness(seed + index), 0.5);
-    for (let count = 0; count < objectsPerKind; count++) {
-      const given = objects.object(kind);
-      const { bytes } = await machinery.ask('encodeProtobuf', { object: given });
-      const theirs = Buffer.from(bytes, 'base64');
-      // The object as Go has it, with every struct that it always writes.
-      const normal = (await machinery.ask('decodeProtobuf', { bytes })) as unknown as KubeObject;
-      const ours = encodeProtobuf(normal);
-      const read = decode(kind.model, decodeProtobuf(theirs)).object;
-      const isSame = ours.equals(theirs) && t.same(read, decode(kind.model, normal).object);
-      if (!isSame) {
-        t.fail(`${kind.apiVersion} ${kind.kind}`, {
-          given,
-          ours: ours.toString('latin1'),
-          theirs: theirs.toString('latin1'),
-        });
-        break;
+t.test(
+  "the protobuf codec encodes and decodes random objects of every kind exactly as Kubernetes' Go code does",
+  { skip },
+  async (t) => {
+    const machinery = startApimachinery(t);
+    const tested = kinds.filter(
+      (kind) => hasProtobuf(kind) && kind.kind !== changedSince && !foreignGroups.includes(kind.group),
+    );
+    for (const [index, kind] of tested.entries()) {
+      const objects = randomObjects(seededRandomness(seed + index), 0.5);
+      for (let count = 0; count < objectsPerKind; count++) {
+        const given = objects.object(kind);
+        const { bytes } = await machinery.ask('encodeProtobuf', { object: given });
+        const theirs = Buffer.from(bytes, 'base64');
+        // Normalize the object with a round trip through Go, which adds every struct that Go always serializes.
+        const normal = (await machinery.ask('decodeProtobuf', { bytes })) as unknown as KubeObject;
+        const ours = encodeProtobuf(normal);
+        const read = decode(kind.model, decodeProtobuf(theirs)).object;
+        const isSame = ours.equals(theirs) && t.same(read, decode(kind.model, normal).object);
+        if (!isSame) {
+          t.fail(`${kind.apiVersion} ${kind.kind}`, {
+            given,
+            ours: ours.toString('latin1'),
+            theirs: theirs.toString('latin1'),
+          });
+          break;
+        }
       }
     }
-  }
-});
+  },
+);

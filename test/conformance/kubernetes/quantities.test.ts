@@ -1,4 +1,7 @@
-/** Some thousand quantities are read and written as apimachinery does; `SEED` draws others. */
+/**
+ * Checks that several thousand random quantities are parsed and formatted as apimachinery does it. `SEED` selects other
+ * quantities.
+ */
 import { addQuantities, compareQuantities, formatQuantity, parseQuantity, subtractQuantities } from '@flotilla/api';
 import { errorMessageOf } from '@flotilla/base';
 import { seed } from '@flotilla/base/test/support/test-run';
@@ -37,17 +40,21 @@ async function readThere(machinery: Apimachinery, text: string): Promise<string>
   return machinery.ask('quantity', { text }).then((result) => result.text, errorMessageOf);
 }
 
-t.test('a quantity has the same canonical text, or is refused with the same words', { skip }, async (t) => {
-  const machinery = startApimachinery(t);
-  const texts = fc.sample(quantity, { seed, numRuns: count });
-  const right = await Promise.all(texts.map((text) => readThere(machinery, text)));
-  const wrong = texts.flatMap((text, i) =>
-    read(text) === right[i] ? [] : [{ text, ours: read(text), right: right[i] }],
-  );
-  t.strictSame(wrong, []);
-});
+t.test(
+  'parseQuantity and formatQuantity give the same canonical text, or the same error message, as apimachinery',
+  { skip },
+  async (t) => {
+    const machinery = startApimachinery(t);
+    const texts = fc.sample(quantity, { seed, numRuns: count });
+    const right = await Promise.all(texts.map((text) => readThere(machinery, text)));
+    const wrong = texts.flatMap((text, i) =>
+      read(text) === right[i] ? [] : [{ text, ours: read(text), right: right[i] }],
+    );
+    t.strictSame(wrong, []);
+  },
+);
 
-t.test('two quantities have the same sum, difference and order', { skip }, async (t) => {
+t.test('adding, subtracting and comparing quantities gives the same results as apimachinery', { skip }, async (t) => {
   const machinery = startApimachinery(t);
   const texts = fc.sample(quantity, { seed, numRuns: count }).filter((text) => /^[-+]?\d/.test(read(text)));
   const pairs = texts.slice(1).map((b, i) => ({ a: texts[i] ?? '', b }));

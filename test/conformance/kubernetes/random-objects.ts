@@ -1,9 +1,15 @@
-/** Objects of built-in kinds at random, without a status: well-typed, small, and alike, so that two of them often have the same fields. */
+/**
+ * Generates random objects of the built-in kinds, without a status. They are well-typed, small and similar, so that two
+ * objects often set the same fields.
+ */
 import type { Field, Kind, KubeObject, Schema } from '@flotilla/api';
 import type { Randomness } from '@flotilla/base';
 
 const words = ['a', 'b', 'c'];
-/** Values of scalars: two each, so that writers often agree. */
+/**
+ * The possible values of each scalar type. There are only two or three per type, so that different writers often choose
+ * the same value.
+ */
 const scalars: Readonly<Record<string, readonly unknown[]>> = {
   string: words,
   bytes: ['YQ==', 'Yg=='],
@@ -19,14 +25,17 @@ const scalars: Readonly<Record<string, readonly unknown[]>> = {
   raw: [{ a: 1 }, { a: 2, b: [1] }],
 };
 
-/** Metadata that only servers set. */
+/** The metadata fields that only the API server sets, and that are therefore never generated. */
 const serverFields = new Set(['managedFields', 'creationTimestamp', 'deletionTimestamp', 'selfLink', 'uid']);
 
 export interface RandomObjects {
   object(kind: Kind): KubeObject;
 }
 
-/** @param density chance that an optional field is there. */
+/**
+ * Returns a generator of random objects.
+ * @param density the probability that an optional field is set
+ */
 export function randomObjects(random: Randomness, density: number): RandomObjects {
   const pick = <T>(values: readonly T[]): T => values[Math.floor(random.next() * values.length)] as T;
 
@@ -53,12 +62,16 @@ export function randomObjects(random: Randomness, density: number): RandomObject
     return Object.fromEntries(chosen.map(([name, field]) => [name, valueOf(field.schema, field, depth)]));
   };
 
-  /** Items of lists that merge by keys have them, each combination once. */
+  /**
+   * Returns a random list. If the list is merged by key, every item has its key fields, and no two items have the same
+   * key.
+   */
   const listValue = (items: Schema, field: Field | undefined, depth: number): unknown => {
     const { mapKeys, patchMergeKey, listType } = field?.merging ?? {};
     const keys = mapKeys ?? (patchMergeKey === undefined ? [] : [patchMergeKey]);
     const drawn = words.filter(() => random.next() < 0.5).toSorted(() => random.next() - 0.5);
-    // Go tells an empty list that must be there from none; JSON as we store it does not.
+    // Never generate an empty required list, because Go distinguishes an empty list from a missing one, and Flotilla's
+    // stored JSON does not.
     const some = drawn.length === 0 && field?.required === true ? ['a'] : drawn;
     const made = some.map((word) => {
       const value = valueOf(items, undefined, depth + 1);

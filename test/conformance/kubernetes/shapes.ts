@@ -1,7 +1,10 @@
-/** Random objects and random patches of them, from a short description of a kind's fields. */
+/** Generates random objects and random strategic merge patches from a short description of a kind's fields. */
 import fc from 'fast-check';
 
-/** The shape of a field. Lists with a `key` and sets are merged by a strategic merge patch, plain lists are replaced. */
+/**
+ * Describes the values that a field can have. A strategic merge patch merges sets and lists with a `key`, and replaces
+ * other lists.
+ */
 export type Shape =
   | { readonly type: 'scalar'; readonly values: readonly unknown[] }
   | { readonly type: 'fields'; readonly fields: Readonly<Record<string, Shape>> }
@@ -14,7 +17,7 @@ export const scalar = (...values: readonly unknown[]): Shape => ({ type: 'scalar
 export const fields = (of: Readonly<Record<string, Shape>>): Shape => ({ type: 'fields', fields: of });
 export const list = (items: Shape): Shape => ({ type: 'list', items });
 export const enumShape = (...values: readonly string[]): Shape => ({ type: 'set', values });
-/** Objects that are told apart by `key`. */
+/** Returns the shape of a list of objects that are identified by the merge key `key`. */
 export const keyed = (key: string, keys: readonly unknown[], others: Readonly<Record<string, Shape>>): Shape => ({
   type: 'list',
   key,
@@ -25,7 +28,7 @@ function keyOf(key: string): (item: unknown) => unknown {
   return (item) => (item as Json)[key];
 }
 
-/** An object as a client would store it. */
+/** Returns a generator of plain objects with the given shape, without patch directives. */
 export function objects(shape: Shape): fc.Arbitrary<unknown> {
   if (shape.type === 'scalar') return fc.constantFrom(...shape.values);
   if (shape.type === 'set') return fc.uniqueArray(fc.constantFrom(...shape.values), { maxLength: 3 });
@@ -51,7 +54,7 @@ function recordOf(
 
 type Directive = 'replace' | 'delete' | 'merge' | 'retain' | 'order' | 'remove';
 
-/** A strategic merge patch, with nulls and directives. */
+/** Returns a generator of strategic merge patches for the given shape, including nulls and directives. */
 export function patches(shape: Shape): fc.Arbitrary<unknown> {
   if (shape.type === 'scalar' || shape.type === 'set') return objects(shape);
   if (shape.type === 'list') return shape.key === undefined ? objects(shape) : listPatches(shape, shape.key);
@@ -61,7 +64,7 @@ export function patches(shape: Shape): fc.Arbitrary<unknown> {
   return fc.tuple(changes, seldom).map(([patch, told]) => ({ ...patch, ...directivesFor(shape.fields, patch, told) }));
 }
 
-/** Items are changed, deleted, or become the whole list. */
+/** Returns a generator of patches for a keyed list, which change items, delete items, or replace the whole list. */
 function listPatches(shape: Shape & { type: 'list' }, key: string): fc.Arbitrary<unknown[]> {
   const changed = patches(shape.items).map((item) => withoutDirective(item as Json));
   const items = fc.tuple(changed, fc.nat(5)).map(([item, chance]) => {
@@ -84,15 +87,17 @@ function directivesFor(of: Readonly<Record<string, Shape>>, patch: Json, directi
   for (const [name, field] of Object.entries(of)) {
     const items = patch[name];
     if (directive === 'remove') {
-      // When an item is both added and deleted, the order in which Kubernetes does that varies.
+      // Never delete a value that the patch also adds, because Kubernetes applies those two operations in no fixed
+      // order.
       const added = new Set(Array.isArray(items) ? items : []);
       if (field.type === 'set') {
         told[`$deleteFromPrimitiveList/${name}`] = field.values.filter((value) => !added.has(value));
       }
     } else if (field.type === 'list' && field.key !== undefined && Array.isArray(items)) {
       const order = orderOf(items as Json[], field.key);
-      // Kubernetes refuses an empty order of an empty list. And where a patch with an order deletes and adds, it looks for the places
-      // of other items in a list that it has overwritten in part.
+      // Skip `$setElementOrder` in two cases. Kubernetes rejects an empty order for an empty list. And if a patch with
+      // an order both deletes and adds items, Kubernetes looks up the positions of the other items in a list that it
+      // has already partly overwritten.
       if (order.length > 0 && order.length === items.length) told[`$setElementOrder/${name}`] = order;
     }
   }

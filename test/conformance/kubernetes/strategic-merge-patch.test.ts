@@ -1,4 +1,7 @@
-/** Some thousand strategic merge patches have the outcome that apimachinery gives them; `SEED` draws others. */
+/**
+ * Checks that several thousand random strategic merge patches give the same result as in apimachinery. `SEED` selects
+ * other patches.
+ */
 import { seed } from '@flotilla/base/test/support/test-run';
 import { applyStrategicMergePatch, deepEqual, deployments, pods } from '@flotilla/api';
 import fc from 'fast-check';
@@ -55,7 +58,7 @@ type TestedKind = (typeof kinds)[number];
 
 const refused = 'refused';
 
-/** As it is once the outcome is decoded into the kind's type: nulls and what is left of directives are gone. */
+/** Normalizes a patch result as decoding it into the kind's type would: removes nulls and leftover directives. */
 function decoded(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(decoded);
   if (typeof value !== 'object' || value === null) return value;
@@ -75,7 +78,7 @@ async function patchThere(machinery: Apimachinery, { apiVersion, kind }: TestedK
   return machinery.ask('strategicMergePatch', { apiVersion, kind, original, patch }).catch(() => refused);
 }
 
-/** A few of the differences, in one line each. */
+/** Returns the five shortest differences, each as one line of JSON. */
 function smallest(differences: readonly unknown[]): readonly string[] {
   const texts = differences.map((difference) => JSON.stringify(difference));
   return texts.toSorted((a, b) => a.length - b.length).slice(0, 5);
@@ -85,41 +88,47 @@ function sample(shape: Shape, of: typeof objects, from: number): Json[] {
   return fc.sample(of(shape), { seed: from, numRuns: count }) as Json[];
 }
 
-t.test('strategic merge patches do what they do in apimachinery', { skip }, async (t) => {
+t.test('applyStrategicMergePatch gives the same results as apimachinery', { skip }, async (t) => {
   for (const kind of kinds) testKind(t, kind);
 });
 
 function testKind(t: Test, kind: (typeof kinds)[number]): void {
   const { apiVersion, shape } = kind;
 
-  t.test(`${kind.kind}: the patch of a client that edited an object does the same to it`, async (t) => {
-    const machinery = startApimachinery(t);
-    const originals = sample(shape, objects, seed);
-    const edited = sample(shape, objects, seed + 1);
-    const wrong = await Promise.all(
-      originals.map(async (original, i) => {
-        const modified = edited[i] ?? {};
-        const patch = await machinery.ask('twoWayMergePatch', { apiVersion, kind: kind.kind, original, modified });
-        const right = await patchThere(machinery, kind, original, patch);
-        const ours = patchHere(kind, original, patch);
-        return deepEqual(decoded(ours), decoded(right)) ? [] : [{ original, patch, ours, right }];
-      }),
-    );
-    t.strictSame(smallest(wrong.flat()), []);
-  });
+  t.test(
+    `${kind.kind}: applyStrategicMergePatch matches apimachinery for two-way patches like those that clients compute`,
+    async (t) => {
+      const machinery = startApimachinery(t);
+      const originals = sample(shape, objects, seed);
+      const edited = sample(shape, objects, seed + 1);
+      const wrong = await Promise.all(
+        originals.map(async (original, i) => {
+          const modified = edited[i] ?? {};
+          const patch = await machinery.ask('twoWayMergePatch', { apiVersion, kind: kind.kind, original, modified });
+          const right = await patchThere(machinery, kind, original, patch);
+          const ours = patchHere(kind, original, patch);
+          return deepEqual(decoded(ours), decoded(right)) ? [] : [{ original, patch, ours, right }];
+        }),
+      );
+      t.strictSame(smallest(wrong.flat()), []);
+    },
+  );
 
-  t.test(`${kind.kind}: any patch has the same outcome, or is refused`, async (t) => {
-    const machinery = startApimachinery(t);
-    const originals = sample(shape, objects, seed);
-    const anyPatches = sample(shape, patches, seed + 2);
-    const wrong = await Promise.all(
-      originals.map(async (original, i) => {
-        const patch = anyPatches[i] ?? {};
-        const right = await patchThere(machinery, kind, original, patch);
-        const ours = patchHere(kind, original, patch);
-        return deepEqual(decoded(ours), decoded(right)) ? [] : [{ original, patch, ours, right }];
-      }),
-    );
-    t.strictSame(smallest(wrong.flat()), []);
-  });
+  t.test(
+    `${kind.kind}: applyStrategicMergePatch matches apimachinery for random patches with directives, including rejections`,
+    async (t) => {
+      const machinery = startApimachinery(t);
+      const originals = sample(shape, objects, seed);
+      const anyPatches = sample(shape, patches, seed + 2);
+      const wrong = await Promise.all(
+        originals.map(async (original, i) => {
+          const patch = anyPatches[i] ?? {};
+          const right = await patchThere(machinery, kind, original, patch);
+          const ours = patchHere(kind, original, patch);
+          return deepEqual(decoded(ours), decoded(right)) ? [] : [{ original, patch, ours, right }];
+        }),
+      );
+      t.strictSame(smallest(wrong.flat()), []);
+    },
+  );
 }

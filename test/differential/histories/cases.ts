@@ -1,6 +1,7 @@
 /**
- * The fixed histories: those in which Flotilla once differed from Kubernetes, those that wait for a timer which random ones leave out,
- * and the witnesses of the accepted differences.
+ * The fixed histories (sequences of steps) of the differential test. They include regression cases in which Flotilla
+ * differed from Kubernetes, cases that wait for a timer, which random histories avoid, and the witnesses that
+ * demonstrate each accepted difference.
  */
 import {
   daemonSets,

@@ -1,8 +1,9 @@
 /**
- * Runs histories on both planes in lockstep. A step is taken on both, and the next one follows when both are at rest and equal.
+ * Runs histories on the Kubernetes and the Flotilla control plane in lockstep. Each step runs on both, and the next
+ * step starts when both have settled in the same state.
  *
- * Time decides nothing in favor of a difference: it counts only when nothing has changed for a long while, and only if it comes back in
- * each of three runs of the history.
+ * Timing alone never causes a failure: a difference counts only if nothing has changed for a long time, and only if a
+ * difference occurs in each of three runs of the history.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ApiError, type KubeObject, namespaces } from '@flotilla/api';
@@ -17,7 +18,7 @@ import { type View, viewer } from './view.ts';
 
 /** A run of a history that ended in a difference. */
 export interface Mismatch {
-  /** The steps up to the one after which the planes differ. */
+  /** The titles of the steps that ran, up to the step after which the control planes differed. */
   readonly steps: readonly string[];
   readonly differences: readonly string[];
 }
@@ -25,20 +26,26 @@ export interface Mismatch {
 export interface Verdict {
   readonly history: string;
   readonly agrees: boolean;
-  /** One for each run that differed. */
+  /** One entry for each run of the history that ended in a difference. */
   readonly mismatches: readonly Mismatch[];
 }
 
 export interface CompareOptions {
-  /** Returns true for a difference that is accepted. It may be asked many times about the same one. */
+  /** Returns true if a difference is accepted. It may be called many times for the same difference. */
   readonly accept: (observation: Observation, history: History) => boolean;
-  /** How many histories run at a time. */
+  /** The number of histories that run in parallel. */
   readonly concurrency: number;
-  /** For each run of a history: how long the planes may differ without any change. It must exceed a Job's backoff. */
+  /**
+   * For each run of a history, how many seconds the control planes may differ without any change before the run fails.
+   * Each value must exceed a Job's backoff.
+   */
   readonly timeoutsSeconds?: readonly number[];
 }
 
-/** Timestamps have whole seconds and decide which object is the older one, so two steps must not share a second. */
+/**
+ * The minimum time between two steps. Timestamps have a resolution of one second and decide which object is older, so
+ * two steps must not fall into the same second.
+ */
 const stepGapMs = 1000;
 const pollMs = 200;
 const noAnswer = 'none';
@@ -121,11 +128,15 @@ interface Watched extends Pick<Run, 'accept'> {
   readonly namespace: string;
 }
 
-/** Returns nothing once both planes are at rest and equal; else what still keeps them from it at the timeout. */
+/**
+ * Waits until both control planes have settled in the same state, and then returns an empty list. At the timeout, it
+ * returns the remaining differences and unsettled objects.
+ */
 async function untilRest(watched: Watched, timeoutMs: number): Promise<readonly string[]> {
   let [versions, quietMs] = ['', 0];
   let objections: readonly string[] | undefined;
-  // Polls are counted, not timed: while this process is starved, its caches are too.
+  // Count polls instead of measuring elapsed time, because while this process is starved of CPU, its caches are not
+  // updated either.
   for (; quietMs < timeoutMs; quietMs += pollMs) {
     await sleep(pollMs);
     const latest = versionsOf(watched);
@@ -137,7 +148,10 @@ async function untilRest(watched: Watched, timeoutMs: number): Promise<readonly 
   return objections ?? [];
 }
 
-/** Changes whenever a view may change. Events that only repeat a reason are left out, because some never stop. */
+/**
+ * Returns a fingerprint that changes whenever the view of either control plane may have changed. Events that only
+ * repeat a reason are ignored, because some repeat forever.
+ */
 function versionsOf({ planes, namespace }: Watched): string {
   const versionOf = (plane: Plane, object: KubeObject): string =>
     `${object.metadata.resourceVersion}/${new Set(plane.eventsAbout(object).map(({ reason }) => reason)).size}`;

@@ -1,19 +1,28 @@
-/** The differences between two views, without those that come from a race in Kubernetes. */
+/**
+ * Finds the differences between the views of the two control planes, ignoring those that result from races in
+ * Kubernetes.
+ */
 import type { Observation } from '../accepted.ts';
 import type { Both } from './planes.ts';
 import type { View } from './view.ts';
 
 export interface Difference extends Both<string | undefined> {
-  /** `Kind name` */
+  /** The object that differs, as `Kind name`. */
   readonly object: string;
-  /** Empty if only one side has the object. */
+  /** The path of the field that differs. Empty if only one control plane has the object. */
   readonly path: string;
 }
 
-/** Kubernetes also records these events when one of its caches lags, so it may have them where Flotilla does not. */
+/**
+ * Events that Kubernetes also records when one of its caches lags. They are ignored if Kubernetes has them and Flotilla
+ * does not.
+ */
 const eventsOfLostRaces = /^(CronJob .* events\[(Missing|Unexpected)Job\]|StatefulSet .* events\[FailedUpdate\])$/;
 
-/** These fields of an EndpointSlice, and of a Deployment's ReplicaSet, depend on how many changes each write happened to cover. */
+/**
+ * Fields of an EndpointSlice and of a Deployment's ReplicaSet that are ignored, because they depend on how many changes
+ * each write happened to batch.
+ */
 const batchingFields = [
   /^EndpointSlice .*( metadata\.generation|\/last-change-trigger-time)$/,
   /^ReplicaSet web-HASH.* (metadata\.generation|status\.observedGeneration)$/,

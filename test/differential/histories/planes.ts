@@ -1,4 +1,7 @@
-/** The two control planes, with the same simulated nodes, and a cache of what each of them holds. */
+/**
+ * Starts the Kubernetes and the Flotilla control plane with identical simulated nodes, and keeps a cache of each one's
+ * objects.
+ */
 import {
   type Event,
   type KubeObject,
@@ -34,7 +37,7 @@ import { until } from '../../e2e/support/until.ts';
 
 export interface Plane {
   readonly client: ApiClient;
-  /** The namespace, its objects, and the PersistentVolumes that are labelled with its name. */
+  /** Returns the Namespace, the objects in it, and the PersistentVolumes that are labeled with its name. */
   objectsOf(namespace: string): readonly KubeObject[];
   eventsAbout(object: KubeObject): readonly Event[];
 }
@@ -43,7 +46,7 @@ export type Both<T> = Readonly<Record<Maker, T>>;
 
 export const historyLabel = 'history';
 export const nodeNames = ['node-0', 'node-1', 'node-2', 'node-3'] as const;
-/** The taint of the last node. */
+/** The taint that the last of the simulated nodes has. */
 export const taint = { key: 'dedicated', value: 'few', effect: 'NoSchedule' } as const;
 export const highPriority = 'high';
 
@@ -69,9 +72,9 @@ const compared: readonly ResourceType[] = [
   serviceAccounts,
 ];
 
-/** These are on by default from 1.35. */
+/** Feature gates that the real components need, because Kubernetes enables them by default only from 1.35. */
 const gates = '--feature-gates=DeploymentReplicaSetTerminatingReplicas=true,PodTopologyLabelsAdmission=true';
-/** A busy machine must not cost a leader its Lease. */
+/** Disables leader election, so that a leader cannot lose its Lease when the machine is busy. */
 const alone = ['--leader-elect=false'];
 const unthrottled = ['--kube-api-qps=5000', '--kube-api-burst=5000'];
 const flags = {
@@ -83,9 +86,9 @@ const flags = {
       ...unthrottled,
       '--node-monitor-grace-period=24h',
       '--allocate-node-cidrs=false',
-      // The binder polls, and by default only every 15 s.
+      // Shorten the sync period, because the PersistentVolume binder polls, by default only every 15 s.
       '--pvclaimbinder-sync-period=2s',
-      // A token for each controller would add seconds to the start.
+      // Use one shared credential, because creating a token for each controller would add seconds to the start.
       '--use-service-account-credentials=false',
       '--kubeconfig=/etc/kubernetes/super-admin.conf',
     ],
@@ -114,7 +117,7 @@ async function startPlane(t: Teardown, maker: Maker): Promise<Plane> {
   const caches = compared.map((type) =>
     createInformer(client, type, {
       indexers: { history: historyOf },
-      // The items of a list have no kind.
+      // Set the kind explicitly, because the items of a list response do not have one.
       transform: (object) => ({ ...withoutManagedFields(object), kind: type.kind }),
     }),
   );
@@ -133,7 +136,10 @@ function historyOf({ metadata }: KubeObject): readonly string[] {
   return [metadata.namespace ?? metadata.labels?.[historyLabel] ?? metadata.name];
 }
 
-/** The nodes have room for the pods of all histories, so that no history affects another. */
+/**
+ * Starts the simulated nodes. They have enough capacity for the pods of all histories, so that no history affects
+ * another.
+ */
 async function addNodes(t: Teardown, client: ApiClient): Promise<void> {
   const size = { cpu: '10000', maxPods: 10_000, leaseDurationSeconds: 3600 };
   const simulated = startSimulatedNodes({ client, count: nodeNames.length, zones: ['a', 'b'], ...size });

@@ -1,4 +1,7 @@
-/** Whether the controllers, the scheduler and the nodes have done all that they can for the objects of one history. */
+/**
+ * Decides whether the objects of one history have settled, which means that the controllers, the scheduler and the
+ * nodes have no work left for them.
+ */
 import {
   type DaemonSet,
   type Deployment,
@@ -32,7 +35,7 @@ interface RestContext {
   readonly all: readonly KubeObject[];
   /** The pods that the object controls. */
   readonly owned: readonly Pod[];
-  /** Whether some pod is unready or terminating, which may block a rollout for good. */
+  /** True if some pod is unready or terminating, which can block a rollout permanently. */
   readonly isBlocked: boolean;
 }
 
@@ -97,7 +100,10 @@ const conditions: Readonly<Record<string, (object: never, context: RestContext) 
   PersistentVolumeClaim: ({ spec, status }: PersistentVolumeClaim) => !spec.volumeName || status?.phase !== 'Pending',
 };
 
-/** A deletion may wait for a pod that never ends, and that of a claim or a volume for its user. */
+/**
+ * Returns true if an object that is being deleted may legitimately remain. A deletion can wait for a pod that never
+ * terminates, and the deletion of a claim or volume waits while it is in use.
+ */
 function mayLinger(object: KubeObject, all: readonly KubeObject[]): boolean {
   if (isPod(object)) return isAnnotated(object, neverGone);
   if (object.kind === 'PersistentVolume') return (object as PersistentVolume).status?.phase === 'Bound';
@@ -106,11 +112,12 @@ function mayLinger(object: KubeObject, all: readonly KubeObject[]): boolean {
   return pods.some(isTerminating);
 }
 
-/** Returns an object for which work remains, if there is one. */
+/** Returns an object that has not settled yet, or undefined if all objects have settled. */
 export function restless(all: readonly KubeObject[]): KubeObject | undefined {
   const isDeleted = (kind: string): boolean =>
     all.some((one) => one.kind === kind && one.metadata.deletionTimestamp !== undefined);
-  // A pod that stays keeps the workloads of a deleted namespace, and they can't replace their pods.
+  // This state is final: a pod that never terminates keeps the workloads of a deleted namespace alive, and they cannot
+  // create replacement pods there.
   if (isDeleted('Namespace') && isDeleted('Pod')) return undefined;
   const pods = all.filter(isPod);
   const isBlocked = pods.some((pod) => isTerminating(pod) || (isActive(pod) && !isReady(pod)));

@@ -1,4 +1,4 @@
-/** The steps of a history: the actions of a user or a kubelet. */
+/** The steps that histories consist of. Each step is an action of a user or of a kubelet. */
 import { type KubeObject, type Pod, events, isFinished, isTerminating, nodes, pods, timestamp } from '@flotilla/api';
 import { type ApiClient, type ResourceType, evictPod } from '@flotilla/api-client';
 import type { Maker } from '../../control-plane/control-plane.ts';
@@ -8,19 +8,22 @@ export interface Scene {
   readonly maker: Maker;
   readonly client: ApiClient;
   readonly namespace: string;
-  /** In an order in which the pods of both planes correspond. */
+  /** The objects of the history, sorted so that the pods of both control planes correspond by position. */
   readonly objects: readonly KubeObject[];
 }
 
 export interface Step {
   readonly title: string;
-  /** A rejection by the server is an answer like any other, and is compared. */
+  /**
+   * Performs the step on one control plane. If the API server rejects it, the error is compared like any other
+   * response.
+   */
   run(scene: Scene): Promise<unknown>;
 }
 
 export const policies = ['Background', 'Foreground', 'Orphan'] as const;
 
-/** With these annotations a pod stays in a stage of its life for longer than any history takes. */
+/** Annotations that keep a simulated pod in one stage of its life cycle for longer than any history runs. */
 export const neverReady = { 'pod-ready.stage.kwok.x-k8s.io/delay': '24h' };
 export const neverComplete = { 'pod-complete.stage.kwok.x-k8s.io/delay': '24h' };
 export const neverGone = {
@@ -72,7 +75,10 @@ export function remove(type: ResourceType, name: string, propagationPolicy: stri
   };
 }
 
-/** The label's key is the namespace, so other histories do not see it. */
+/**
+ * Returns a step that sets or removes a label on a node. The label's key is the history's namespace, so that other
+ * histories are not affected.
+ */
 export function labelNode(name: string, value: string | null): Step {
   return {
     title: `label ${name} with ${value}`,
@@ -81,7 +87,10 @@ export function labelNode(name: string, value: string | null): Step {
   };
 }
 
-/** Steps without a rest between them. Their outcome must not depend on how fast the controllers are. */
+/**
+ * Combines steps into one, so that the cluster does not settle between them. Their outcome must not depend on how fast
+ * the controllers are.
+ */
 export function together(...steps: readonly Step[]): Step {
   return {
     title: steps.map(({ title }) => title).join(', and '),
@@ -102,7 +111,10 @@ const setStatus = (client: ApiClient, pod: Pod, status: object): Promise<Pod> =>
   return client.resource(pods).patch(pod.metadata, { type, body }, { subresource: 'status' });
 };
 
-/** The pod ended an hour ago, so a Job's backoff is over. */
+/**
+ * Returns an action that makes a running pod exit with the given code. The exit is backdated by an hour, so that a
+ * Job's backoff has already elapsed.
+ */
 function exit(exitCode: number): PodAction {
   return async (client, pod) => {
     if (pod.status?.phase !== 'Running') return;
@@ -129,7 +141,10 @@ const podActions = {
 } satisfies Record<string, PodAction>;
 export type PodVerb = keyof typeof podActions;
 
-/** Acts on one of the active pods, if there is any. `index` wraps around. */
+/**
+ * Returns a step that acts on the active pod at `index`, which wraps around. The step does nothing if there is no
+ * active pod.
+ */
 export function onPod(verb: PodVerb, index: number): Step {
   return {
     title: `pod ${index}: ${verb}`,
@@ -141,7 +156,7 @@ export function onPod(verb: PodVerb, index: number): Step {
   };
 }
 
-/** Only Flotilla reports a blocked deletion, and only after 10 s. */
+/** A step that waits for the DeletionBlocked Event. Only Flotilla emits it, and only after 10 s. */
 export const awaitBlockedDeletion: Step = {
   title: 'Flotilla reports a blocked deletion',
   async run({ maker, client, namespace }) {
@@ -151,7 +166,10 @@ export const awaitBlockedDeletion: Step = {
   },
 };
 
-/** Ends one pod only: a controller that sees the ends of two pods in either order may decide differently. */
+/**
+ * A step that force-deletes one terminating pod. It deletes only one, because a controller might decide differently
+ * depending on the order in which it sees two deletions.
+ */
 export const endTermination: Step = {
   title: 'a terminating pod is gone',
   async run({ client, objects }) {

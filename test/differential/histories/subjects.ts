@@ -1,8 +1,10 @@
 /**
- * Draws histories. A subject is a few objects that belong together, and the edits that may follow.
+ * Generates random histories. Each is based on a "subject": a few related objects, and the edits that may be applied to
+ * them.
  *
- * A subject must leave out what Kubernetes itself decides by chance. For example, a ReplicaSet keeps its template: with pods of two
- * templates, the nodes that they happen to be on would decide which of them a scale-down removes.
+ * A subject must avoid anything that Kubernetes itself decides by chance. For example, a ReplicaSet's template is never
+ * changed: with pods of two templates, the nodes that they happen to be on would decide which pods a scale-down
+ * removes.
  */
 import {
   cronJobs,
@@ -43,7 +45,7 @@ import {
   together,
 } from './steps.ts';
 
-/** The things that one run of a history has to itself. */
+/** The namespace and host port that one run of a history uses exclusively. */
 export interface Place {
   readonly namespace: string;
   readonly hostPort: number;
@@ -61,7 +63,10 @@ type Subject = (pick: Pick, place: Place) => { readonly first: readonly Step[]; 
 const labels = { app: 'web' };
 export const selector = { matchLabels: labels };
 
-/** The image names the template: the comparison puts it in place of the template's hash. */
+/**
+ * The variants of the pod template. Each variant's name is also its image name, which the comparison substitutes for
+ * the template's hash.
+ */
 const variants = ['one', 'two', 'portless', 'never-ready', 'huge'] as const;
 
 export function buildPodTemplate(variant: (typeof variants)[number], spec: object = {}) {
@@ -87,7 +92,10 @@ const podEdit =
 const scale = (pick: Pick, type: ResourceType) => (): Step =>
   patch(type, 'web', { spec: { replicas: pick(0, 1, 2, 3, 4) } });
 
-/** Kubernetes does not recount a budget while none of its pods changes, as in a blocked rollout, unless the budget itself does. */
+/**
+ * Returns an edit that scales a workload and also touches its PodDisruptionBudget. Kubernetes recomputes a budget only
+ * when one of its pods or the budget itself changes, and in a blocked rollout no pod changes.
+ */
 function scaleUnderBudget(pick: Pick, type: ResourceType): Edit {
   let scales = 0;
   return () => {
@@ -96,7 +104,10 @@ function scaleUnderBudget(pick: Pick, type: ResourceType): Edit {
   };
 }
 
-/** Deletes the object. The same one may follow, and adopt the orphans. */
+/**
+ * Returns an edit that deletes the object with a random propagation policy, and then creates it again, so that it can
+ * adopt any orphans.
+ */
 const replace =
   (pick: Pick, type: ResourceType, again: Step): Edit =>
   () => [remove(type, 'web', pick(...policies)), again];
@@ -172,7 +183,8 @@ const replicated =
         podEdit(pick, 'delete', 'evict', 'fail', 'relabel'),
         podEdit(pick, 'evict', 'lose readiness', 'terminate slowly'),
         () => endTermination,
-        // The pod runs before it is adopted, or it would race with the scale-down that follows.
+        // Add the label in a second step, so that the pod is running before it is adopted. Otherwise its start would
+        // race with the scale-down that follows.
         () => [
           create(pods, 'stray', { metadata, spec: template.spec }),
           patch(pods, 'stray', { metadata: { labels } }),
@@ -248,7 +260,8 @@ const daemonSet: Subject = (pick, { namespace }) => {
     { type: 'OnDelete' },
     {},
   );
-  // Kubernetes replaces the pods in a random order, so a rollout may get stuck only if it takes all nodes at once.
+  // Use templates that block a rollout only if the strategy updates all nodes at once, because Kubernetes replaces
+  // DaemonSet pods in a random order.
   const usable = JSON.stringify(updateStrategy).includes('100%') ? variants : variants.slice(0, 3);
   const spec = {
     selector,
@@ -264,7 +277,8 @@ const daemonSet: Subject = (pick, { namespace }) => {
       roll,
       roll,
       () => labelNode(pick(...nodeNames), pick('yes', null)),
-      // Most budgets cannot count the pods of a DaemonSet, and the client would retry an eviction for minutes.
+      // Evictions are left out, because most PodDisruptionBudgets cannot count the pods of a DaemonSet, and the client
+      // would retry an eviction for minutes.
       podEdit(pick, 'delete', 'fail', 'succeed', 'relabel', 'terminate slowly'),
       () => endTermination,
       replace(pick, daemonSets, made),
@@ -301,7 +315,10 @@ const job: Subject = (pick) => {
   };
 };
 
-/** A CronJob that is due once a year, and a step that moves this time an hour on, still in the past. */
+/**
+ * Returns two things: `made`, a step that creates a CronJob that is due once a year, and `run`, which returns a step
+ * that triggers one run by moving the due time an hour later, still in the past.
+ */
 export function yearlyCronJob(spec: object): { readonly made: Step; readonly run: () => Step } {
   const hourMs = 3_600_000;
   let dueMs = (Math.floor(Date.now() / hourMs) - 100) * hourMs;
@@ -316,7 +333,8 @@ export function yearlyCronJob(spec: object): { readonly made: Step; readonly run
   );
   const run = (): Step => {
     dueMs += hourMs;
-    // After a change of the schedule alone, Kubernetes does not look at the CronJob before its next time.
+    // Suspend and resume the CronJob, because after a change of only the schedule, Kubernetes does not reconcile it
+    // before its next scheduled time.
     const resume = patch(cronJobs, 'web', { spec: { suspend: false } });
     return together(patch(cronJobs, 'web', { spec: { schedule: schedule(), suspend: true } }), resume);
   };
@@ -368,12 +386,13 @@ const quota: Subject = (pick) => {
 const storage: Subject = (pick, place) => {
   const { namespace } = place;
   const volumeBindingMode = pick('Immediate', 'WaitForFirstConsumer');
-  // A pod that waits for an absent provisioner stays in its binding cycle for ten minutes.
+  // Use a missing provisioner only with Immediate binding, because a pod that waits for that provisioner would stay in
+  // its binding cycle for ten minutes.
   const none = 'kubernetes.io/no-provisioner';
   const provisioner = pick(none, volumeBindingMode === 'Immediate' ? 'example.com/absent' : none);
   const sizes = { small: '1Gi', large: '5Gi' };
   const size = () => pick('small', 'large') as keyof typeof sizes;
-  // No volume fits both claims, so they do not compete.
+  // The two claims have different access modes, so that no volume matches both and they never compete.
   const accessModes = (name: string) => [name === 'small' ? 'ReadWriteOnce' : 'ReadWriteMany'];
   const addVolume = (name = size()): Step =>
     volume(place, name, { capacity: { storage: pick(sizes[name], '2Gi') }, accessModes: accessModes(name) });
@@ -443,7 +462,8 @@ const manualEndpoints: Subject = (pick) => {
       () => patch(endpoints, 'web', { subsets: subsets() }),
       () => patch(endpoints, 'web', { metadata: { labels: skip() } }),
       () => patch(endpoints, 'web', { metadata: { annotations: { note: pick('a', null) } } }),
-      // Kubernetes does not undo a user's change of managed Endpoints at once, so the selector does not stay.
+      // Remove the selector again right away, because Kubernetes does not immediately revert a user's edit of Endpoints
+      // that it manages.
       () => [labels, null].map((selector) => patch(services, 'web', { spec: { selector } })),
       () => [remove(services, 'web'), addService],
       () => [remove(endpoints, 'web'), addEndpoints()],
@@ -465,7 +485,7 @@ const subjects = Object.entries({
   manualEndpoints,
 });
 
-/** Consecutive seeds take the subjects in turn. */
+/** Returns the random history for a seed. Consecutive seeds cycle through the subjects. */
 export function randomHistory(seed: number): History {
   const [name, subject] = subjects[seed % subjects.length] as (typeof subjects)[number];
   return {

@@ -1,6 +1,7 @@
 /**
- * The objects of a history without what two runs of Kubernetes would not share either: uids, times, addresses, generated names, template
- * hashes, the choice among equal nodes, and the order of sets.
+ * Normalizes the objects of a history for comparison. It removes everything that would also differ between two runs of
+ * Kubernetes: UIDs, timestamps, addresses, generated names, template hashes, the choice among equivalent nodes, and the
+ * order of sets.
  */
 import {
   type ControllerRevision,
@@ -18,11 +19,17 @@ import { isPod } from './steps.ts';
 
 export interface ObjectView {
   readonly object: KubeObject;
-  /** Field path → value, such as `status.conditions[Ready].status` → `True`, and `events[Scheduled]` → `Normal`. */
+  /**
+   * Maps each field path to its value, for example `status.conditions[Ready].status` to `True`, and `events[Scheduled]`
+   * to `Normal`.
+   */
   readonly fields: ReadonlyMap<string, string>;
 }
 
-/** Objects by `Kind name`, sorted. Those whose names differ only in a random suffix are numbered. */
+/**
+ * The normalized objects, sorted and keyed by `Kind name`. Objects whose names differ only in a random suffix are
+ * numbered.
+ */
 export type View = ReadonlyMap<string, ObjectView>;
 
 const chance: readonly (readonly [RegExp, string])[] = [
@@ -35,13 +42,17 @@ const chance: readonly (readonly [RegExp, string])[] = [
   [/"nodePort":\d+/g, '"nodePort":"PORT"'],
   [/"nodeName":"node-[012]"/g, '"nodeName":"NODE"'],
   [/(zone":|"forZones":\[\{"name":|"forNodes":\[\{"name":)"[^"]+"/g, '$1"PLACE"'],
-  // kube-scheduler's plugin for device claims, which ours lacks, adds this to every rejection.
+  // kube-scheduler's plugin for device claims adds this text to every rejection message. Flotilla's scheduler does not
+  // have that plugin.
   [/no new claims to deallocate, /g, ''],
-  // The name of a pod that was rejected.
+  // Masks the random suffix in the name of a pod whose creation was forbidden.
   [/(pods \\"[^"]*-)\w{5}(\\" is forbidden)/g, '$1*$2'],
 ];
 
-/** A stalled rollout keeps its first reason if no status was written before its pods appeared. */
+/**
+ * Masks the reason and message of a Deployment's Progressing condition. They depend on timing: a stalled rollout keeps
+ * its first reason if no status was written before its pods appeared.
+ */
 const rolloutChance: typeof chance = [
   [/"reason":"(NewReplicaSetCreated|FoundNewReplicaSet|ReplicaSetUpdated)"/g, '"reason":"PROGRESS"'],
   [/(?:(?:Created|Found) new replica set (\\"[^"]+")|ReplicaSet (\\"[^"]+") is progressing\.)/g, 'PROGRESS of $1$2'],
@@ -50,10 +61,13 @@ const rolloutChance: typeof chance = [
 const isFirstRolloutWithoutPods = (object: KubeObject): boolean =>
   object.kind === 'Deployment' && object.metadata.generation === 1 && !(object as Deployment).status?.replicas;
 
-/** Lists whose order means nothing. */
+/** Matches the paths of lists whose order is irrelevant. These lists are sorted before the comparison. */
 const sets = /^(endpoints|subsets|ports|status\.active|metadata\.finalizers)$|^subsets\[\d+\]\.\w+$/;
 
-/** Returns a function that gives the present view of one namespace. It remembers names, since others may refer to a deleted object. */
+/**
+ * Returns a function that computes the current view of one namespace. It remembers generated names and hashes between
+ * calls, because other objects may still refer to a deleted object.
+ */
 export function viewer(plane: Plane, namespace: string): () => View {
   const generated = new Map<string, string>();
   const hashes = new Map<string, string>();
@@ -66,10 +80,12 @@ export function viewer(plane: Plane, namespace: string): () => View {
       const [hash, image] = hashOf(object);
       if (hash !== undefined) hashes.set(hash, `HASH(${image})`);
     }
-    // Whether Kubernetes fails to count a budget with a pod whose owner is gone depends on the order of events.
+    // Ignore PodDisruptionBudgets while a pod's owner is missing, because it depends on the order of events whether
+    // Kubernetes then fails to compute the budget.
     const uids = new Set(objects.map(({ metadata }) => metadata.uid));
     const hasOwnerlessPod = objects.filter(isPod).some((pod) => !uids.has(controllerOf(pod)?.uid ?? pod.metadata.uid));
-    // Kubernetes races with its garbage collector for the revisions of a StatefulSet that is being deleted: a sync makes the newest again.
+    // Ignore ControllerRevisions while a StatefulSet is being deleted. In Kubernetes, the garbage collector deletes
+    // them while a sync of the StatefulSet may recreate the newest one.
     const isSetDeleted = objects.some(({ kind, metadata }) => kind === 'StatefulSet' && metadata.deletionTimestamp);
     const ignored = [hasOwnerlessPod && 'PodDisruptionBudget', isSetDeleted && 'ControllerRevision'];
     const compared = objects.filter(({ kind }) => !ignored.includes(kind));
@@ -79,7 +95,8 @@ export function viewer(plane: Plane, namespace: string): () => View {
         .replace(/[\da-z]{6,}/g, (word) => hashes.get(word) ?? word);
       for (const [pattern, replacement] of [...chance, ...(isFirstRolloutWithoutPods(object) ? [] : rolloutChance)])
         text = text.replace(pattern, replacement);
-      // A budget that cannot be counted keeps the generation of its last count, which may be of a moment without pods.
+      // Mask observedGeneration, because a budget that cannot be computed keeps the value from its last successful
+      // sync, which may have happened before there were pods.
       if (isUncounted(object)) text = text.replace(/"observedGeneration":\d+/g, '"observedGeneration":null');
       if (isSetDeleted) text = text.replace(/"current(Revision|Replicas)":[^,}]+/g, '"current$1":null');
       const { apiVersion: _, ...plain } = JSON.parse(text) as KubeObject;
@@ -98,7 +115,7 @@ export function viewer(plane: Plane, namespace: string): () => View {
 
 const compareText = (a: string, b: string): number => Number(a > b) - Number(a < b);
 
-/** The hash that the object is labelled with, and the image of that template. */
+/** Returns the template hash from the object's labels, and the image of that template. */
 function hashOf(object: KubeObject): readonly [hash?: string | undefined, image?: string | undefined] {
   const { labels = {} } = object.metadata;
   const label =
@@ -108,7 +125,10 @@ function hashOf(object: KubeObject): readonly [hash?: string | undefined, image?
   return image === undefined ? [] : [label?.replace(/.*-/, ''), image];
 }
 
-/** The fields that tell objects of the same name apart. */
+/**
+ * Matches the fields that distinguish objects with the same normalized name. They determine the order in which such
+ * objects are numbered.
+ */
 const distinguishing =
   /^(metadata\.(labels|annotations\.(?!endpoints)|deletionTimestamp|ownerReferences)|spec\.affinity|addressType|ports|status\.(phase|conditions\[Ready\]\.status)|.*exitCode$)/;
 
@@ -116,7 +136,10 @@ function rankOf(fields: ReadonlyMap<string, string>): string {
   return [...fields].filter(([path]) => distinguishing.test(path)).join();
 }
 
-/** An empty list or map has no fields, and so equals an absent one. */
+/**
+ * Flattens a value into pairs of field path and JSON value. An empty list or map yields no pairs, so it equals an
+ * absent one.
+ */
 function fieldsOf(value: unknown, path: string): readonly (readonly [string, string])[] {
   if (Array.isArray(value)) {
     const formatItem = (item: unknown): string => fieldsOf(item, `${path}[0]`).join();
@@ -138,7 +161,10 @@ const isUncounted = (budget: KubeObject): boolean =>
 const isSelected = (object: KubeObject): boolean => isPod(object) && object.metadata.labels?.['app'] === 'web';
 const isUnbound = (claim: KubeObject): boolean => (claim as PersistentVolumeClaim).spec.volumeName === undefined;
 
-/** These events are also recorded in passing, if a controller happens to see a brief state. They count only while that state lasts. */
+/**
+ * Event reasons that a controller also records if it happens to observe a transient state. Each is compared only while
+ * its predicate shows that the state still holds.
+ */
 const lasts: Readonly<Record<string, (object: KubeObject, all: readonly KubeObject[]) => boolean>> = {
   FailedScheduling: (pod) => isPod(pod) && pod.spec.nodeName === undefined,
   WaitForFirstConsumer: (claim, all) => isUnbound(claim) && !all.some(isPod),
@@ -157,7 +183,8 @@ function reasonsOf(
   all: readonly KubeObject[],
   events: readonly Event[],
 ): readonly (readonly [string, string])[] {
-  // The retries of a budget that cannot be counted may use up its burst of 25 warnings, and a later one is then dropped.
+  // Ignore UnmanagedPods in this case, because the retries for a budget that cannot be computed may use up its burst of
+  // 25 Events, after which that warning is dropped.
   const mayBeDropped = events.some(({ reason }) => reason === 'CalculateExpectedPodCountFailed') && 'UnmanagedPods';
   return events
     .filter(({ reason }) => reason !== mayBeDropped)

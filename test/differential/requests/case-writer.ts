@@ -1,4 +1,6 @@
-/** Turns the writes of one case into requests, sends them to the real server, and keeps its answers. */
+/**
+ * Turns the writes of one test case into HTTP requests, sends them to the real API server, and records the responses.
+ */
 import type { JsonObject } from '@flotilla/base';
 import {
   type Directive,
@@ -14,7 +16,10 @@ import {
 import { type Case, type Exchange, type Request, type Send, hangUp, isStored, isSuccess } from './exchange.ts';
 import type { Seed, Version } from './seeds.ts';
 
-/** The parts of a request that its title does not show. Each is asked when a request needs it. */
+/**
+ * Chooses the options of a request that its title does not show. Each method is called whenever a request needs that
+ * option.
+ */
 export interface RequestStyle {
   isStrict(): boolean;
   isForced(): boolean;
@@ -34,13 +39,13 @@ export interface Write {
   readonly version: Version;
   readonly subresource?: string;
   readonly manager: string;
-  /** The object that the edits change. */
+  /** The object to which the edits are applied. */
   readonly base: JsonObject;
   readonly edits: readonly Edit[];
   readonly isDryRun: boolean;
 }
 
-/** The seed under the name that it has in a case. */
+/** Returns the seed object with the name that it has in the case with this index. */
 function named({ object, life }: Seed, index: number): JsonObject {
   if (life === 'standing') return JSON.parse(JSON.stringify(object).replaceAll('standing', 'fresh')) as JsonObject;
   if (life === 'review') return object;
@@ -82,7 +87,10 @@ function titleOf(write: Write): string {
   return edits.length === 0 ? head : `${head}: ${edits.map(editText).join('; ')}`;
 }
 
-/** An object with another name, or in another namespace, could collide with that of another case. */
+/**
+ * Returns true if an edit changes the object's name or namespace. Such a write must be a dry run, because the object
+ * could collide with that of another case.
+ */
 const movesObject = ({ path: [first, second] }: Edit): boolean =>
   first === 'metadata' && (second === 'name' || second === 'namespace');
 
@@ -109,7 +117,10 @@ export function createCaseWriter({ seed, index, send, style }: CaseWriterOptions
     return exchange;
   }
 
-  /** An apply that has changed the object is sent a second time. */
+  /**
+   * Sends one write to the real server. A successful apply that is not a dry run is sent a second time, to check that
+   * repeating it changes nothing.
+   */
   async function write(wanted: Write): Promise<void> {
     const isDryRun = life !== 'review' && (wanted.isDryRun || life === 'standing' || wanted.edits.some(movesObject));
     const request = requestOf({ ...wanted, isDryRun }, { name, style });
@@ -127,22 +138,24 @@ export function createCaseWriter({ seed, index, send, style }: CaseWriterOptions
   const identity = (): JsonObject => ({ kind: object['kind'], metadata: { name } });
 
   return {
-    /** The seed without its status, under the name that it has in this case. */
+    /** The seed object without its status, with the name that it has in this case. */
     object,
     status,
-    /** Returns the object as the real server has last stored it. */
+    /** Returns the object as the real server last stored it. */
     stored: () => stored,
     /** Returns the last configuration that a manager has applied to the object or to a subresource. */
     lastApplied: (manager: string, subresource: string) => applied.get(`${manager} ${subresource}`),
-    /** Returns a configuration with nothing but the kind and the name. */
+    /** Returns an apply configuration that contains only the kind and the name. */
     identity,
-    /** Returns a configuration with the whole seed, or with its status. */
+    /** Returns an apply configuration that contains the whole seed object, or only its status. */
     whole: (part: 'object' | 'status'): JsonObject => {
       if (part === 'status') return { ...identity(), status: status ?? {} };
       return life === 'standing' ? seed.object : object;
     },
     write,
-    /** Reads a standing object, to which all later writes go. */
+    /**
+     * Reads the shared, pre-existing ("standing") object of this seed. All later writes of the case target that object.
+     */
     async getStanding(): Promise<void> {
       name = nameIn(seed.object);
       await get('get');

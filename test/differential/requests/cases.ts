@@ -1,4 +1,7 @@
-/** The source of cases: the real server, or a recording of its answers. */
+/**
+ * Provides the test cases for the request comparison, either from the real API server or from a recording of its
+ * responses.
+ */
 import { once } from 'node:events';
 import { createReadStream, createWriteStream } from 'node:fs';
 import { createInterface } from 'node:readline';
@@ -16,11 +19,14 @@ const casesAtOnce = 8;
 
 export interface Selection {
   readonly seeds: readonly Seed[];
-  /** The indexes of the only cases. */
+  /** If set, only the cases with these indexes are used. */
   readonly only?: readonly number[] | undefined;
 }
 
-/** Yields the witnesses, and then random cases without end, unless cases are selected. */
+/**
+ * Yields cases from the real API server: first the fixed witness cases, and then an endless sequence of random cases.
+ * If `only` is set, it yields just those cases.
+ */
 export async function* realCases(
   t: Teardown,
   { seed, seeds, only, writes = 24 }: Selection & { readonly seed: number; readonly writes?: number },
@@ -37,7 +43,10 @@ function* allIndexes(seeds: readonly Seed[]): Generator<number> {
   for (let index = 0; ; index++) yield index;
 }
 
-/** Works on several cases at once, because each mostly waits for its server. The results keep their order. */
+/**
+ * Maps `work` over the inputs with several calls in flight, because each case mostly waits for its server. The results
+ * keep the order of the inputs.
+ */
 export async function* overlapped<T, R>(
   inputs: AsyncIterable<T> | Iterable<T>,
   work: (input: T) => Promise<R>,
@@ -56,7 +65,10 @@ export async function* overlapped<T, R>(
   }
 }
 
-/** Writes cases with `requests` random requests in all, one a line. Kind and index stand in front, so that a reader can skip a line unparsed. */
+/**
+ * Records cases to a gzip file, one per line, until they contain `requests` random requests in total. Each line starts
+ * with the kind and the index, so that a reader can skip it without parsing the JSON.
+ */
 export async function record(cases: AsyncIterable<Case>, file: string, requests: number): Promise<void> {
   const gzip = createGzip();
   const written = pipeline(gzip, createWriteStream(file));

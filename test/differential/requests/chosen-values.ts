@@ -1,9 +1,15 @@
-/** The values that each server chooses for itself: uids, resource versions, times, addresses, ports and random names. */
+/**
+ * Masks and translates the values that each API server chooses for itself: UIDs, resource versions, timestamps, IP
+ * addresses, ports and random names.
+ */
 import { type JsonObject, isRecord } from '@flotilla/base';
 import type { Request } from './exchange.ts';
 import { valueAt } from './edits.ts';
 
-/** Requests have no such values of their own: their times are before 2022, and their addresses outside of the Service CIDR. */
+/**
+ * Patterns for the values that a server chooses. They never match a value from a request, because requests use
+ * timestamps before 2022 and addresses outside the Service CIDR.
+ */
 const patterns: Readonly<Record<string, RegExp>> = {
   UID: /[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}/gu,
   TIME: /2(?:02[2-9]|0[3-9]\d|[1-9]\d\d)-\d\d-\d\dT[\d:.]+Z/gu,
@@ -39,7 +45,7 @@ function maskedLeaf(leaf: unknown, key: string): unknown {
   return typeof leaf === 'string' && leaf.length > 8 ? maskedText(leaf) : leaf;
 }
 
-/** Replaces them with placeholders. */
+/** Returns a copy of an object in which the values that the server chose are replaced with placeholders. */
 export function masked(object: JsonObject): JsonObject {
   const { name, generateName } = (object['metadata'] ?? {}) as { name?: string; generateName?: string };
   const isGenerated = generateName !== undefined && name?.slice(0, -5) === generateName.slice(0, 58);
@@ -47,7 +53,10 @@ export function masked(object: JsonObject): JsonObject {
   return mapLeaves(named, maskedLeaf) as JsonObject;
 }
 
-/** Translates requests that were made from the real server's object, so that they have the values of ours. */
+/**
+ * Returns a function that adapts a request that was built from the real server's object: it replaces the values that
+ * the real server chose with those that Flotilla's server chose.
+ */
 export function translator(real: JsonObject, ours: JsonObject): (request: Request) => Request {
   const twins = new Map<string, unknown>();
   const pair = (one: unknown, other: unknown, key: string): void => {
@@ -59,7 +68,7 @@ export function translator(real: JsonObject, ours: JsonObject): (request: Reques
     }
   };
   pair(real, ours, '');
-  // The name of the token volume is also part of keys in `managedFields`.
+  // The name of the token volume needs a substring replacement, because it also occurs inside keys of `managedFields`.
   const [theirs, own] = [real, ours].map(
     (object) => /kube-api-access-\w{5}/u.exec(JSON.stringify(object['spec'] ?? {}))?.[0],
   );

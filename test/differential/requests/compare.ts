@@ -1,4 +1,7 @@
-/** The differences between two answers to one request. Each has a signature, which is the same wherever its cause is. */
+/**
+ * Finds the differences between the responses of Kubernetes and Flotilla to one request. Each difference has a
+ * signature that is the same for all requests with the same cause.
+ */
 import { type Schema, builtinKinds, deepEqual, inOrder, loadModel } from '@flotilla/api';
 import { type JsonObject, isRecord } from '@flotilla/base';
 import { masked, maskedText } from './chosen-values.ts';
@@ -6,12 +9,14 @@ import { valueAt } from './edits.ts';
 import { type Answer, type Exchange, isSuccess } from './exchange.ts';
 
 /**
- * - `accepts`, `rejects`: ours does, and Kubernetes does not.
- * - `code`: another status code or reason.
- * - `message`: only one message has a phrase that clients match on.
- * - `object`, `managers`: the object, or its `managedFields`.
- * - `writes`: ours stores a new version where Kubernetes sees no change.
- * - `causes`, `warnings`: both reject, but for other fields; or other warnings. These two do not count as failures.
+ * The way in which two responses differ:
+ * - `accepts`, `rejects`: Flotilla accepts or rejects the request, and Kubernetes does the opposite.
+ * - `code`: the status code or reason differs.
+ * - `message`: only one of the messages has a phrase that clients match on.
+ * - `object`, `managers`: the object differs, or its `managedFields`.
+ * - `writes`: Flotilla stores a new version where Kubernetes sees no change.
+ * - `causes`, `warnings`: both reject the request but name different fields, or the warnings differ. These two do not
+ *   count as failures.
  */
 export type Aspect =
   | 'accepts'
@@ -26,7 +31,7 @@ export type Aspect =
 
 export interface Difference {
   readonly aspect: Aspect;
-  /** The field or the message, without indexes and values. */
+  /** The field or message that differs, with indexes and values removed. */
   readonly place: string;
   readonly real: unknown;
   readonly ours: unknown;
@@ -34,7 +39,7 @@ export interface Difference {
 
 export const isMinor = ({ aspect }: Difference): boolean => aspect === 'causes' || aspect === 'warnings';
 
-/** kubectl, Helm, Argo CD, Flux, Terraform and controllers look for these. */
+/** Phrases in error messages that clients such as kubectl, Helm, Argo CD, Flux, Terraform and controllers match on. */
 const matchedPhrases = [
   'field is immutable',
   'updates to statefulset spec for fields other than',
@@ -74,7 +79,8 @@ export function compareAnswers(exchange: Exchange, ours: Answer): readonly Diffe
     matchedPhrases.filter((phrase) => textOf(body['message']).includes(phrase));
   const phrases = oneSided(phrasesOf(real), phrasesOf(ours));
   const causes = oneSided(causesOf(real), causesOf(ours));
-  // `kubectl apply --server-side` prints the conflicts, and tools decide by them whether to force.
+  // Differing apply conflicts count as a failure, because `kubectl apply --server-side` prints them, and tools use them
+  // to decide whether to force.
   const aspect = textOf(real.body['message']).startsWith('Apply failed') ? 'managers' : 'causes';
   return [
     ...phrases.map((place): Difference => ({ aspect: 'message', place, ...summaries })),
@@ -92,7 +98,10 @@ function oneSided(real: readonly string[], ours: readonly string[]): readonly st
   ];
 }
 
-/** A message or a path without what varies between requests. */
+/**
+ * Removes the parts of a message or field path that vary between requests, such as indexes, quoted values and generated
+ * names.
+ */
 function generalized(text: string): string {
   return maskedText(text.replace(/^299 - "(.*)"$/su, '$1'))
     .replace(/\[[^\]]*\]/gu, '[]')
@@ -132,14 +141,17 @@ function compareObjects(exchange: Exchange, ours: JsonObject): readonly Differen
     const cause = path === '.metadata.generation' && empty.length > 0 ? atEmpty : '';
     return { aspect: 'object', place: `${sideOf(difference)} ${generalized(path)}${cause}`, real, ours };
   });
-  // Other fields have other managers.
+  // Compare the field managers only if the objects are equal, because a differing field implies differing managers.
   if (fields.length > 0 || deepEqual(a?.managers, b?.managers)) return fields;
   return compareManagers(ownedPaths(a?.managers ?? []), ownedPaths(b?.managers ?? []), exchange);
 }
 
 const atEmpty = ' at an empty collection';
 
-/** The order of rules is unspecified. And which roles are missing depends on the bindings that other cases have at that moment. */
+/**
+ * Normalizes the status of an access review. It sorts the rules, whose order is unspecified. It also drops the reason
+ * that lists missing roles, which depends on the bindings that other cases have at that moment.
+ */
 function comparableReview(review: JsonObject): JsonObject {
   const textOfRule = (rule: unknown): string => JSON.stringify(inOrder(rule));
   const status = Object.entries(review['status'] ?? {})
@@ -148,7 +160,10 @@ function comparableReview(review: JsonObject): JsonObject {
   return { ...review, status: Object.fromEntries(status) };
 }
 
-/** Each owned field as `manager apiVersion|Update/object.spec.replicas`. The order of entries follows from their times, which differ. */
+/**
+ * Flattens `managedFields` into one string per owned field, such as `manager apiVersion|Update/object.spec.replicas`.
+ * The order of the entries is ignored, because it follows from their timestamps, which differ.
+ */
 function ownedPaths(entries: readonly JsonObject[]): readonly string[] {
   const pathsIn = (fields: unknown, path: string): readonly string[] => {
     const inner = Object.entries(fields ?? {});
@@ -164,8 +179,10 @@ function ownedPaths(entries: readonly JsonObject[]): readonly string[] {
 }
 
 /**
- * Reports the first field that only one side has: the others mostly have the same cause. Fields that hold an empty collection of the
- * request, or lie in one, come last. So do atomic values with a respelled value in them, and the times that change with both.
+ * Compares the owned fields, and reports only the first field that just one side has, because the others usually have
+ * the same cause. Fields with a known cause are considered last: those that contain or lie inside an empty collection
+ * of the request, atomic values that contain a non-canonically spelled value, and the timestamps that change with
+ * either.
  */
 function compareManagers(
   realPaths: readonly string[],
@@ -188,7 +205,10 @@ function compareManagers(
   return [{ aspect: 'managers', place: generalized(first) + causeOf(first), real, ours }];
 }
 
-/** Leaves out the fields that a Go client can't tell from absent ones: nulls, and the zero values of fields that are no pointers. */
+/**
+ * Removes the fields that a Go client cannot distinguish from absent ones: nulls, and the zero values of non-pointer
+ * fields.
+ */
 function asGoReads(schema: Schema | undefined, value: unknown): unknown {
   if (schema?.type === 'list' && Array.isArray(value)) return value.map((item) => asGoReads(schema.items, item));
   if (!isRecord(value) || (schema?.type !== 'model' && schema?.type !== 'map')) return value;

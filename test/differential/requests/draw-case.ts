@@ -1,6 +1,7 @@
 /**
- * Draws a case while the real server answers it: creates of a seed, then updates, patches and applies of what is stored, then a delete.
- * Most writes are dry runs, so that a difference in one does not end the case. A seed and an index always give the same requests.
+ * Generates a random test case while the real API server answers its requests: creates of a seed object, then updates,
+ * patches and applies of the stored object, and finally a delete. Most writes are dry runs, so that a difference in one
+ * write does not end the case. The same random seed and case index always give the same requests.
  */
 import { type JsonObject, seededRandomness } from '@flotilla/base';
 import { createCaseWriter } from './case-writer.ts';
@@ -12,7 +13,7 @@ import type { Seed, Version } from './seeds.ts';
 export interface CaseSource {
   readonly seed: number;
   readonly seeds: readonly Seed[];
-  /** The updates, patches and applies in a case. It has a third as many creates. */
+  /** The number of updates, patches and applies in a case. A case also has a third as many creates. */
   readonly writes: number;
   readonly published: Published;
   readonly send: Send;
@@ -22,7 +23,8 @@ export async function drawCase({ seed, seeds, writes, published, send }: CaseSou
   const dice = createDice(seededRandomness(Math.imul(seed, 0x9e3779b1) ^ Math.imul(index + 1, 0x85ebca6b)));
   const { chance, pick } = dice;
   const drawEdit = editDrawer(dice, published);
-  // Each seed once, then the large ones more often: they have more rules.
+  // The first cases use each seed object once. Later cases prefer large objects, because they have more validation
+  // rules.
   const chosen = seeds[index] ?? pick(seeds.flatMap((one) => Array<Seed>(weightOf(one)).fill(one)));
   const { versions, life, subresources } = chosen;
   const [own] = versions as [Version];

@@ -1,13 +1,16 @@
 /**
- * Draws an edit of an object: a place that its schema has, present or not, and a value for it. Values are those of the same field in any
- * seed, values at the edges of their type, or whole structs that are generated from the schema.
+ * Generates a random edit of an object: a field from its schema, whether set or not, and a new value for it. The value
+ * is taken from the same field of any seed object, is an edge case of its type, or is a whole struct generated from the
+ * schema.
  */
 import type { Field, Model, Schema } from '@flotilla/api';
 import { type Randomness, isRecord } from '@flotilla/base';
 import type { Edit, Path } from './edits.ts';
 import { seeds } from './seeds.ts';
 
-/** The schema that the real server publishes for a field. */
+/**
+ * Queries the OpenAPI schema that the real API server publishes: whether it has a field, and the field's enum values.
+ */
 export interface Published {
   has(model: Model, field: string): boolean;
   choices(model: Model, field: string): readonly string[];
@@ -25,7 +28,7 @@ export function createDice(random: Randomness): Dice {
   };
 }
 
-/** The field in which a value lies, directly or as an item or entry. */
+/** The struct field that contains a value, either directly or as a list item or map entry. */
 interface Slot {
   readonly model: Model;
   readonly name: string;
@@ -63,7 +66,7 @@ function placesOf(root: Model, object: unknown, published?: Published): readonly
 
 const slotKey = ({ model, name, schema }: Slot): string => `${model.name} ${name} ${schema.type}`;
 
-/** The values that the seeds have in each field. */
+/** For each field, the values that it has in any of the seed objects. */
 const examples = new Map<string, unknown[]>();
 for (const { object, versions } of seeds) {
   for (const place of versions.flatMap(({ model }) => placesOf(model, object))) {
@@ -74,7 +77,10 @@ for (const { object, versions } of seeds) {
 
 const long = (length: number): string => 'a'.repeat(length);
 
-/** The first value of each type is valid in most fields. No time is recent, and no number is a node port: those are the servers' to choose. */
+/**
+ * The values to try for each scalar type. The first value of each type is valid in most fields. No timestamp is recent
+ * and no number is in the node port range, because such values are masked as chosen by the server.
+ */
 const scalars: Readonly<Record<string, readonly unknown[]>> = {
   string: ['other', '', '', 'Bad_ x&', 'Upper', 'a.b', 'a.b/c', '*', '1', long(64), long(254)],
   bytes: ['Yg==', '', '!'],
@@ -98,18 +104,18 @@ const stringsByName: readonly (readonly [RegExp, readonly string[]])[] = [
 const mapKeys = ['other', 'a', 'a.b/c', 'cpu', 'memory', 'bad key!', ''];
 const illTyped = [null, null, 1, 1.5, 'x', true, [], {}];
 
-/** The fields of metadata that clients write; the others are edited rarely. */
+/** The metadata fields that clients usually write. The other metadata fields are edited only rarely. */
 const usualMetadata = new Set<unknown>(['labels', 'annotations', 'finalizers', 'ownerReferences']);
 
 export interface EditScope {
   readonly model: Model;
   readonly object: unknown;
-  /** Most edits are below this field. Default: any but `status`. */
+  /** The top-level field in which most edits are made. Default: any field except `status`. */
   readonly focus?: string | undefined;
 }
 
 export function editDrawer({ chance, pick }: Dice, published: Published): (scope: EditScope) => Edit {
-  /** A value that has a fair chance to be valid. */
+  /** Returns a random value for a field that has a fair chance of being valid. */
   function plausible(slot: Slot, depth: number): unknown {
     const { schema } = slot;
     const known = examples.get(slotKey(slot));
@@ -159,7 +165,7 @@ export function editDrawer({ chance, pick }: Dice, published: Published): (scope
       return first === 'metadata' ? usualMetadata.has(second) : first !== 'status';
     });
     const candidates = usual.length > 0 && chance(0.9) ? usual : all;
-    // Most places of an object are absent.
+    // Sometimes choose only among the fields that are set, because most fields of an object are absent.
     const present = candidates.filter(({ value }) => value !== undefined);
     const place = pick(present.length > 0 && chance(0.3) ? present : candidates);
     return { path: place.path, value: valueFor(place) };

@@ -1,4 +1,4 @@
-/** Changes of one place in an object, and the patches that express them. */
+/** Defines an edit, which changes one field of an object, and builds the patches that express edits. */
 import { type Field, type Model, type Schema, canonicalQuantity, deepEqual } from '@flotilla/api';
 import { type JsonObject, isRecord } from '@flotilla/base';
 
@@ -6,7 +6,7 @@ export type Path = readonly (string | number)[];
 
 export interface Edit {
   readonly path: Path;
-  /** Undefined removes the field or the item. */
+  /** The new value. Undefined removes the field or list item. */
   readonly value: unknown;
 }
 
@@ -28,14 +28,17 @@ export function editText({ path, value }: Edit): string {
   return `${place} = ${JSON.stringify(value).replace(/a{64,}/gu, ({ length }) => `a×${length}`)}`;
 }
 
-/** The inverse of `editText`, for keys without dots and brackets. */
+/** Parses the text that `editText` produces back into an edit. Keys must not contain dots or brackets. */
 export function parseEdit(text: string): Edit {
   const [, place = '', json] = /^(?:without )?(\S+)(?: = (.*))?$/u.exec(text) ?? [];
   const path = [...place.matchAll(/\.([^.[]+)|\[(\d+)\]/gu)].map(([, key, index]) => key ?? Number(index));
   return { path, value: json === undefined ? undefined : JSON.parse(json) };
 }
 
-/** The paths of the values that pass `test`, as in `.spec.containers[].args`. Absent fields of structs are tested too. */
+/**
+ * Returns the paths of the values that pass `test`, in the form `.spec.containers[].args`. Absent struct fields are
+ * tested too.
+ */
 function pathsWhere(
   test: (schema: Schema, value: unknown) => boolean,
   schema: Schema,
@@ -57,7 +60,10 @@ function isEmpty({ type }: Schema, value: unknown): boolean {
   return type === 'map' ? deepEqual(value, {}) : (type === 'list' || type === 'bytes') && deepEqual(value, []);
 }
 
-/** The paths of empty lists, maps and bytes. Go tells them from absent ones, and our objects do not. */
+/**
+ * Returns the paths of empty lists, maps and byte strings. Go distinguishes these from absent fields, and Flotilla does
+ * not.
+ */
 export const emptyCollections = (model: Model, object: unknown): readonly string[] =>
   pathsWhere(isEmpty, model, object);
 
@@ -73,8 +79,9 @@ function isRespelled(schema: Schema, value: unknown): boolean {
 }
 
 /**
- * The paths of the quantities and times that are stored in another spelling, and of the structs that leave out a quantity of 0. Go's
- * structs keep the spelling, so within an atomic value it counts as a change.
+ * Returns the paths of quantities and times that are not in their canonical spelling, and of structs that omit a
+ * quantity that defaults to 0. Go's structs preserve the spelling, so inside an atomic value Kubernetes counts it as a
+ * change.
  */
 export const respelledValues = (model: Model, object: unknown): readonly string[] =>
   pathsWhere(isRespelled, model, object);
@@ -87,7 +94,7 @@ export function jsonPatch(edits: readonly Edit[]): readonly JsonObject[] {
   });
 }
 
-/** The directives that a strategic merge patch may use beside those that it needs. */
+/** The optional directives that a generated strategic merge patch may use, in addition to those that it needs. */
 export const directives = ['none', 'setElementOrder', 'retainKeys', 'replace', 'delete', 'primitiveList'] as const;
 export type Directive = (typeof directives)[number];
 
@@ -97,7 +104,9 @@ interface Change<T = JsonObject> {
   readonly directive: Directive;
 }
 
-/** The strategic merge patch that leads from one object to the other. Without a schema it is a JSON merge patch. */
+/**
+ * Returns the strategic merge patch that turns `before` into `after`. Without a schema, it returns a JSON merge patch.
+ */
 export function mergePatch(schema: Schema | undefined, { before, after, directive }: Change): JsonObject {
   const keys = [...new Set([...Object.keys(before), ...Object.keys(after)])];
   const entries = keys
@@ -128,7 +137,8 @@ function listPatch(key: string, field: Field, { before, after, directive }: Chan
   if (patchMergeKey === undefined) {
     if (!isMerged && (directive !== 'primitiveList' || before.some(isRecord))) return { [key]: after };
     const gone = before.filter((item) => !after.includes(item));
-    // Kubernetes adds and deletes in random order, which shows if the list has an item twice.
+    // Do not both add and delete items if the list has duplicates, because Kubernetes applies the two in random order,
+    // which then affects the result.
     const isAmbiguous = gone.length > 0 && new Set(before).size < before.length;
     const added = isAmbiguous ? [] : after.filter((item) => !before.includes(item));
     return {

@@ -1,4 +1,7 @@
-/** Requests and answers as plain data, so that the real server's can be recorded and sent to ours later. */
+/**
+ * Represents requests and responses as plain data, so that the exchanges with the real API server can be recorded, and
+ * replayed against Flotilla's later.
+ */
 import { Agent, type AgentOptions, request as httpsRequest } from 'node:https';
 import type { IncomingMessage } from 'node:http';
 import { text } from 'node:stream/consumers';
@@ -6,7 +9,7 @@ import { type JsonObject, errorCodeOf } from '@flotilla/base';
 
 export interface Request {
   readonly method: 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE';
-  /** With the query. */
+  /** The URL path, including the query string. */
   readonly path: string;
   readonly contentType?: string;
   readonly body?: unknown;
@@ -19,19 +22,19 @@ export interface Answer {
 }
 
 export interface Exchange {
-  /** A description of the request, for people: `update status: .status.phase = "Bogus"`. */
+  /** A human-readable description of the request, such as `update status: .status.phase = "Bogus"`. */
   readonly title: string;
   readonly request: Request;
   readonly isDryRun: boolean;
-  /** The paths of the empty lists and maps in the object that the request asks for. */
+  /** The paths of the empty lists and maps in the object that the request would produce. */
   readonly empty?: readonly string[];
-  /** The paths of its values that are stored in another spelling. */
+  /** The paths of the values in that object that the server stores in a different, canonical spelling. */
   readonly respelled?: readonly string[];
-  /** The real server's. */
+  /** The response of the real API server. */
   readonly answer: Answer;
 }
 
-/** The requests about one object, in order. Cases do not affect each other. */
+/** The requests and responses for one object, in order. Cases are independent of each other. */
 export interface Case {
   readonly index: number;
   readonly kind: string;
@@ -40,14 +43,14 @@ export interface Case {
 
 export type Send = (request: Request) => Promise<Answer>;
 
-/** The server has closed the connection, as kube-apiserver does after a panic. */
+/** A stand-in response for a server that closed the connection, as kube-apiserver does after a panic. */
 export const hangUp: Answer = { code: 599, body: { message: 'no answer' }, warnings: [] };
 
 export const isSuccess = ({ code }: Answer): boolean => code < 300;
 
 export const isEffective = ({ isDryRun }: Exchange, answer: Answer): boolean => !isDryRun && isSuccess(answer);
 
-/** True if the answer is the object as it is stored from now on. */
+/** Returns true if the response body is the object as it is now stored. */
 export function isStored(exchange: Exchange, answer: Answer): boolean {
   return isEffective(exchange, answer) && exchange.request.method !== 'DELETE' && answer.body['kind'] !== 'Scale';
 }

@@ -1,4 +1,4 @@
-/** Counts the differences of a run by signature, and keeps the shortest example of each. */
+/** Groups and counts the differences of a run by signature, and keeps the shortest example of each. */
 import { type Tally, createTally, readPatterns } from '../accepted.ts';
 import { overlapped } from './cases.ts';
 import { type Difference, isMinor } from './compare.ts';
@@ -7,7 +7,10 @@ import { type Compared, replayCase } from './replay-case.ts';
 import { isWitness } from './witness-case.ts';
 
 export interface Finding {
-  /** The aspect and the place, in which a pod spec or a job spec stands for all its positions. */
+  /**
+   * The aspect and the field or message of the difference. Paths inside a pod template or job template are shortened to
+   * `spec.`, so that one cause has one signature.
+   */
   readonly signature: string;
   readonly status: 'failure' | 'accepted' | 'minor';
   readonly kinds: Set<string>;
@@ -16,12 +19,18 @@ export interface Finding {
 }
 
 export interface Outcome {
-  /** The random requests. Those of the witnesses count only in `witnessRequests`, and as failures. */
+  /**
+   * The number of random requests. Requests of the fixed witness cases are counted only in `witnessRequests` and
+   * `failed`.
+   */
   requests: number;
   witnessRequests: number;
-  /** The requests that Kubernetes has answered with success. */
+  /** The number of random requests that succeeded on Kubernetes. */
   succeeded: number;
-  /** The requests with a difference that is not accepted, and those with accepted ones only. */
+  /**
+   * The number of requests with a difference that is not accepted. `accepted` counts the requests that have only
+   * accepted differences.
+   */
   failed: number;
   accepted: number;
   /** The indexes of the cases that have a failed request. */
@@ -32,7 +41,10 @@ export interface Outcome {
 
 const shown = (value: unknown): string => (JSON.stringify(value) ?? 'nothing').replace(/a{60,}/gu, 'a…').slice(0, 400);
 
-/** The request, after the earlier ones that have changed the object. */
+/**
+ * Formats an example of a difference: the earlier requests that changed the object, the request that differed, and both
+ * results.
+ */
 function exampleOf({ kind, index }: Case, steps: readonly Compared[], { real, ours }: Difference): string {
   const needed = steps.filter(({ exchange }, at) => at === steps.length - 1 || isEffective(exchange, exchange.answer));
   return [
@@ -45,7 +57,7 @@ function exampleOf({ kind, index }: Case, steps: readonly Compared[], { real, ou
 
 export interface Run {
   readonly cases: AsyncIterable<Case>;
-  /** To our server. */
+  /** Sends a request to Flotilla's API server. */
   readonly send: Send;
   readonly requests: number;
   readonly onCase?: (compared: readonly Compared[], outcome: Outcome, one: Case) => void;
@@ -111,7 +123,7 @@ function countRequest(
   if (!hasFailed && statuses.includes('accepted')) outcome.accepted++;
 }
 
-/** The findings of one status as text, the most frequent first. */
+/** Returns the findings with the given status as text, the most frequent first. */
 export function describeFindings({ findings }: Outcome, status: Finding['status']): readonly string[] {
   return [...findings.values()]
     .filter((finding) => finding.status === status)

@@ -1,4 +1,7 @@
-/** `make differential`: the same requests to kube-apiserver and to ours. docs/developing.md describes the variables. */
+/**
+ * The entry point of `make differential`, which sends the same requests to kube-apiserver and to Flotilla's API server
+ * and compares the responses. docs/developing.md describes its environment variables.
+ */
 import { randomInt } from 'node:crypto';
 import { type EndStep, endAll } from '@flotilla/base';
 import { controlPlaneMissing } from '../../control-plane/control-plane.ts';
@@ -33,7 +36,7 @@ if (SHOW && SHOW !== 'accepted' && SHOW !== 'minor') fail(`SHOW must be accepted
 const missing = !REPLAY && controlPlaneMissing();
 if (missing) fail(missing);
 
-/** Prints in full the requests that have changed the object or were answered differently. */
+/** Prints in full each request that changed the object, or for which the two responses differ. */
 function printCase(compared: readonly Compared[]): void {
   for (const { exchange, ours, differences } of compared) {
     const { title, request, answer } = exchange;
@@ -63,7 +66,8 @@ try {
     for (const text of describeFindings(outcome, SHOW === 'accepted' || SHOW === 'minor' ? SHOW : 'failure'))
       console.log(text);
     if (outcome.failed > 0) console.log(`To repeat these alone: CASE=${[...outcome.failedCases].join(',')}`);
-    // A selection has neither all witnesses nor the mix of kinds for which the shares hold.
+    // Skip the checks of the pattern list when `KINDS` or `CASE` is set, because a selection has neither all witness
+    // cases nor the mix of kinds for which the maximum shares were set.
     const { tally } = outcome;
     const listProblems =
       KINDS || CASE ? [] : [...tally.describeUnwitnessed(), ...tally.describeExcesses(outcome.requests)];

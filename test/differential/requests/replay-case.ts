@@ -1,4 +1,7 @@
-/** Sends the requests of a case to our server, and compares its answers with the real one's. */
+/**
+ * Replays the requests of a case against Flotilla's API server, and compares the responses with those of the real
+ * server.
+ */
 import type { ObjectMeta } from '@flotilla/api';
 import type { JsonObject } from '@flotilla/base';
 import { translator } from './chosen-values.ts';
@@ -14,7 +17,10 @@ export interface Compared {
 
 const versionOf = (object: JsonObject): unknown => valueAt(object, ['metadata', 'resourceVersion']);
 
-/** Both servers give a condition without `lastUpdateTime` the current second, but only our clock is set ahead between writes. */
+/**
+ * Returns true if a write only changed a condition's `lastUpdateTime`. Both servers default that field to the current
+ * second, but only Flotilla's clock is advanced between writes, so only Flotilla sees a change.
+ */
 const isRenewed = (before: JsonObject, after: JsonObject): boolean =>
   hasNewTimes('lastUpdateTime', before['status'], after['status']);
 
@@ -29,7 +35,10 @@ function hasNewTimes(field: string, before: unknown, after: unknown): boolean {
 
 type Pair = Readonly<Record<'real' | 'ours', JsonObject>>;
 
-/** A device's taint without `timeAdded` gets the current second too. If that is a new second on one server only, only that one sees a change. */
+/**
+ * Returns true if a difference is caused only by a device taint's `timeAdded`, which defaults to the current second. If
+ * a new second has begun on only one server, only that server sees a change.
+ */
 function isCausedByTaintTime({ place }: Difference, stored: Pair | undefined, answers: Pair): boolean {
   if (stored?.real['kind'] !== 'ResourceSlice' || !/\.metadata\.generation$|object\.spec\.devices$/u.test(place))
     return false;
@@ -43,19 +52,28 @@ function hasRepeats(object: JsonObject | undefined): boolean {
   return [finalizers, ownerReferences.map(({ uid }) => uid)].some((keys) => new Set(keys).size < keys.length);
 }
 
-/** Names a cause that lies in Kubernetes' object, so that a pattern accepts the difference for such objects only. */
+/**
+ * Returns a suffix for the difference's signature that names a known cause in Kubernetes' object, so that a pattern can
+ * accept the difference for such objects only.
+ */
 function causeIn({ place }: Difference, stored: JsonObject | undefined, answer: JsonObject): string {
   if (place === 'adds all' && (hasRepeats(stored) || hasRepeats(answer))) return ' with repeats in metadata';
   const isExternalName = valueAt(stored, ['spec', 'type']) === 'ExternalName';
   return isExternalName && place.includes('.internalTrafficPolicy') ? ' of an ExternalName' : '';
 }
 
-/** Ends early once the servers have stored different objects: all later answers would differ for the same reason. */
+/**
+ * Replays a case, and returns the comparison of each request. It stops early once the servers have stored different
+ * objects, because all later responses would differ for the same reason.
+ */
 export async function replayCase({ exchanges }: Case, send: Send): Promise<readonly Compared[]> {
   const compared: Compared[] = [];
   let stored: Pair | undefined;
   let translate = (request: Request): Request => request;
-  /** Kubernetes stores empty bytes without showing them, so they affect later writes. */
+  /**
+   * The paths of empty byte strings in earlier writes. Kubernetes stores them without returning them, so they affect
+   * later writes.
+   */
   const emptyBytes: string[] = [];
   for (const exchange of exchanges) {
     const { answer: real, request, empty = [] } = exchange;

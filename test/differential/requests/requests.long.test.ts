@@ -1,4 +1,7 @@
-/** kube-apiserver and ours answer the same requests alike. docs/developing.md describes the tool. */
+/**
+ * Tests that kube-apiserver and Flotilla's API server give the same responses to the same requests. docs/developing.md
+ * describes the tool.
+ */
 import { seed, sized } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { controlPlaneMissing } from '../../control-plane/control-plane.ts';
@@ -8,18 +11,24 @@ import { seeds } from './seeds.ts';
 import { startOurServer } from './servers.ts';
 import { listWitnesses } from './witness-case.ts';
 
-/** The small size is the witnesses, and one short case for each object of `seeds.yaml`. */
+/**
+ * The cases to run. The small size runs the fixed witness cases, and one short case for each object in `seeds.yaml`.
+ */
 const selection = sized<{ only?: number[]; writes: number }>({
   small: { only: [...listWitnesses(seeds), ...seeds.keys()], writes: 12 },
   full: { writes: 24 },
 });
 
-void t.test('verdicts, objects and managers are those of Kubernetes', { skip: controlPlaneMissing() }, async (t) => {
-  const send = await startOurServer(t, seeds);
-  const outcome = await compareCases({ cases: realCases(t, { seed, seeds, ...selection }), send, requests: 100_000 });
-  t.comment(`SEED=${seed}: ${formatSummary(outcome)}`);
-  t.same(describeFindings(outcome, 'failure'), [], 'no difference but those in docs/divergence/accepted.md');
-  t.same(outcome.tally.describeUnwitnessed(), [], 'every accepted difference still exists');
-  t.same(outcome.tally.describeExcesses(outcome.requests), [], 'no accepted difference exceeds its share');
-  t.ok(outcome.succeeded > outcome.requests / 2, 'most requests are valid');
-});
+void t.test(
+  'the API server accepts and rejects the same requests as kube-apiserver, and returns the same objects and managedFields',
+  { skip: controlPlaneMissing() },
+  async (t) => {
+    const send = await startOurServer(t, seeds);
+    const outcome = await compareCases({ cases: realCases(t, { seed, seeds, ...selection }), send, requests: 100_000 });
+    t.comment(`SEED=${seed}: ${formatSummary(outcome)}`);
+    t.same(describeFindings(outcome, 'failure'), [], 'no difference but those in docs/divergence/accepted.md');
+    t.same(outcome.tally.describeUnwitnessed(), [], 'every accepted difference still exists');
+    t.same(outcome.tally.describeExcesses(outcome.requests), [], 'no accepted difference exceeds its share');
+    t.ok(outcome.succeeded > outcome.requests / 2, 'most requests are valid');
+  },
+);

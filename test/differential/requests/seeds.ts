@@ -1,4 +1,7 @@
-/** The objects that cases start from, with their schemas: the facts' for built-in kinds, the definition's for custom resources. */
+/**
+ * Loads the seed objects that test cases start from, with their schemas. Built-in kinds use Flotilla's table of API
+ * facts, and custom resources use their CustomResourceDefinition.
+ */
 import { readFileSync } from 'node:fs';
 import { type Field, type Model, type Schema, builtinKinds, loadModel } from '@flotilla/api';
 import type { JsonObject } from '@flotilla/base';
@@ -12,20 +15,25 @@ interface Document extends JsonObject {
 
 export interface Version {
   readonly apiVersion: string;
-  /** The path of the collection. */
+  /** The URL path of the resource's collection in this version. */
   readonly path: string;
   readonly model: Model;
 }
 
 export interface Seed {
   readonly object: Document;
-  /** The object's own version comes first. Only custom resources have others: their bodies are alike. */
+  /**
+   * The API versions that serve the object, starting with its own. Only custom resources have several, and their bodies
+   * are the same in each.
+   */
   readonly versions: readonly Version[];
   readonly subresources: readonly string[];
   /**
-   * - `own`: each case creates the object under a name of its own.
-   * - `standing`: it is created once, and all writes are dry runs. It affects other objects, or the API server's controllers write to it.
-   * - `review`: it is never stored.
+   * How test cases use the object:
+   * - `own`: each case creates its own copy under a unique name.
+   * - `standing`: it is created once, and all writes are dry runs. This is for objects that affect other objects, or
+   *   that the API server's controllers write to.
+   * - `review`: it is a review object, which is never stored.
    */
   readonly life: 'own' | 'standing' | 'review';
 }

@@ -1,4 +1,4 @@
-/** The two API servers, with the same settings and the objects that all cases rely on. */
+/** Starts the real API server and Flotilla's with the same settings, and creates the objects that all cases rely on. */
 import { timestamp } from '@flotilla/api';
 import { type JsonObject, systemClock } from '@flotilla/base';
 import { selfSigned, startTestApiServer } from '../../components/api-server.ts';
@@ -10,10 +10,13 @@ import { valueAt } from './edits.ts';
 import { type Send, isSuccess, sender } from './exchange.ts';
 import { type Seed, definitions, apiVersionPath } from './seeds.ts';
 
-/** With these, the configurations that one case stores would decide about the requests of others. */
+/**
+ * The admission plugins that are disabled on both servers. Otherwise a webhook or policy configuration that one case
+ * stores would affect the requests of other cases.
+ */
 const disabledPlugins = ['MutatingAdmissionWebhook', 'ValidatingAdmissionWebhook', 'ValidatingAdmissionPolicy'];
 
-/** Features of our API level that Kubernetes 1.34 has, but not by default. */
+/** Feature gates for features of Flotilla's API level that Kubernetes 1.34 has but does not enable by default. */
 const gates = [
   'ContainerRestartRules',
   'DRAConsumableCapacity',
@@ -46,7 +49,10 @@ export async function startRealServer(t: Teardown, seeds: readonly Seed[]): Prom
   return send;
 }
 
-/** Does the work of kube-controller-manager for a ServiceCIDR. Our API server does it by itself. */
+/**
+ * Marks a ServiceCIDR as Ready on the real server, as kube-controller-manager would. Flotilla's API server does this
+ * itself.
+ */
 async function markReady(send: Send, path: string): Promise<void> {
   if (!path.includes('/servicecidrs/')) return;
   const ready = { type: 'Ready', status: 'True', reason: '', message: 'Kubernetes Service CIDR is ready' };
@@ -76,13 +82,16 @@ export async function startOurServer(t: Teardown, seeds: readonly Seed[]): Promi
   });
   await prepare(send, seeds);
   return (request) => {
-    // A write that only renews a time shows when a second has passed.
+    // Advance the clock by a second, so that a write that needlessly refreshes a timestamp becomes visible as a change.
     if (request.method === 'PATCH' && !request.path.includes('dryRun')) aheadMs += 1000;
     return send(request);
   };
 }
 
-/** The condition that the API server's own controllers give these kinds last. */
+/**
+ * For each of these kinds, the last condition that the API server's own controllers set. The setup waits for it, so
+ * that the object no longer changes during the test.
+ */
 const lastConditions: Readonly<Record<string, string>> = {
   CustomResourceDefinition: 'Established',
   APIService: 'Available',
@@ -117,7 +126,9 @@ async function prepare(send: Send, seeds: readonly Seed[], onCreated?: typeof ma
   }
 }
 
-/** Reads from the real server's OpenAPI documents which of the facts' fields it has, and their enums. */
+/**
+ * Reads the real server's OpenAPI documents, to learn which of Flotilla's known fields it has, and their enum values.
+ */
 export async function publishedBy(send: Send, seeds: readonly Seed[]): Promise<Published> {
   const schemas: Record<string, unknown> = {};
   for (const apiVersion of new Set(seeds.map(({ object }) => object.apiVersion))) {

@@ -1,4 +1,7 @@
-/** Sends the fixed cases of `witnesses.yaml`, which show that each accepted difference still exists. */
+/**
+ * Sends the fixed cases of `witnesses.yaml` to the real server. These "witnesses" prove that each accepted difference
+ * still exists.
+ */
 import { readFileSync } from 'node:fs';
 import type { JsonObject } from '@flotilla/base';
 import { parse } from 'yaml';
@@ -7,12 +10,15 @@ import { type Directive, parseEdit } from './edits.ts';
 import type { Case, Send } from './exchange.ts';
 import { type Seed, type Version, seeds } from './seeds.ts';
 
-/** Each witness has one key, which names its seed, and the titles of its requests. */
+/**
+ * The witness cases. Each is a map with a single key, which names its seed object, and whose value lists the titles of
+ * its requests.
+ */
 const witnesses = parse(
   readFileSync(new URL('../../../test/differential/requests/witnesses.yaml', import.meta.url), 'utf8'),
 ) as readonly Readonly<Record<string, string>>[];
 
-/** No random case has an index this high. */
+/** The case index of the first witness. No random case has an index this high. */
 const firstIndex = 1_000_000;
 
 export const isWitness = (index: number): boolean => index >= firstIndex;
@@ -25,7 +31,7 @@ function readWitness(index: number): { readonly seed: Seed; readonly titles: rea
   return { seed, titles: requests.trim().split('\n') };
 }
 
-/** Returns the case indexes of the witnesses that start from one of these seeds. */
+/** Returns the case indexes of the witnesses that start from one of the selected seed objects. */
 export function listWitnesses(selected: readonly Seed[]): readonly number[] {
   return witnesses.map((_, i) => firstIndex + i).filter((index) => selected.includes(readWitness(index).seed));
 }

@@ -1,6 +1,7 @@
 /**
- * The shipped cell: the examples of docs/borg.md, its bands, and the failures that it must survive. The full size runs it as it is.
- * The small size runs it in one process, with one of everything but members.
+ * Tests the shipped cluster configuration `cell`: the examples in docs/borg.md, its priority bands, and the failures
+ * that it must survive. The full size runs the configuration unchanged. The small size runs it in one process, with all
+ * store members but only one replica of every other component.
  */
 import { readFileSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
@@ -18,7 +19,7 @@ import { until } from '../support/until.ts';
 
 const inPackage = (path: string): string => fileURLToPath(new URL(`../../../${path}`, import.meta.url));
 
-/** Each `$ command` of a page, with the lines that it must print. */
+/** Extracts each `$ command` from the console blocks of a Markdown page, with the lines that the command must print. */
 function examplesOf(page: string): readonly { readonly command: string; readonly lines: readonly string[] }[] {
   const blocks = [...page.matchAll(/^```console\n(.*?)^```/gms)].map(([, block]) => block).join('');
   const [, ...examples] = blocks.split(/^\$ /m).map((example) => example.split('\n').filter(Boolean));
@@ -41,7 +42,8 @@ async function testTwoDeadMembers(t: Test, cluster: Cluster): Promise<void> {
       );
   const { metadata } = await write('before');
   const leader = await leadingBrain(cluster);
-  // The supervisor would restart a killed member at once, so they are frozen until the write is through.
+  // Freeze the members until the write has succeeded, and kill them only then, because the supervisor would restart a
+  // killed member immediately.
   const dead = [leader, leader === 'brain-1' ? 'brain-2' : 'brain-1'];
   const pids = dead.map((name) => cluster.pidOf(name));
   for (const pid of pids) process.kill(pid, 'SIGSTOP');
@@ -54,96 +56,115 @@ async function testTwoDeadMembers(t: Test, cluster: Cluster): Promise<void> {
   await Promise.all(dead.map((name, i) => cluster.untilBack(name, pids[i] ?? 0)));
 }
 
-await t.test('the cell', { skip: missingTools('kubectl', 'etcdctl') }, async (t) => {
-  const cell = loadClusterConfig(shippedConfig('cell'));
-  const [apiServers, kubelets] = [cell.apiServers.slice(0, 1), cell.kubelets.slice(0, 1)];
-  const brain = { ...cell.brain, heartbeatIntervalMs: 1000, electionTimeoutMs: 10_000 };
-  const small = {
-    ...cell,
-    brain,
-    electionTtlSeconds: 120,
-    processes: 'one',
-    apiServers,
-    kubelets,
-    schedulers: 1,
-    controllers: 1,
-    dns: 1,
-  };
-  const cluster = await startCluster(
-    t,
-    sized<ClusterShape>({ small: { shipped: 'cell', config: small }, full: { shipped: 'cell' } }),
-  );
-  const api = await adminClient(cluster);
-
-  await t.test('every example of docs/borg.md prints what the page shows', async (t) => {
-    symlinkSync(inPackage('examples'), join(cluster.directory, 'examples'));
-    const outputOf = async (command: string): Promise<string> => {
-      // The fixture has run this one, in the foreground.
-      if (command === 'flotilla up --config cell --detach') return cluster.printed();
-      const { stdout, stderr } = await cluster.shell(
-        command.replace(/^flotilla/, `'${process.execPath}' '${flotillaCommand}'`),
-      );
-      return stdout + stderr;
+await t.test(
+  'a cluster started from the shipped cell configuration works as docs/borg.md describes',
+  { skip: missingTools('kubectl', 'etcdctl') },
+  async (t) => {
+    const cell = loadClusterConfig(shippedConfig('cell'));
+    const [apiServers, kubelets] = [cell.apiServers.slice(0, 1), cell.kubelets.slice(0, 1)];
+    const brain = { ...cell.brain, heartbeatIntervalMs: 1000, electionTimeoutMs: 10_000 };
+    const small = {
+      ...cell,
+      brain,
+      electionTtlSeconds: 120,
+      processes: 'one',
+      apiServers,
+      kubelets,
+      schedulers: 1,
+      controllers: 1,
+      dns: 1,
     };
-    for (const { command, lines } of examplesOf(readFileSync(inPackage('docs/borg.md'), 'utf8'))) {
-      const missing = (output: string): readonly string[] => lines.filter((line) => !patternOf(line).test(output));
-      let output = '';
-      // After a timeout, the assertion shows what the command printed.
-      await until(command, async () => missing((output = await outputOf(command))).length === 0, 500).finally(() =>
-        t.strictSame(missing(output), [], command, { output }),
-      );
-    }
-  });
+    const cluster = await startCluster(
+      t,
+      sized<ClusterShape>({ small: { shipped: 'cell', config: small }, full: { shipped: 'cell' } }),
+    );
+    const api = await adminClient(cluster);
 
-  await t.test('production preempts the lowest band first, and nobody preempts production', async (t) => {
-    const node = startSimulatedNodes({ client: api, count: 1, namePrefix: 'full-', cpu: '1500m' });
-    t.teardown(() => node.close());
-    const create = (name: string, priorityClassName: string, cpu = '500m', namespace = 'default'): Promise<Pod> => {
-      const containers = [{ name: 'main', image: 'none', resources: { requests: { cpu, memory: '1Mi' } } }];
-      const spec = { priorityClassName, containers, nodeSelector: { 'kubernetes.io/hostname': 'full-0' } };
-      const metadata = { name, namespace, labels: { app: 'bands' } };
-      return api.resource(pods).create({ apiVersion: 'v1', kind: 'Pod', metadata, spec });
-    };
-    const untilOnly = (...names: readonly string[]): Promise<void> =>
-      pollApi(`only ${names.join(', ')} run`, async () => {
-        const bound = (await listPods(cluster, 'app=bands')).filter(({ spec }) => spec.nodeName);
-        return bound.map(({ metadata }) => metadata.name).join() === names.join();
-      });
-    const rejectionOf = async (name: string): Promise<string | undefined> => {
-      let message: string | undefined;
-      await pollApi(`${name} is rejected for lack of room`, async () => {
-        const { status } = await api.resource(pods).get({ namespace: 'default', name });
-        message = status?.conditions?.find(({ type }) => type === 'PodScheduled')?.message;
-        return message !== undefined;
-      });
-      return message;
-    };
-    await Promise.all([create('batch', 'batch'), create('free', 'best-effort'), create('prod-1', 'production')]);
-    await untilReady(cluster, 3, 'app=bands');
-    await create('late', 'batch');
-    t.match(await rejectionOf('late'), /preemptionPolicy=Never/);
-    await create('prod-2', 'production');
-    await untilOnly('batch', 'prod-1', 'prod-2');
-    await create('prod-3', 'production');
-    await untilOnly('prod-1', 'prod-2', 'prod-3');
-    await create('monitor', 'monitoring');
-    t.match(await rejectionOf('monitor'), /No preemption victims found/);
-    await t.rejects(create('greedy', 'production', '4'), /exceeded quota: production/);
-    await t.rejects(create('impostor', 'system-cluster-critical'), /insufficient quota/);
-    await t.resolves(create('agent', 'system-node-critical', '0', 'kube-system'));
-    await kubectlOutput(cluster, 'delete', 'pods', '-A', '-l', 'app=bands', '--force');
-    await node.close();
-    await api.resource(nodes).delete({ name: 'full-0' });
-  });
+    await t.test('every example of docs/borg.md prints what the page shows', async (t) => {
+      symlinkSync(inPackage('examples'), join(cluster.directory, 'examples'));
+      const outputOf = async (command: string): Promise<string> => {
+        // Do not run this command again: the test fixture has already started the cluster, in the foreground, so use its
+        // output.
+        if (command === 'flotilla up --config cell --detach') return cluster.printed();
+        const { stdout, stderr } = await cluster.shell(
+          command.replace(/^flotilla/, `'${process.execPath}' '${flotillaCommand}'`),
+        );
+        return stdout + stderr;
+      };
+      for (const { command, lines } of examplesOf(readFileSync(inPackage('docs/borg.md'), 'utf8'))) {
+        const missing = (output: string): readonly string[] => lines.filter((line) => !patternOf(line).test(output));
+        let output = '';
+        // The assertion runs in `finally`, so that after a timeout it shows what the command printed.
+        await until(command, async () => missing((output = await outputOf(command))).length === 0, 500).finally(() =>
+          t.strictSame(missing(output), [], command, { output }),
+        );
+      }
+    });
 
-  await t.test('any two members may die', fullSizeOnly, (t) => testTwoDeadMembers(t, cluster));
+    await t.test(
+      'in the cell, production pods preempt the lowest priority band first, and no band preempts production',
+      async (t) => {
+        const node = startSimulatedNodes({ client: api, count: 1, namePrefix: 'full-', cpu: '1500m' });
+        t.teardown(() => node.close());
+        const create = (name: string, priorityClassName: string, cpu = '500m', namespace = 'default'): Promise<Pod> => {
+          const containers = [{ name: 'main', image: 'none', resources: { requests: { cpu, memory: '1Mi' } } }];
+          const spec = { priorityClassName, containers, nodeSelector: { 'kubernetes.io/hostname': 'full-0' } };
+          const metadata = { name, namespace, labels: { app: 'bands' } };
+          return api.resource(pods).create({ apiVersion: 'v1', kind: 'Pod', metadata, spec });
+        };
+        const untilOnly = (...names: readonly string[]): Promise<void> =>
+          pollApi(`only ${names.join(', ')} run`, async () => {
+            const bound = (await listPods(cluster, 'app=bands')).filter(({ spec }) => spec.nodeName);
+            return bound.map(({ metadata }) => metadata.name).join() === names.join();
+          });
+        const rejectionOf = async (name: string): Promise<string | undefined> => {
+          let message: string | undefined;
+          await pollApi(`${name} is rejected for lack of room`, async () => {
+            const { status } = await api.resource(pods).get({ namespace: 'default', name });
+            message = status?.conditions?.find(({ type }) => type === 'PodScheduled')?.message;
+            return message !== undefined;
+          });
+          return message;
+        };
+        await Promise.all([create('batch', 'batch'), create('free', 'best-effort'), create('prod-1', 'production')]);
+        await untilReady(cluster, 3, 'app=bands');
+        await create('late', 'batch');
+        t.match(await rejectionOf('late'), /preemptionPolicy=Never/);
+        await create('prod-2', 'production');
+        await untilOnly('batch', 'prod-1', 'prod-2');
+        await create('prod-3', 'production');
+        await untilOnly('prod-1', 'prod-2', 'prod-3');
+        await create('monitor', 'monitoring');
+        t.match(await rejectionOf('monitor'), /No preemption victims found/);
+        await t.rejects(create('greedy', 'production', '4'), /exceeded quota: production/);
+        await t.rejects(create('impostor', 'system-cluster-critical'), /insufficient quota/);
+        await t.resolves(create('agent', 'system-node-critical', '0', 'kube-system'));
+        await kubectlOutput(cluster, 'delete', 'pods', '-A', '-l', 'app=bands', '--force');
+        await node.close();
+        await api.resource(nodes).delete({ name: 'full-0' });
+      },
+    );
 
-  await t.test('a restart keeps an edited quota, and creates a deleted class again', fullSizeOnly, async (t) => {
-    await kubectlOutput(cluster, 'patch', 'quota', 'batch', '-p', '{"spec": {"hard": {"requests.cpu": "3"}}}');
-    await kubectlOutput(cluster, 'delete', 'priorityclass', 'batch');
-    await cluster.stop();
-    await cluster.start();
-    await until('it is up again', () => cluster.printed().split('is up after').length === 3);
-    t.match(await kubectlOutput(cluster, 'get', 'quota,priorityclass', 'batch'), /requests.cpu: 0\/3,.*batch +5000/s);
-  });
-});
+    await t.test(
+      'the cell keeps accepting writes while two store members, including the leader, are down',
+      fullSizeOnly,
+      (t) => testTwoDeadMembers(t, cluster),
+    );
+
+    await t.test(
+      'restarting the cell keeps an edited ResourceQuota, and recreates a deleted PriorityClass',
+      fullSizeOnly,
+      async (t) => {
+        await kubectlOutput(cluster, 'patch', 'quota', 'batch', '-p', '{"spec": {"hard": {"requests.cpu": "3"}}}');
+        await kubectlOutput(cluster, 'delete', 'priorityclass', 'batch');
+        await cluster.stop();
+        await cluster.start();
+        await until('it is up again', () => cluster.printed().split('is up after').length === 3);
+        t.match(
+          await kubectlOutput(cluster, 'get', 'quota,priorityclass', 'batch'),
+          /requests.cpu: 0\/3,.*batch +5000/s,
+        );
+      },
+    );
+  },
+);

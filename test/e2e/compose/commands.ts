@@ -1,4 +1,4 @@
-/** Each command of `flotilla compose`, on projects of busybox. */
+/** End-to-end tests for the commands of `flotilla compose`, on projects that use a busybox image. */
 import { once } from 'node:events';
 import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { createServer } from 'node:net';
@@ -76,27 +76,33 @@ export async function testShop(t: Test, cluster: Cluster): Promise<void> {
   const runs = (): Promise<string> => project.output('exec web wget -q -O - data_store:5000/runs');
   project.write(shop);
 
-  await t.test('up builds, warns, and starts the services in order', async (t) => {
-    const { code, stderr } = await project.run('up --wait');
-    t.equal(code, 0, 'it succeeds', { stderr });
-    t.match(stderr, /^warning: \S+compose.yaml:19: services.web.oom_score_adj: ignored/, 'the warning comes first');
-    await untilServed('', 'hello');
-    t.equal(await runs(), 'image\nmigrated\n', 'the volume was filled from the image, and then migrated');
-    t.equal(readFileSync(join(project.directory, 'out/log'), 'utf8'), 'done\n', 'a missing bind source is created');
-  });
+  await t.test(
+    'compose up builds images, warns about ignored keys, and starts the services in dependency order',
+    async (t) => {
+      const { code, stderr } = await project.run('up --wait');
+      t.equal(code, 0, 'it succeeds', { stderr });
+      t.match(stderr, /^warning: \S+compose.yaml:19: services.web.oom_score_adj: ignored/, 'the warning comes first');
+      await untilServed('', 'hello');
+      t.equal(await runs(), 'image\nmigrated\n', 'the volume was filled from the image, and then migrated');
+      t.equal(readFileSync(join(project.directory, 'out/log'), 'utf8'), 'done\n', 'a missing bind source is created');
+    },
+  );
 
-  await t.test('ps, logs and exec', async (t) => {
-    const table = await project.output('ps -a');
-    t.match(table, /data_store .* Up \(healthy\)/);
-    t.match(table, /migrate .* Exited \(0\)/);
-    t.match(table, `127.0.0.1:${port}->80/tcp`);
-    const below = openProject(cluster, 'shop/web', { PORT: String(port), KUBECONFIG: '' });
-    t.equal(await below.output('logs migrate'), 'migrate-1  | ok\n', 'a subdirectory finds the file and the cluster');
-    const result = await project.run('exec -e A=b -w /srv web sh -c', 'echo $A $PWD; echo oops >&2; cat; exit 3');
-    t.same(result, { code: 3, stdout: 'b /srv\n', stderr: 'oops\n' });
-  });
+  await t.test(
+    "compose ps, logs and exec show the services' status, print their logs, and run commands in them",
+    async (t) => {
+      const table = await project.output('ps -a');
+      t.match(table, /data_store .* Up \(healthy\)/);
+      t.match(table, /migrate .* Exited \(0\)/);
+      t.match(table, `127.0.0.1:${port}->80/tcp`);
+      const below = openProject(cluster, 'shop/web', { PORT: String(port), KUBECONFIG: '' });
+      t.equal(await below.output('logs migrate'), 'migrate-1  | ok\n', 'a subdirectory finds the file and the cluster');
+      const result = await project.run('exec -e A=b -w /srv web sh -c', 'echo $A $PWD; echo oops >&2; cat; exit 3');
+      t.same(result, { code: 3, stdout: 'b /srv\n', stderr: 'oops\n' });
+    },
+  );
 
-  await t.test('a changed secret replaces only its users', async (t) => {
+  await t.test('compose up replaces only the containers that use a changed secret', async (t) => {
     const before = await project.output('ps -q data_store');
     project.write({ token: 'second' });
     await project.output('up -d');
@@ -104,19 +110,24 @@ export async function testShop(t: Test, cluster: Cluster): Promise<void> {
     t.equal(await project.output('ps -q data_store'), before);
   });
 
-  await t.test('watch syncs and rebuilds', async (t) => {
-    const watch = project.attach(t, 'watch --no-up');
-    await watch.untilPrinted(/Watching/);
-    project.write({ 'web/static/a.tmp': 'ignored', 'web/static/deep/new': 'new' });
-    await untilServed('static/deep/new', 'new');
-    rmSync(join(project.directory, 'web/static/old'));
-    await until('the file is removed', async () => (await project.output('exec web ls /srv/static')) === 'deep\n');
-    project.write({ 'web/Dockerfile': shop['web/Dockerfile'].replace('$GREETING', 'rebuilt') });
-    await untilServed('', 'rebuilt');
-    t.equal(await watch.interrupt(), 0);
-  });
+  await t.test(
+    'compose watch syncs changed files into the container, and rebuilds the image when the Dockerfile changes',
+    async (t) => {
+      const watch = project.attach(t, 'watch --no-up');
+      await watch.untilPrinted(/Watching/);
+      project.write({ 'web/static/a.tmp': 'ignored', 'web/static/deep/new': 'new' });
+      await untilServed('static/deep/new', 'new');
+      rmSync(join(project.directory, 'web/static/old'));
+      await until('the file is removed', async () => (await project.output('exec web ls /srv/static')) === 'deep\n');
+      project.write({ 'web/Dockerfile': shop['web/Dockerfile'].replace('$GREETING', 'rebuilt') });
+      await untilServed('', 'rebuilt');
+      t.equal(await watch.interrupt(), 0);
+    },
+  );
 
-  await t.test('down keeps volumes, unless with -v', (t) => testDown(t, cluster, project));
+  await t.test("compose down keeps the project's volumes, and down -v deletes them", (t) =>
+    testDown(t, cluster, project),
+  );
 }
 
 async function testDown(t: Test, cluster: Cluster, project: TestProject): Promise<void> {

@@ -1,4 +1,7 @@
-/** `flotilla compose` as an ordinary user, on the cluster that `flotilla up` starts without a config. */
+/**
+ * End-to-end tests of `flotilla compose`, run as an ordinary user on the cluster that `flotilla up` starts without a
+ * config file.
+ */
 import t from 'tap';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import { withImageTools } from '@flotilla/oci/test/support/image-bench';
@@ -25,56 +28,98 @@ import { testKeys } from './keys.ts';
 import { testMaintenance, testMissingVolume, testRegistry, testRun, testScript } from './scripts.ts';
 import { testExistingFiles, testOwnFiles } from './own-files.ts';
 
-await t.test('compose projects', { skip: whereAllowed.skip || missingTools('kubectl', 'busybox') }, async (t) => {
-  const cluster = await startCluster(t, { isDefault: true });
-  await loadBusybox(cluster);
-  await t.test('a project in the background', (t) => testShop(t, cluster));
-  await t.test("a project's data is kept as Docker Compose keeps it", { skip: dataToolsMissing }, (t) =>
-    testData(t, cluster),
-  );
-  await t.test('containers observe their keys, also across projects', { skip: missingTools('nft') }, (t) =>
-    testKeys(t, cluster),
-  );
-  const withoutRange = missingTools('newuidmap') || (!hasOtherUsers() && 'this user has no range in /etc/subuid');
-  await t.test("a process with the user's uid writes to bind mounts as the user", { skip: withoutRange }, (t) =>
-    testOwnFiles(t, cluster),
-  );
-  await t.test('existing volumes and directories stay usable', { skip: fullSizeOnly.skip || withoutRange }, (t) =>
-    testExistingFiles(t, cluster),
-  );
-  await t.test(
-    'run, cp and an upgrade keep the files and their owners',
-    { skip: fullSizeOnly.skip || withoutRange },
-    (t) => testFilesAtRisk(t, cluster),
-  );
-  await t.test('up in the foreground', (t) => testAttached(t, cluster));
-  await t.test('up fails when a service cannot start', (t) => testFailures(t, cluster));
-  await t.test('scaling, orphans, rebuilds, restarts and a rollback', fullSizeOnly, (t) => testUpdates(t, cluster));
-  await t.test('a restart by watch keeps what was synced', fullSizeOnly, (t) => testWatchRestart(t, cluster));
-  const withUsers = { skip: missingTools('newuidmap') };
-  await t.test('a script runs a task, copies a file and takes the project down', withUsers, (t) =>
-    testScript(t, cluster),
-  );
-  const thorough = { skip: fullSizeOnly.skip || missingTools('newuidmap', 'script') };
-  await t.test('run with large outputs, terminals, signals and ports', thorough, (t) => testRun(t, cluster));
-  await t.test('cp, kill and a new image', thorough, (t) => testMaintenance(t, cluster));
-  await t.test('up says why it waits for a missing volume', fullSizeOnly, (t) => testMissingVolume(t, cluster));
-  const withRegistry = { skip: fullSizeOnly.skip || withImageTools.skip };
-  await t.test('push and pull', withRegistry, (t) => testRegistry(t, cluster));
-  await t.test('convert prints manifests that run', (t) => testConvert(t, cluster));
-  const skip =
-    fullSizeOnly.skip ||
-    missingTools('nginx', 'newuidmap') ||
-    (!postgresVersion && 'needs postgresql') ||
-    skipWithout('redis') ||
-    skipWithout('guestbook-packages');
-  await t.test('the example: nginx, Node, PostgreSQL, Redis and a migration', { skip }, (t) =>
-    testGuestbook(t, cluster),
-  );
-});
+await t.test(
+  'flotilla compose runs projects on the default local cluster of an ordinary user',
+  { skip: whereAllowed.skip || missingTools('kubectl', 'busybox') },
+  async (t) => {
+    const cluster = await startCluster(t, { isDefault: true });
+    await loadBusybox(cluster);
+    await t.test(
+      'compose up --wait starts a project in the background, where ps, logs, exec, watch and down can manage it',
+      (t) => testShop(t, cluster),
+    );
+    await t.test(
+      "compose keeps and deletes a project's data in the same cases as Docker Compose",
+      { skip: dataToolsMissing },
+      (t) => testData(t, cluster),
+    );
+    await t.test(
+      'the service keys of a compose file take effect in the containers, also across projects',
+      { skip: missingTools('nft') },
+      (t) => testKeys(t, cluster),
+    );
+    const withoutRange = missingTools('newuidmap') || (!hasOtherUsers() && 'this user has no range in /etc/subuid');
+    await t.test(
+      "a compose service that runs with the user's uid creates files in bind mounts that the user owns",
+      { skip: withoutRange },
+      (t) => testOwnFiles(t, cluster),
+    );
+    await t.test(
+      'existing compose volumes and bind-mounted directories remain usable',
+      { skip: fullSizeOnly.skip || withoutRange },
+      (t) => testExistingFiles(t, cluster),
+    );
+    await t.test(
+      "compose run, compose cp and an upgrade of Flotilla preserve a service's files and their owners",
+      { skip: fullSizeOnly.skip || withoutRange },
+      (t) => testFilesAtRisk(t, cluster),
+    );
+    await t.test('compose up in the foreground streams logs, stops on Ctrl-C, and supports --exit-code-from', (t) =>
+      testAttached(t, cluster),
+    );
+    await t.test(
+      'compose up fails with the reason when a secret, an image or a dependency is missing or has failed',
+      (t) => testFailures(t, cluster),
+    );
+    await t.test(
+      'compose scales services, removes orphans, applies rebuilds, restarts replicas and rolls back a failed update',
+      fullSizeOnly,
+      (t) => testUpdates(t, cluster),
+    );
+    await t.test('a restart by compose watch keeps the files that were synced earlier', fullSizeOnly, (t) =>
+      testWatchRestart(t, cluster),
+    );
+    const withUsers = { skip: missingTools('newuidmap') };
+    await t.test(
+      'a shell script can use compose to run a task, copy a file and take the project down',
+      withUsers,
+      (t) => testScript(t, cluster),
+    );
+    const thorough = { skip: fullSizeOnly.skip || missingTools('newuidmap', 'script') };
+    await t.test('compose run handles large outputs, terminals, signals and published ports', thorough, (t) =>
+      testRun(t, cluster),
+    );
+    await t.test(
+      "compose cp and kill work on a project's services, and up recreates a service whose image has changed",
+      thorough,
+      (t) => testMaintenance(t, cluster),
+    );
+    await t.test('compose up reports why it is waiting when a volume is missing', fullSizeOnly, (t) =>
+      testMissingVolume(t, cluster),
+    );
+    const withRegistry = { skip: fullSizeOnly.skip || withImageTools.skip };
+    await t.test("compose push and pull transfer a project's images to and from a registry", withRegistry, (t) =>
+      testRegistry(t, cluster),
+    );
+    await t.test('compose convert writes plain Kubernetes manifests that run with kubectl apply', (t) =>
+      testConvert(t, cluster),
+    );
+    const skip =
+      fullSizeOnly.skip ||
+      missingTools('nginx', 'newuidmap') ||
+      (!postgresVersion && 'needs postgresql') ||
+      skipWithout('redis') ||
+      skipWithout('guestbook-packages');
+    await t.test(
+      'compose runs the guestbook example with nginx, Node.js, PostgreSQL, Redis and a migration',
+      { skip },
+      (t) => testGuestbook(t, cluster),
+    );
+  },
+);
 
 const skip = fullSizeOnly.skip || whereAllowed.skip || missingTools('kubectl', 'busybox');
-await t.test('a user without subordinate ids', { skip }, async (t) => {
+await t.test('flotilla compose runs a project for a user without subordinate ids', { skip }, async (t) => {
   const cluster = await startCluster(t, { isDefault: true, uid: Number(plainUid) });
   await loadBusybox(cluster);
   await testShop(t, cluster);

@@ -1,4 +1,4 @@
-/** The data that a Compose project keeps and loses, with a real PostgreSQL and a real Redis. */
+/** Tests which data a Compose project keeps and which it loses, with a real PostgreSQL and a real Redis. */
 import { execFileSync } from 'node:child_process';
 import type { Test } from 'tap';
 import { busyboxEntries, packTar } from '@flotilla/oci/test/support/image-bench';
@@ -11,16 +11,21 @@ import { postgresImage, postgresImageName, postgresMissing } from '../workloads/
 import { programEntries } from '../workloads/program-entries.ts';
 import { loadImages, openProject } from './project.ts';
 
-/** The value of tap's `skip` for `testData`. */
+/** The value of tap's `skip` option for `testData`: the missing tools, or false. */
 export const dataToolsMissing = postgresMissing || missingTools('newuidmap', 'redis-server');
 
-/** It stops and starts the cluster. */
+/** Runs the data retention tests for Redis and PostgreSQL. It restarts the cluster along the way. */
 export async function testData(t: Test, cluster: Cluster): Promise<void> {
   const entries = [...busyboxEntries(), ...programEntries('/usr/bin/redis-server'), { name: 'data/' }];
   const config = { Env: ['PATH=/bin:/usr/bin'], WorkingDir: '/data', Volumes: { '/data': {} } };
   await loadImages(cluster, [await postgresImage(), { name: 'redis:7', layers: [await packTar(entries)], config }]);
-  await t.test('Redis', (t) => testRedis(t, cluster));
-  await t.test('PostgreSQL', (t) => testPostgres(t, cluster));
+  await t.test("compose keeps Redis's data across a process restart and Ctrl-C, and deletes it with down -v", (t) =>
+    testRedis(t, cluster),
+  );
+  await t.test(
+    "compose keeps PostgreSQL's anonymous volumes across restarts and updates, until they are renewed and pruned",
+    (t) => testPostgres(t, cluster),
+  );
 }
 
 /** Returns the paths of the files with this name anywhere in the cluster's state directory. */
@@ -47,7 +52,10 @@ services:
     depends_on: [kv]`,
   });
   const redis = (...args: string[]) => runCommand('redis-cli', ['-p', String(port), ...args], {});
-  /** Returns the first answer. After a restart, the port may answer once before the proxy has heard that the pod was not ready. */
+  /**
+   * Reads the key `k`, retrying until Redis answers, and returns that first answer. A second request could fail: after
+   * a restart, the port may answer once before the proxy learns that the pod was not ready.
+   */
   async function readKey(): Promise<string> {
     let answer = '';
     await until('Redis answers', async () => {
@@ -112,7 +120,8 @@ services:
 
   await cluster.stop();
   await cluster.start();
-  // `up` decides by the service's phase, which follows the pod's by two controllers.
+  // Wait until the StackService's phase is current, because `up` acts on it and it lags two controllers behind the
+  // pod's phase.
   const phase = ['get', '-n', 'anon', 'stackservice/db', '-o', 'jsonpath={.status.phase}'];
   const isSettled = async () =>
     /Completed|Failed/.test((await cluster.kubectl(...phase)).stdout) || (await project.run('exec db true')).code === 0;

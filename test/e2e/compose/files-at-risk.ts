@@ -1,4 +1,7 @@
-/** The commands that could lose a service's files or change their owners: `run` as the user, `cp`, and `up` after an upgrade. */
+/**
+ * Tests the compose commands that could lose a service's files or change their owners: `run` with the user's uid, `cp`,
+ * and `up` after an upgrade of Flotilla.
+ */
 import { readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Test } from 'tap';
@@ -19,13 +22,24 @@ async function loadVersion(cluster: Cluster, version: string): Promise<void> {
   await loadImages(cluster, [{ name: 'risk:1', layers: [layer], config: { Env: ['PATH=/bin'] } }]);
 }
 
-/** The cluster's user needs subordinate ids. */
+/** Runs all tests of this file. The user who runs the cluster must have subordinate ids. */
 export async function testFilesAtRisk(t: Test, cluster: Cluster): Promise<void> {
   await loadVersion(cluster, 'one');
-  await t.test("run keeps the user's ids with init and ulimits, and builds", (t) => testRunAsUser(t, cluster));
-  await t.test("run as the user leaves the owners in a root service's volume", (t) => testOtherUser(t, cluster));
-  await t.test('the first up after an upgrade keeps the writable layer', (t) => testUpgrade(t, cluster));
-  await t.test('cp works without capabilities, and after the tag has moved', (t) => testCopies(t, cluster));
+  await t.test(
+    "compose run keeps the user's uid when init and ulimits are set, and rebuilds the image with --build",
+    (t) => testRunAsUser(t, cluster),
+  );
+  await t.test(
+    "compose run with the user's uid does not change the file owners in the volume of a service that runs as root",
+    (t) => testOtherUser(t, cluster),
+  );
+  await t.test("the first compose up after an upgrade of Flotilla keeps each container's writable layer", (t) =>
+    testUpgrade(t, cluster),
+  );
+  await t.test(
+    'compose cp works for a container without capabilities, and after its image tag points to another image',
+    (t) => testCopies(t, cluster),
+  );
 }
 
 function openWithUser(cluster: Cluster, name: string) {
@@ -57,7 +71,7 @@ volumes: {v: }`,
   project.write({ note: 'second\n' });
   t.equal(await project.output('run --rm -T --build app cat /note'), 'second\n');
 
-  // The program ends with its input, which the shell closes once the hook's failure is reported.
+  // The program exits when its stdin ends. The shell closes that stdin once the hook's failure has been reported.
   const program = 'touch /started; until [ -e /hooked ]; do sleep 0.1; done; echo both; cat';
   const input = 'until grep -qs "post_start has failed: oops" log; do sleep 0.1; done';
   const result = await project.sh(`(${input}) | $compose run --rm -T hooked sh -c '${program}' 2>log`);
@@ -91,7 +105,10 @@ async function testOtherUser(t: Test, cluster: Cluster): Promise<void> {
   t.notMatch(await kubectlOutput(cluster, 'get', 'namespace', 'other-user', '--show-labels'), 'network.flotilla.dev');
 }
 
-/** The test gives the StackServices the specs that an earlier version wrote for the final file. */
+/**
+ * Simulates an upgrade: it first deploys a file that yields the StackService specs that an earlier Flotilla version
+ * wrote for the final file, and then runs `up` with the final file.
+ */
 async function testUpgrade(t: Test, cluster: Cluster): Promise<void> {
   const { project, uid, me } = openWithUser(cluster, 'upgraded');
   const write = (keys: { limited: string; web: string }): void =>

@@ -1,4 +1,6 @@
-/** `examples/compose`, unchanged, over stand-ins for the official images that are made of this machine's programs. */
+/**
+ * Runs `examples/compose` unchanged. Stand-ins that are built from this machine's programs replace the official images.
+ */
 import { execFileSync } from 'node:child_process';
 import { readFileSync, realpathSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
@@ -42,7 +44,7 @@ async function standIn(name: string, entries: readonly LayerEntry[], config: obj
 
 function standIns(): Promise<RawImage[]> {
   const postgres = postgresEntries('pg_isready');
-  // The Node that runs the test may have no npm beside it.
+  // Use the `node` from PATH, because the Node.js binary that runs this test may not have npm installed next to it.
   const node = realpathSync(execFileSync('which', ['node'], { encoding: 'utf8' }).trim());
   const redis = join(programPath('redis'), 'bin/redis-server');
   const data = '/var/lib/postgresql/data';
@@ -57,7 +59,7 @@ function standIns(): Promise<RawImage[]> {
       'postgres:17',
       [
         ...postgres.entries,
-        // As in the official image, the volume takes its owner and mode from this directory.
+        // As in the official image, a new volume inherits its owner and mode from this directory.
         { name: `${data.slice(1)}/`, uid: 999, gid: 999, mode: 0o700 },
         script(
           'entrypoint',
@@ -76,7 +78,7 @@ function standIns(): Promise<RawImage[]> {
         ...programEntries(node),
         ...copied(join(dirname(node), '../lib/node_modules/npm'), 'npm'),
         script('bin/npm', 'exec node /npm/bin/npm-cli.js "$@"'),
-        // A test reaches no registry, so `npm install` finds the packages in place.
+        // Tests cannot reach an npm registry, so the packages are preinstalled where `npm install` finds them.
         ...copied(join(programPath('guestbook-packages'), 'node_modules'), 'app/node_modules'),
       ],
       { Env: [`PATH=/bin:${dirname(node)}`, 'npm_config_offline=true'] },

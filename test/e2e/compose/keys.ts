@@ -1,4 +1,7 @@
-/** Checks what the containers of two projects observe of the keys that need more than a pod's spec. Each writes its findings to `./out`. */
+/**
+ * Tests the compose file keys that need more than a pod spec, by checking what the containers of two projects observe.
+ * Each container writes its findings to `./out`.
+ */
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Test } from 'tap';
@@ -6,7 +9,10 @@ import type { Cluster } from '../support/cluster.ts';
 import { until } from '../support/until.ts';
 import { type TestProject, openProject } from './project.ts';
 
-/** `report NAME` makes its input the file NAME, in one step. `fetch URL` waits until the URL answers. */
+/**
+ * Shell functions for the containers' scripts. `report NAME` atomically writes its stdin to the file `/out/NAME`.
+ * `fetch URL` retries until the URL responds, and prints the response.
+ */
 const library = `/bin/busybox mkdir /tools; /bin/busybox --install -s /tools; PATH=/tools
 report() { cat > /out/$1.new && mv /out/$1.new /out/$1; }
 fetch() { until timeout 2 wget -q -O - "$1" 2>/dev/null; do sleep 0.2; done; }

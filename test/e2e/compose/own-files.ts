@@ -1,4 +1,7 @@
-/** The user's own files in bind mounts, the volumes beside them, and `flotilla files`. The cluster's user needs subordinate ids. */
+/**
+ * Tests the ownership of the user's own files in bind mounts and in volumes of the same project, and the
+ * `flotilla files` command. The user who runs the cluster must have subordinate ids.
+ */
 import { chmodSync, existsSync, mkdirSync, readdirSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Test } from 'tap';
@@ -8,7 +11,10 @@ import { kubectlOutput } from '../support/objects.ts';
 import { until } from '../support/until.ts';
 import { type TestProject, loadImages, openProject } from './project.ts';
 
-/** Writes the result of a script to `/out/NAME`, which appears when it is complete, and then waits. */
+/**
+ * Returns a container command that runs a script, writes its output to `/out/NAME`, and then sleeps. The file appears
+ * only when it is complete.
+ */
 const report = (name: string, script: string): string =>
   JSON.stringify([
     'sh',
@@ -87,7 +93,10 @@ services:
   );
 }
 
-/** The volume and the directory are first used as an earlier version used them: by containers that do not keep the user's ids. */
+/**
+ * Tests that existing files stay usable once a service keeps the user's ids. The volume and the directory are first
+ * written as an earlier Flotilla version wrote them: by containers that do not keep the user's ids.
+ */
 export async function testExistingFiles(t: Test, cluster: Cluster): Promise<void> {
   const { project, files, ownerOf, uid, me } = await openOwnFiles(cluster, 'existing');
   const service = (settings: string): string =>
@@ -137,7 +146,7 @@ export async function testExistingFiles(t: Test, cluster: Cluster): Promise<void
   await project.output('down -v');
 
   await t.test(
-    "a file of the machine's root is not taken for a subordinate id's",
+    "flotilla files rm keeps files that the host's root owns, and refuses the cluster's state directory and the home directory",
     { skip: process.getuid?.() !== 0 && 'needs root' },
     async (t) => {
       const directory = join(project.directory, 'shared');

@@ -1,4 +1,7 @@
-/** A compose project in the home of a cluster's user, and `flotilla compose` run in it. */
+/**
+ * A test fixture that creates a compose project in the home directory of a cluster's user, and runs `flotilla compose`
+ * in it.
+ */
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync, statSync, writeFileSync } from 'node:fs';
@@ -8,21 +11,25 @@ import { type Cluster, type Output, type Teardown, flotillaCommand, runCommand }
 import { until } from '../support/until.ts';
 
 export interface Attached {
-  /** Waits until the command has printed a match. */
+  /** Waits until the command's output matches `pattern`. */
   untilPrinted(pattern: RegExp): Promise<void>;
-  /** Sends Ctrl-C, and returns the exit code. */
+  /** Sends SIGINT, as Ctrl-C does, and returns the command's exit code. */
   interrupt(): Promise<unknown>;
 }
 
 export interface TestProject {
   readonly directory: string;
   write(files: Readonly<Record<string, string>>): void;
-  /** @param line the arguments, separated by spaces; `more` may contain spaces */
+  /**
+   * Runs `flotilla compose` to completion, and returns its exit code and output.
+   * @param line the arguments, separated by spaces
+   * @param more further arguments, which may contain spaces
+   */
   run(line: string, ...more: string[]): Promise<Output>;
   /** Like `run`, but returns standard output, and throws if the command fails. */
   output(line: string, ...more: string[]): Promise<string>;
   attach(t: Teardown, line: string): Attached;
-  /** Runs a shell script in the project's directory. It calls the command as `$compose`. */
+  /** Runs a shell script in the project's directory. The script can call `flotilla compose` as `$compose`. */
   sh(script: string): Promise<Output>;
 }
 

@@ -1,4 +1,7 @@
-/** The commands of `flotilla compose` that scripts use: `run`, `exec --user`, `cp`, `kill`, `rm`, `ls`, timeouts, and `-p` without a file. */
+/**
+ * Tests the `flotilla compose` commands that scripts typically use: `run`, `exec --user`, `cp`, `kill`, `rm`, `ls`,
+ * timeouts, and `-p` without a compose file.
+ */
 import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Test } from 'tap';
@@ -29,7 +32,10 @@ async function loadTools(cluster: Cluster, version: string): Promise<void> {
   await loadImages(cluster, [{ name: 'tools:1', layers: [await packTar(busyboxEntries()), files], config }]);
 }
 
-/** `db` notes each signal, and needs 3 s to stop, which is more than its grace period. */
+/**
+ * Returns the compose file of these tests. Its service `db` logs each signal that it receives, and needs 3 s to stop,
+ * which is longer than its grace period.
+ */
 const file = (port: number): string => `
 services:
   db:
@@ -60,7 +66,10 @@ async function openTools(cluster: Cluster, name: string) {
   return { project, port, read };
 }
 
-/** Returns the standard output of a script. @throws if one of its commands fails */
+/**
+ * Runs a shell script in the project, and returns its standard output.
+ * @throws Error if any command of the script fails
+ */
 async function output(project: TestProject, script: string): Promise<string> {
   const { code, stdout, stderr } = await project.sh(`set -e\n${script}`);
   if (code !== 0) throw new Error(`the script exited with ${code}:\n${script}\n${stdout}${stderr}`);
@@ -93,59 +102,68 @@ export async function testRun(t: Test, cluster: Cluster): Promise<void> {
   const run = '$compose run --no-deps --rm';
   const page = async (at: number): Promise<string> => (await tryFetchText(`http://127.0.0.1:${at}/`)).trim();
 
-  await t.test('a slow reader gets all of a large output', async (t) => {
+  await t.test('compose run delivers all of a large output to a slow reader', async (t) => {
     const sums = await output(project, `${run} app 'seq 3000000' | (read a; sleep 2; cksum); seq 2 3000000 | cksum`);
     t.equal(new Set(sums.trim().split('\n')).size, 1);
     t.equal(await output(project, `${run} -u 77:78 --entrypoint 'id -G' app; $compose ps -aq`), '78\n');
   });
 
-  await t.test('a terminal gets its size and Ctrl-C, and prints nothing else', async (t) => {
-    const program = String.raw`trap \"exit 9\" INT; until stty size 2>&1 | grep -q 33.99; do sleep 0.1; done; tty; echo > /in/ready; read a`;
-    const keys = String.raw`(until [ -e in/ready ]; do sleep 0.1; done; printf '\3')`;
-    const result = await project.sh(
-      `${keys} | script -qec "stty rows 33 cols 99; ${run} -q -v ./in:/in app '${program}'" /dev/null`,
-    );
-    t.match(result, { code: 9, stdout: /^\/dev\/pts\/0\r+\n\^C$/ });
-  });
+  await t.test(
+    'compose run on a terminal passes the window size and Ctrl-C to the program, and prints nothing extra with -q',
+    async (t) => {
+      const program = String.raw`trap \"exit 9\" INT; until stty size 2>&1 | grep -q 33.99; do sleep 0.1; done; tty; echo > /in/ready; read a`;
+      const keys = String.raw`(until [ -e in/ready ]; do sleep 0.1; done; printf '\3')`;
+      const result = await project.sh(
+        `${keys} | script -qec "stty rows 33 cols 99; ${run} -q -v ./in:/in app '${program}'" /dev/null`,
+      );
+      t.match(result, { code: 9, stdout: /^\/dev\/pts\/0\r+\n\^C$/ });
+    },
+  );
 
-  await t.test('signals reach the program', async (t) => {
+  await t.test('compose run forwards SIGTERM to the program in the container', async (t) => {
     const program = 'trap "echo term; exit 4" TERM; echo > /in/waits; sleep 1000 & wait';
     const script = `${run} -v ./in:/in app '${program}' & until [ -e in/waits ]; do sleep 0.1; done; kill $!; wait $!`;
     t.match(await project.sh(script), { code: 4, stdout: 'term\n' });
   });
 
-  await t.test('a container that cannot start says why, and leaves nothing', async (t) => {
-    t.match(await project.run('run --no-deps --entrypoint absent app'), {
-      code: 127,
-      stderr: /"absent": executable file not found/,
-    });
-    t.equal(await output(project, '$compose ps -aq; $compose volumes -q'), '');
-  });
+  await t.test(
+    'compose run reports why a container cannot start, and leaves no container or volume behind',
+    async (t) => {
+      t.match(await project.run('run --no-deps --entrypoint absent app'), {
+        code: 127,
+        stderr: /"absent": executable file not found/,
+      });
+      t.equal(await output(project, '$compose ps -aq; $compose volumes -q'), '');
+    },
+  );
 
-  await t.test('a detached container has a name and ports, and stays until it is removed', async (t) => {
-    const other = await reservePort();
-    await project.output(`run -d --no-deps --name first -p ${other}:80 app`);
-    await project.output('run -d --no-deps --rm --service-ports app');
-    await until('both answer', async () => (await page(port)) === 'served' && (await page(other)) === 'served');
-    t.equal(
-      await output(project, `${run} app 'wget -qO- first; wget -qO- app 2>/dev/null || echo no alias'`),
-      'served\nno alias\n',
-    );
-    t.match(await project.run('run -d --no-deps --name first app'), { code: 1, stderr: /the name first is in use/ });
-    await project.output('kill');
-    await until('the one with --rm is gone', async () => (await project.output('ps -aq')).split('\n').length === 2);
-    t.match(await project.output('ps -a'), /app .* Exited \(137\)\s*$/);
-    t.match(await project.run(`run --no-deps --rm -p ${other}:80 app true`), { code: 0 }, 'its port is free');
-    t.match(await project.run('down'), { stderr: /containers of `run` are left \(first\)/ });
-    t.equal(await output(project, '$compose rm -fv >/dev/null; $compose ps -aq; $compose volumes -q'), '');
-  });
+  await t.test(
+    'compose run --detach starts a named container with published ports, which stays until it is removed',
+    async (t) => {
+      const other = await reservePort();
+      await project.output(`run -d --no-deps --name first -p ${other}:80 app`);
+      await project.output('run -d --no-deps --rm --service-ports app');
+      await until('both answer', async () => (await page(port)) === 'served' && (await page(other)) === 'served');
+      t.equal(
+        await output(project, `${run} app 'wget -qO- first; wget -qO- app 2>/dev/null || echo no alias'`),
+        'served\nno alias\n',
+      );
+      t.match(await project.run('run -d --no-deps --name first app'), { code: 1, stderr: /the name first is in use/ });
+      await project.output('kill');
+      await until('the one with --rm is gone', async () => (await project.output('ps -aq')).split('\n').length === 2);
+      t.match(await project.output('ps -a'), /app .* Exited \(137\)\s*$/);
+      t.match(await project.run(`run --no-deps --rm -p ${other}:80 app true`), { code: 0 }, 'its port is free');
+      t.match(await project.run('down'), { stderr: /containers of `run` are left \(first\)/ });
+      t.equal(await output(project, '$compose rm -fv >/dev/null; $compose ps -aq; $compose volumes -q'), '');
+    },
+  );
 }
 
 export async function testMaintenance(t: Test, cluster: Cluster): Promise<void> {
   const { project, read } = await openTools(cluster, 'upkeep');
   await project.output('up --wait');
 
-  await t.test('cp copies trees in both directions', async (t) => {
+  await t.test('compose cp copies directory trees to and from a container', async (t) => {
     const script = `mkdir -p tree/sub; echo a > tree/sub/a; chmod 750 tree/sub/a; ln -s sub/a tree/link
       $compose cp tree db:/; $compose cp in/note db:/tree/renamed; $compose cp db:/tree back
       $compose exec db stat -c %u /tree/sub/a; stat -c %a back/sub/a; readlink back/link; cat back/renamed
@@ -154,22 +172,25 @@ export async function testMaintenance(t: Test, cluster: Cluster): Promise<void> 
     t.match(await project.run('cp db:/absent in/note'), { code: 1, stderr: /\/absent does not exist/ });
   });
 
-  await t.test('kill sends a signal, or ends a service at once and for good', async (t) => {
-    t.match(await project.run('kill -s WHAT db'), { code: 1, stderr: /"WHAT" is not a signal/ });
-    await project.output('kill -s HUP db');
-    await until('db has the signal', () => read('out/signals') === 'HUP\n');
-    await project.output('kill');
-    t.equal(read('out/signals'), 'HUP\n', 'SIGKILL comes without a stop signal');
-    t.match(await project.output('ls -a --filter name=upkeep'), /^upkeep +exited\(2\) +\S+compose.yaml$/m);
-  });
+  await t.test(
+    'compose kill sends the given signal, or by default kills the services immediately and does not restart them',
+    async (t) => {
+      t.match(await project.run('kill -s WHAT db'), { code: 1, stderr: /"WHAT" is not a signal/ });
+      await project.output('kill -s HUP db');
+      await until('db has the signal', () => read('out/signals') === 'HUP\n');
+      await project.output('kill');
+      t.equal(read('out/signals'), 'HUP\n', 'SIGKILL comes without a stop signal');
+      t.match(await project.output('ls -a --filter name=upkeep'), /^upkeep +exited\(2\) +\S+compose.yaml$/m);
+    },
+  );
 
-  await t.test('cp reaches the files of services that do not run', async (t) => {
+  await t.test('compose cp can copy files to and from services that are not running', async (t) => {
     const script = `$compose cp app:/scratch/sub/a exited; $compose cp in/note db:/added; cat exited
       $compose start db; $compose exec db cat /added /tree/sub/a`;
     t.equal(await output(project, script), 'a\nfrom here\na\n');
   });
 
-  await t.test('up recreates a service only when its tag names a new image', async (t) => {
+  await t.test('compose up recreates a service only if its image tag points to a new image', async (t) => {
     const state = `$compose up -d db; $compose exec db sh -c 'cat /version; cat /added || true'`;
     t.equal(await output(project, state), 'onefrom here\n');
     await loadTools(cluster, 'two');
@@ -200,7 +221,7 @@ export async function testRegistry(t: Test, cluster: Cluster): Promise<void> {
       Dockerfile: `FROM tools:1\nLABEL version=${version}\nCOPY version /`,
       version,
     });
-    // Another store plays the machine on which the image is built.
+    // A separate image store stands in for the machine on which the image is built.
     await output(
       maker,
       `\${compose% compose} image save tools:1 | \${compose% compose} image load - --image-dir store`,
@@ -214,7 +235,7 @@ export async function testRegistry(t: Test, cluster: Cluster): Promise<void> {
   await publish('b');
   t.equal(await output(user, `${version}; $compose pull; ${version}`), 'ab', 'up rolls out what pull has fetched');
 
-  // On a cluster of machines, the command lets the nodes pull.
+  // On a multi-machine cluster, `compose pull` makes the nodes pull the image. Test that code path directly.
   const api = createApiClient({ ...(await loadKubeconfig(cluster.kubeconfig)), transport: 'rest' });
   t.teardown(() => api.close());
   const site = { api, namespace: 'user' };

@@ -1,4 +1,7 @@
-/** The store under kill -9, on the real cluster: nothing acknowledged is lost, and writes go on. */
+/**
+ * Kills store members of a real cluster with SIGKILL, and checks that no acknowledged write is lost and that writes
+ * continue.
+ */
 import { sized } from '@flotilla/base/test/support/test-run';
 import { type EtcdClient, createEtcdClient, prefixRange } from '@flotilla/etcd-client';
 import type { Test } from 'tap';
@@ -18,36 +21,42 @@ export async function testBrainKilled(t: Test, cluster: Cluster): Promise<void> 
   const client = createEtcdClient(cluster.store);
   t.teardown(() => client.close());
 
-  await t.test('kill -9 of the leading brain under a stream of writes loses nothing, and writes go on', async (t) => {
-    const gapsMs: number[] = [];
-    for (let round = 0; round < sized({ small: 1, full: 21 }); round++) {
-      const leader = await leadingBrain(cluster);
-      const oldPid = cluster.pidOf(leader);
-      // Keys of an earlier round would hide a loss.
-      const writer = startWriteStream(client, { prefix: `stream/${round}/` });
-      await until('the stream flows', () => writer.acknowledged.length > 100);
-      cluster.kill(leader);
+  await t.test(
+    "killing the store's leader during a stream of writes loses no acknowledged write, and writes continue",
+    async (t) => {
+      const gapsMs: number[] = [];
+      for (let round = 0; round < sized({ small: 1, full: 21 }); round++) {
+        const leader = await leadingBrain(cluster);
+        const oldPid = cluster.pidOf(leader);
+        // Use a new prefix in each round, because the keys of an earlier round would hide a lost write.
+        const writer = startWriteStream(client, { prefix: `stream/${round}/` });
+        await until('the stream flows', () => writer.acknowledged.length > 100);
+        cluster.kill(leader);
+        const atKill = writer.acknowledged.length;
+        await until('writes go on', () => writer.acknowledged.length > atKill + 100);
+        await writer.stop();
+        t.comment(`${leader} killed: longest gap ${Math.round(writer.longestGapMs())} ms`);
+        t.same(await missingKeys(client, writer.acknowledged), [], 'every acknowledged write is there');
+        gapsMs.push(writer.longestGapMs());
+        await cluster.untilBack(leader, oldPid);
+      }
+      checkMedianTime(t, 'the longest gap', { timesMs: gapsMs, limitMs: 1000 });
+    },
+  );
+
+  await t.test(
+    'killing all three store members at once loses no acknowledged write, and the API works again after their restart',
+    async (t) => {
+      const writer = startWriteStream(client, { prefix: 'stream/all/' });
+      await until('the stream flows', () => writer.acknowledged.length > 200);
+      const brains = ['brain-1', 'brain-2', 'brain-3'];
+      const pids = brains.map((name) => cluster.pidOf(name));
+      for (const pid of pids) process.kill(pid, 'SIGKILL');
       const atKill = writer.acknowledged.length;
       await until('writes go on', () => writer.acknowledged.length > atKill + 100);
       await writer.stop();
-      t.comment(`${leader} killed: longest gap ${Math.round(writer.longestGapMs())} ms`);
       t.same(await missingKeys(client, writer.acknowledged), [], 'every acknowledged write is there');
-      gapsMs.push(writer.longestGapMs());
-      await cluster.untilBack(leader, oldPid);
-    }
-    checkMedianTime(t, 'the longest gap', { timesMs: gapsMs, limitMs: 1000 });
-  });
-
-  await t.test('kill -9 of all three brains at once: everything is back after their restart', async (t) => {
-    const writer = startWriteStream(client, { prefix: 'stream/all/' });
-    await until('the stream flows', () => writer.acknowledged.length > 200);
-    const brains = ['brain-1', 'brain-2', 'brain-3'];
-    const pids = brains.map((name) => cluster.pidOf(name));
-    for (const pid of pids) process.kill(pid, 'SIGKILL');
-    const atKill = writer.acknowledged.length;
-    await until('writes go on', () => writer.acknowledged.length > atKill + 100);
-    await writer.stop();
-    t.same(await missingKeys(client, writer.acknowledged), [], 'every acknowledged write is there');
-    await until('the API answers again', async () => (await cluster.kubectl('get', 'nodes')).code === 0);
-  });
+      await until('the API answers again', async () => (await cluster.kubectl('get', 'nodes')).code === 0);
+    },
+  );
 }

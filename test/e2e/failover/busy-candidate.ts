@@ -1,4 +1,7 @@
-/** A candidate that uses the published `flotilla/client`, and blocks its main thread or writes when its parent asks. */
+/**
+ * A child process that campaigns in a leader election with the published `flotilla/client`. On a message from its
+ * parent, it blocks its main thread or makes a write.
+ */
 import { configMaps, createApiClient, createLeaderElector, loadKubeconfig } from 'flotilla/client';
 
 export type Order = { readonly type: 'block'; readonly ms: number } | { readonly type: 'write' };
@@ -9,7 +12,7 @@ export type Report =
 
 export interface CandidateSettings {
   readonly kubeconfig: string;
-  /** `host:port`. */
+  /** The address of the API server, as `host:port`. */
   readonly server: string;
   readonly otherApiServers: readonly string[];
   readonly election: string;

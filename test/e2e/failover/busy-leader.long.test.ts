@@ -1,4 +1,7 @@
-/** Leaders and a node in real processes that are busy, paused or hung for longer than their lease. The waits take no CPU time. */
+/**
+ * Tests leaders and a node, in real processes, that are busy, paused or hung for longer than their lease. The waits use
+ * no CPU time.
+ */
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
@@ -38,7 +41,9 @@ function startCandidate(t: Test, given: Pick<CandidateSettings, 'election' | 'id
     count,
     untilLeading: () => until(`${given.identity} leads ${given.election}`, () => count('started-leading') > 0),
     block: (ms: number) => order({ type: 'block', ms }, 'blocking'),
-    /** Returns the create revision of the fence with which the write succeeded. */
+    /**
+     * Makes the candidate write an object, and returns the create revision of the fence with which the write succeeded.
+     */
     async write(): Promise<number | undefined> {
       await order({ type: 'write' }, 'wrote');
       const last = reports.at(-1);
@@ -54,81 +59,101 @@ function untilCandidates(election: string, count: number): Promise<void> {
 
 t.jobs = 5;
 
-void t.test('a leader whose process is busy keeps its lease, until it has made no progress for 60 s', async (t) => {
-  const election = 'busy';
-  const leader = startCandidate(t, { election, identity: 'leader' });
-  await leader.untilLeading();
-  const standby = startCandidate(t, { election, identity: 'standby' });
-  await untilCandidates(election, 2);
-  const blockedMs = performance.now();
-  await leader.block(600_000);
-  await standby.untilLeading();
-  const seconds = (performance.now() - blockedMs) / 1000;
-  t.ok(seconds > 60, `the standby took over after ${seconds.toFixed(1)} s`);
-});
+void t.test(
+  'a leader whose main thread is blocked keeps its lease until it has made no progress for 60 s',
+  async (t) => {
+    const election = 'busy';
+    const leader = startCandidate(t, { election, identity: 'leader' });
+    await leader.untilLeading();
+    const standby = startCandidate(t, { election, identity: 'standby' });
+    await untilCandidates(election, 2);
+    const blockedMs = performance.now();
+    await leader.block(600_000);
+    await standby.untilLeading();
+    const seconds = (performance.now() - blockedMs) / 1000;
+    t.ok(seconds > 60, `the standby took over after ${seconds.toFixed(1)} s`);
+  },
+);
 
-void t.test('a node whose process is busy has its Lease renewed, until it has made no progress for 60 s', async (t) => {
-  const api = createApiClient({ ...(await loadKubeconfig(cluster.kubeconfig)), transport: 'rest' });
-  const child = fork(fileURLToPath(new URL('busy-node.js', import.meta.url)), [cluster.kubeconfig, String(ttlSeconds)]);
-  const ended = once(child, 'exit');
-  t.teardown(async () => {
-    api.close();
-    child.kill('SIGKILL');
-    await ended;
-  });
-  const renewedMs = async (): Promise<number> => {
-    const lease = await unlessNotFound(api.resource(leases).get({ namespace: 'kube-node-lease', name: 'busy' }));
-    return Date.parse(lease?.spec?.renewTime ?? '') || 0;
-  };
-  const [blockedMs] = (await once(child, 'message')) as [number];
-  await until(
-    'the Lease is not renewed any more',
-    async () => Date.now() - (await renewedMs()) > 3 * ttlSeconds * 1000,
-    2_000,
-  );
-  const seconds = ((await renewedMs()) - blockedMs) / 1000;
-  t.ok(seconds > 50, `the last renewal came ${seconds.toFixed(1)} s after the main thread had stopped`);
-});
+void t.test(
+  'a node whose main thread is blocked keeps renewing its Lease until it has made no progress for 60 s',
+  async (t) => {
+    const api = createApiClient({ ...(await loadKubeconfig(cluster.kubeconfig)), transport: 'rest' });
+    const child = fork(fileURLToPath(new URL('busy-node.js', import.meta.url)), [
+      cluster.kubeconfig,
+      String(ttlSeconds),
+    ]);
+    const ended = once(child, 'exit');
+    t.teardown(async () => {
+      api.close();
+      child.kill('SIGKILL');
+      await ended;
+    });
+    const renewedMs = async (): Promise<number> => {
+      const lease = await unlessNotFound(api.resource(leases).get({ namespace: 'kube-node-lease', name: 'busy' }));
+      return Date.parse(lease?.spec?.renewTime ?? '') || 0;
+    };
+    const [blockedMs] = (await once(child, 'message')) as [number];
+    await until(
+      'the Lease is not renewed any more',
+      async () => Date.now() - (await renewedMs()) > 3 * ttlSeconds * 1000,
+      2_000,
+    );
+    const seconds = ((await renewedMs()) - blockedMs) / 1000;
+    t.ok(seconds > 50, `the last renewal came ${seconds.toFixed(1)} s after the main thread had stopped`);
+  },
+);
 
-void t.test('a busy leader renews its lease at another API server if its own does not answer', async (t) => {
-  const proxy = await startHoldingProxy(t, apiServer);
-  const settings = { election: 'shared-process', server: proxy.address, otherApiServers: [apiServer] };
-  const leader = startCandidate(t, { ...settings, identity: 'leader' });
-  await leader.untilLeading();
-  const fence = await leader.write();
-  await leader.block(3 * ttlSeconds * 1000);
-  proxy.hold();
-  // A key that nobody renews shows when more than a lease duration has passed at the store.
-  const { id: lease } = await store.lease.grant({ ttlSeconds: 2 * ttlSeconds });
-  await store.kv.put({ key: '/flotilla/elections/timer/1', value: '', lease });
-  await untilCandidates('timer', 0);
-  proxy.release();
-  t.equal(await leader.write(), fence, 'it writes with its first fence');
-});
+void t.test(
+  'a leader whose main thread is blocked renews its lease through another API server if its own stops responding',
+  async (t) => {
+    const proxy = await startHoldingProxy(t, apiServer);
+    const settings = { election: 'shared-process', server: proxy.address, otherApiServers: [apiServer] };
+    const leader = startCandidate(t, { ...settings, identity: 'leader' });
+    await leader.untilLeading();
+    const fence = await leader.write();
+    await leader.block(3 * ttlSeconds * 1000);
+    proxy.hold();
+    // Use a key with an unrenewed lease as a timer: its deletion shows that more than one lease duration has passed in
+    // the store.
+    const { id: lease } = await store.lease.grant({ ttlSeconds: 2 * ttlSeconds });
+    await store.kv.put({ key: '/flotilla/elections/timer/1', value: '', lease });
+    await untilCandidates('timer', 0);
+    proxy.release();
+    t.equal(await leader.write(), fence, 'it writes with its first fence');
+  },
+);
 
-void t.test('a leader that was paused until its lease expired continues its term with a new fence', async (t) => {
-  const election = 'paused';
-  const leader = startCandidate(t, { election, identity: 'leader' });
-  await leader.untilLeading();
-  const before = (await leader.write()) ?? Infinity;
-  leader.child.kill('SIGSTOP');
-  await untilCandidates(election, 0);
-  const written = leader.write();
-  leader.child.kill('SIGCONT');
-  t.ok(((await written) ?? 0) > before, 'its next write succeeds');
-  t.same([leader.count('started-leading'), leader.count('stopped-leading')], [1, 0]);
-});
+void t.test(
+  'a leader that was paused until its lease expired continues its term with a new fence if nobody else has led',
+  async (t) => {
+    const election = 'paused';
+    const leader = startCandidate(t, { election, identity: 'leader' });
+    await leader.untilLeading();
+    const before = (await leader.write()) ?? Infinity;
+    leader.child.kill('SIGSTOP');
+    await untilCandidates(election, 0);
+    const written = leader.write();
+    leader.child.kill('SIGCONT');
+    t.ok(((await written) ?? 0) > before, 'its next write succeeds');
+    t.same([leader.count('started-leading'), leader.count('stopped-leading')], [1, 0]);
+  },
+);
 
-void t.test('a paused leader ends its term if another has led, although that one is gone again', async (t) => {
-  const election = 'deposed';
-  const leader = startCandidate(t, { election, identity: 'leader' });
-  await leader.untilLeading();
-  leader.child.kill('SIGSTOP');
-  // With the same identity the rival leaves no trace in the Lease object, so only the server's record can show it.
-  const rival = startCandidate(t, { election, identity: 'leader' });
-  await rival.untilLeading();
-  rival.child.kill('SIGKILL');
-  await untilCandidates(election, 0);
-  leader.child.kill('SIGCONT');
-  await t.resolves(until('the term has ended', () => leader.count('stopped-leading') === 1));
-});
+void t.test(
+  'a paused leader ends its term if another candidate led in the meantime, even if that candidate has since exited',
+  async (t) => {
+    const election = 'deposed';
+    const leader = startCandidate(t, { election, identity: 'leader' });
+    await leader.untilLeading();
+    leader.child.kill('SIGSTOP');
+    // The rival has the same identity, so it leaves no trace in the Lease object. Only the API server's own record shows
+    // that it led.
+    const rival = startCandidate(t, { election, identity: 'leader' });
+    await rival.untilLeading();
+    rival.child.kill('SIGKILL');
+    await untilCandidates(election, 0);
+    leader.child.kill('SIGCONT');
+    await t.resolves(until('the term has ended', () => leader.count('stopped-leading') === 1));
+  },
+);

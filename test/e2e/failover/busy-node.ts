@@ -1,4 +1,7 @@
-/** Keeps the Lease of the node `busy` as a kubelet does, and blocks its main thread for good after the second renewal. */
+/**
+ * A child process that renews the Lease of the node `busy` as a kubelet does, and blocks its main thread forever after
+ * the second renewal.
+ */
 import { createApiClient, loadKubeconfig } from '@flotilla/api-client';
 import { createLogger, systemClock } from '@flotilla/base';
 import { keepNodeLease } from '@flotilla/kubelet';
@@ -14,7 +17,7 @@ await keepNodeLease(
     nodeName: 'busy',
     node: () => ({ apiVersion: 'v1', kind: 'Node', metadata: { name: 'busy', uid: 'none' }, spec: {} }),
     durationSeconds: Number(durationSeconds),
-    // This is called after each renewal of the main thread.
+    // `threadAccess` is called after each renewal that the main thread makes, so it can count the renewals.
     threadAccess() {
       const block = (): void => void Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0);
       if (++renewals === 2) process.send?.(Date.now(), block);

@@ -1,4 +1,7 @@
-/** `flotilla chaos`, and what `status` and the live view say about elections. All scenarios share one cluster. */
+/**
+ * Tests `flotilla chaos`, and what `flotilla status` and the live view report about leader elections. All scenarios
+ * share one cluster.
+ */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
@@ -29,7 +32,10 @@ const isPaused = (pid: number): boolean => /\) T /.test(readFileSync(`/proc/${pi
 const hasNamespace = async (): Promise<boolean> =>
   (await api.resource(namespaces).list()).items.some(({ metadata }) => metadata.name === 'flotilla-chaos');
 
-/** Returns the first output that matches. `status` shows no elections while the API server takes more than 3 s to answer. */
+/**
+ * Runs `flotilla status` until its output matches, and returns that output. It retries because `status` omits the
+ * elections whenever the API server takes more than 3 s to respond.
+ */
 async function untilStatusShows(pattern: RegExp, ...flags: string[]): Promise<string> {
   let stdout = '';
   await until(`status shows ${pattern}`, async () => {
@@ -39,7 +45,7 @@ async function untilStatusShows(pattern: RegExp, ...flags: string[]): Promise<st
   return stdout;
 }
 
-/** Starts the command with a `$KUBECONFIG` that leads nowhere. */
+/** Starts `flotilla chaos` with `$KUBECONFIG` set to a path that does not exist. */
 function spawnChaos(args: readonly string[]) {
   const env = { ...process.env, HOME: cluster.directory, KUBECONFIG: '/nonexistent' };
   const options = { ...unprivilegedUser(flotillaCommand), cwd: cluster.directory, env };
@@ -51,7 +57,10 @@ function spawnChaos(args: readonly string[]) {
   return { child, output, ended };
 }
 
-/** Resolves when the command has begun. It is repeated while the cluster is recovering from an earlier scenario. */
+/**
+ * Starts `flotilla chaos`, and resolves once it prints output. The command is retried while it reports that the cluster
+ * is still degraded from an earlier scenario.
+ */
 async function startChaos(...args: string[]): Promise<ReturnType<typeof spawnChaos>> {
   let run = spawnChaos(args);
   await until('the command accepts the cluster', () => {
@@ -67,33 +76,36 @@ async function untilPaused({ output }: ReturnType<typeof spawnChaos>): Promise<n
   return Number(pid());
 }
 
-await t.test('without flags, each leader is killed once, nothing is lost, and nothing is left', async (t) => {
-  const objectKeys = async (): Promise<readonly string[]> => {
-    const { kvs } = await etcd.kv.range({ ...prefixRange('/registry/'), keysOnly: true });
-    return kvs.map(({ key }) => Buffer.from(key).toString());
-  };
-  const before = new Set(await objectKeys());
-  const { code, stdout, stderr } = await (await startChaos()).ended;
-  t.equal(code, 0, stderr);
-  t.comment(stdout);
-  for (const target of ['store', 'scheduler', 'controllers']) {
-    const lines = [
-      `${target}: killed the leader, (\\S+) `,
-      `${target}: \\S+ took over after \\d+ ms`,
-      `${target}: \\1 is back`,
-      'longest pauses: writes \\d+ ms, scheduling \\d+ ms',
-    ];
-    t.match(stdout, new RegExp(lines.join('.*\\n.*')));
-  }
-  t.match(stdout, /All [1-9]\d* acknowledged writes are in the store\.\nAll [1-9]\d* watch events arrived/);
-  t.equal(cluster.running().processes.filter(({ restarts }) => restarts > 0).length, 3);
-  t.strictSame(
-    (await objectKeys()).filter((key) => !before.has(key) && /chaos|write-|pod-|set-/.test(key)),
-    [],
-  );
-});
+await t.test(
+  'flotilla chaos without flags kills each leader once, loses no write, and leaves no objects behind',
+  async (t) => {
+    const objectKeys = async (): Promise<readonly string[]> => {
+      const { kvs } = await etcd.kv.range({ ...prefixRange('/registry/'), keysOnly: true });
+      return kvs.map(({ key }) => Buffer.from(key).toString());
+    };
+    const before = new Set(await objectKeys());
+    const { code, stdout, stderr } = await (await startChaos()).ended;
+    t.equal(code, 0, stderr);
+    t.comment(stdout);
+    for (const target of ['store', 'scheduler', 'controllers']) {
+      const lines = [
+        `${target}: killed the leader, (\\S+) `,
+        `${target}: \\S+ took over after \\d+ ms`,
+        `${target}: \\1 is back`,
+        'longest pauses: writes \\d+ ms, scheduling \\d+ ms',
+      ];
+      t.match(stdout, new RegExp(lines.join('.*\\n.*')));
+    }
+    t.match(stdout, /All [1-9]\d* acknowledged writes are in the store\.\nAll [1-9]\d* watch events arrived/);
+    t.equal(cluster.running().processes.filter(({ restarts }) => restarts > 0).length, 3);
+    t.strictSame(
+      (await objectKeys()).filter((key) => !before.has(key) && /chaos|write-|pod-|set-/.test(key)),
+      [],
+    );
+  },
+);
 
-await t.test('the live view has told of the dead leader, and status lists the changes', async (t) => {
+await t.test('the live view reports a killed leader, and flotilla status lists the leader changes', async (t) => {
   t.match(cluster.printed(), /kube-scheduler is led by nobody \(scheduler-\d is disconnected\)/);
   const stdout = await untilStatusShows(/^(?=[^]*\nkube-scheduler +scheduler-)(?=[^]*\nstore \(Raft\) +brain-)/);
   t.match(stdout, /\nkube-scheduler +(scheduler-\d) +[\d:]+ \1, [\d:]+ scheduler-\d/);
@@ -102,40 +114,50 @@ await t.test('the live view has told of the dead leader, and status lists the ch
   t.match(remote, /\nkube-controller-manager +(controllers-\d) +[\d:]+ \1, /, 'as on a cluster of machines');
 });
 
-await t.test("status shows users' elections, and notices a leader's death long before its lease expires", async (t) => {
-  const spec = { holderIdentity: 'go-1', leaseDurationSeconds: 600, renewTime: microTimestamp(Date.now()) };
-  await api.resource(leases).create({
-    apiVersion: 'coordination.k8s.io/v1',
-    kind: 'Lease',
-    metadata: { namespace: 'default', name: 'operator' },
-    spec,
-  });
-  const client = createApiClient({ ...access, transport: 'grpc', grpcEngine: 'builtin' });
-  const stop = new AbortController();
-  const onStartedLeading = async ({ signal }: { readonly signal: AbortSignal }) => void (await once(signal, 'abort'));
-  const running = createLeaderElector({ client, name: 'mine', identity: 'me', ttlSeconds: 600, onStartedLeading }).run(
-    stop.signal,
-  );
-  await t.resolves(untilStatusShows(/\ndefault\/operator +go-1 [^]*\nmine +me +[\d:]+ me/));
-  client.close();
-  await t.resolves(untilStatusShows(/! mine has no working leader: me has disconnected[^]*\nmine +nobody/));
-  stop.abort();
-  await running;
-});
+await t.test(
+  "flotilla status shows users' own elections, and reports a disconnected leader long before its lease expires",
+  async (t) => {
+    const spec = { holderIdentity: 'go-1', leaseDurationSeconds: 600, renewTime: microTimestamp(Date.now()) };
+    await api.resource(leases).create({
+      apiVersion: 'coordination.k8s.io/v1',
+      kind: 'Lease',
+      metadata: { namespace: 'default', name: 'operator' },
+      spec,
+    });
+    const client = createApiClient({ ...access, transport: 'grpc', grpcEngine: 'builtin' });
+    const stop = new AbortController();
+    const onStartedLeading = async ({ signal }: { readonly signal: AbortSignal }) => void (await once(signal, 'abort'));
+    const running = createLeaderElector({
+      client,
+      name: 'mine',
+      identity: 'me',
+      ttlSeconds: 600,
+      onStartedLeading,
+    }).run(stop.signal);
+    await t.resolves(untilStatusShows(/\ndefault\/operator +go-1 [^]*\nmine +me +[\d:]+ me/));
+    client.close();
+    await t.resolves(untilStatusShows(/! mine has no working leader: me has disconnected[^]*\nmine +nobody/));
+    stop.abort();
+    await running;
+  },
+);
 
-await t.test("the store's leader is paused repeatedly, and the report is JSON", async (t) => {
-  const { code, stdout, stderr } = await (await startChaos('store', '--pause', '--rounds', '2', '-o', 'json')).ended;
-  t.equal(code, 0, stderr);
-  const report = JSON.parse(stdout) as { readonly timeline: readonly { readonly type: string }[] };
-  t.match(report, { ok: true, fault: 'pause', verification: { ok: true } });
-  const round = ['paused', 'took-over', 'resumed', 'recovered'];
-  t.strictSame(
-    report.timeline.map(({ type }) => type),
-    [...round, ...round],
-  );
-});
+await t.test(
+  "flotilla chaos store --pause --rounds 2 -o json pauses the store's leader twice and prints a JSON report",
+  async (t) => {
+    const { code, stdout, stderr } = await (await startChaos('store', '--pause', '--rounds', '2', '-o', 'json')).ended;
+    t.equal(code, 0, stderr);
+    const report = JSON.parse(stdout) as { readonly timeline: readonly { readonly type: string }[] };
+    t.match(report, { ok: true, fault: 'pause', verification: { ok: true } });
+    const round = ['paused', 'took-over', 'resumed', 'recovered'];
+    t.strictSame(
+      report.timeline.map(({ type }) => type),
+      [...round, ...round],
+    );
+  },
+);
 
-await t.test('Ctrl-C resumes the paused leader and deletes the namespace', async (t) => {
+await t.test('Ctrl-C makes flotilla chaos resume the paused leader and delete its namespace', async (t) => {
   const run = await startChaos('controllers', '--pause', '--rounds', '100');
   const pid = await untilPaused(run);
   run.child.kill('SIGINT');
@@ -145,14 +167,17 @@ await t.test('Ctrl-C resumes the paused leader and deletes the namespace', async
   t.strictSame([isPaused(pid), await hasNamespace()], [false, false]);
 });
 
-await t.test('after kill -9 of the command, the paused leader resumes and the namespace goes', async (t) => {
-  const run = await startChaos('scheduler', '--pause', '--rounds', '100');
-  const pid = await untilPaused(run);
-  run.child.kill('SIGKILL');
-  await t.resolves(until('all is undone', async () => !isPaused(pid) && !(await hasNamespace())));
-});
+await t.test(
+  'if flotilla chaos is killed with SIGKILL, the paused leader is still resumed and the namespace is deleted',
+  async (t) => {
+    const run = await startChaos('scheduler', '--pause', '--rounds', '100');
+    const pid = await untilPaused(run);
+    run.child.kill('SIGKILL');
+    await t.resolves(until('all is undone', async () => !isPaused(pid) && !(await hasNamespace())));
+  },
+);
 
-await t.test('a write that vanishes from the store makes the command exit with 1', async (t) => {
+await t.test('flotilla chaos exits with 1 if an acknowledged write is missing from the store', async (t) => {
   const run = await startChaos('store');
   const key = `${configMaps.resource.storagePrefix}flotilla-chaos/write-1`;
   await until(
@@ -167,7 +192,7 @@ await t.test('a write that vanishes from the store makes the command exit with 1
 });
 
 await t.test(
-  'a process whose pid is in running.json, but which is not a child of the supervisor, gets no signal',
+  "flotilla chaos sends no signal to a pid in running.json that is not a child of the cluster's supervisor",
   async (t) => {
     const stranger = spawn('sleep', ['600'], unprivilegedUser(flotillaCommand));
     const file = join(dirname(cluster.kubeconfig), 'running.json');
@@ -185,7 +210,7 @@ await t.test(
   },
 );
 
-await t.test('a degraded cluster is refused', async (t) => {
+await t.test('flotilla chaos refuses to run on a cluster that is already degraded', async (t) => {
   cluster.kill('scheduler-1', 'SIGSTOP');
   t.teardown(() => cluster.kill('scheduler-1', 'SIGCONT'));
   const { code, stderr } = await spawnChaos(['store']).ended;

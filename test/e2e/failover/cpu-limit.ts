@@ -1,4 +1,4 @@
-/** Limits the CPU time of a tree of processes with a cgroup, of version 1 or 2. */
+/** Limits the CPU time of a process tree with a cgroup. It supports cgroup v1 and v2. */
 import { existsSync, mkdirSync, readFileSync, readdirSync, rmdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { errorCodeOf } from '@flotilla/base';
@@ -9,20 +9,25 @@ const isV1 = existsSync(join(v1Root, 'cpu.cfs_quota_us'));
 const periodUs = 100_000;
 
 export interface CpuLimit {
-  /** The number of periods in which the processes were stopped because they had used up their share. */
+  /**
+   * Returns the number of scheduler periods in which the processes were throttled because they had used up their quota.
+   */
   throttledPeriods(): number;
-  /** Returns the processes to the cgroup that they came from. */
+  /** Removes the limit by moving the processes back to their original cgroup. */
   lift(): void;
 }
 
-/** Returns tap's `skip`. */
+/** Returns the value for tap's `skip` option: the reason why CPU time cannot be limited here, or false. */
 export function skipWithoutCpuLimit(): string | false {
   const controllers = join(v2Root, 'cgroup.subtree_control');
   const hasController = isV1 || (existsSync(controllers) && /\bcpu\b/.test(readFileSync(controllers, 'utf8')));
   return !(hasController && process.getuid?.() === 0) && 'needs root and the cpu controller of cgroups';
 }
 
-/** @param cores the share of one core that the process and all its descendants get together */
+/**
+ * Moves a process and all its descendants into a new cgroup with a CPU limit.
+ * @param cores the fraction of one core that these processes get in total
+ */
 export function limitCpu(pid: number, cores: number): CpuLimit {
   const root = isV1 ? v1Root : v2Root;
   const membership = isV1 ? /^\d+:(?:\w+,)*cpu(?:,\w+)*:(.*)$/m : /^0::(.*)$/m;
@@ -42,7 +47,10 @@ export function limitCpu(pid: number, cores: number): CpuLimit {
   };
 }
 
-/** A parent moves before its children are listed, so no new child stays behind. */
+/**
+ * Moves a process and its descendants into a cgroup. Each parent is moved before its children are listed, so that a
+ * newly forked child cannot be missed.
+ */
 function moveTree(pid: number, group: string): void {
   try {
     writeFileSync(join(group, 'cgroup.procs'), String(pid));
@@ -57,7 +65,7 @@ function childrenOf(pid: number): number[] {
     try {
       return numbersIn(`/proc/${pid}/task/${task}/children`);
     } catch (error) {
-      // A thread may end while its process lives on, or is a zombie.
+      // A thread may exit between the listing and the read, while its process still exists or is a zombie.
       if (['ENOENT', 'ESRCH'].includes(errorCodeOf(error) ?? '')) return [];
       throw error;
     }

@@ -1,6 +1,7 @@
 /**
- * A leader's write is held on its way to the API server until another leads, and let go then: with valid credentials, over the
- * same connection, on a resourceVersion that is still current. Only the fence can stop it.
+ * Tests the fencing of a deposed leader. The leader's write is held back in a proxy until another candidate leads, and
+ * is then released. It has valid credentials, uses the same connection and has a current resourceVersion, so only the
+ * fence can stop it.
  */
 import { join } from 'node:path';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
@@ -19,12 +20,15 @@ import { type Cluster, type Teardown, startCluster } from '../support/cluster.ts
 import { startHoldingProxy } from './holding-proxy.ts';
 import { mutatedEnvironment } from './mutation.ts';
 
-/** That of the controllers, whose credential the candidates have: nobody else may stand in it. */
+/**
+ * The election that the candidates campaign in. They use the controller manager's credential, which is the only one
+ * allowed in this election.
+ */
 const election = 'kube-controller-manager';
 const at = { namespace: 'default', name: 'guarded' };
 const storeKey = '/registry/endpointslices/default/guarded';
 
-/** Just the store and one API server: the candidates are the test's own. */
+/** The cluster has only the store and one API server, because the test runs its own candidates. */
 const shape = { brains: 1, apiServers: 1, schedulers: 0, controllers: 0, kubelets: 0 };
 
 async function openClient(t: Teardown, cluster: Cluster, address: string): Promise<ApiClient> {
@@ -34,7 +38,10 @@ async function openClient(t: Teardown, cluster: Cluster, address: string): Promi
   return client;
 }
 
-/** Campaigns; resolves with the term as soon as it leads, and goes on leading until the test ends. */
+/**
+ * Campaigns in the election, and resolves with the term as soon as this candidate leads. It keeps leading until the
+ * test ends.
+ */
 function lead(t: Teardown, client: ApiClient, identity: string): Promise<LeaderTerm> {
   const over = new AbortController();
   return new Promise((resolve, reject) => {
@@ -57,7 +64,7 @@ function lead(t: Teardown, client: ApiClient, identity: string): Promise<LeaderT
 }
 
 interface HeldWrite {
-  /** `written`, `fenced`, or what else was thrown. */
+  /** The outcome of the held write: `written`, `fenced`, or any other error that it threw. */
   readonly result: unknown;
   readonly revisionBefore: number;
   readonly revisionAfter: number;
@@ -95,7 +102,7 @@ async function writeAfterLosing(t: Teardown, cluster: Cluster): Promise<HeldWrit
   return { result: await outcome, revisionBefore, revisionAfter: await modRevision() };
 }
 
-t.test("a deposed leader's write is refused with LeaderFenced, and changes nothing", async (t) => {
+t.test("a deposed leader's write is rejected with LeaderFenced, and changes nothing", async (t) => {
   const cluster = await startCluster(t, shape);
   const { result, revisionBefore, revisionAfter } = await writeAfterLosing(t, cluster);
   t.equal(result, 'fenced');
@@ -103,10 +110,14 @@ t.test("a deposed leader's write is refused with LeaderFenced, and changes nothi
   t.equal(revisionAfter, revisionBefore, 'the mod revision did not move');
 });
 
-t.test('without the compare in the transaction the same write would go through', fullSizeOnly, async (t) => {
-  const mutation = { find: 'guards\\.flatMap\\(\\(\\{compares:?\\w*\\}\\)=>compares\\d*\\)', replace: '[]' };
-  const cluster = await startCluster(t, { ...shape, env: mutatedEnvironment(mutation) });
-  const { result, revisionBefore, revisionAfter } = await writeAfterLosing(t, cluster);
-  t.equal(result, 'written', 'so it is the compare that stops it');
-  t.ok(revisionAfter > revisionBefore);
-});
+t.test(
+  "a deposed leader's write succeeds if the fence comparison is removed from the API server's transaction",
+  fullSizeOnly,
+  async (t) => {
+    const mutation = { find: 'guards\\.flatMap\\(\\(\\{compares:?\\w*\\}\\)=>compares\\d*\\)', replace: '[]' };
+    const cluster = await startCluster(t, { ...shape, env: mutatedEnvironment(mutation) });
+    const { result, revisionBefore, revisionAfter } = await writeAfterLosing(t, cluster);
+    t.equal(result, 'written', 'so it is the compare that stops it');
+    t.ok(revisionAfter > revisionBefore);
+  },
+);

@@ -1,10 +1,13 @@
-/** A TCP proxy that can hold all bytes back, and let them go later: a network that is slow beyond every time-out. */
+/**
+ * A TCP proxy that can hold back all traffic and release it later, to simulate a network delay that exceeds every
+ * timeout.
+ */
 import { once } from 'node:events';
 import { type AddressInfo, type Socket, connect, createServer } from 'node:net';
 import type { Teardown } from '../support/cluster.ts';
 
 export interface HoldingProxy {
-  /** `host:port` */
+  /** The address on which the proxy listens, as `host:port`. */
   readonly address: string;
   hold(): void;
   release(): void;

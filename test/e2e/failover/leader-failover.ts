@@ -1,4 +1,4 @@
-/** kill -9 of the leading scheduler and controller manager: a standby takes over. */
+/** Kills the leading scheduler and controller manager with SIGKILL, and checks that a standby takes over in time. */
 import { sized } from '@flotilla/base/test/support/test-run';
 import type { Test } from 'tap';
 import { type Cluster, exampleManifest } from '../support/cluster.ts';
@@ -6,7 +6,7 @@ import { kubectlOutput, untilLed, untilReady } from '../support/objects.ts';
 import { checkMedianTime } from '../support/timing.ts';
 
 const elections = { scheduler: 'kube-scheduler', controllers: 'kube-controller-manager' } as const;
-/** The default of `startCluster`. */
+/** The TTL of the election leases, which is the default of `startCluster`. */
 const ttlSeconds = 5;
 const kills = sized({ small: 1, full: 9 });
 

@@ -1,6 +1,7 @@
 /**
- * A controller manager that is paused in the middle of a rollout, deposed, and woken: what it had sent is refused. And leadership goes over at
- * once from a manager that is told to stop.
+ * Pauses a controller manager in the middle of a rollout until it is deposed, resumes it, and checks that the write
+ * that it had in flight is rejected. Also checks that a manager that receives SIGTERM hands over leadership
+ * immediately.
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
@@ -40,7 +41,7 @@ function startManager(t: Test, cluster: Cluster, { identity, address, ttlSeconds
   return { process: child, reports };
 }
 
-/** Returns how often it has become the leader. */
+/** Returns how many times a controller manager has become the leader. */
 const termsOf = ({ reports }: Manager): number => reports.filter(({ type }) => type === 'leads').length;
 
 const manifest = (version: string) => ({
@@ -62,52 +63,58 @@ const manifest = (version: string) => ({
   },
 });
 
-t.test('a write that a paused manager had sent is refused once another leads', async (t) => {
-  const cluster = await startCluster(t, { ...smallCluster, controllers: 0 });
-  const address = cluster.running().apiServers[0]?.endpoint ?? '';
-  const proxy = await startHoldingProxy(t, address);
-  const first = startManager(t, cluster, { identity: 'first', address: proxy.address, ttlSeconds: 3 });
-  await until('the first manager leads', () => termsOf(first) > 0);
-  await apply(cluster, manifest('1'));
-  await untilReady(cluster, 3);
+t.test(
+  'an in-flight write of a paused controller manager is rejected once another controller manager leads',
+  async (t) => {
+    const cluster = await startCluster(t, { ...smallCluster, controllers: 0 });
+    const address = cluster.running().apiServers[0]?.endpoint ?? '';
+    const proxy = await startHoldingProxy(t, address);
+    const first = startManager(t, cluster, { identity: 'first', address: proxy.address, ttlSeconds: 3 });
+    await until('the first manager leads', () => termsOf(first) > 0);
+    await apply(cluster, manifest('1'));
+    await untilReady(cluster, 3);
 
-  const before = first.reports.length;
-  await apply(cluster, manifest('2'));
-  await until('the rollout has begun', () => first.reports.length > before);
-  // It sends one more write, which is still on its way when it is paused.
-  proxy.hold();
-  const late = () => first.reports.flatMap((one) => (one.type === 'late' ? [one.how] : []));
-  first.process.send('write');
-  await until('the manager has sent it', () => late().length > 0);
-  first.process.kill('SIGSTOP');
+    const before = first.reports.length;
+    await apply(cluster, manifest('2'));
+    await until('the rollout has begun', () => first.reports.length > before);
+    // Make the first manager send one more write, which the proxy holds back while the manager is paused.
+    proxy.hold();
+    const late = () => first.reports.flatMap((one) => (one.type === 'late' ? [one.how] : []));
+    first.process.send('write');
+    await until('the manager has sent it', () => late().length > 0);
+    first.process.kill('SIGSTOP');
 
-  // This lease outlasts every wait below.
-  const second = startManager(t, cluster, { identity: 'second', address, ttlSeconds: (5 * timeoutMs) / 1000 });
-  await until('the second manager leads', () => termsOf(second) > 0);
-  await until('the rollout is complete', async () => {
-    const pods = await untilReady(cluster, 3);
-    return pods.every(({ metadata }) => metadata.labels?.['version'] === '2');
-  });
-  const uids = async () => (await listPods(cluster)).map(({ metadata }) => metadata.uid);
-  const complete = await uids();
+    // The second manager's lease is longer than all waits below, so it cannot simply expire during the test.
+    const second = startManager(t, cluster, { identity: 'second', address, ttlSeconds: (5 * timeoutMs) / 1000 });
+    await until('the second manager leads', () => termsOf(second) > 0);
+    await until('the rollout is complete', async () => {
+      const pods = await untilReady(cluster, 3);
+      return pods.every(({ metadata }) => metadata.labels?.['version'] === '2');
+    });
+    const uids = async () => (await listPods(cluster)).map(({ metadata }) => metadata.uid);
+    const complete = await uids();
 
-  proxy.release();
-  first.process.kill('SIGCONT');
-  await until('the write of the first manager has ended', () => late().length > 1);
-  t.same(late(), ['sent', 'fenced']);
-  t.equal((await cluster.kubectl('get', 'configmap', 'late')).code, 1);
-  t.same(await uids(), complete);
+    proxy.release();
+    first.process.kill('SIGCONT');
+    await until('the write of the first manager has ended', () => late().length > 1);
+    t.same(late(), ['sent', 'fenced']);
+    t.equal((await cluster.kubectl('get', 'configmap', 'late')).code, 1);
+    t.same(await uids(), complete);
 
-  await t.test('a manager that is told to stop hands over long before its lease is over', async (t) => {
-    const store = createEtcdClient(cluster.store);
-    t.teardown(() => store.close());
-    const candidates = async (): Promise<number> => {
-      const range = prefixRange('/flotilla/elections/kube-controller-manager/');
-      return (await store.kv.range({ ...range, keysOnly: true })).kvs.length;
-    };
-    const terms = termsOf(first);
-    await until('the first manager campaigns again', async () => (await candidates()) === 2);
-    second.process.kill('SIGTERM');
-    await t.resolves(until('the first manager leads again', () => termsOf(first) > terms));
-  });
-});
+    await t.test(
+      'a controller manager that receives SIGTERM hands over leadership long before its lease expires',
+      async (t) => {
+        const store = createEtcdClient(cluster.store);
+        t.teardown(() => store.close());
+        const candidates = async (): Promise<number> => {
+          const range = prefixRange('/flotilla/elections/kube-controller-manager/');
+          return (await store.kv.range({ ...range, keysOnly: true })).kvs.length;
+        };
+        const terms = termsOf(first);
+        await until('the first manager campaigns again', async () => (await candidates()) === 2);
+        second.process.kill('SIGTERM');
+        await t.resolves(until('the first manager leads again', () => termsOf(first) > terms));
+      },
+    );
+  },
+);

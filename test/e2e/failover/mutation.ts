@@ -1,17 +1,21 @@
 /**
- * Changes one piece of the product's code as it is read, to show that a test notices. Loaded by `node --import` in every process of
- * the cluster under test; `MUTATION` says what to find in a script of the bundle and what to put there.
+ * Mutates one piece of Flotilla's code as it is loaded, to prove that a test detects the change. `node --import` loads
+ * this module into every process of the cluster under test. The variable `MUTATION` specifies what to find in the
+ * bundle's scripts, and its replacement.
  */
 import fs from 'node:fs';
 import { fileURLToPath } from 'node:url';
 
 export interface Mutation {
-  /** Source of a regular expression: the code has been bundled and minified. */
+  /** The code to find, as the source of a regular expression. It must match the bundled and minified code. */
   readonly find: string;
   readonly replace: string;
 }
 
-/** The environment that makes a process and its children load the mutated code, which must not be kept for others. */
+/**
+ * Returns the environment variables that make a process and its children load the mutated code. The compile cache is
+ * disabled, so that the mutated code is not reused by other processes.
+ */
 export function mutatedEnvironment(mutation: Mutation): NodeJS.ProcessEnv {
   const options = `--import=${fileURLToPath(import.meta.url)}`;
   return {

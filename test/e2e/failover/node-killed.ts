@@ -1,4 +1,4 @@
-/** kill -9 of what runs pods: a pod's process, and a kubelet. */
+/** Kills a pod's process and a kubelet, and checks that the cluster recovers. */
 import type { Pod } from '@flotilla/api';
 import type { Test } from 'tap';
 import { type Cluster, exampleManifest } from '../support/cluster.ts';
@@ -9,7 +9,7 @@ import { until } from '../support/until.ts';
 export async function testNodeKilled(t: Test, cluster: Cluster): Promise<void> {
   await cluster.kubectl('apply', '-f', exampleManifest);
 
-  await t.test('a killed process of a pod is started again in the same pod', async (t) => {
+  await t.test('a container whose process is killed is restarted in the same pod', async (t) => {
     const [pod] = await untilReady(cluster, 3);
     const name = pod?.metadata.name ?? '';
     const [victim] = childProcesses((environment) => environment.includes(`\0POD_NAME=${name}\0`));
@@ -26,14 +26,15 @@ export async function testNodeKilled(t: Test, cluster: Cluster): Promise<void> {
   });
 
   await t.test(
-    'the pods of a killed kubelet move, and their service never answers from an old process again',
+    'the pods of a dead kubelet are replaced on other nodes, and their Service stops routing to the old processes',
     async (t) => {
       const before = await untilReady(cluster, 3);
       const url = await serviceUrl(cluster);
       const lost = before.filter(({ spec }) => spec?.nodeName === 'node-1');
       t.ok(lost.length > 0, 'node-1 has pods');
 
-      // The supervisor would bring the kubelet back at once; a stopped process is as good as dead, and stays so.
+      // Use SIGSTOP, because the supervisor would restart a killed kubelet immediately. A stopped process looks dead to
+      // the cluster, and stays that way.
       const kubelet = cluster.pidOf('node-1');
       process.kill(kubelet, 'SIGSTOP');
       const gone = new Set(lost.map(({ metadata }) => metadata.uid));
@@ -46,7 +47,7 @@ export async function testNodeKilled(t: Test, cluster: Cluster): Promise<void> {
 
       const oldNames = new Set(lost.map(({ metadata }) => metadata.name));
       const answers = new Set<string>();
-      // Their slice and the proxy follow a moment after the pods are ready.
+      // Poll, because the EndpointSlice and the proxy are updated shortly after the pods become ready.
       await until('each of the three has answered', async () => {
         answers.add((await tryFetchText(url)).trim().replace('hello from ', ''));
         return after.every(({ metadata }) => answers.has(metadata.name));
@@ -76,7 +77,7 @@ export async function testNodeKilled(t: Test, cluster: Cluster): Promise<void> {
   await cluster.kubectl('delete', '-f', exampleManifest);
 }
 
-/** The pods other than the lost ones, once they all are ready. */
+/** Waits until there are three ready pods, none of which is one of the lost pods, and returns them. */
 async function untilMoved(cluster: Cluster, gone: ReadonlySet<string | undefined>): Promise<readonly Pod[]> {
   let pods: readonly Pod[] = [];
   await pollApi('the moved pods are ready', async () => {

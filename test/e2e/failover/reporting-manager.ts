@@ -1,6 +1,8 @@
 /**
- * A controller manager in its own process, which reports to its parent when it leads and when it sends a write. On a message it creates
- * the ConfigMap `late` under its term's fence, and reports the outcome: `node reporting-manager.js KUBECONFIG SERVER IDENTITY TTL`.
+ * A controller manager in a child process, which reports to its parent when it becomes the leader and when it sends a
+ * write. On a message from the parent, it creates the ConfigMap `late` with its term's fence, and reports the outcome.
+ *
+ * Usage: `node reporting-manager.js KUBECONFIG SERVER IDENTITY TTL`
  */
 import {
   type ApiClient,
@@ -24,7 +26,7 @@ const [kubeconfig = '', server = '', identity = '', ttl = ''] = process.argv.sli
 const report = (message: Report): void => void process.send?.(message);
 
 function reportingClient({ transport }: ApiClient): ApiClient {
-  /** Those of its last write, the fence of its term among them. */
+  /** The options of the manager's last write, which include the fence of its term. */
   let known: WriteOptions = { fence: undefined };
   const reported = <T>({ resource }: ResourceRef, options: WriteOptions, call: () => Promise<T>): Promise<T> => {
     if (resource === 'events' || resource === 'leases') return call();
@@ -35,7 +37,7 @@ function reportingClient({ transport }: ApiClient): ApiClient {
   process.on('message', () => {
     const ref = { group: '', version: 'v1', resource: 'configmaps', namespace: 'default' };
     const late = { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: 'late', namespace: 'default' } };
-    // A manager that is deposed gives up its calls; this one goes on to its end.
+    // Drop the abort signal. A deposed manager aborts its calls, but this call must run to completion.
     transport.create(ref, late, { ...known, signal: undefined }).then(
       () => report({ type: 'late', how: 'written' }),
       (error: unknown) => report({ type: 'late', how: isLeaderFenced(error) ? 'fenced' : String(error) }),
@@ -61,7 +63,7 @@ const logger: Logger = {
 };
 
 const credential = await loadKubeconfig(kubeconfig);
-// A call outlives the pause: how it ends is what the test asks for.
+// The long timeout lets a call outlast the pause, because the test checks how that call ends.
 const client = createApiClient({ ...credential, server, transport: 'grpc', timeoutMs: 600_000 });
 const leaderElection = { ttlSeconds: Number(ttl) };
 const controllers = await startControllers({ client: reportingClient(client), identity, leaderElection, logger });

@@ -1,4 +1,7 @@
-/** The cluster of a plain `flotilla up` keeps its leaders, and does its work, on a machine that gives it almost no time. */
+/**
+ * Tests that the default cluster of `flotilla up` keeps its leaders and makes progress on a machine that gives it
+ * almost no CPU time.
+ */
 import { readFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -11,7 +14,7 @@ import { isAlive } from '../support/processes.ts';
 import { until } from '../support/until.ts';
 import { limitCpu, skipWithoutCpuLimit } from './cpu-limit.ts';
 
-/** Longer than the lease of a component that has several replicas. */
+/** The length of each pause, which exceeds the lease TTL of a component that has several replicas. */
 const pauseMs = 5800;
 const pauses = sized({ small: 2, full: 20 });
 
@@ -25,7 +28,10 @@ const logLines = (pattern: RegExp): readonly string[] =>
   );
 const lostLeases = () => logLines(/no longer leading|leadership was interrupted/);
 
-/** Returns the output of `kubectl rollout status`. kubectl gives a TLS handshake 10 s, which the busy cluster may exceed. */
+/**
+ * Waits for the rollout, and returns the output of `kubectl rollout status`. It retries on a TLS handshake timeout,
+ * because kubectl allows only 10 s for the handshake, which the throttled cluster may exceed.
+ */
 async function awaitRollout(): Promise<string> {
   let output = '';
   await until('the API server accepts a connection', async () => {
@@ -40,7 +46,7 @@ await kubectlOutput(cluster, 'apply', '-f', exampleManifest);
 await untilReady(cluster, 3);
 
 await t.test(
-  'a rollout finishes with the whole cluster limited to 5 % of a core',
+  'a rollout finishes and no leader loses its lease while the whole cluster is limited to 5 % of a core',
   { skip: skipWithoutCpuLimit() },
   async (t) => {
     const limit = limitCpu(cluster.running().pid, 0.05);
@@ -53,25 +59,31 @@ await t.test(
   },
 );
 
-await t.test('pauses of the whole process cost neither leader its lease', async (t) => {
-  const { pid } = cluster.running();
-  for (let pause = 0; pause < pauses; pause++) {
-    process.kill(pid, 'SIGSTOP');
-    await delay(pauseMs);
-    process.kill(pid, 'SIGCONT');
-    await delay(200);
-  }
-  await kubectlOutput(cluster, 'scale', 'deploy/web', '--replicas=4');
-  await untilReady(cluster, 4);
-  t.same(lostLeases(), []);
-});
+await t.test(
+  'the scheduler and the controller manager keep their leases when the whole cluster process is paused repeatedly',
+  async (t) => {
+    const { pid } = cluster.running();
+    for (let pause = 0; pause < pauses; pause++) {
+      process.kill(pid, 'SIGSTOP');
+      await delay(pauseMs);
+      process.kill(pid, 'SIGCONT');
+      await delay(200);
+    }
+    await kubectlOutput(cluster, 'scale', 'deploy/web', '--replicas=4');
+    await untilReady(cluster, 4);
+    t.same(lostLeases(), []);
+  },
+);
 
-await t.test('after kill -9 the new leaders do not wait for the long leases of the dead ones', async (t) => {
-  const { pid } = cluster.running();
-  process.kill(pid, 'SIGKILL');
-  await until('the cluster is dead', () => !isAlive(pid));
-  await cluster.start();
-  await kubectlOutput(cluster, 'scale', 'deploy/web', '--replicas=5');
-  await untilReady(cluster, 5);
-  t.equal(logLines(/revoking an earlier lease/).length, 2);
-});
+await t.test(
+  'after the cluster is killed and restarted, the new leaders revoke the old leases instead of waiting for them to expire',
+  async (t) => {
+    const { pid } = cluster.running();
+    process.kill(pid, 'SIGKILL');
+    await until('the cluster is dead', () => !isAlive(pid));
+    await cluster.start();
+    await kubectlOutput(cluster, 'scale', 'deploy/web', '--replicas=5');
+    await untilReady(cluster, 5);
+    t.equal(logLines(/revoking an earlier lease/).length, 2);
+  },
+);

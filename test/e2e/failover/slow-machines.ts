@@ -1,4 +1,4 @@
-/** Starts clusters on test hosts that have little CPU time or slow disks, and rolls a Deployment out on them. */
+/** Starts clusters on test hosts that have little CPU time or slow disks, and rolls out a Deployment on them. */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Test } from 'tap';
 import type { Host } from '../../hosts/host.ts';
@@ -7,9 +7,9 @@ import { kubernetesProgram } from '../../tools/programs.ts';
 import { type Machine, createToken, printedJoinString, startMachine, stateDirectory } from '../machines/machines.ts';
 
 export interface Slowness {
-  /** The share of one core that all hosts get together. Default: no limit. */
+  /** The fraction of one CPU core that all hosts get in total. Default: no limit. */
   readonly cores?: number;
-  /** Whether each sync takes 500 ms. Default: false. */
+  /** If true, every disk sync takes 500 ms. Default: false. */
   readonly slowSyncs?: boolean;
 }
 
@@ -27,7 +27,10 @@ const deployment = {
   },
 };
 
-/** Runs `init`, then one `join` for each role, then a rollout. The pods of the first revision run during the joins. */
+/**
+ * Runs `flotilla init`, then one `flotilla join` for each role in `joins`, and then a rollout. The pods of the
+ * Deployment's first revision are already running during the joins.
+ */
 export async function testSlowMachines(
   t: Test,
   { joins, ...slowness }: Slowness & { readonly joins: readonly ('server' | 'worker')[] },
@@ -47,7 +50,10 @@ export async function testSlowMachines(
   await testRollout(t, kubectl);
 }
 
-/** @param flags of `flotilla up` */
+/**
+ * Runs `flotilla up`, two rollouts and `flotilla down` on one slow host.
+ * @param flags extra flags for `flotilla up`
+ */
 export async function testSlowUp(t: Test, slowness: Slowness, ...flags: readonly string[]): Promise<void> {
   const [host] = await addSlowHosts(t, await openHosts(t), { count: 1, ...slowness });
   const cluster = ['--name=slow', '--state-dir=/var/lib/clusters'];
@@ -83,7 +89,10 @@ async function step(t: Test, name: string, run: () => Promise<unknown>): Promise
   t.comment(`${name} took ${((performance.now() - startedMs) / 1000).toFixed(0)} s`);
 }
 
-/** Only the command itself and the file's timeout limit this wait. */
+/**
+ * Waits until a machine's setup command has finished. The wait has no timeout of its own: only the command's timeouts
+ * and the test file's timeout limit it.
+ */
 async function untilSetUp(machine: Machine): Promise<void> {
   while (!machine.daemon.hasExited() && !/^This machine is /m.test(machine.daemon.output())) await delay(250);
   await machine.ready();
@@ -91,7 +100,10 @@ async function untilSetUp(machine: Machine): Promise<void> {
 
 type Kubectl = (args: string, input?: string) => Promise<string>;
 
-/** Like any client of a slow cluster, kubectl may have to try again. */
+/**
+ * Returns a function that runs kubectl on a host, and retries on timeouts and connection errors, as any client of a
+ * slow cluster must.
+ */
 function createKubectl(host: Host, kubeconfig: string): Kubectl {
   const unavailable = /etcdserver|timeout|timed out|deadline|unable to handle|connection|EOF/i;
   return async (args, input = '') => {

@@ -1,4 +1,7 @@
-/** `up`, `init`, `join` and a rollout finish on slow machines, with default settings. These tests take long, but little CPU time. */
+/**
+ * Tests that `flotilla up`, `init`, `join` and a rollout finish on slow machines with the default settings. These tests
+ * take a long time, but use little CPU time.
+ */
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { hostsMissing } from '../../hosts/hosts.ts';
@@ -11,14 +14,22 @@ const unlessFullSize = fullSizeOnly.skip || unavailable;
 
 t.jobs = 8;
 
-void t.test('a server and a worker with a fifth of a core and syncs of 500 ms', { skip: unavailable }, (t) =>
-  testSlowMachines(t, { cores: 0.2, slowSyncs: true, joins: ['worker'] }),
+void t.test(
+  'init, the join of a worker and a rollout succeed with a fifth of a core and 500 ms disk syncs',
+  { skip: unavailable },
+  (t) => testSlowMachines(t, { cores: 0.2, slowSyncs: true, joins: ['worker'] }),
 );
-void t.test('a server and a worker with 5 % of a core', { skip: unlessFullSize }, (t) =>
+void t.test('init, the join of a worker and a rollout succeed with 5 % of a core', { skip: unlessFullSize }, (t) =>
   testSlowMachines(t, { cores: 0.05, joins: ['worker'] }),
 );
-void t.test('three servers with syncs of 500 ms', { skip: unlessFullSize }, (t) =>
-  testSlowMachines(t, { slowSyncs: true, joins: ['server', 'server'] }),
+void t.test(
+  'init, the joins of two more servers and a rollout succeed with 500 ms disk syncs',
+  { skip: unlessFullSize },
+  (t) => testSlowMachines(t, { slowSyncs: true, joins: ['server', 'server'] }),
 );
-void t.test('up with 5 % of a core', { skip: unlessFullSize }, (t) => testSlowUp(t, { cores: 0.05 }, '--nodes=2'));
-void t.test('up with syncs of 500 ms', { skip: unlessFullSize }, (t) => testSlowUp(t, { slowSyncs: true }));
+void t.test('flotilla up and a rollout succeed with 5 % of a core', { skip: unlessFullSize }, (t) =>
+  testSlowUp(t, { cores: 0.05 }, '--nodes=2'),
+);
+void t.test('flotilla up and a rollout succeed with 500 ms disk syncs', { skip: unlessFullSize }, (t) =>
+  testSlowUp(t, { slowSyncs: true }),
+);

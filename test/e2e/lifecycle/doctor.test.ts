@@ -1,4 +1,4 @@
-/** `flotilla doctor`, for an ordinary user, on this machine and on imitations of others. */
+/** Tests `flotilla doctor` as an ordinary user, on this machine and on simulations of other machines. */
 import { whereAllowed } from '@flotilla/runtime/test/support/sandbox-bench';
 import t from 'tap';
 import { hostsMissing } from '../../hosts/hosts.ts';
@@ -9,21 +9,28 @@ const user = unprivilegedUser(flotillaCommand);
 const env = { PATH: process.env['PATH'] };
 const doctor = [flotillaCommand, 'doctor'];
 
-t.test('it tries the sandbox and the proxy, and shows no password', whereAllowed, async (t) => {
-  const { code, stdout } = await runCommand(process.execPath, doctor, {
-    ...user,
-    env: { ...env, HTTPS_PROXY: 'http://ann:sesame@127.0.0.1:1' },
-  });
-  t.equal(code, 0);
-  t.match(
-    stdout,
-    /^ok +user namespaces[^]*! +proxy: .*127\.0\.0\.1:1\n +Images can't be pulled[^]*Images run on this machine/,
-  );
-  t.notMatch(stdout, 'sesame');
-});
+t.test(
+  "flotilla doctor checks the sandbox and the HTTPS proxy, and does not print the proxy's password",
+  whereAllowed,
+  async (t) => {
+    const { code, stdout } = await runCommand(process.execPath, doctor, {
+      ...user,
+      env: { ...env, HTTPS_PROXY: 'http://ann:sesame@127.0.0.1:1' },
+    });
+    t.equal(code, 0);
+    t.match(
+      stdout,
+      /^ok +user namespaces[^]*! +proxy: .*127\.0\.0\.1:1\n +Images can't be pulled[^]*Images run on this machine/,
+    );
+    t.notMatch(stdout, 'sesame');
+  },
+);
 
-t.test('on stock Ubuntu it lists all steps at once', { skip: hostsMissing() }, async (t) => {
-  const ubuntu = `
+t.test(
+  'flotilla doctor on stock Ubuntu lists all the required setup steps in one run',
+  { skip: hostsMissing() },
+  async (t) => {
+    const ubuntu = `
     boot=$(cat /proc/sys/kernel/random/boot_id)
     mount -t tmpfs none /proc/sys/kernel && cd /proc/sys/kernel && mkdir random
     echo $boot >random/boot_id; echo 32768 | tee pid_max >threads-max
@@ -31,26 +38,27 @@ t.test('on stock Ubuntu it lists all steps at once', { skip: hostsMissing() }, a
     mount --bind /bin/false /usr/bin/unshare
     for tool in $(which newuidmap slirp4netns pasta); do mount --bind /dev/null $tool; done
     exec setpriv --reuid 4321 --regid 4321 --clear-groups "$@"`;
-  const { code, stdout, stderr } = await runCommand(
-    'unshare',
-    ['--mount', 'sh', '-ec', ubuntu, 'sh', process.execPath, ...doctor],
-    { env },
-  );
-  t.match({ code, stderr }, { code: 1, stderr: 'images will not run' });
-  t.match(
-    stdout,
-    /sysctl -w kernel\.apparmor_restrict_unprivileged_userns=0[^]*install uidmap\n.*usermod[^]*install slirp4netns/,
-  );
-});
+    const { code, stdout, stderr } = await runCommand(
+      'unshare',
+      ['--mount', 'sh', '-ec', ubuntu, 'sh', process.execPath, ...doctor],
+      { env },
+    );
+    t.match({ code, stderr }, { code: 1, stderr: 'images will not run' });
+    t.match(
+      stdout,
+      /sysctl -w kernel\.apparmor_restrict_unprivileged_userns=0[^]*install uidmap\n.*usermod[^]*install slirp4netns/,
+    );
+  },
+);
 
-t.test('where the kernel refuses user namespaces, it says so and ends', whereAllowed, async (t) => {
-  // This limit belongs to the new user namespace.
+t.test('flotilla doctor reports that the kernel refuses user namespaces, and exits with 1', whereAllowed, async (t) => {
+  // This limit applies only inside the new user namespace, so the host is not affected.
   const refusing = 'echo 0 >/proc/sys/user/max_user_namespaces; exec setpriv --inh-caps=-all --ambient-caps=-all "$@"';
   const args = ['--map-current-user', '--keep-caps', 'sh', '-ec', refusing, 'sh', process.execPath, ...doctor];
   t.match(await runCommand('unshare', args, { ...user, env }), { code: 1, stdout: /^! +user namespaces/m });
 });
 
-t.test('on macOS it shows the way to a VM', async (t) => {
+t.test('flotilla doctor on macOS explains how to install a Linux VM', async (t) => {
   const asMac = '--import=data:text/javascript,Object.defineProperty(process,"platform",{value:"darwin"})';
   t.match(await runCommand(process.execPath, [asMac, ...doctor], { ...user, env }), {
     code: 1,

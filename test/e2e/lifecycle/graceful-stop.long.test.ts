@@ -1,4 +1,7 @@
-/** A local cluster that stops gives each pod its preStop hook and its grace period, unless the user cuts that short. */
+/**
+ * Tests that stopping a local cluster runs each pod's preStop hook and honors its grace period, unless the user cuts
+ * the wait short.
+ */
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
@@ -11,8 +14,8 @@ import { postgresMissing, postgresStatefulSet, psqlArgs, writePostgresArchive } 
 const skip = missingTools('kubectl');
 
 /**
- * A pod that notes in the file `marks` how it is stopped. After SIGTERM it keeps running until the file `release` exists, so the
- * test decides how long it takes.
+ * Returns a pod that logs each stage of its shutdown to the file `marks`. After SIGTERM it keeps running until the file
+ * `release` exists, so that the test controls how long the shutdown takes.
  */
 function slowPod({ directory }: Cluster, nodeName?: string): object {
   const note = (text: string): string => `echo ${text} >>${directory}/marks`;
@@ -36,7 +39,7 @@ async function create(cluster: Cluster, ...items: readonly object[]): Promise<vo
   if (code !== 0) throw new Error(stderr);
 }
 
-/** The files of `slowPod`. */
+/** Returns helpers that read and control the `marks` and `release` files of `slowPod`. */
 function slowPodFiles(cluster: Cluster) {
   const [marks, release] = [join(cluster.directory, 'marks'), join(cluster.directory, 'release')];
   const read = (): string[] => (existsSync(marks) ? readFileSync(marks, 'utf8').trim().split('\n') : []);
@@ -44,7 +47,9 @@ function slowPodFiles(cluster: Cluster) {
   return {
     read,
     untilNoted,
-    /** Lets the pod exit, but only after it has outlasted every time limit of the components. */
+    /**
+     * Lets the pod exit 3.5 s after it received SIGTERM, which is longer than any shutdown timeout of the components.
+     */
     async releaseLate(): Promise<void> {
       await untilNoted('term');
       const lateMs = performance.now() + 3_500;
@@ -63,64 +68,78 @@ const graceful = ['start', 'preStop', 'term', 'flushed'];
 const waitingLine = /waiting for 1 pod to exit: default\/slow \(up to 3600 s\)\n/;
 const killedLine = /killed 1 pod that had not exited: default\/slow\n/;
 
-void t.test('the default cluster', { skip: skip || postgresMissing }, async (t) => {
-  const cluster = await startCluster(t, { isDefault: true });
-  const slow = slowPodFiles(cluster);
-  const sql = (text: string) => cluster.kubectl(...psqlArgs('db-0', text));
-  await cluster.flotilla('image', 'load', await writePostgresArchive(cluster.directory));
-  const database = postgresStatefulSet('db') as { spec: { template: { spec: { containers: object[] } } } };
-  const [postgres = {}] = database.spec.template.spec.containers;
-  // An idle PostgreSQL stops within a moment. This hook stands for the checkpoint of a busy one.
-  const hook = ['psql', '--command', "select pg_sleep(2); insert into notes values ('from preStop')"];
-  Object.assign(postgres, { lifecycle: { preStop: { exec: { command: hook } } } });
-  await slow.restart(() => create(cluster, database, slowPod(cluster)));
-  await cluster.kubectl('rollout', 'status', 'statefulset/db');
-  await sql('create table notes (note text)');
+void t.test(
+  'stopping the default cluster shuts its pods down gracefully',
+  { skip: skip || postgresMissing },
+  async (t) => {
+    const cluster = await startCluster(t, { isDefault: true });
+    const slow = slowPodFiles(cluster);
+    const sql = (text: string) => cluster.kubectl(...psqlArgs('db-0', text));
+    await cluster.flotilla('image', 'load', await writePostgresArchive(cluster.directory));
+    const database = postgresStatefulSet('db') as { spec: { template: { spec: { containers: object[] } } } };
+    const [postgres = {}] = database.spec.template.spec.containers;
+    // An idle PostgreSQL stops almost immediately, so this slow preStop hook simulates the shutdown checkpoint of a busy
+    // one.
+    const hook = ['psql', '--command', "select pg_sleep(2); insert into notes values ('from preStop')"];
+    Object.assign(postgres, { lifecycle: { preStop: { exec: { command: hook } } } });
+    await slow.restart(() => create(cluster, database, slowPod(cluster)));
+    await cluster.kubectl('rollout', 'status', 'statefulset/db');
+    await sql('create table notes (note text)');
 
-  await t.test('`down` runs preStop, shows the pod that it waits for, and PostgreSQL shuts down cleanly', async (t) => {
-    const [down] = await Promise.all([cluster.flotilla('down'), slow.releaseLate()]);
-    t.match(down, { code: 0, stdout: /waiting for .*default\/slow \(up to 3600 s\)[^]*cluster single is down\n$/ });
-    t.notMatch(down.stdout, /killed/);
-    t.same(slow.read(), graceful);
+    await t.test(
+      '`flotilla down` runs preStop hooks, shows which pod it is waiting for, and lets PostgreSQL shut down cleanly',
+      async (t) => {
+        const [down] = await Promise.all([cluster.flotilla('down'), slow.releaseLate()]);
+        t.match(down, { code: 0, stdout: /waiting for .*default\/slow \(up to 3600 s\)[^]*cluster single is down\n$/ });
+        t.notMatch(down.stdout, /killed/);
+        t.same(slow.read(), graceful);
 
-    await slow.restart(cluster.start);
-    await cluster.kubectl(
-      'wait',
-      'pod/db-0',
-      '--for=jsonpath={.status.containerStatuses[0].restartCount}=1',
-      '--timeout=10m',
+        await slow.restart(cluster.start);
+        await cluster.kubectl(
+          'wait',
+          'pod/db-0',
+          '--for=jsonpath={.status.containerStatuses[0].restartCount}=1',
+          '--timeout=10m',
+        );
+        await until('PostgreSQL answers again', async () => (await sql('select 1')).code === 0);
+        t.equal((await sql('select note from notes')).stdout, 'from preStop\n');
+        const { stdout: log } = await cluster.kubectl('logs', 'db-0');
+        t.match(log, /database system was shut down at/);
+        t.notMatch(log, /not properly shut down|was interrupted/);
+        await cluster.kubectl('delete', 'statefulset', 'db', '--cascade=foreground');
+      },
     );
-    await until('PostgreSQL answers again', async () => (await sql('select 1')).code === 0);
-    t.equal((await sql('select note from notes')).stdout, 'from preStop\n');
-    const { stdout: log } = await cluster.kubectl('logs', 'db-0');
-    t.match(log, /database system was shut down at/);
-    t.notMatch(log, /not properly shut down|was interrupted/);
-    await cluster.kubectl('delete', 'statefulset', 'db', '--cascade=foreground');
-  });
 
-  await t.test('`down --timeout` kills the pod that is still running, and names it', async (t) => {
-    t.match(await cluster.flotilla('down', '--timeout', '2s'), { code: 0, stdout: killedLine });
-    t.notOk(slow.read().includes('flushed'));
-    await slow.restart(cluster.start);
-  });
+    await t.test(
+      '`flotilla down --timeout` kills a pod that is still running at the timeout, and prints its name',
+      async (t) => {
+        t.match(await cluster.flotilla('down', '--timeout', '2s'), { code: 0, stdout: killedLine });
+        t.notOk(slow.read().includes('flushed'));
+        await slow.restart(cluster.start);
+      },
+    );
 
-  await t.test('Ctrl-C waits for the pod, and a second Ctrl-C kills and names it', async (t) => {
-    const before = cluster.printed().length;
-    t.equal(await cluster.stop(), 0);
-    await until('the last line is printed', () => killedLine.test(cluster.printed().slice(before)));
-    t.match(cluster.printed().slice(before), waitingLine);
-  });
-});
+    await t.test(
+      'Ctrl-C makes `flotilla up` wait for a pod to exit, and a second Ctrl-C kills the pod and prints its name',
+      async (t) => {
+        const before = cluster.printed().length;
+        t.equal(await cluster.stop(), 0);
+        await until('the last line is printed', () => killedLine.test(cluster.printed().slice(before)));
+        t.match(cluster.printed().slice(before), waitingLine);
+      },
+    );
+  },
+);
 
 void t.test(
-  'a cluster of separate processes with the process runtime',
+  'a cluster with separate component processes and the process runtime shuts its pods down gracefully',
   { skip: fullSizeOnly.skip || skip },
   async (t) => {
     const cluster = await startCluster(t, { ...smallCluster, ...longTimeouts, processes: 'separate' });
     const slow = slowPodFiles(cluster);
     await slow.restart(() => create(cluster, slowPod(cluster, 'node-1')));
 
-    await t.test("`node stop` waits for the node's pods", async (t) => {
+    await t.test("`flotilla node stop` waits for the node's pods to exit gracefully", async (t) => {
       const [stop] = await Promise.all([cluster.flotilla('node', 'stop', 'node-1'), slow.releaseLate()]);
       t.match(stop, { code: 0, stdout: /node node-1 is stopped/ });
       t.same(slow.read(), graceful);
@@ -128,7 +147,7 @@ void t.test(
     });
 
     await t.test(
-      'the pod keeps its time when a service manager signals every process, and then signals again',
+      'a pod keeps its grace period when a service manager sends SIGTERM to every cluster process, followed by SIGHUP',
       async (t) => {
         const { pid, processes } = cluster.running();
         for (const one of [...processes, { pid }]) if (one.pid !== undefined) process.kill(one.pid, 'SIGTERM');

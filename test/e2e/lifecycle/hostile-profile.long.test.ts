@@ -1,6 +1,7 @@
 /**
- * The laptop's end-to-end tests once more, under the hostile profile. Their homes and states are on ramfs, which has no extended
- * attributes, no `fallocate` and no size. `hostile-shell.long.test.ts` is the scenario of this profile that CI runs.
+ * Runs the end-to-end tests of local clusters again under the hostile profile, a deliberately unfriendly shell
+ * environment. Their home and state directories are on ramfs, which has no extended attributes, no `fallocate` and no
+ * reported size. CI runs only `hostile-shell.long.test.ts` with this profile.
  */
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
@@ -27,17 +28,22 @@ mkdir -p -m 777 "$XDG_STATE_HOME/flotilla/clusters" "$XDG_STATE_HOME/flotilla/pr
 const preload = `NODE_OPTIONS=--import=${new URL('../support/hostile-preload.js', import.meta.url).href}`;
 const skip = fullSizeOnly.skip || (process.getuid?.() !== 0 && 'only root can mount the file system');
 
-await t.test("the laptop's tests pass under a hostile profile", { skip }, async (t) => {
-  for (const file of files) {
-    const command = (await prepareCommands([file]))(file);
-    // The command begins with `env` and the variables that it unsets.
-    const hostile = command.toSpliced(command.lastIndexOf('-u') + 2, 0, preload);
-    const env = { ...process.env, SIZE: 'small', TAP_GREP: undefined, TAP_TIMEOUT: '0' };
-    await t.test(file, async (t) => {
-      const args = ['--mount', 'sh', '-ec', onRamfs, 'sh', ...hostile];
-      const { code, stdout, stderr } = await runCommand('unshare', args, { env });
-      t.equal(code, 0, 'all its tests pass', { output: stdout + stderr });
-      t.match(stdout, /^# \{ total: \d+, pass: [1-9]/m);
-    });
-  }
-});
+await t.test(
+  'the end-to-end tests of local clusters pass in a hostile shell environment with their state on ramfs',
+  { skip },
+  async (t) => {
+    for (const file of files) {
+      const command = (await prepareCommands([file]))(file);
+      // The command begins with `env` and its `-u` options, so the NODE_OPTIONS assignment is inserted after the last of
+      // those.
+      const hostile = command.toSpliced(command.lastIndexOf('-u') + 2, 0, preload);
+      const env = { ...process.env, SIZE: 'small', TAP_GREP: undefined, TAP_TIMEOUT: '0' };
+      await t.test(file, async (t) => {
+        const args = ['--mount', 'sh', '-ec', onRamfs, 'sh', ...hostile];
+        const { code, stdout, stderr } = await runCommand('unshare', args, { env });
+        t.equal(code, 0, 'all its tests pass', { output: stdout + stderr });
+        t.match(stdout, /^# \{ total: \d+, pass: [1-9]/m);
+      });
+    }
+  },
+);

@@ -1,4 +1,7 @@
-/** A cluster that is started from a hostile shell, with its home on ramfs, and whose machine then changes under it. */
+/**
+ * Tests a cluster that is started from a deliberately hostile shell environment with its home directory on ramfs. While
+ * the cluster runs, files that it depends on are removed from the machine.
+ */
 import { chmodSync } from 'node:fs';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
@@ -15,7 +18,10 @@ const state = `${home}/state/single`;
 const up = `hostile up --state-dir ${home}/state`;
 const token = '/var/run/secrets/kubernetes.io/serviceaccount/token';
 
-/** Defines `hostile`, which runs `flotilla` with the profile, a Node.js and tools of its own, ignored and blocked signals, and an open file. */
+/**
+ * Shell code that defines the function `hostile`. It runs `flotilla` with the hostile profile's limits and variables, a
+ * private copy of Node.js, broken tools in PATH, ignored and blocked signals, and an extra open file descriptor.
+ */
 const prelude = `
 flotilla() { command=$1; shift; node ${flotillaCommand} $command "$@" --state-dir ${home}/state; }
 hostile() (
@@ -42,7 +48,7 @@ function pod(name: string, spec: object, container: object): string {
 }
 
 await t.test(
-  'a cluster from a hostile shell',
+  'a cluster that is started from a hostile shell environment works, and survives changes to its machine',
   { skip: hostsMissing() || missingTools('kubectl', 'newuidmap') },
   async (t) => {
     const hosts = await openHosts(t);
@@ -65,64 +71,74 @@ await t.test(
     await laptop.sh(`mkdir ${home}; mount -t ramfs -o nosuid,nodev none ${home}; chown ${uid} ${home}`);
     await sh(prepare);
 
-    await t.test('other commands wait for the first `up`, which says what the machine lacks', async (t) => {
-      // The first `up` can't finish before it has read its manifest from this pipe.
-      await sh('mkfifo manifest');
-      const first = start(`${up} --detach --apply ${home}/manifest; echo first is done`);
-      await eventually('ls -a state', /\.lock-/);
-      const [second, get] = [start(`${up} --detach`), start('flotilla get nodes')];
-      for (const one of [second, get]) await one.printed(/still waiting after \d+ s: `flotilla up` \(process \d+\)/);
-      await sh(`echo '{ apiVersion: v1, kind: ConfigMap, metadata: { name: files }, data: { a: text } }' >manifest`);
-      const [output = ''] = await first.printed(/[^]*first is done/);
-      t.match(output, 'pods have a network, files and processes of their own');
-      t.match(output, /Warning: open files is limited to 1024 \(ulimit -n\)\. /);
-      t.match(output, /Warning: the file system of \S+ lacks support for overlayfs\. /);
-      await second.printed(/Cluster single is up: another `up` has just started it/);
-      await get.printed(/node-1 +Ready/);
-      // `ls` exits with 1 if a descriptor is closed while it reads, as the connection of `get` may be, and with 2 if it can't read at all.
-      const listFiles = 'ls -l cwd fd || [ $? = 1 ]';
-      const inherited = await sh(`cd /proc/${pidOf('apiserver-1')}; tr '\\0' '\\n' <environ; ${listFiles}`);
-      t.notMatch(inherited, /NODE_OPTIONS|NODE_TLS|UV_THREAD|-> \S+\/project$/m);
-    });
-
-    await t.test('status names a Node.js that was removed, until the cluster has a copy of it', async (t) => {
-      await sh(`hostile image load ${await writeWebImage(hosts.directory)}`);
-      await sh(`mkdir -m 500 ${state}/node-copy; rm -r nvm project`);
-      await eventually(`cat ${state}/running.json`, /Node\.js that started the cluster was removed/);
-      t.match(await sh('flotilla status || true'), /! the Node\.js that started .*nvm\/node.*: restart the cluster/);
-      await sh(`chmod 700 ${state}/node-copy; rm -r ${state}/logs`);
-      const killed = await sh(`pid=${pidOf('node-1')}; kill -9 $pid; echo $pid`);
-      await eventually(`echo ${pidOf('node-1')}`, new RegExp(`^(?!${killed}$)\\d+$`));
-      await run('restarts');
-      await eventually(`grep -c Node.js ${state}/running.json`, /^0$/);
-    });
-
-    await t.test('a pod sees nothing of the shell, nor of what the file system lacks', async (t) => {
-      const items = [{ key: 'a', path: 'deep/a' }];
-      const volumes = [
-        { name: 'files', configMap: { name: 'files', items } },
-        { name: 'scratch', emptyDir: {} },
-      ];
-      const volumeMounts = [
-        { name: 'files', mountPath: '/files' },
-        { name: 'scratch', mountPath: '/scratch' },
-      ];
-      const script = `cat /files/deep/a; echo; umask; ulimit -t; ulimit -f; ulimit -s; busybox grep -E 'Sig(Blk|Ign)' /proc/1/status
-      busybox stat -c %g /scratch; rm -r /data/deep; busybox mkdir /data/deep; ls /proc/1/fd`;
-      const spec = { restartPolicy: 'Never', securityContext: { runAsUser: 1001, fsGroup: 5 }, volumes };
-      await run('stays', spec, { image: webImage, volumeMounts });
-      const seen = await sh('kubectl exec stays -- sh -ec "$1"', script);
-      const noSignals = '0'.repeat(16);
-      t.equal(
-        seen.replaceAll(/\s+/g, ' '),
-        `text 0022 unlimited unlimited 8192 SigBlk: ${noSignals} SigIgn: ${noSignals} 5 0 1 2`,
-      );
-    });
+    await t.test(
+      'other commands wait for the first `flotilla up` to finish, and `up` warns about what the machine lacks',
+      async (t) => {
+        // The manifest is a named pipe, so the first `up` cannot finish until the test writes to it.
+        await sh('mkfifo manifest');
+        const first = start(`${up} --detach --apply ${home}/manifest; echo first is done`);
+        await eventually('ls -a state', /\.lock-/);
+        const [second, get] = [start(`${up} --detach`), start('flotilla get nodes')];
+        for (const one of [second, get]) await one.printed(/still waiting after \d+ s: `flotilla up` \(process \d+\)/);
+        await sh(`echo '{ apiVersion: v1, kind: ConfigMap, metadata: { name: files }, data: { a: text } }' >manifest`);
+        const [output = ''] = await first.printed(/[^]*first is done/);
+        t.match(output, 'pods have their own network, mount and PID namespaces');
+        t.match(output, /Warning: open files is limited to 1024 \(ulimit -n\)\. /);
+        t.match(output, /Warning: the file system of \S+ lacks support for overlayfs\. /);
+        await second.printed(/Cluster single is up: another `up` has just started it/);
+        await get.printed(/node-1 +Ready/);
+        // Tolerate exit code 1, which `ls` returns if a descriptor, such as the connection of `get`, closes while it
+        // reads. Exit code 2 means that it could not read at all.
+        const listFiles = 'ls -l cwd fd || [ $? = 1 ]';
+        const inherited = await sh(`cd /proc/${pidOf('apiserver-1')}; tr '\\0' '\\n' <environ; ${listFiles}`);
+        t.notMatch(inherited, /NODE_OPTIONS|NODE_TLS|UV_THREAD|-> \S+\/project$/m);
+      },
+    );
 
     await t.test(
-      'after /dev/shm was emptied, a pod gets its token again, and status names one that may not be restarted',
+      "flotilla status warns that the cluster's Node.js binary was removed, until the cluster has made its own copy",
       async (t) => {
-        // The rename keeps `rm` from racing with the kubelet's repair.
+        await sh(`hostile image load ${await writeWebImage(hosts.directory)}`);
+        await sh(`mkdir -m 500 ${state}/node-copy; rm -r nvm project`);
+        await eventually(`cat ${state}/running.json`, /Node\.js that started the cluster was removed/);
+        t.match(await sh('flotilla status || true'), /! the Node\.js that started .*nvm\/node.*: restart the cluster/);
+        await sh(`chmod 700 ${state}/node-copy; rm -r ${state}/logs`);
+        const killed = await sh(`pid=${pidOf('node-1')}; kill -9 $pid; echo $pid`);
+        await eventually(`echo ${pidOf('node-1')}`, new RegExp(`^(?!${killed}$)\\d+$`));
+        await run('restarts');
+        await eventually(`grep -c Node.js ${state}/running.json`, /^0$/);
+      },
+    );
+
+    await t.test(
+      'a pod inherits no umask, limits, signal masks or open files from the shell, and its volumes work on ramfs',
+      async (t) => {
+        const items = [{ key: 'a', path: 'deep/a' }];
+        const volumes = [
+          { name: 'files', configMap: { name: 'files', items } },
+          { name: 'scratch', emptyDir: {} },
+        ];
+        const volumeMounts = [
+          { name: 'files', mountPath: '/files' },
+          { name: 'scratch', mountPath: '/scratch' },
+        ];
+        const script = `cat /files/deep/a; echo; umask; ulimit -t; ulimit -f; ulimit -s; busybox grep -E 'Sig(Blk|Ign)' /proc/1/status
+      busybox stat -c %g /scratch; rm -r /data/deep; busybox mkdir /data/deep; ls /proc/1/fd`;
+        const spec = { restartPolicy: 'Never', securityContext: { runAsUser: 1001, fsGroup: 5 }, volumes };
+        await run('stays', spec, { image: webImage, volumeMounts });
+        const seen = await sh('kubectl exec stays -- sh -ec "$1"', script);
+        const noSignals = '0'.repeat(16);
+        t.equal(
+          seen.replaceAll(/\s+/g, ' '),
+          `text 0022 unlimited unlimited 8192 SigBlk: ${noSignals} SigIgn: ${noSignals} 5 0 1 2`,
+        );
+      },
+    );
+
+    await t.test(
+      'after /dev/shm is emptied, a restartable pod gets its token back, and flotilla status names a pod that cannot restart',
+      async (t) => {
+        // Move the directories first, so that `rm` does not race with the kubelet, which recreates them.
         await laptop.sh('cd /dev/shm; mkdir old; mv flotilla-memory-* old; rm -r old');
         await sh(
           "kubectl wait --for='jsonpath={.status.containerStatuses[0].restartCount}=1' --timeout=5m pod/restarts",
@@ -135,18 +151,22 @@ await t.test(
       },
     );
 
-    await t.test('`up` in the foreground waits for `down`, and two `destroy` take turns', fullSizeOnly, async (t) => {
-      await run('slow', { terminationGracePeriodSeconds: 15 });
-      await sh(prepare);
-      const down = start('flotilla down');
-      await eventually(`cat ${state}/running.json`, /"stopping": true/);
-      const again = start(`${up}; echo up has ended`);
-      await down.printed(/cluster single is down/);
-      await again.printed(/Cluster single is up/);
-      t.notMatch(await sh(`tr '\\0' '\\n' </proc/${pidOf('apiserver-1')}/environ`), 'NODE_OPTIONS');
-      const destroy = 'flotilla destroy --yes --timeout 0';
-      t.match(await sh(`${destroy} & ${destroy} || true; wait; ls -A state`), /cluster single is destroyed$/);
-      await again.printed(/up has ended/);
-    });
+    await t.test(
+      '`flotilla up` waits for a `down` in progress, and two concurrent `destroy` commands run one after the other',
+      fullSizeOnly,
+      async (t) => {
+        await run('slow', { terminationGracePeriodSeconds: 15 });
+        await sh(prepare);
+        const down = start('flotilla down');
+        await eventually(`cat ${state}/running.json`, /"stopping": true/);
+        const again = start(`${up}; echo up has ended`);
+        await down.printed(/cluster single is down/);
+        await again.printed(/Cluster single is up/);
+        t.notMatch(await sh(`tr '\\0' '\\n' </proc/${pidOf('apiserver-1')}/environ`), 'NODE_OPTIONS');
+        const destroy = 'flotilla destroy --yes --timeout 0';
+        t.match(await sh(`${destroy} & ${destroy} || true; wait; ls -A state`), /cluster single is destroyed$/);
+        await again.printed(/up has ended/);
+      },
+    );
   },
 );

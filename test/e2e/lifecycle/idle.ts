@@ -1,4 +1,7 @@
-/** An idle cluster costs little. This counts how often its processes wake up, which a busy machine does not raise as it does CPU time. */
+/**
+ * Tests that an idle cluster uses few resources. It counts how often the cluster's processes wake up, because unlike
+ * CPU time, that number does not rise on a busy machine.
+ */
 import { setTimeout as delay } from 'node:timers/promises';
 import { sized } from '@flotilla/base/test/support/test-run';
 import type { Test } from 'tap';
@@ -6,13 +9,19 @@ import type { Cluster } from '../support/cluster.ts';
 import { readProcessActivity } from '../support/processes.ts';
 import { median } from '../support/timing.ts';
 
-/** About 80 are normal. It is 125 if kubelets and candidates don't coalesce their lease renewals, and members wake between heartbeats. */
+/**
+ * The limit on wake-ups per second for all processes together. About 80 is normal. The rate is 125 if kubelets and
+ * election candidates do not coalesce their lease renewals, and store members wake up between heartbeats.
+ */
 const maxWakeUpsPerSecond = 100;
 const windowMs = 5000;
-/** The median leaves out the end of the startup, and an election on a busy machine. */
+/**
+ * The number of measurement windows. The test uses their median, which ignores the end of the startup and any election
+ * on a busy machine.
+ */
 const windows = sized({ small: 9, full: 25 });
 
-/** Needs a fresh cluster without pods. */
+/** Asserts that the cluster's processes rarely wake up. The cluster must be freshly started and have no pods. */
 export async function testIdle(t: Test, cluster: Cluster): Promise<void> {
   const { pid, processes } = cluster.running();
   const pids = [pid, ...processes.map(({ name }) => cluster.pidOf(name))];

@@ -1,4 +1,7 @@
-/** A killed `flotilla up` leaves nothing on the machine, however often it is killed. `KILLS=1000` overrides how often. */
+/**
+ * Tests that a killed `flotilla up` leaves nothing behind on the machine, however often it is killed. `KILLS=1000` sets
+ * the number of kills.
+ */
 import { fileURLToPath } from 'node:url';
 import { sized } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
@@ -18,21 +21,25 @@ function whyNot(): string | false {
   return trial.works ? missingTools('kubectl', 'umoci', 'skopeo', 'busybox') : `${trial.reason}; ${trial.remedy}`;
 }
 
-t.test(`${times} kills leave nothing`, { skip: whyNot() }, async (t) => {
-  const directory = temporaryDirectory(t);
-  const archive = `${directory}/box.tar`;
-  await copyImage(await buildImage(directory, 'box', { layers: [busyboxEntries()] }), `oci-archive:${archive}:box:1`);
-  const { code, stdout, stderr } = await runCommand(
-    'setpriv',
-    ownMachine([process.execPath, program, String(times), archive]),
-  );
-  t.equal(code, 0, stderr);
-  const { before, after, killsWithPods, files, temporaryFiles } = JSON.parse(stdout) as KillReport;
-  const { mounts, ...others } = after;
-  // Others may end mounts of theirs meanwhile.
-  t.ok(mounts <= before.mounts, `${mounts} mounts, and ${before.mounts} before`);
-  t.match(before, others);
-  t.same(files, []);
-  t.same(temporaryFiles, []);
-  t.ok(killsWithPods >= times / 4, `pods ran at ${killsWithPods} of ${times} kills`);
-});
+t.test(
+  `killing flotilla up ${times} times leaves no processes, mounts, links, namespaces, cgroups or files behind`,
+  { skip: whyNot() },
+  async (t) => {
+    const directory = temporaryDirectory(t);
+    const archive = `${directory}/box.tar`;
+    await copyImage(await buildImage(directory, 'box', { layers: [busyboxEntries()] }), `oci-archive:${archive}:box:1`);
+    const { code, stdout, stderr } = await runCommand(
+      'setpriv',
+      ownMachine([process.execPath, program, String(times), archive]),
+    );
+    t.equal(code, 0, stderr);
+    const { before, after, killsWithPods, files, temporaryFiles } = JSON.parse(stdout) as KillReport;
+    const { mounts, ...others } = after;
+    // The number of mounts may decrease, because other programs on the host may remove their own mounts in the meantime.
+    t.ok(mounts <= before.mounts, `${mounts} mounts, and ${before.mounts} before`);
+    t.match(before, others);
+    t.same(files, []);
+    t.same(temporaryFiles, []);
+    t.ok(killsWithPods >= times / 4, `pods ran at ${killsWithPods} of ${times} kills`);
+  },
+);

@@ -1,7 +1,11 @@
 /**
- * Starts `flotilla up` again and again on one state, and kills it at random moments, on a machine of its own: `kill-often.js TIMES ARCHIVE`.
- * Lives with one process and lives with a process for each component take turns.
- * Prints what there was before, what was there in the end, and how often pods ran when the cluster was killed.
+ * Repeatedly starts `flotilla up` on the same state directory and kills it at a random moment. It runs in private
+ * namespaces that act as a separate machine. The runs alternate between a single process and one process per component.
+ *
+ * It prints a JSON `KillReport`: what existed on the machine before and afterwards, and at how many kills pods were
+ * running.
+ *
+ * Usage: `kill-often.js TIMES ARCHIVE`
  */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
@@ -21,17 +25,20 @@ export interface KillReport {
   readonly before: Traces;
   readonly after: Traces;
   readonly killsWithPods: number;
-  /** Files of images and containers that were there when image and pods had been removed. */
+  /** The image and container files that remained after the image and the pods had been removed. */
   readonly files: readonly string[];
-  /** Names in the temporary directory and in shared memory that were there after a kill. */
+  /** The names of the files that remained in the temporary directory or in /dev/shm after a kill. */
   readonly temporaryFiles: readonly string[];
 }
 
-/** A start takes about a second on an idle machine: some kills come before its end, some after it. */
+/**
+ * The longest time before a random kill. A start takes about a second on an idle machine, so some kills happen during
+ * the start and some after it.
+ */
 const longestLifeMs = 2_000;
-/** One life of so many lasts until pods run. */
+/** One in this many runs is not killed until its pods are running. */
 const livesAFullOne = 4;
-/** Words that only processes of the pods have. */
+/** The pods' command line, which is unique so that their processes can be recognized. */
 const sleeper = 'sleep 86399';
 
 const randomness = seededRandomness(seed);
@@ -82,7 +89,7 @@ function up(processes: 'one' | 'separate' = 'one'): ChildProcess {
   });
 }
 
-/** Waits until pods run, and ends the cluster in good order after `use`. */
+/** Starts the cluster, waits until its API answers, calls `use`, and then stops the cluster gracefully. */
 async function withCluster(use: () => Promise<void>): Promise<void> {
   const cluster = up();
   const ended = once(cluster, 'exit');
@@ -108,7 +115,7 @@ try {
     await until('pods run', podsRun);
   });
   for (let i = 0; i < Number(times); i++) {
-    // The lives that last until pods run take turns too.
+    // The second term makes the runs that last until pods are running alternate between the two process modes as well.
     const cluster = up((i + Math.floor(i / livesAFullOne)) % 2 === 0 ? 'one' : 'separate');
     const ended = once(cluster, 'exit');
     if (i % livesAFullOne === 0) await until('pods run', podsRun);
@@ -129,10 +136,11 @@ try {
   });
   await flotilla('image', 'rm', 'box:1');
   const layers = join(images, 'layers');
-  // Each set of users that containers can have unpacks for itself.
+  // Layers are unpacked separately for each user id mapping that containers can have, so check each of those
+  // directories.
   const places = [...readdirSync(layers).map((users) => join(layers, users)), join(images, 'blobs/sha256')];
   const files = places.flatMap((place) => readdirSync(place));
-  // Compiled code is kept on purpose.
+  // Ignore the cache of compiled code, which is kept on purpose.
   const temporaryFiles = [...namesAfterKills].filter((name) => !name.startsWith('flotilla-code-'));
   const after = tracesOnMachine(user.uid ?? 0);
   const report: KillReport = { before, after, killsWithPods, files, temporaryFiles };

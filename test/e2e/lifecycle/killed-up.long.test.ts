@@ -1,4 +1,7 @@
-/** The pods of a `flotilla up` that was killed with everything in its process. */
+/**
+ * Tests what happens to the pods when `flotilla up`, which runs all components in its own process, is killed with
+ * SIGKILL.
+ */
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { readFileSync, readdirSync, writeFileSync } from 'node:fs';
@@ -20,9 +23,9 @@ async function podIn(cluster: Cluster): Promise<Pod> {
   return (await cluster.kubectlJson('get', 'pod', 'web')) as Pod;
 }
 
-/** A pod that writes its process id, and that id. */
+/** Starts a pod that prints its process id, and returns that id. */
 async function startPod(cluster: Cluster): Promise<number> {
-  // Kubernetes makes one dollar sign of two.
+  // The command has `$$$$` because Kubernetes expands each `$$` to `$`, so the shell sees `$$`.
   await cluster.kubectl('run', 'web', '--image=none', '--command', '--', 'sh', '-c', 'echo $$$$; exec sleep 3600');
   let log = '';
   await until('the pod has written', async () => (log = (await cluster.kubectl('logs', 'web')).stdout.trim()) !== '');
@@ -37,10 +40,13 @@ async function killUp(cluster: Cluster): Promise<void> {
   await until('it is gone', () => !isAlive(pid));
 }
 
-/** The damage that a power loss does to a file that was not synced. */
+/** A function that simulates what a power loss does to the content of a file that was not synced. */
 type Damage = (text: string) => string;
 
-/** The file is of an earlier boot, and in this boot `pid` has the number and the start time of every process that the file names. */
+/**
+ * Returns a damage that makes a file look as if it were from an earlier boot. Every process that the file names gets
+ * the id and start time of `pid`, which simulates pid reuse after a reboot.
+ */
 function ofEarlierBoot(pid: number): Damage {
   const bootId = readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim();
   const startTime = readFileSync(`/proc/${pid}/stat`, 'utf8').split(' ')[21];
@@ -49,7 +55,7 @@ function ofEarlierBoot(pid: number): Damage {
     JSON.stringify(JSON.parse(text), (key, value: unknown) => reused[key] ?? value).replaceAll(bootId, 'earlier-boot');
 }
 
-t.test('pods end with the `flotilla up` that was killed', { skip }, async (t) => {
+t.test('pod processes exit when `flotilla up` is killed', { skip }, async (t) => {
   const stranger = spawn('sleep', ['3600'], unprivilegedUser(flotillaCommand));
   t.teardown(() => void stranger.kill());
   const cluster = await startCluster(t, smallCluster);
@@ -59,36 +65,40 @@ t.test('pods end with the `flotilla up` that was killed', { skip }, async (t) =>
   await until('the pod has ended', () => !isAlive(pid));
 
   const onLinux = { skip: process.platform !== 'linux' && 'needs Linux' };
-  await t.test('after a power loss the next `flotilla up` starts the pods anew', onLinux, async (t) => {
-    for (const damage of sampled([() => '', ofEarlierBoot(stranger.pid ?? 0)], 2)) {
-      if (isAlive(pid)) await killUp(cluster);
-      await until('the pod has ended', () => !isAlive(pid));
-      const records = readdirSync(join(state, 'nodes'), { recursive: true, encoding: 'utf8' }).filter((name) =>
-        name.endsWith('.json'),
-      );
-      for (const file of [join(state, 'running.json'), ...records.map((name) => join(state, 'nodes', name))]) {
-        writeFileSync(file, damage(readFileSync(file, 'utf8')));
+  await t.test(
+    'after a simulated power loss, the next `flotilla up` restarts the pods and leaves a process with a reused pid alone',
+    onLinux,
+    async (t) => {
+      for (const damage of sampled([() => '', ofEarlierBoot(stranger.pid ?? 0)], 2)) {
+        if (isAlive(pid)) await killUp(cluster);
+        await until('the pod has ended', () => !isAlive(pid));
+        const records = readdirSync(join(state, 'nodes'), { recursive: true, encoding: 'utf8' }).filter((name) =>
+          name.endsWith('.json'),
+        );
+        for (const file of [join(state, 'running.json'), ...records.map((name) => join(state, 'nodes', name))]) {
+          writeFileSync(file, damage(readFileSync(file, 'utf8')));
+        }
+        await cluster.start();
+        await until('the pod runs again', async () => {
+          // Read only the last line, because the log may still begin with the lines of an earlier container.
+          const last = Number((await cluster.kubectl('logs', 'web', '--tail=1')).stdout);
+          if (last === 0 || last === pid) return false;
+          pid = last;
+          return true;
+        });
+        t.ok(isAlive(pid));
+        t.same(
+          [stranger.exitCode, stranger.signalCode],
+          [null, null],
+          'a process with a number of the earlier boot runs on',
+        );
       }
-      await cluster.start();
-      await until('the pod runs again', async () => {
-        // A log may go on behind the lines of an earlier container.
-        const last = Number((await cluster.kubectl('logs', 'web', '--tail=1')).stdout);
-        if (last === 0 || last === pid) return false;
-        pid = last;
-        return true;
-      });
-      t.ok(isAlive(pid));
-      t.same(
-        [stranger.exitCode, stranger.signalCode],
-        [null, null],
-        'a process with a number of the earlier boot runs on',
-      );
-    }
-  });
+    },
+  );
 });
 
 t.test(
-  'pods that are to be kept run on, and the next `flotilla up` has them',
+  'with keepPods, pods keep running after `flotilla up` is killed, and the next `flotilla up` adopts them',
   { skip: fullSizeOnly.skip || skip },
   async (t) => {
     const cluster = await startCluster(t, { ...smallCluster, keepPods: true });
@@ -113,7 +123,7 @@ t.test(
 const trial = await trySandbox();
 
 t.test(
-  'kept pods of the sandbox outlive `flotilla up`, killed or stopped, until one runs that does not keep them',
+  'with keepPods, sandbox pods outlive a killed or stopped `flotilla up`, until the cluster starts without keepPods',
   { skip: skip || (!trial.works && trial.reason) },
   async (t) => {
     const cluster = await startCluster(t, { ...smallCluster, runtime: 'sandbox', keepPods: true });

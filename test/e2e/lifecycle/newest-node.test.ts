@@ -1,4 +1,7 @@
-/** Faults that only newer releases of Node have. CI builds with the installed Node, but a user's `make up` builds with theirs. */
+/**
+ * Tests for problems that occur only on newer Node.js releases. CI builds with the installed Node.js, but a user's
+ * `make up` builds with whatever version the user has.
+ */
 import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -10,7 +13,7 @@ import { nodeBinaryPath } from '../support/tools.ts';
 const node = nodeBinaryPath('26');
 const skip = !existsSync(node) && process.env['CI'] !== 'true' && '`make other-nodes` installs the newest Node';
 
-t.test('the newest Node bundles a command that runs', { skip }, async (t) => {
+t.test('the newest Node.js bundles a working flotilla command', { skip }, async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'flotilla-newest-'));
   t.teardown(() => rmSync(directory, { recursive: true }));
   const bundle = join(directory, 'bundle');
@@ -20,9 +23,13 @@ t.test('the newest Node bundles a command that runs', { skip }, async (t) => {
   t.match(stdout, /^flotilla dns: /, stderr);
 });
 
-t.test('the command collects garbage last, so that no compiler thread blocks its exit', { skip }, async (t) => {
-  const { code, stdout } = await runCommand(node, ['--trace-gc', flotillaCommand, '--version']);
-  t.equal(code, 0);
-  // V8 gives `testing` as the reason for a collection that a script has asked for.
-  t.match(stdout, /Mark-Compact.* testing/);
-});
+t.test(
+  'the flotilla command runs a garbage collection before it exits, so that no compiler thread blocks the exit',
+  { skip },
+  async (t) => {
+    const { code, stdout } = await runCommand(node, ['--trace-gc', flotillaCommand, '--version']);
+    t.equal(code, 0);
+    // V8 logs `testing` as the reason for a garbage collection that a script requested.
+    t.match(stdout, /Mark-Compact.* testing/);
+  },
+);

@@ -1,4 +1,4 @@
-/** `flotilla up` where the trial pod does not start. */
+/** Tests `flotilla up` on a machine where the sandbox's trial pod fails to start. */
 import { chmodSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -9,7 +9,7 @@ import { missingTools } from '../support/tools.ts';
 import { until } from '../support/until.ts';
 
 t.test(
-  'up, status and the nodes say which runtime there is, and what would help',
+  'if the sandbox cannot start, flotilla up, status and the Nodes report the fallback runtime and how to fix it',
   { skip: missingTools('kubectl') },
   async (t) => {
     const programs = mkdtempSync(join(tmpdir(), 'flotilla-no-sandbox-'));

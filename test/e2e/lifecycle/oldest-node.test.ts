@@ -1,4 +1,4 @@
-/** Errors of the oldest Node that the README names, which newer ones do not have. */
+/** Tests for bugs that occur only on the oldest Node.js version that the README supports. */
 import { once } from 'node:events';
 import { mkdtempSync, readFileSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -14,12 +14,12 @@ const node = oldestNode();
 const isMissing = node === undefined && process.env['CI'] !== 'true';
 const skip = isMissing ? '`make test-long` brings the oldest Node' : missingTools('kubectl');
 
-t.test('a cluster on the oldest Node', { skip }, async (t) => {
-  // Where processes keep compiled code for each other.
+t.test('a cluster runs on the oldest supported Node.js', { skip }, async (t) => {
+  // A private temporary directory, in which the cluster's processes share their cache of compiled code.
   const temporary = mkdtempSync(join(tmpdir(), 'flotilla-oldest-'));
   t.teardown(() => rmSync(temporary, { recursive: true }));
   give(temporary, unprivilegedUser(flotillaCommand));
-  // Kubelets in a network of their own have no port here.
+  // Use the process runtime, because a kubelet in its own network namespace has no port that this test can reach.
   const shape: ClusterShape = {
     runtime: 'process',
     brains: 1,
@@ -31,7 +31,7 @@ t.test('a cluster on the oldest Node', { skip }, async (t) => {
   };
   const cluster = await startCluster(t, { ...shape, node: node ?? 'the oldest Node' });
 
-  await t.test('no process ends on a TLS client that offers an unknown protocol', async (t) => {
+  await t.test('no component crashes when a TLS client offers an unknown ALPN protocol', async (t) => {
     const before = cluster.running().processes;
     const ports = portsOf(cluster);
     t.equal(ports.length, 5, 'of the front door, the member (two), the API server and the kubelet');
@@ -42,26 +42,33 @@ t.test('a cluster on the oldest Node', { skip }, async (t) => {
     t.strictSame(cluster.running().processes, before, 'none was started again');
   });
 
-  await t.test('another Node leaves alone what this one kept of compiled code', fullSizeOnly, async (t) => {
-    await cluster.stop();
-    const filesKept = (): number => readdirSync(temporary, { recursive: true }).filter(isKeptCode).length;
-    const before = filesKept();
-    t.ok(before > 0);
-    const other = await startCluster(t, shape);
-    t.ok(other.running().processes.every(({ restarts }) => restarts === 0));
-    // A process keeps its code just after it has said that it is ready.
-    await other.stop();
-    t.equal(filesKept(), 2 * before);
-  });
+  await t.test(
+    "a different Node.js version creates its own cache of compiled code, and leaves the oldest version's cache alone",
+    fullSizeOnly,
+    async (t) => {
+      await cluster.stop();
+      const filesKept = (): number => readdirSync(temporary, { recursive: true }).filter(isKeptCode).length;
+      const before = filesKept();
+      t.ok(before > 0);
+      const other = await startCluster(t, shape);
+      t.ok(other.running().processes.every(({ restarts }) => restarts === 0));
+      // Stop the cluster before counting, because a process writes its code cache just after it reports that it is ready.
+      await other.stop();
+      t.equal(filesKept(), 2 * before);
+    },
+  );
 });
 
-/** All ports of a cluster, which it drew. */
+/** Returns all ports that were allocated for a cluster. */
 function portsOf({ state }: Cluster): readonly number[] {
   const drawn = readFileSync(join(state, 'drawn.json'), 'utf8');
   return Object.values(JSON.parse(drawn) as Readonly<Record<string, number>>);
 }
 
-/** @returns the code of the error with which the handshake ended */
+/**
+ * Starts a TLS handshake that offers an unknown ALPN protocol.
+ * @returns the code of the error that ended the handshake, or undefined if it succeeded
+ */
 async function offerUnknownProtocol(port: number): Promise<string | undefined> {
   const socket = connect({ port, host: '127.0.0.1', rejectUnauthorized: false, ALPNProtocols: ['unheard/1'] });
   try {
@@ -74,7 +81,10 @@ async function offerUnknownProtocol(port: number): Promise<string | undefined> {
   }
 }
 
-/** Finds the files of components. `up` keeps its code later, and may be stopped before. */
+/**
+ * Returns true if a file is in a component's cache of compiled code. The cache of `up` itself is excluded, because `up`
+ * writes it later and may be stopped first.
+ */
 function isKeptCode(file: string | Buffer): boolean {
   return /[/](?!up-)[a-z]+-\w{32,}-/.test(String(file));
 }

@@ -1,10 +1,13 @@
-/** Finds the processes, mounts and links that a cluster leaves behind, in namespaces of its own, where no other program has any. */
+/**
+ * Finds the processes, mounts and network links that a cluster leaves behind. The cluster runs in private namespaces,
+ * so nothing there belongs to another program.
+ */
 import { spawnSync } from 'node:child_process';
 import { readFileSync, readdirSync, readlinkSync } from 'node:fs';
 
 /**
- * Arguments of `setpriv`: the program sees only its own processes, mounts and links, and ends with its parent process. A shell is the first
- * process, which takes in orphans.
+ * Returns the `setpriv` arguments that run a program in private namespaces, so that it sees only its own processes,
+ * mounts and links, and exits with its parent. A shell runs as pid 1 to reap orphaned processes.
  */
 export function ownMachine(program: readonly string[]): readonly string[] {
   const namespaces = ['--net', '--mount', '--pid', '--fork', '--kill-child', '--mount-proc'];
@@ -16,13 +19,16 @@ export interface Traces {
   readonly mounts: number;
   readonly links: number;
   readonly namespaces: number;
-  /** Control groups that belong to the user. */
+  /** The number of cgroups that the user owns. */
   readonly controlGroups: number;
 }
 
 const kinds = ['cgroup', 'ipc', 'mnt', 'net', 'pid', 'user', 'uts'];
 
-/** Everything that exists in the caller's namespaces besides the caller itself. */
+/**
+ * Returns the processes, mounts, links and namespaces that the caller can see, apart from its own process, and the
+ * number of cgroups that `uid` owns.
+ */
 export function tracesOnMachine(uid: number): Traces {
   const pids = readdirSync('/proc').filter((name) => /^\d+$/.test(name) && Number(name) !== process.pid);
   const processes = pids.flatMap(
@@ -45,7 +51,7 @@ function lines(text: string): number {
   return text.split('\n').length - 1;
 }
 
-/** Undefined for a process that has ended meanwhile. */
+/** Returns the result of `read`, or undefined if the process that it reads has exited in the meantime. */
 function ifThere<T>(read: () => T): T | undefined {
   try {
     return read();

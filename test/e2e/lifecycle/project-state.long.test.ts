@@ -1,4 +1,7 @@
-/** An ordinary user's PostgreSQL stays with its project, while its state and keys stay out of the project. */
+/**
+ * Tests that an ordinary user's cluster, with a PostgreSQL database, stays associated with its project, while its state
+ * and keys are stored outside the project directory.
+ */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -15,7 +18,10 @@ import {
   writePostgresArchive,
 } from '../workloads/postgres.ts';
 
-/** Lists every file with a key in the project, in the home directory, and in the parent of the user's state directory. */
+/**
+ * A compose file whose container searches for keys and kubeconfigs in the project, the home directory, and the parent
+ * of the user's state directory.
+ */
 const thief = `
 name: keys
 services:
@@ -27,117 +33,149 @@ services:
 
 const skip = whereAllowed.skip || postgresMissing || missingTools('kubectl', 'newuidmap', 'git');
 
-await t.test("a project's cluster", { skip }, async (t) => {
-  // The user's state directory is on another file system than the project.
-  const [home, disk] = [mkdtempSync(join(tmpdir(), 'flotilla-project-')), mkdtempSync('/dev/shm/state-home-')];
-  const user = unprivilegedUser(flotillaCommand);
-  for (const directory of [home, disk]) give(directory, user);
-  const env = { ...process.env, HOME: home, XDG_STATE_HOME: disk, KUBECONFIG: '' };
-  const sh = async (directory: string, script: string): Promise<string> => {
-    const prelude = 'command=$1; flotilla() { "$0" "$command" "$@"; }';
-    const argv = ['-ec', `${prelude}; ${script}`, process.execPath, flotillaCommand];
-    const { code, stdout, stderr } = await runCommand('sh', argv, { ...user, cwd: join(home, directory), env });
-    if (code !== 0) throw new Error(stdout + stderr);
-    return stdout.trim();
-  };
-  /** It goes through the merged kubeconfig, which must follow the cluster. */
-  const sql = async (query: string): Promise<string> => {
-    await until('PostgreSQL answers', () => sh('', 'kubectl exec db-0 -- pg_isready').then(Boolean, () => false), 1000);
-    return sh('', `kubectl exec db-0 -- psql -Atqc '${query}'`);
-  };
-  t.teardown(async () => {
-    for (const base of ['$XDG_STATE_HOME/flotilla/projects/*', 'alias'])
-      await sh('', `for base in ${base}; do flotilla destroy --yes --state-dir $base || true; done`);
-    for (const directory of [home, disk]) rmSync(directory, { recursive: true, force: true });
-  });
+await t.test(
+  'a local cluster stays associated with its project, and keeps its state and keys outside the project directory',
+  { skip },
+  async (t) => {
+    // Put the user's state directory on a different file system than the project, so that moving the state needs a copy.
+    const [home, disk] = [mkdtempSync(join(tmpdir(), 'flotilla-project-')), mkdtempSync('/dev/shm/state-home-')];
+    const user = unprivilegedUser(flotillaCommand);
+    for (const directory of [home, disk]) give(directory, user);
+    const env = { ...process.env, HOME: home, XDG_STATE_HOME: disk, KUBECONFIG: '' };
+    const sh = async (directory: string, script: string): Promise<string> => {
+      const prelude = 'command=$1; flotilla() { "$0" "$command" "$@"; }';
+      const argv = ['-ec', `${prelude}; ${script}`, process.execPath, flotillaCommand];
+      const { code, stdout, stderr } = await runCommand('sh', argv, { ...user, cwd: join(home, directory), env });
+      if (code !== 0) throw new Error(stdout + stderr);
+      return stdout.trim();
+    };
+    /**
+     * Runs a SQL query with kubectl. It uses the merged kubeconfig, which must stay valid when the cluster's state moves.
+     */
+    const sql = async (query: string): Promise<string> => {
+      await until(
+        'PostgreSQL answers',
+        () => sh('', 'kubectl exec db-0 -- pg_isready').then(Boolean, () => false),
+        1000,
+      );
+      return sh('', `kubectl exec db-0 -- psql -Atqc '${query}'`);
+    };
+    t.teardown(async () => {
+      for (const base of ['$XDG_STATE_HOME/flotilla/projects/*', 'alias'])
+        await sh('', `for base in ${base}; do flotilla destroy --yes --state-dir $base || true; done`);
+      for (const directory of [home, disk]) rmSync(directory, { recursive: true, force: true });
+    });
 
-  await writePostgresArchive(home);
-  writeFileSync(join(home, 'db.json'), JSON.stringify(postgresStatefulSet('db')));
-  writeFileSync(join(home, 'compose.yaml'), thief);
-  // Through this link the cluster starts where older versions kept it.
-  await sh(
-    '',
-    'mkdir -p shop/.flotilla; ln -s shop/.flotilla alias; cp compose.yaml shop; flotilla image load postgres.tar',
-  );
-  await sh('shop', 'git init --quiet; flotilla up --state-dir ../alias --detach --apply ../db.json');
-  const context = /Context (\S+)/.exec(await sh('shop', 'flotilla kubeconfig --merge'))?.[1];
-  await sql('create table orders as select 42');
-
-  await t.test('of an older version is stopped, and then moved out of the project with its owners', async (t) => {
-    await t.rejects(
-      sh('shop', 'flotilla up --detach'),
-      /can't be moved out of the project: it is running[^]*up already/,
-    );
-    t.equal(await sh('shop', 'flotilla down'), 'cluster single is down');
-    const asRoot = 'unshare --map-root-user --map-auto';
+    await writePostgresArchive(home);
+    writeFileSync(join(home, 'db.json'), JSON.stringify(postgresStatefulSet('db')));
+    writeFileSync(join(home, 'compose.yaml'), thief);
+    // With this symlink as `--state-dir`, the cluster's state is created inside the project, where older versions kept
+    // it.
     await sh(
-      'shop/.flotilla/single/volumes',
-      `${asRoot} sh -ec 'mkdir closed; echo text >closed/file; chown -R 70:71 closed; chmod 0 closed'`,
+      '',
+      'mkdir -p shop/.flotilla; ln -s shop/.flotilla alias; cp compose.yaml shop; flotilla image load postgres.tar',
     );
-    t.match(
-      await sh('shop', 'flotilla up --detach'),
-      /Copying cluster single[^]*Comparing[^]*has moved out of the project/,
+    await sh('shop', 'git init --quiet; flotilla up --state-dir ../alias --detach --apply ../db.json');
+    const context = /Context (\S+)/.exec(await sh('shop', 'flotilla kubeconfig --merge'))?.[1];
+    await sql('create table orders as select 42');
+
+    await t.test(
+      "flotilla up moves an older version's stopped cluster out of the project directory, and preserves file owners",
+      async (t) => {
+        await t.rejects(
+          sh('shop', 'flotilla up --detach'),
+          /can't be moved out of the project: it is running[^]*up already/,
+        );
+        t.equal(await sh('shop', 'flotilla down'), 'cluster single is down');
+        const asRoot = 'unshare --map-root-user --map-auto';
+        await sh(
+          'shop/.flotilla/single/volumes',
+          `${asRoot} sh -ec 'mkdir closed; echo text >closed/file; chown -R 70:71 closed; chmod 0 closed'`,
+        );
+        t.match(
+          await sh('shop', 'flotilla up --detach'),
+          /Copying cluster single[^]*Comparing[^]*has moved out of the project/,
+        );
+        t.equal(await sql('select * from orders'), '42');
+        t.equal(await sh('', 'kubectl config current-context'), context);
+        const state = await sh('shop', 'dirname $(flotilla kubeconfig --path)');
+        t.match(state, `${disk}/flotilla/`);
+        t.equal(
+          await sh('', `cd ${state}/volumes; ${asRoot} sh -ec 'stat -c "%a %u:%g" closed; cat closed/file'`),
+          '0 70:71\ntext',
+        );
+      },
     );
-    t.equal(await sql('select * from orders'), '42');
-    t.equal(await sh('', 'kubectl config current-context'), context);
-    const state = await sh('shop', 'dirname $(flotilla kubeconfig --path)');
-    t.match(state, `${disk}/flotilla/`);
-    t.equal(
-      await sh('', `cd ${state}/volumes; ${asRoot} sh -ec 'stat -c "%a %u:%g" closed; cat closed/file'`),
-      '0 70:71\ntext',
+
+    await t.test(
+      'a cluster leaves only a pointer file in its project, which does not disturb git or the test runner',
+      async (t) => {
+        const files = await sh('shop', 'find .flotilla -readable | sort');
+        t.equal(files, '.flotilla\n.flotilla/.gitignore\n.flotilla/project-id');
+        t.equal(await sh('shop', 'git status --porcelain'), '?? compose.yaml');
+        const nodeTest = `echo "import 'node:test'" >a.test.mjs; "$0" --test --test-reporter=tap; rm a.test.mjs`;
+        t.match(await sh('shop', nodeTest), '# pass 1');
+      },
     );
-  });
 
-  await t.test("leaves only a pointer in the project, which disturbs none of the project's tools", async (t) => {
-    const files = await sh('shop', 'find .flotilla -readable | sort');
-    t.equal(files, '.flotilla\n.flotilla/.gitignore\n.flotilla/project-id');
-    t.equal(await sh('shop', 'git status --porcelain'), '?? compose.yaml');
-    const nodeTest = `echo "import 'node:test'" >a.test.mjs; "$0" --test --test-reporter=tap; rm a.test.mjs`;
-    t.match(await sh('shop', nodeTest), '# pass 1');
-  });
-
-  await t.test('shows no key to a container that mounts the project, or a parent of the state', async (t) => {
-    const output = await sh('shop', 'flotilla compose up');
-    t.match(output, /compose\.yaml\n.*\| flotilla$/m);
-    t.notMatch(output, /kubeconfig|\.key/);
-  });
-
-  await t.test('is found after `git clean`, and a forged cluster is not used', async (t) => {
-    await sh('shop', 'git clean -fdx; mkdir -p src .flotilla/forged/pki/store .flotilla/forged/logs');
-    t.match(await sh('shop/src', 'flotilla get pods'), 'db-0');
-    await t.rejects(
-      sh('shop', 'flotilla up --name forged --detach'),
-      /no record that you started it here[^]*--adopt[^]*--new/,
+    await t.test(
+      "a compose container that mounts the project or a parent of the state directory cannot see the cluster's keys",
+      async (t) => {
+        const output = await sh('shop', 'flotilla compose up');
+        t.match(output, /compose\.yaml\n.*\| flotilla$/m);
+        t.notMatch(output, /kubeconfig|\.key/);
+      },
     );
-    await sh('shop', 'rm -r .flotilla/forged');
-  });
 
-  await t.test('is neither used nor destroyed by a copy of the project, unless the user chooses', async (t) => {
-    await sh('', 'cp -a shop copy');
-    for (const command of ['up --detach', 'get pods', 'destroy --yes'])
-      await t.rejects(sh('copy', `flotilla ${command}`), /clusters of \S+shop, which still exists[^]*--adopt[^]*--new/);
-    await t.rejects(sh('copy', 'flotilla up --adopt --detach'), /adopted the clusters[^]*up already/);
-    await t.rejects(sh('shop', 'flotilla down'), /clusters of \S+copy, which still exists/);
-    await t.rejects(sh('shop', 'flotilla up --new --config missing.yaml'), /cannot read the cluster config/);
-    await t.rejects(sh('shop', 'flotilla down'), /no cluster is up in the project \S+shop/);
-  });
-
-  await t.test('is adopted by its renamed project', async (t) => {
-    await sh('', 'mv copy store');
-    await t.rejects(sh('store', 'flotilla destroy --yes'), /belongs to \S+copy, which is gone/);
-    t.match(
-      await sh('store', 'flotilla down; flotilla up --detach'),
-      /adopted the clusters of its former path \S+copy/,
+    await t.test(
+      "a project's cluster is still found after `git clean`, and flotilla up refuses a forged cluster in the project",
+      async (t) => {
+        await sh('shop', 'git clean -fdx; mkdir -p src .flotilla/forged/pki/store .flotilla/forged/logs');
+        t.match(await sh('shop/src', 'flotilla get pods'), 'db-0');
+        await t.rejects(
+          sh('shop', 'flotilla up --name forged --detach'),
+          /no record that you started it here[^]*--adopt[^]*--new/,
+        );
+        await sh('shop', 'rm -r .flotilla/forged');
+      },
     );
-    t.equal(await sql('select * from orders'), '42');
-    t.match(await sh('', 'kubectl config get-contexts -o name'), /^flotilla-store-single-\w+$/);
-  });
 
-  await t.test('is listed as orphaned after its project is deleted, until it is destroyed', async (t) => {
-    const list = await sh('', 'rm -r store; flotilla list');
-    t.match(list, /\nsingle +up,orphaned /);
-    t.equal(await sh('', `flotilla ${/destroy .*/.exec(list)?.[0]} --yes`), 'cluster single is destroyed');
-    t.match(await sh('', 'flotilla list'), 'No clusters');
-    t.equal(await sh('', 'find $XDG_STATE_HOME -name single'), '');
-  });
-});
+    await t.test(
+      "a copy of a project cannot use or destroy the original's cluster, unless the user passes --adopt",
+      async (t) => {
+        await sh('', 'cp -a shop copy');
+        for (const command of ['up --detach', 'get pods', 'destroy --yes'])
+          await t.rejects(
+            sh('copy', `flotilla ${command}`),
+            /clusters of \S+shop, which still exists[^]*--adopt[^]*--new/,
+          );
+        await t.rejects(sh('copy', 'flotilla up --adopt --detach'), /adopted the clusters[^]*up already/);
+        await t.rejects(sh('shop', 'flotilla down'), /clusters of \S+copy, which still exists/);
+        await t.rejects(sh('shop', 'flotilla up --new --config missing.yaml'), /cannot read the cluster config/);
+        await t.rejects(sh('shop', 'flotilla down'), /no cluster is up in the project \S+shop/);
+      },
+    );
+
+    await t.test("flotilla up in a renamed project adopts the project's cluster", async (t) => {
+      await sh('', 'mv copy store');
+      await t.rejects(sh('store', 'flotilla destroy --yes'), /belongs to \S+copy, which is gone/);
+      t.match(
+        await sh('store', 'flotilla down; flotilla up --detach'),
+        /adopted the clusters of its former path \S+copy/,
+      );
+      t.equal(await sql('select * from orders'), '42');
+      t.match(await sh('', 'kubectl config get-contexts -o name'), /^flotilla-store-single-\w+$/);
+    });
+
+    await t.test(
+      'flotilla list shows a cluster as orphaned after its project is deleted, until the cluster is destroyed',
+      async (t) => {
+        const list = await sh('', 'rm -r store; flotilla list');
+        t.match(list, /\nsingle +up,orphaned /);
+        t.equal(await sh('', `flotilla ${/destroy .*/.exec(list)?.[0]} --yes`), 'cluster single is destroyed');
+        t.match(await sh('', 'flotilla list'), 'No clusters');
+        t.equal(await sh('', 'find $XDG_STATE_HOME -name single'), '');
+      },
+    );
+  },
+);

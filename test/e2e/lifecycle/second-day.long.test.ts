@@ -1,4 +1,7 @@
-/** The default cluster of an ordinary user comes back: after a webhook was left over, and after its project was moved or copied. */
+/**
+ * Tests that an ordinary user's default cluster starts again under difficult conditions: with a leftover webhook, and
+ * after its project was moved or copied.
+ */
 import { once } from 'node:events';
 import { existsSync, mkdirSync, readFileSync, readdirSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { mkdtemp } from 'node:fs/promises';
@@ -15,7 +18,10 @@ import { missingTools } from '../support/tools.ts';
 import { give, unprivilegedUser } from '../support/unprivileged.ts';
 import { until } from '../support/until.ts';
 
-/** Adds a line to a file of its claim at each start, as a user whose files the cluster's user can't remove. */
+/**
+ * A claim, and a pod that appends a line to a file in that claim at each start. The pod runs as a user whose files the
+ * cluster's user cannot remove.
+ */
 const database = `
 apiVersion: v1
 kind: PersistentVolumeClaim
@@ -48,155 +54,178 @@ webhooks:
     clientConfig: { service: { name: gone, namespace: default } }
 `;
 
-await t.test('the second day', { skip: whereAllowed.skip || missingTools('newuidmap') }, async (t) => {
-  const home = await mkdtemp(join(tmpdir(), 'flotilla-second-day-'));
-  const user = unprivilegedUser(flotillaCommand);
-  let project = join(home, 'old');
-  mkdirSync(project);
-  for (const directory of [home, project]) give(directory, user);
-  const env = { ...process.env, HOME: home, XDG_STATE_HOME: '', KUBECONFIG: '' };
-  const run = (line: string, { input = '' } = {}): Promise<Output> =>
-    runCommand(process.execPath, [flotillaCommand, ...line.split(' ')], { ...user, cwd: project, env, input });
-  const flotilla = async (line: string, input = ''): Promise<string> => {
-    const { code, stdout, stderr } = await run(line, { input });
-    if (code !== 0) throw new Error(`flotilla ${line}: ${stderr}`);
-    return stdout;
-  };
-  const untilStart = (count: number, flags = ''): Promise<void> =>
-    until(
-      `the volume has seen ${count} starts`,
-      async () => (await run(`logs db --tail 1${flags}`)).stdout === `${count}\n`,
-    );
-  t.teardown(async () => {
-    await run('down');
-    rmSync(home, { recursive: true, force: true });
-  });
-
-  await flotilla('up --detach');
-  await until('pods are admitted', async () => (await run('apply -f -', { input: database })).code === 0);
-  await untilStart(1);
-  const base = stateBaseOfProject(project, env);
-  const running = readFileSync(join(base, 'single/running.json'), 'utf8');
-  const { pid, server } = JSON.parse(running) as { readonly pid: number; readonly server: string };
-
-  await t.test('a copy of the state runs beside its original, on volumes of its own', async (t) => {
-    const [copy, flags] = [join(home, 'copy'), ' --state-dir ../copy'];
-    // The store must not change while it is copied.
-    process.kill(pid, 'SIGSTOP');
-    await runCommand('unshare', ['--map-root-user', '--map-auto', 'cp', '-a', base, copy], user);
-    process.kill(pid, 'SIGCONT');
-    // Its members and its kubelet know the cluster under the old name.
-    renameSync(join(copy, 'single'), join(copy, 'My copy (2)'));
-    t.teardown(() => run(`down${flags}`));
-    t.match(await run(`down${flags}`), { code: 1, stderr: /no cluster is up/ });
-    t.match(await run(`up --detach${flags}`), { code: 0, stderr: /^$/ });
-    await untilStart(2, flags);
-    t.equal((await run(`destroy --yes${flags}`)).code, 0);
-    t.equal(await flotilla('logs db'), '1\n', "the original's pod was not restarted");
-  });
-
-  await t.test('it starts with a left-over webhook and a taken port, in a project that was moved', async (t) => {
-    await flotilla('apply -f -', webhookFor('services, configmaps, namespaces'));
-    await flotilla('delete service kube-dns -n kube-system');
-    await flotilla('down');
-    project = join(home, `Ann's "new", a:b ü船 \\n ${'long'.repeat(30)}`);
-    renameSync(join(home, 'old'), project);
-    const squatter = createServer().listen(Number(new URL(server).port), '127.0.0.1');
-    t.teardown(() => void squatter.close());
-    await once(squatter, 'listening');
-    const stuck = /! the Service kube-dns can't be written: .*left-over\.example\.test/;
-    writeFileSync(join(project, 'map.yaml'), '{ apiVersion: v1, kind: ConfigMap, metadata: { name: a } }');
-    t.match(await run('up --detach --apply map.yaml'), {
-      code: 1,
-      stdout: stuck,
-      stderr: /is up, but applying map\.yaml failed/,
+await t.test(
+  'the default cluster can be restarted, copied, moved and destroyed after it has been in use',
+  { skip: whereAllowed.skip || missingTools('newuidmap') },
+  async (t) => {
+    const home = await mkdtemp(join(tmpdir(), 'flotilla-second-day-'));
+    const user = unprivilegedUser(flotillaCommand);
+    let project = join(home, 'old');
+    mkdirSync(project);
+    for (const directory of [home, project]) give(directory, user);
+    const env = { ...process.env, HOME: home, XDG_STATE_HOME: '', KUBECONFIG: '' };
+    const run = (line: string, { input = '' } = {}): Promise<Output> =>
+      runCommand(process.execPath, [flotillaCommand, ...line.split(' ')], { ...user, cwd: project, env, input });
+    const flotilla = async (line: string, input = ''): Promise<string> => {
+      const { code, stdout, stderr } = await run(line, { input });
+      if (code !== 0) throw new Error(`flotilla ${line}: ${stderr}`);
+      return stdout;
+    };
+    const untilStart = (count: number, flags = ''): Promise<void> =>
+      until(
+        `the volume has seen ${count} starts`,
+        async () => (await run(`logs db --tail 1${flags}`)).stdout === `${count}\n`,
+      );
+    t.teardown(async () => {
+      await run('down');
+      rmSync(home, { recursive: true, force: true });
     });
-    t.match((await run('status')).stdout, stuck);
-    await untilStart(2);
-    t.notOk(existsSync(join(home, 'old')));
 
-    await flotilla('delete validatingwebhookconfiguration left-over');
-    await until('nothing is stuck', async () => !stuck.test((await run('status')).stdout));
-    t.match(await flotilla('get service kube-dns -n kube-system'), /kube-dns/);
-  });
+    await flotilla('up --detach');
+    await until('pods are admitted', async () => (await run('apply -f -', { input: database })).code === 0);
+    await untilStart(1);
+    const base = stateBaseOfProject(project, env);
+    const running = readFileSync(join(base, 'single/running.json'), 'utf8');
+    const { pid, server } = JSON.parse(running) as { readonly pid: number; readonly server: string };
 
-  await t.test('a volume is exported and imported with its owners', async (t) => {
-    t.match(await run('volume export data -o data.tgz'), { code: 0, stderr: /pod db uses the claim/ });
-    t.match(await run('volume export data -o gone/data.tgz'), { code: 1, stderr: /there is no directory .*gone: / });
-    t.match(await run('volume import data data.tgz --replace'), { code: 1, stderr: /is used by pod db/ });
-    await flotilla('apply -f -', database.split('---')[0]?.replace('name: data', 'name: restored'));
-    await flotilla('volume import restored data.tgz');
-    t.match(await run('volume import restored data.tgz'), { code: 1, stderr: /has files: --replace/ });
-    t.match(await run('volume import restored - --replace', { input: 'no archive' }), { code: 1 });
-    const listing = await runCommand('tar', ['-tv'], { input: await flotilla('volume export restored') });
-    t.match(listing.stdout, /drwx------ 999\/999 .* \.\/db\/\n.* 999\/999 +12 .*starts/);
-  });
+    await t.test("a copy of a cluster's state directory runs next to the original, with its own volumes", async (t) => {
+      const [copy, flags] = [join(home, 'copy'), ' --state-dir ../copy'];
+      // Pause the cluster, because the store's files must not change while they are copied.
+      process.kill(pid, 'SIGSTOP');
+      await runCommand('unshare', ['--map-root-user', '--map-auto', 'cp', '-a', base, copy], user);
+      process.kill(pid, 'SIGCONT');
+      // Rename the copy's directory, although its store members and its kubelet still know the cluster by its old name.
+      renameSync(join(copy, 'single'), join(copy, 'My copy (2)'));
+      t.teardown(() => run(`down${flags}`));
+      t.match(await run(`down${flags}`), { code: 1, stderr: /no cluster is up/ });
+      t.match(await run(`up --detach${flags}`), { code: 0, stderr: /^$/ });
+      await untilStart(2, flags);
+      t.equal((await run(`destroy --yes${flags}`)).code, 0);
+      t.equal(await flotilla('logs db'), '1\n', "the original's pod was not restarted");
+    });
 
-  await t.test('a volume whose directory was deleted starts empty only on purpose', async (t) => {
-    const volumes = join(dirname((await flotilla('kubeconfig --path')).trim()), 'volumes');
-    const directory = readdirSync(volumes).find((name) => name.endsWith('_restored')) ?? '';
-    renameSync(join(volumes, directory), join(home, 'lost'));
-    const pod = database
-      .split('---')[1]
-      ?.replace('name: db }', 'name: other }')
-      .replace('claimName: data', 'claimName: restored');
-    await flotilla('apply -f -', pod);
-    const remedy =
-      /restored has lost its data.*\n?.*flotilla volume import restored FILE.*flotilla volume reset restored/;
-    await until('the pod has an event', async () => remedy.test(await flotilla('get events')));
-    t.match((await run('status')).stdout, remedy);
-    t.match(await flotilla('volume list'), /data +- +present +[\d.]+ kB +never\n.*restored +- +missing/);
-    await flotilla('volume reset restored');
-    await until('the pod starts on an empty volume', async () => (await run('logs other')).stdout === '1\n');
-    await flotilla('delete pod other');
-  });
+    await t.test(
+      'the cluster starts in a moved project, even with a leftover webhook and with its API port in use',
+      async (t) => {
+        await flotilla('apply -f -', webhookFor('services, configmaps, namespaces'));
+        await flotilla('delete service kube-dns -n kube-system');
+        await flotilla('down');
+        project = join(home, `Ann's "new", a:b ü船 \\n ${'long'.repeat(30)}`);
+        renameSync(join(home, 'old'), project);
+        const squatter = createServer().listen(Number(new URL(server).port), '127.0.0.1');
+        t.teardown(() => void squatter.close());
+        await once(squatter, 'listening');
+        const stuck = /! the Service kube-dns can't be written: .*left-over\.example\.test/;
+        writeFileSync(join(project, 'map.yaml'), '{ apiVersion: v1, kind: ConfigMap, metadata: { name: a } }');
+        t.match(await run('up --detach --apply map.yaml'), {
+          code: 1,
+          stdout: stuck,
+          stderr: /is up, but applying map\.yaml failed/,
+        });
+        t.match((await run('status')).stdout, stuck);
+        await untilStart(2);
+        t.notOk(existsSync(join(home, 'old')));
 
-  await t.test('it stays up with a webhook that refuses every write', fullSizeOnly, async (t) => {
-    await flotilla('apply -f -', webhookFor("'*/*'"));
-    await flotilla('down');
-    t.match(await flotilla('up --detach'), /! not ready after 60 s without progress: [^]*is up but not ready/);
-    await flotilla('delete validatingwebhookconfiguration left-over');
-    await until('it is ready', async () => /^cluster single .* is up: /.test((await run('status')).stdout));
-    await untilStart(3);
-  });
+        await flotilla('delete validatingwebhookconfiguration left-over');
+        await until('nothing is stuck', async () => !stuck.test((await run('status')).stdout));
+        t.match(await flotilla('get service kube-dns -n kube-system'), /kube-dns/);
+      },
+    );
 
-  await t.test('a webhook that refuses Nodes costs no pod when the ranges move', fullSizeOnly, async (t) => {
-    await flotilla('apply -f -', webhookFor('nodes, services'));
-    await flotilla('down');
-    const network = { podRange: '172.22.0.0/16', serviceRange: '172.20.0.0/24' };
-    writeFileSync(join(project, 'single.yaml'), JSON.stringify({ network }));
-    await flotilla('up --detach --config ./single.yaml');
-    await until('the Node is refused', async () => /a Node can't be made to match/.test((await run('status')).stdout));
-    t.match(await flotilla('get nodes,pods'), /node-1[^]*db/);
-    await until('the API has moved', async () => (await flotilla('get services')).includes('172.20.0.1'));
-    await flotilla('delete validatingwebhookconfiguration left-over');
-    await until('the Node has moved', async () => (await flotilla('get nodes -o yaml')).includes('172.22.0.0/24'));
-    t.match(await flotilla('get pods'), 'db');
-  });
+    await t.test("flotilla volume export and import preserve the owners of a volume's files", async (t) => {
+      t.match(await run('volume export data -o data.tgz'), { code: 0, stderr: /pod db uses the claim/ });
+      t.match(await run('volume export data -o gone/data.tgz'), { code: 1, stderr: /there is no directory .*gone: / });
+      t.match(await run('volume import data data.tgz --replace'), { code: 1, stderr: /is used by pod db/ });
+      await flotilla('apply -f -', database.split('---')[0]?.replace('name: data', 'name: restored'));
+      await flotilla('volume import restored data.tgz');
+      t.match(await run('volume import restored data.tgz'), { code: 1, stderr: /has files: --replace/ });
+      t.match(await run('volume import restored - --replace', { input: 'no archive' }), { code: 1 });
+      const listing = await runCommand('tar', ['-tv'], { input: await flotilla('volume export restored') });
+      t.match(listing.stdout, /drwx------ 999\/999 .* \.\/db\/\n.* 999\/999 +12 .*starts/);
+    });
 
-  await t.test("a test's cluster removes the files of subordinate ids too", async (t) => {
-    const temporary = join(home, 'tmp');
-    mkdirSync(temporary);
-    give(temporary, user);
-    writeFileSync(join(home, 'db.yaml'), database);
-    const program = `
+    await t.test(
+      'a volume whose directory was deleted is reported as lost, and starts empty only after flotilla volume reset',
+      async (t) => {
+        const volumes = join(dirname((await flotilla('kubeconfig --path')).trim()), 'volumes');
+        const directory = readdirSync(volumes).find((name) => name.endsWith('_restored')) ?? '';
+        renameSync(join(volumes, directory), join(home, 'lost'));
+        const pod = database
+          .split('---')[1]
+          ?.replace('name: db }', 'name: other }')
+          .replace('claimName: data', 'claimName: restored');
+        await flotilla('apply -f -', pod);
+        const remedy =
+          /restored has lost its data.*\n?.*flotilla volume import restored FILE.*flotilla volume reset restored/;
+        await until('the pod has an event', async () => remedy.test(await flotilla('get events')));
+        t.match((await run('status')).stdout, remedy);
+        t.match(await flotilla('volume list'), /data +- +present +[\d.]+ kB +never\n.*restored +- +missing/);
+        await flotilla('volume reset restored');
+        await until('the pod starts on an empty volume', async () => (await run('logs other')).stdout === '1\n');
+        await flotilla('delete pod other');
+      },
+    );
+
+    await t.test(
+      'the cluster stays up with a leftover webhook that rejects every write, and becomes ready once it is deleted',
+      fullSizeOnly,
+      async (t) => {
+        await flotilla('apply -f -', webhookFor("'*/*'"));
+        await flotilla('down');
+        t.match(await flotilla('up --detach'), /! not ready after 60 s without progress: [^]*is up but not ready/);
+        await flotilla('delete validatingwebhookconfiguration left-over');
+        await until('it is ready', async () => /^cluster single .* is up: /.test((await run('status')).stdout));
+        await untilStart(3);
+      },
+    );
+
+    await t.test(
+      "no pod is lost when the cluster's network ranges change while a leftover webhook rejects Nodes",
+      fullSizeOnly,
+      async (t) => {
+        await flotilla('apply -f -', webhookFor('nodes, services'));
+        await flotilla('down');
+        const network = { podRange: '172.22.0.0/16', serviceRange: '172.20.0.0/24' };
+        writeFileSync(join(project, 'single.yaml'), JSON.stringify({ network }));
+        await flotilla('up --detach --config ./single.yaml');
+        await until('the Node is refused', async () =>
+          /a Node can't be made to match/.test((await run('status')).stdout),
+        );
+        t.match(await flotilla('get nodes,pods'), /node-1[^]*db/);
+        await until('the API has moved', async () => (await flotilla('get services')).includes('172.20.0.1'));
+        await flotilla('delete validatingwebhookconfiguration left-over');
+        await until('the Node has moved', async () => (await flotilla('get nodes -o yaml')).includes('172.22.0.0/24'));
+        t.match(await flotilla('get pods'), 'db');
+      },
+    );
+
+    await t.test(
+      'closing a cluster from the startCluster test API also removes the files that subordinate ids own',
+      async (t) => {
+        const temporary = join(home, 'tmp');
+        mkdirSync(temporary);
+        give(temporary, user);
+        writeFileSync(join(home, 'db.yaml'), database);
+        const program = `
       import { startCluster } from '${new URL('../dist/bundle/cluster.cjs', pathToFileURL(flotillaCommand)).href}';
       const cluster = await startCluster({ pods: 'real' });
       await cluster.apply('db.yaml');
       while (!/db: 1/.test(await cluster.report())) await new Promise((resolve) => setTimeout(resolve, 200));
       await cluster.close();`;
-    const options = { ...user, cwd: home, env: { ...env, TMPDIR: temporary } };
-    t.match(await runCommand(process.execPath, ['--input-type=module', '-e', program], options), { code: 0 });
-    t.same(readdirSync(temporary), [`flotilla-code-${statSync(temporary).uid}`]);
-  });
+        const options = { ...user, cwd: home, env: { ...env, TMPDIR: temporary } };
+        t.match(await runCommand(process.execPath, ['--input-type=module', '-e', program], options), { code: 0 });
+        t.same(readdirSync(temporary), [`flotilla-code-${statSync(temporary).uid}`]);
+      },
+    );
 
-  await t.test('destroy asks first, and removes only a cluster', async (t) => {
-    writeFileSync(join(base, 'notes'), '');
-    t.match(await run('destroy'), { code: 1, stderr: /would remove cluster single.*--yes/ });
-    for (const name of ['notes', '..']) {
-      t.match(await run(`destroy ${name} --yes`), { code: 1, stderr: /there is no cluster .*, only single/ });
-    }
-    t.match(await flotilla('destroy --yes'), /^cluster single is destroyed\n$/m);
-    t.same(readdirSync(base), ['notes', 'project.json']);
-  });
-});
+    await t.test("flotilla destroy requires --yes, and removes nothing but the cluster's own directory", async (t) => {
+      writeFileSync(join(base, 'notes'), '');
+      t.match(await run('destroy'), { code: 1, stderr: /would remove cluster single.*--yes/ });
+      for (const name of ['notes', '..']) {
+        t.match(await run(`destroy ${name} --yes`), { code: 1, stderr: /there is no cluster .*, only single/ });
+      }
+      t.match(await flotilla('destroy --yes'), /^cluster single is destroyed\n$/m);
+      t.same(readdirSync(base), ['notes', 'project.json']);
+    });
+  },
+);

@@ -1,4 +1,7 @@
-/** Three servers with a virtual address. The first also has a public address on a second interface, and the second is behind NAT. */
+/**
+ * End-to-end tests of a cluster of three servers that share a virtual IP address. The first server also has a public
+ * address on a second interface, and the second server is behind NAT.
+ */
 import { setTimeout as delay } from 'node:timers/promises';
 import { ingresses, services } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
@@ -24,39 +27,68 @@ const [virtual, publicAddress, natAddress] = ['192.0.2.100', '203.0.113.11', '20
 interface Bench {
   readonly hosts: Hosts;
   readonly servers: readonly [Machine, Machine, Machine];
-  /** A client of the first server. */
+  /** An API client that is connected to the first server. */
   readonly api: ApiClient;
-  /** The page at a URL, as the router gets it; empty if there is no answer. */
+  /**
+   * Fetches a URL from the test network's router and returns the body. Returns an empty string if the request fails.
+   */
   fetch(url: string): Promise<string>;
-  /** Returns the additions and removals of the virtual address since the last call, in the kernel's order, and the most hosts that had it at once. */
+  /**
+   * Returns how many times a host added or removed the virtual address since the last call, and the largest number of
+   * hosts that held the address at the same time. The changes are counted in the order in which the kernel reported
+   * them.
+   */
   takeHistory(): { readonly changes: number; readonly mostHolders: number };
-  /** Fault → the seconds from its beginning until the address served on another server. */
+  /**
+   * Maps the name of each fault to the seconds from the start of the fault until another server answered on the virtual
+   * address.
+   */
   readonly moveSeconds: Map<string, number>;
 }
 
-void t.test('a cluster with a virtual address', { skip: hostsMissing() }, async (t) => {
-  const bench = await openBench(t, await openHosts(t));
-  await testFurtherAddresses(t, bench);
-  await testMoves(t, bench);
-  await t.test('a partition', fullSizeOnly, (t) => testPartitions(t, bench));
-  await t.test('a store without a quorum', fullSizeOnly, (t) => testLostQuorum(t, bench));
-  await t.test('a holder that leaves or loses power', fullSizeOnly, (t) => testLosses(t, bench));
-  await t.test('each move takes less than 15 s', fullSizeOnly, async (t) => {
-    for (const [fault, seconds] of bench.moveSeconds) t.ok(seconds < 15, `${fault}: ${seconds.toFixed(1)} s`);
-  });
-});
+void t.test(
+  'a cluster of three servers answers on a virtual IP address, which fails over between the servers',
+  { skip: hostsMissing() },
+  async (t) => {
+    const bench = await openBench(t, await openHosts(t));
+    await testFurtherAddresses(t, bench);
+    await testMoves(t, bench);
+    await t.test(
+      'the virtual IP address moves to another server when its holder is cut off by a network partition',
+      fullSizeOnly,
+      (t) => testPartitions(t, bench),
+    );
+    await t.test(
+      'the holder of the virtual IP address keeps serving on it while the store has no quorum',
+      fullSizeOnly,
+      (t) => testLostQuorum(t, bench),
+    );
+    await t.test(
+      'the virtual IP address moves to another server when its holder loses power or leaves the cluster',
+      fullSizeOnly,
+      (t) => testLosses(t, bench),
+    );
+    await t.test('each failover of the virtual IP address takes less than 15 s', fullSizeOnly, async (t) => {
+      for (const [fault, seconds] of bench.moveSeconds) t.ok(seconds < 15, `${fault}: ${seconds.toFixed(1)} s`);
+    });
+  },
+);
 
 async function openBench(t: Test, hosts: Hosts): Promise<Bench> {
   const [a, b, c] = await Promise.all([hosts.add('a'), hosts.add('b'), hosts.add('c')]);
-  await t.test('init refuses an address that is in use, and changes nothing', async (t) => {
-    const { stderr } = await a.flotilla('init', '--foreground', '--virtual-ip', b.address);
-    t.match(stderr, '--virtual-ip 192.0.2.12 is in use by the machine with the hardware address 02:00:00:00:00:0c');
-    t.equal(await tracesOn(a), '');
-  });
+  await t.test(
+    'flotilla init rejects a --virtual-ip that another machine already uses, and leaves the machine unchanged',
+    async (t) => {
+      const { stderr } = await a.flotilla('init', '--foreground', '--virtual-ip', b.address);
+      t.match(stderr, '--virtual-ip 192.0.2.12 is in use by the machine with the hardware address 02:00:00:00:00:0c');
+      t.equal(await tracesOn(a), '');
+    },
+  );
   const takeHistory = await watchAddress(t, hosts);
   const first = startMachine(a, 'init', '--virtual-ip', virtual);
   await first.ready();
-  // The second server knows nothing but the virtual address.
+  // The other addresses are removed from the join string, so that the second server must join through the virtual
+  // address.
   const second = startMachine(
     b,
     'join',
@@ -86,7 +118,10 @@ async function openBench(t: Test, hosts: Hosts): Promise<Bench> {
   return { hosts, servers, api: await adminClient(hosts, first), fetch, takeHistory, moveSeconds: new Map() };
 }
 
-/** A LoadBalancer whose endpoint is the test's own server. */
+/**
+ * Returns the manifests of a LoadBalancer Service and of an EndpointSlice that points it at the HTTP server that this
+ * test runs.
+ */
 function balancerFor(name: string, port: object): readonly object[] {
   return [
     { apiVersion: 'v1', kind: 'Service', metadata: { name }, spec: { type: 'LoadBalancer', ports: [port] } },
@@ -101,9 +136,13 @@ function balancerFor(name: string, port: object): readonly object[] {
   ];
 }
 
-/** One netlink socket of the router hears the changes of all hosts, so their order does not depend on timing. */
+/**
+ * Starts recording which hosts hold the virtual address, and returns a function that reads the record. A single netlink
+ * socket on the router receives the address changes of all hosts, so the recorded order does not depend on timing.
+ */
 async function watchAddress(t: Test, { outside }: Hosts): Promise<Bench['takeHistory']> {
-  // Listing the links gives each host's network namespace an id.
+  // Listing the links makes the kernel assign an ID to each host's network namespace, which `ip monitor all-nsid`
+  // needs.
   await outside.sh('ip link show');
   const monitor = outside.start(['ip', '-4', '-oneline', 'monitor', 'address', 'all-nsid']);
   t.teardown(async () => void (await monitor.stop()));
@@ -139,7 +178,10 @@ async function findHolder(candidates: readonly Machine[]): Promise<Machine> {
 const untilPage = ({ fetch }: Bench, url: string, page = 'web'): Promise<void> =>
   eventually(`${url} answers "${page}"`, async () => (await fetch(url)) === page);
 
-/** Waits until the router's ARP cache leads to one of these servers, and the API, the ingress and the LoadBalancer answer there. */
+/**
+ * Waits until one of `candidates` holds the virtual address, the API server, the Ingress and the LoadBalancer answer on
+ * that address, and the router's ARP cache has the holder's MAC address.
+ */
 async function untilServed(bench: Bench, candidates: readonly Machine[]): Promise<void> {
   const mac = await (await findHolder(candidates)).host.sh('cat /sys/class/net/eth0/address');
   await untilPage(bench, `https://${virtual}:6443/readyz`, 'ok');
@@ -162,59 +204,77 @@ async function testFurtherAddresses(t: Test, bench: Bench): Promise<void> {
       return both.every(({ status }) => status?.loadBalancer?.ingress?.map(({ ip }) => ip).join() === addresses.join());
     });
 
-  await t.test('the certificates, the kubeconfig and the join string have the virtual address', async (t) => {
-    await untilServed(bench, servers);
-    t.match(await printedJoinString(a), `@${virtual}:6443,${a.host.address}:6443/`);
-    const verified = 'curl -fsS --cacert "$1/pki/ca.crt" --connect-to "::$3:" "https://$2:6443/livez"';
-    for (const { host } of servers) {
-      t.match(await host.sh('cat "$1/kubeconfig"', stateDirectory), `https://${virtual}:6443`);
-      t.equal(await host.sh(verified, stateDirectory, virtual, host.address), 'ok');
-      t.notMatch(await host.sh('cat "$1/api-servers.json"', stateDirectory), virtual);
-    }
-    t.match(await (await findHolder(servers)).host.sh('ip address show to "$1"', virtual), /valid_lft [0-4]sec/);
-  });
+  await t.test(
+    'the API server certificates, the kubeconfig and the join string contain the virtual IP address',
+    async (t) => {
+      await untilServed(bench, servers);
+      t.match(await printedJoinString(a), `@${virtual}:6443,${a.host.address}:6443/`);
+      const verified = 'curl -fsS --cacert "$1/pki/ca.crt" --connect-to "::$3:" "https://$2:6443/livez"';
+      for (const { host } of servers) {
+        t.match(await host.sh('cat "$1/kubeconfig"', stateDirectory), `https://${virtual}:6443`);
+        t.equal(await host.sh(verified, stateDirectory, virtual, host.address), 'ok');
+        t.notMatch(await host.sh('cat "$1/api-servers.json"', stateDirectory), virtual);
+      }
+      t.match(await (await findHolder(servers)).host.sh('ip address show to "$1"', virtual), /valid_lft [0-4]sec/);
+    },
+  );
 
-  await t.test('an address that appears later serves the Ingress and the LoadBalancer, but no node port', async (t) => {
-    await a.host.sh(
-      'ip link add pub0 up type veth peer name pub1; ip link set pub1 up; ip address add "$1/32" dev pub0',
-      publicAddress,
-    );
-    await hosts.outside.sh('ip route add "$1" via "$2"', publicAddress, a.host.address);
-    for (const url of [publicAddress, `${publicAddress}:8000`, `${a.host.address}:30800`]) await untilPage(bench, url);
-    t.strictSame([await fetch(`${publicAddress}:30800`), await fetch(`${virtual}:30800`)], ['', '']);
-    await untilListed(virtual, publicAddress, natAddress);
-  });
+  await t.test(
+    'an IP address that is added to a running machine serves Ingresses and LoadBalancers, but not node ports',
+    async (t) => {
+      await a.host.sh(
+        'ip link add pub0 up type veth peer name pub1; ip link set pub1 up; ip address add "$1/32" dev pub0',
+        publicAddress,
+      );
+      await hosts.outside.sh('ip route add "$1" via "$2"', publicAddress, a.host.address);
+      for (const url of [publicAddress, `${publicAddress}:8000`, `${a.host.address}:30800`])
+        await untilPage(bench, url);
+      t.strictSame([await fetch(`${publicAddress}:30800`), await fetch(`${virtual}:30800`)], ['', '']);
+      await untilListed(virtual, publicAddress, natAddress);
+    },
+  );
 
-  await t.test("a LoadBalancer takes no port of the machine's programs at the further addresses", async (t) => {
-    const programs = servers.map(({ host }) => host.start(['busybox', 'httpd', '-f', '-p', '22', '-h', '/etc']));
-    t.teardown(async () => void (await Promise.all(programs.map((program) => program.stop()))));
-    for (const { host } of servers) await untilPage(bench, `${host.address}:22/hostname`, host.name);
-    await kubectl.apply(
-      ...balancerFor('ssh', { port: 22 }),
-      ...balancerFor('api', { port: 6443 }),
-      ...balancerFor('last', { port: 8001 }),
-    );
-    // The half second that `fetch` allows for connecting includes the TLS handshake, and is too short for a single try.
-    const fetchPatiently = (url: string) => hosts.outside.sh('curl -fsSk --max-time 60 "$1"', url);
-    for (const address of [publicAddress, virtual]) {
-      await untilPage(bench, `${address}:8001`);
-      t.match(await fetchPatiently(`${address}:22/hostname`), /^[abc]$/);
-      t.equal(await fetchPatiently(`https://${address}:6443/livez`), 'ok');
-    }
-  });
+  await t.test(
+    'a LoadBalancer does not take over a port that a host program listens on, at either the public or the virtual address',
+    async (t) => {
+      const programs = servers.map(({ host }) => host.start(['busybox', 'httpd', '-f', '-p', '22', '-h', '/etc']));
+      t.teardown(async () => void (await Promise.all(programs.map((program) => program.stop()))));
+      for (const { host } of servers) await untilPage(bench, `${host.address}:22/hostname`, host.name);
+      await kubectl.apply(
+        ...balancerFor('ssh', { port: 22 }),
+        ...balancerFor('api', { port: 6443 }),
+        ...balancerFor('last', { port: 8001 }),
+      );
+      // `fetch` allows half a second for connecting, including the TLS handshake. That is too short for the requests
+      // below, which are not retried.
+      const fetchPatiently = (url: string) => hosts.outside.sh('curl -fsSk --max-time 60 "$1"', url);
+      for (const address of [publicAddress, virtual]) {
+        await untilPage(bench, `${address}:8001`);
+        t.match(await fetchPatiently(`${address}:22/hostname`), /^[abc]$/);
+        t.equal(await fetchPatiently(`https://${address}:6443/livez`), 'ok');
+      }
+    },
+  );
 
-  await t.test("an administrator changes the addresses, and a deleted setting is an upgraded cluster's", async (t) => {
-    await t.rejects(configure({ nodePorts: 'yes' }), /nodePorts must be "cluster", "all", or IPv4 CIDRs/);
-    await configure({ nodePorts: 'all' });
-    await untilPage(bench, `${publicAddress}:30800`);
-    await kubectl('delete', 'configmap', '-n', 'kube-system', 'flotilla-addresses');
-    for (const port of [80, 8000, 30_800]) await untilPage(bench, `${publicAddress}:${port}`, '');
-    await untilListed(virtual, natAddress);
-    await untilServed(bench, servers);
-  });
+  await t.test(
+    'edits to the flotilla-addresses ConfigMap take effect, and deleting it restores the defaults of an upgraded cluster',
+    async (t) => {
+      await t.rejects(configure({ nodePorts: 'yes' }), /nodePorts must be "cluster", "all", or IPv4 CIDRs/);
+      await configure({ nodePorts: 'all' });
+      await untilPage(bench, `${publicAddress}:30800`);
+      await kubectl('delete', 'configmap', '-n', 'kube-system', 'flotilla-addresses');
+      for (const port of [80, 8000, 30_800]) await untilPage(bench, `${publicAddress}:${port}`, '');
+      await untilListed(virtual, natAddress);
+      await untilServed(bench, servers);
+    },
+  );
 }
 
-/** Causes a fault at the holder, and waits until another server serves. @returns the former holder */
+/**
+ * Injects a fault into the server that holds the virtual address, waits until another server answers on the address,
+ * and records how long that took.
+ * @returns the former holder
+ */
 async function move(
   bench: Bench,
   fault: string,
@@ -232,10 +292,13 @@ async function move(
   return holder;
 }
 
-/** Stops all processes of a host at once. Its kernel goes on. */
+/** Freezes all processes of a host with SIGSTOP. The host's kernel network stack keeps running. */
 const stopAll = ({ host }: Machine): Promise<string> => host.sh('kill -s STOP -- -1');
 
-/** It also continues `nsenter`, which has stopped with its child and is outside the host's PID namespace. */
+/**
+ * Sends SIGCONT to all processes of a host. This includes `nsenter`, which stopped together with its child but is
+ * outside the host's PID namespace.
+ */
 function continueAll({ host }: Machine): void {
   for (const pid of host.pids()) sendSignal(pid, 'SIGCONT');
 }
@@ -261,22 +324,34 @@ async function testMoves(t: Test, bench: Bench): Promise<void> {
     await server.ready();
   };
 
-  await scenario('the address moves when all processes of its holder are stopped', {}, async () => {
-    continueAll(await move(bench, 'SIGSTOP', stopAll));
-  });
-  await scenario('it moves when they are killed', fullSizeOnly, async () => {
-    const kill = ({ host }: Machine) =>
-      host.sh(`kill -9 $(ps -eo pid,comm | awk '$2 ~ /^(node|flotilla|perl|MainThread)/ { print $1 }') || true`);
-    await restart(await move(bench, 'kill -9', kill));
-  });
+  await scenario(
+    'the virtual IP address moves when all processes of its holder are frozen with SIGSTOP',
+    {},
+    async () => {
+      continueAll(await move(bench, 'SIGSTOP', stopAll));
+    },
+  );
+  await scenario(
+    'the virtual IP address moves when the Flotilla processes of its holder are killed',
+    fullSizeOnly,
+    async () => {
+      const kill = ({ host }: Machine) =>
+        host.sh(`kill -9 $(ps -eo pid,comm | awk '$2 ~ /^(node|flotilla|perl|MainThread)/ { print $1 }') || true`);
+      await restart(await move(bench, 'kill -9', kill));
+    },
+  );
   for (const component of ['control-plane', 'agent']) {
-    await scenario(`it moves when only the ${component} is stopped`, fullSizeOnly, async () => {
-      const signal = (server: Machine, name: string) =>
-        server.host.sh(`kill -${name} ${server.processOf(component)?.pid}`);
-      await signal(await move(bench, `SIGSTOP of the ${component}`, (holder) => signal(holder, 'STOP')), 'CONT');
-    });
+    await scenario(
+      `the virtual IP address moves when only the ${component} process of its holder is frozen with SIGSTOP`,
+      fullSizeOnly,
+      async () => {
+        const signal = (server: Machine, name: string) =>
+          server.host.sh(`kill -${name} ${server.processOf(component)?.pid}`);
+        await signal(await move(bench, `SIGSTOP of the ${component}`, (holder) => signal(holder, 'STOP')), 'CONT');
+      },
+    );
   }
-  await scenario('a clean stop releases it', fullSizeOnly, async (t) => {
+  await scenario('a server that shuts down cleanly releases the virtual IP address', fullSizeOnly, async (t) => {
     const stop = async (holder: Machine): Promise<void> => {
       await holder.daemon.stop();
       t.notOk(await hasAddress(holder));
@@ -293,33 +368,39 @@ async function testPartitions(t: Test, bench: Bench): Promise<void> {
   const { hosts, servers, takeHistory } = bench;
   const othersOf = (holder: Machine) => servers.filter((server) => server !== holder).map(({ host }) => host);
 
-  await t.test('a holder that still hears ARP gives way before the next one takes the address', async (t) => {
-    const block = (holder: Machine) => {
-      const peers = othersOf(holder).map(({ address }) => address);
-      return holder.host.sh(
-        'nft "$1"',
-        `table ip cut { chain in { type filter hook input priority 0; ip saddr { ${peers.join()} } drop; }; }`,
-      );
-    };
-    const { host } = await move(bench, 'a partition that ARP passes', block);
-    await host.sh('nft delete table ip cut');
-    await untilWhole(bench);
-    t.equal(takeHistory().mostHolders, 1);
-  });
+  await t.test(
+    'a partitioned server that still receives ARP releases the virtual IP address before the next holder takes it',
+    async (t) => {
+      const block = (holder: Machine) => {
+        const peers = othersOf(holder).map(({ address }) => address);
+        return holder.host.sh(
+          'nft "$1"',
+          `table ip cut { chain in { type filter hook input priority 0; ip saddr { ${peers.join()} } drop; }; }`,
+        );
+      };
+      const { host } = await move(bench, 'a partition that ARP passes', block);
+      await host.sh('nft delete table ip cut');
+      await untilWhole(bench);
+      t.equal(takeHistory().mostHolders, 1);
+    },
+  );
 
-  await t.test('a holder that hears nothing keeps the address until the partition heals', async (t) => {
-    const heals: (() => Promise<void>)[] = [];
-    const cut = await move(bench, 'a partition', async (holder) =>
-      heals.push(await hosts.partition([holder.host], othersOf(holder))),
-    );
-    t.ok(await hasAddress(cut));
-    for (const heal of heals) await heal();
-    const healedMs = performance.now();
-    await eventually('the former holder gives way', async () => !(await hasAddress(cut)));
-    t.comment(`the former holder was seen without the address after ${Math.round(performance.now() - healedMs)} ms`);
-    await untilWhole(bench);
-    t.strictSame(takeHistory(), { changes: 2, mostHolders: 2 });
-  });
+  await t.test(
+    'a fully partitioned server keeps the virtual IP address, and releases it when the partition heals',
+    async (t) => {
+      const heals: (() => Promise<void>)[] = [];
+      const cut = await move(bench, 'a partition', async (holder) =>
+        heals.push(await hosts.partition([holder.host], othersOf(holder))),
+      );
+      t.ok(await hasAddress(cut));
+      for (const heal of heals) await heal();
+      const healedMs = performance.now();
+      await eventually('the former holder gives way', async () => !(await hasAddress(cut)));
+      t.comment(`the former holder was seen without the address after ${Math.round(performance.now() - healedMs)} ms`);
+      await untilWhole(bench);
+      t.strictSame(takeHistory(), { changes: 2, mostHolders: 2 });
+    },
+  );
 }
 
 async function testLostQuorum(t: Test, bench: Bench): Promise<void> {
@@ -327,7 +408,7 @@ async function testLostQuorum(t: Test, bench: Bench): Promise<void> {
   const holder = await findHolder(servers);
   const others = servers.filter((server) => server !== holder);
   for (const server of others) await stopAll(server);
-  // The holder must outlast twice the Lease's duration.
+  // Wait for twice the Lease's duration, to check that the holder keeps the address although it cannot renew the Lease.
   await delay(14_000);
   t.strictSame([await fetch(virtual), await fetch(`${virtual}:8000`)], ['web', 'web'], 'the holder goes on serving');
   t.strictSame(takeHistory(), { changes: 0, mostHolders: 1 });

@@ -1,4 +1,7 @@
-/** The workloads of the backup test: the recipes of docs/backups.md, and small ones whose hooks the test controls. */
+/**
+ * This file defines the workloads of the backup test: the example manifests ("recipes") from docs/backups.md, and small
+ * workloads whose backup hooks the test controls.
+ */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { packTar, writeImageArchive } from '@flotilla/oci/test/support/image-bench';
@@ -7,12 +10,14 @@ import { programEntries } from '../workloads/program-entries.ts';
 
 const appImage = 'my-app:1';
 
-/** Writes numbered rows until it is stopped. */
+/** A shell script that inserts numbered rows into a SQLite database until it is stopped. */
 const sqliteWriter = `trap exit TERM INT; cd /data
 sqlite3 app.db 'pragma journal_mode = wal; create table if not exists rows (n integer primary key)'
 while true; do sqlite3 -cmd '.timeout 60000' app.db 'insert into rows values (null)'; sleep 0.5; done`;
 
-/** Writes one archive with the two images that the recipes name, and returns its path. */
+/**
+ * Writes one image archive with the two images that the example manifests in docs/backups.md use, and returns its path.
+ */
 export async function writeRecipeImages(directory: string): Promise<string> {
   const postgres = await postgresImage();
   const layers = [...postgres.layers, await packTar(programEntries('/usr/bin/sqlite3'))];
@@ -25,7 +30,10 @@ export async function writeRecipeImages(directory: string): Promise<string> {
   return archive;
 }
 
-/** Returns the YAML blocks of docs/backups.md, and the Secret that they expect. */
+/**
+ * Returns the YAML code blocks of docs/backups.md as one multi-document manifest, together with the Secret that they
+ * refer to.
+ */
 export function readRecipes(): string {
   const text = readFileSync(new URL('../../../docs/backups.md', import.meta.url), 'utf8');
   const secret = '{apiVersion: v1, kind: Secret, metadata: {name: postgres}, stringData: {password: unused}}\n';
@@ -37,13 +45,19 @@ export function claimManifest(name: string, annotations: Readonly<Record<string,
   return { apiVersion: 'v1', kind: 'PersistentVolumeClaim', metadata: { name, annotations }, spec };
 }
 
-/** Its hooks add a line to `/tmp/hooks`. The pre-backup hook fails while `/tmp/fail` exists. */
+/**
+ * Pod annotations that define a pre-backup and a post-backup hook. Each hook appends a line to `/tmp/hooks`. The
+ * pre-backup hook fails while `/tmp/fail` exists.
+ */
 export const loggingHooks = {
   'pre.hook.backup.velero.io/command': '["sh", "-c", "echo pre >>/tmp/hooks; test ! -e /tmp/fail"]',
   'post.hook.backup.velero.io/command': '["sh", "-c", "echo post >>/tmp/hooks"]',
 };
 
-/** Returns a StatefulSet whose pod `NAME-0` prefers the worker `w`, and has each claim at `/CLAIM`. */
+/**
+ * Returns a StatefulSet with one sleeping pod, `NAME-0`. The pod prefers the worker `w`, and mounts each claim at
+ * `/CLAIM`.
+ */
 export function idleWorkload(name: string, claims: readonly string[], annotations: object = {}): object {
   const labels = { app: name };
   const container = {

@@ -1,4 +1,7 @@
-/** Backups in a directory, hooks, and both restores, on a server `a` and a worker `w`. The scenarios build on each other. */
+/**
+ * End-to-end tests of backups to a directory, of backup hooks, and of restoring a single volume and a whole cluster.
+ * They run on a server `a` and a worker `w`. Each scenario starts from the state that the previous one left.
+ */
 import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { configMaps, nodes, pods } from '@flotilla/api';
@@ -49,7 +52,10 @@ async function inPod({ host, api }: Server, name: string, script: string): Promi
   return output;
 }
 
-/** Polls the report that `flotilla status` reads, which is cheaper than the command. */
+/**
+ * Waits until the latest backup run has the given state. It polls the ConfigMap that `flotilla status` reads, which is
+ * cheaper than running the command.
+ */
 function awaitRunState(api: ApiClient, state: string): Promise<void> {
   return eventually(`the last backup is ${state}`, async () => {
     const { data } = await api.resource(configMaps).get({ namespace: 'kube-system', name: 'flotilla-status' });
@@ -70,7 +76,11 @@ async function listBackups(host: Host): Promise<readonly { id: string; kind: str
   return JSON.parse(await host.sh('flotilla backup list -o json')) as [];
 }
 
-/** An environment whose restic waits before a call that has `word` in its arguments, for as long as `marker` exists. */
+/**
+ * Creates a wrapper for restic that hangs when it is called with `word` in its arguments. The wrapper creates the file
+ * `marker`, waits until the test deletes that file, and then fails. Returns `marker` and the environment that
+ * `withPrependedPath` needs to use the wrapper.
+ */
 function stallingRestic({ directory }: Hosts, word: string): { env: NodeJS.ProcessEnv; marker: string } {
   const [bin, marker] = [join(directory, `stall-${word}`), join(directory, `stalled-${word}`)];
   mkdirSync(bin);
@@ -107,43 +117,49 @@ async function testBackups(t: Test): Promise<void> {
   const takeHookLog = async (): Promise<string> =>
     inPod(onA, 'hooked-0', 'touch /tmp/hooks; xargs </tmp/hooks; rm /tmp/hooks');
 
-  await t.test('the set-up tells the user to store the password, which no worker can read', async (t) => {
-    t.match((await a.flotilla('backup', 'now')).stderr, /has no backup repository: set one up/);
-    t.match(
-      await a.sh('flotilla backup schedule --keep 2 "$@"', ...flags),
-      /created a new repository[^]*Store the password somewhere else/,
-    );
-    makeRepositoryKeyCheap(join(hosts.directory, 'repository'), password);
-    t.match((await w.flotilla('backup', 'list')).stderr, /this machine is a worker/);
-    const stored = await a.sh(
-      `. ${stateDirectory}/etcdctl.env; etcdctl get --prefix / --keys-only | grep -i backup | xargs`,
-    );
-    t.equal(stored, '/flotilla/backups/settings', 'the settings are no object of the API');
-    t.equal(
-      await w.sh(`find ${stateDirectory} -name ca.key -o -path '*/pki/store/*'`),
-      '',
-      'a worker has no key for them, and none for the store',
-    );
-  });
-
-  await t.test('a failing hook keeps only its own claims from being backed up, and status reports it', async (t) => {
-    await inPod(onA, 'hooked-0', 'touch /tmp/fail');
-    const failure =
-      /claim default\/hooked was not backed up: the pre-backup hook of pod default\/hooked-0 exited with code 1/;
-    t.match(await a.flotilla('backup', 'now'), { code: 1, stderr: failure });
-    t.equal(await takeHookLog(), 'pre post');
-    t.same((await listBackups(a)).map(({ kind, name = kind }) => name).sort(), [
-      'cluster',
-      'data-app-0',
-      'data-postgres-0',
-      'images',
-    ]);
-    t.match(await status(w), failure);
-    await inPod(onA, 'hooked-0', 'rm /tmp/fail');
-  });
+  await t.test(
+    'flotilla backup schedule tells the user to keep a copy of the repository password, and no worker can read that password',
+    async (t) => {
+      t.match((await a.flotilla('backup', 'now')).stderr, /has no backup repository: set one up/);
+      t.match(
+        await a.sh('flotilla backup schedule --keep 2 "$@"', ...flags),
+        /created a new repository[^]*Store the password somewhere else/,
+      );
+      makeRepositoryKeyCheap(join(hosts.directory, 'repository'), password);
+      t.match((await w.flotilla('backup', 'list')).stderr, /this machine is a worker/);
+      const stored = await a.sh(
+        `. ${stateDirectory}/etcdctl.env; etcdctl get --prefix / --keys-only | grep -i backup | xargs`,
+      );
+      t.equal(stored, '/flotilla/backups/settings', 'the settings are no object of the API');
+      t.equal(
+        await w.sh(`find ${stateDirectory} -name ca.key -o -path '*/pki/store/*'`),
+        '',
+        'a worker has no key for them, and none for the store',
+      );
+    },
+  );
 
   await t.test(
-    'after kill -9 the post-backup hook runs, stopped pods start, and the schedule takes the backup again',
+    'a failing pre-backup hook excludes only the claims of its own pod from the backup, and flotilla status reports it',
+    async (t) => {
+      await inPod(onA, 'hooked-0', 'touch /tmp/fail');
+      const failure =
+        /claim default\/hooked was not backed up: the pre-backup hook of pod default\/hooked-0 exited with code 1/;
+      t.match(await a.flotilla('backup', 'now'), { code: 1, stderr: failure });
+      t.equal(await takeHookLog(), 'pre post');
+      t.same((await listBackups(a)).map(({ kind, name = kind }) => name).sort(), [
+        'cluster',
+        'data-app-0',
+        'data-postgres-0',
+        'images',
+      ]);
+      t.match(await status(w), failure);
+      await inPod(onA, 'hooked-0', 'rm /tmp/fail');
+    },
+  );
+
+  await t.test(
+    'after a backup is killed with SIGKILL, post-backup hooks run, stopped pods restart, and the scheduler repeats the backup',
     async (t) => {
       const { env, marker } = stallingRestic(hosts, 'claim_default_stopped');
       const uid = await podUid('stopped-0');
@@ -175,32 +191,38 @@ async function testBackups(t: Test): Promise<void> {
   await a.sh('flotilla backup now');
   const backups = await listBackups(a);
 
-  await t.test('retention keeps two of each, and the password is in no file of either machine', async (t) => {
-    t.same(backups.map(({ run }) => run).join(''), `${'3'.repeat(6)}${'4'.repeat(6)}`);
-    for (const host of [a, w])
-      t.equal(
-        await host.sh(
-          `grep -rl -D skip --exclude-dir=layers --exclude-dir=nodes ${password} ${stateDirectory} || true`,
-        ),
-        '',
-      );
-  });
-
-  await t.test('a node that does not answer fails its own claims, which keep their backups', async (t) => {
-    const heal = await w.pause();
-    t.match(await a.flotilla('backup', 'now'), {
-      code: 1,
-      stderr: /claim default\/hooked was not backed up: .*can't be reached/,
-    });
-    await heal();
-    const all = await listBackups(a);
-    const runsOf = (subject: string) => all.filter(({ kind, name = kind }) => name === subject).map(({ run }) => run);
-    t.same({ store: runsOf('cluster'), claim: runsOf('hooked') }, { store: [4, 5], claim: [3, 4] });
-    await eventually('the node is Ready', async () => isReady(await api.resource(nodes).get({ name: 'w' })));
-  });
+  await t.test(
+    'backup retention with --keep 2 keeps the last two runs, and the repository password is in no state file of either machine',
+    async (t) => {
+      t.same(backups.map(({ run }) => run).join(''), `${'3'.repeat(6)}${'4'.repeat(6)}`);
+      for (const host of [a, w])
+        t.equal(
+          await host.sh(
+            `grep -rl -D skip --exclude-dir=layers --exclude-dir=nodes ${password} ${stateDirectory} || true`,
+          ),
+          '',
+        );
+    },
+  );
 
   await t.test(
-    'a claim is restored only when asked, also from an older backup and after it was created again',
+    'the backup fails for the claims on an unreachable node, and their older backups are not pruned',
+    async (t) => {
+      const heal = await w.pause();
+      t.match(await a.flotilla('backup', 'now'), {
+        code: 1,
+        stderr: /claim default\/hooked was not backed up: .*can't be reached/,
+      });
+      await heal();
+      const all = await listBackups(a);
+      const runsOf = (subject: string) => all.filter(({ kind, name = kind }) => name === subject).map(({ run }) => run);
+      t.same({ store: runsOf('cluster'), claim: runsOf('hooked') }, { store: [4, 5], claim: [3, 4] });
+      await eventually('the node is Ready', async () => isReady(await api.resource(nodes).get({ name: 'w' })));
+    },
+  );
+
+  await t.test(
+    'flotilla volume restore does not overwrite data without --replace, and restores an older backup into a recreated claim',
     async (t) => {
       t.match(await a.flotilla('volume', 'restore', 'stopped'), { code: 1, stderr: /--replace/ });
       await kubectl(a, 'delete', 'statefulset/stopped', 'pvc/stopped');
@@ -214,49 +236,55 @@ async function testBackups(t: Test): Promise<void> {
     },
   );
 
-  await t.test('the cluster returns on a new machine, with the databases of both recipes', async (t) => {
-    await Promise.all([a.powerOff(), w.powerOff()]);
-    const n = await hosts.add('n');
-    const undeclared = startMachine(n, 'restore', ...flags);
-    await undeclared.ready();
-    t.match(
-      undeclared.daemon.output(),
-      /claim default\/hooked is on w: if that machine is off, run `flotilla node remove w --yes`/,
-    );
-    t.match((await n.flotilla('backup', 'now')).stderr, /backups are paused since the restore/);
-    const onN = { host: n, api: await adminClient(hosts, undeclared) };
-    await eventually(
-      'the old nodes are not Ready',
-      async () => (await onN.api.resource(nodes).list()).items.filter(isReady).length === 1,
-    );
-    t.match(await n.flotilla('volume', 'restore', 'hooked'), { code: 1, stderr: /node remove/ });
-    await undeclared.daemon.stop();
+  await t.test(
+    'flotilla restore rebuilds the cluster on a new machine, including the data of PostgreSQL and SQLite',
+    async (t) => {
+      await Promise.all([a.powerOff(), w.powerOff()]);
+      const n = await hosts.add('n');
+      const undeclared = startMachine(n, 'restore', ...flags);
+      await undeclared.ready();
+      t.match(
+        undeclared.daemon.output(),
+        /claim default\/hooked is on w: if that machine is off, run `flotilla node remove w --yes`/,
+      );
+      t.match((await n.flotilla('backup', 'now')).stderr, /backups are paused since the restore/);
+      const onN = { host: n, api: await adminClient(hosts, undeclared) };
+      await eventually(
+        'the old nodes are not Ready',
+        async () => (await onN.api.resource(nodes).list()).items.filter(isReady).length === 1,
+      );
+      t.match(await n.flotilla('volume', 'restore', 'hooked'), { code: 1, stderr: /node remove/ });
+      await undeclared.daemon.stop();
 
-    const { env, marker } = stallingRestic(hosts, 'claim_default_hooked');
-    const interrupted = n.start([...withPrependedPath, 'restore', ...flags, '--old-machines-are-off', '--foreground'], {
-      env,
-    });
-    await eventually('the restore has reached a claim', () =>
-      Promise.resolve(existsSync(marker) || interrupted.hasExited()),
-    );
-    t.match(await status(n), /`flotilla restore` has not brought back everything yet/);
-    await Promise.all([interrupted.stop(), Promise.resolve().then(() => rmSync(marker))]);
+      const { env, marker } = stallingRestic(hosts, 'claim_default_hooked');
+      const interrupted = n.start(
+        [...withPrependedPath, 'restore', ...flags, '--old-machines-are-off', '--foreground'],
+        {
+          env,
+        },
+      );
+      await eventually('the restore has reached a claim', () =>
+        Promise.resolve(existsSync(marker) || interrupted.hasExited()),
+      );
+      t.match(await status(n), /`flotilla restore` has not brought back everything yet/);
+      await Promise.all([interrupted.stop(), Promise.resolve().then(() => rmSync(marker))]);
 
-    const repeated = startMachine(n, 'restore', ...flags, '--old-machines-are-off');
-    await repeated.ready();
-    t.match(repeated.daemon.output(), /The store, the keys, the volumes and the shared images are restored/);
-    const [hasNoGaps, count] = (await inPod(onN, 'postgres-0', countPostgres)).split('|');
-    t.same([hasNoGaps, postgresRows > 0, Number(count) >= postgresRows], ['t', true, true]);
-    t.equal(
-      await inPod(onN, 'postgres-0', 'cd $PGDATA; ls ..; ls backup_label*'),
-      'pgdata\nbackup_label.old',
-      "it has started from the hook's copy",
-    );
-    const [integrity, rows] = (await inPod(onN, 'app-0', countSqlite)).split('\n');
-    t.same([integrity, Number(rows) >= sqliteRows], ['ok', true]);
-    t.equal(await inPod(onN, 'stopped-0', 'cat /stopped/file /hooked/file | xargs'), 'second first');
-    await untilFindings(n);
-  });
+      const repeated = startMachine(n, 'restore', ...flags, '--old-machines-are-off');
+      await repeated.ready();
+      t.match(repeated.daemon.output(), /The store, the keys, the volumes and the shared images are restored/);
+      const [hasNoGaps, count] = (await inPod(onN, 'postgres-0', countPostgres)).split('|');
+      t.same([hasNoGaps, postgresRows > 0, Number(count) >= postgresRows], ['t', true, true]);
+      t.equal(
+        await inPod(onN, 'postgres-0', 'cd $PGDATA; ls ..; ls backup_label*'),
+        'pgdata\nbackup_label.old',
+        "it has started from the hook's copy",
+      );
+      const [integrity, rows] = (await inPod(onN, 'app-0', countSqlite)).split('\n');
+      t.same([integrity, Number(rows) >= sqliteRows], ['ok', true]);
+      t.equal(await inPod(onN, 'stopped-0', 'cat /stopped/file /hooked/file | xargs'), 'second first');
+      await untilFindings(n);
+    },
+  );
 }
 
 async function testLostServer(t: Test): Promise<void> {
@@ -268,9 +296,13 @@ async function testLostServer(t: Test): Promise<void> {
   t.match(await listBackups(c.host), { length: 1, 0: { kind: 'cluster' } });
 }
 
-void t.test('backups and restores', { skip }, testBackups);
 void t.test(
-  'exactly one server takes the backup after the loss of the one that set it up',
+  'flotilla backs up a cluster of two machines, and restores single volumes and the whole cluster',
+  { skip },
+  testBackups,
+);
+void t.test(
+  'exactly one server takes the scheduled backup after the server that configured the schedule is lost',
   { skip: skip || fullSizeOnly.skip },
   testLostServer,
 );

@@ -1,4 +1,7 @@
-/** Three servers and a worker on test hosts. Each module leaves the cluster as it found it, except the last. */
+/**
+ * End-to-end test of a cluster of three servers and a worker on test hosts. The imported test functions share the
+ * cluster, and each of them except the last leaves it as it found it.
+ */
 import t from 'tap';
 import { hostsMissing, openHosts } from '../../hosts/hosts.ts';
 import { testAssembly } from './assembly.ts';
@@ -10,17 +13,24 @@ import { testTrust } from './trust.ts';
 import { testOperations } from './operations.ts';
 import { kubectlOn } from './web-workload.ts';
 
-void t.test('three servers and a worker', { skip: hostsMissing() }, async (t) => {
-  const cluster = await startMachineCluster(await openHosts(t));
-  await testAssembly(t, cluster);
-  await testStatus(t, cluster.servers[0], cluster.worker);
-  await testDataPlane(t, cluster);
-  await testTrust(t, cluster);
-  await t.test("the leader's machine loses power: its work moves, and returns with it", async (t) => {
-    await deployOnAllMachines(cluster);
-    await testPowerLoss(t, cluster);
-    await kubectlOn(cluster.servers[0].host)('delete', 'deployment/web', 'statefulset/db', '--ignore-not-found');
-  });
-  // The first client's connections may have died with its server.
-  await testOperations(t, { ...cluster, api: await adminClient(cluster.hosts, cluster.servers[0]) });
-});
+void t.test(
+  'a cluster of three servers and a worker assembles, carries traffic, survives a power loss and can be administered',
+  { skip: hostsMissing() },
+  async (t) => {
+    const cluster = await startMachineCluster(await openHosts(t));
+    await testAssembly(t, cluster);
+    await testStatus(t, cluster.servers[0], cluster.worker);
+    await testDataPlane(t, cluster);
+    await testTrust(t, cluster);
+    await t.test(
+      "when the leader's machine loses power, its pods move to other machines, and pods run on it again after it returns",
+      async (t) => {
+        await deployOnAllMachines(cluster);
+        await testPowerLoss(t, cluster);
+        await kubectlOn(cluster.servers[0].host)('delete', 'deployment/web', 'statefulset/db', '--ignore-not-found');
+      },
+    );
+    // A new API client is needed, because the first client may have been connected to the server that lost power.
+    await testOperations(t, { ...cluster, api: await adminClient(cluster.hosts, cluster.servers[0]) });
+  },
+);

@@ -1,4 +1,7 @@
-/** `flotilla compose` on a server of three machines. `test/e2e/compose/` has the rest of it, on one. */
+/**
+ * Tests of `flotilla compose` in a cluster of three machines. The single-machine Compose tests are in
+ * `test/e2e/compose/`.
+ */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import type { Test } from 'tap';
 import type { Host } from '../../hosts/host.ts';
@@ -23,7 +26,10 @@ services:
 volumes: {data: , cache: }`,
 };
 
-/** @param hosts a server and two workers, all of which have {@link webImage} */
+/**
+ * Runs a Compose project across three machines, and checks built images, published ports, bind mounts and volumes.
+ * @param hosts a server and two workers, all of which have {@link webImage}
+ */
 export async function testCompose(t: Test, hosts: readonly [Host, Host, Host]): Promise<void> {
   const [a, b] = hosts;
   const directory = '/var/lib/shop';
@@ -45,7 +51,8 @@ export async function testCompose(t: Test, hosts: readonly [Host, Host, Host]): 
   t.same([await pageAt(b, `${a.address}:8101`), await pageAt(b, '127.0.0.1:8101')], ['nothing', 'nothing']);
   const pod = await compose('exec admin busybox hostname -i');
   t.equal(await pageAt(b, pod), 'nothing', "nor does the pod's address");
-  // A neighbor can send its packets for 127.0.0.1 to this machine.
+  // A machine on the same network can route packets for 127.0.0.1 to the server. A port published on 127.0.0.1 must not
+  // answer them.
   const detour = `127.0.0.1 via ${a.address} dev eth0 src ${b.address} table 7`;
   const rule = 'to 127.0.0.1 ipproto tcp dport 8101 table 7 priority 1';
   await b.sh(`echo 1 > /proc/sys/net/ipv4/conf/all/route_localnet; ip route add ${detour}; ip rule add ${rule}

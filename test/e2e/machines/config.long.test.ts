@@ -1,4 +1,7 @@
-/** One server with `/etc/flotilla/config.yaml`, a folder of manifests, and at last a full disk. Each test begins where the one before has ended. */
+/**
+ * End-to-end tests of one server that has an `/etc/flotilla/config.yaml` and a directory of manifests. The last test
+ * fills the disk. Each test starts from the state that the previous one left.
+ */
 import { generateKeyPairSync, sign } from 'node:crypto';
 import { leases, nodes, pods, quantityUnits } from '@flotilla/api';
 import t from 'tap';
@@ -33,7 +36,10 @@ spec: { terminationGracePeriodSeconds: 1, containers: [{ name: c, image: none, c
 const writeFile = (host: Host, name: string, content: string) =>
   host.sh('mkdir -p /etc/flotilla/manifests; echo "$2" >"/etc/flotilla/$1"', name, content);
 
-/** Runs an OpenID provider on the host. @returns a function that issues an ID token */
+/**
+ * Runs an OpenID Connect provider on the host.
+ * @returns a function that issues an ID token for a user
+ */
 async function startIssuer(host: Host): Promise<(user: string) => string> {
   const { publicKey, privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
   await host.sh(`cd /etc/flotilla; openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=issuer \
@@ -53,13 +59,13 @@ async function startIssuer(host: Host): Promise<(user: string) => string> {
 }
 
 void t.test(
-  'a server with a config file',
+  'a server applies the settings in /etc/flotilla/config.yaml',
   { skip: hostsMissing() || missingTools('openssl', 'kubectl') },
   async (t) => {
     const hosts = await openHosts(t);
     const host = await hosts.add('a');
 
-    await t.test('init refuses a broken config, and changes nothing', async (t) => {
+    await t.test('flotilla init rejects an invalid config file, and leaves the machine unchanged', async (t) => {
       await writeFile(host, 'config.yaml', 'kubelet:\n  maxPods: many');
       t.match(await host.flotilla('init', '--foreground'), {
         code: 1,
@@ -86,50 +92,59 @@ void t.test(
       return answer;
     };
 
-    await t.test('a user logs in by OIDC, and is audited', async (t) => {
+    await t.test('a user authenticates with an OIDC token, and the request appears in the audit log', async (t) => {
       t.match(await logIn('ann'), `${issuer}#ann`);
     });
 
-    await t.test("the folder's pod runs, and it and the node have the configured settings", async (t) => {
-      await eventually('the pod runs', async () => (await api.resource(pods).get(pod)).status?.phase === 'Running');
-      const { tolerations = [] } = (await api.resource(pods).get(pod)).spec;
-      t.strictSame(Object.fromEntries(tolerations.map(({ key, tolerationSeconds }) => [key, tolerationSeconds])), {
-        'node.kubernetes.io/unreachable': 42,
-        'node.kubernetes.io/not-ready': 43,
-      });
-      const { capacity = {}, allocatable = {} } = (await api.resource(nodes).get({ name: 'a' })).status ?? {};
-      t.equal(capacity['pods'], '44');
-      t.equal(quantityUnits(capacity['memory'] ?? '') - quantityUnits(allocatable['memory'] ?? ''), 123 * 2 ** 20);
-      t.equal(
-        (await api.resource(leases).get({ namespace: 'kube-node-lease', name: 'a' })).spec?.leaseDurationSeconds,
-        41,
-      );
-    });
+    await t.test(
+      'a pod from the manifests directory runs, and the pod and the Node reflect the settings in config.yaml',
+      async (t) => {
+        await eventually('the pod runs', async () => (await api.resource(pods).get(pod)).status?.phase === 'Running');
+        const { tolerations = [] } = (await api.resource(pods).get(pod)).spec;
+        t.strictSame(Object.fromEntries(tolerations.map(({ key, tolerationSeconds }) => [key, tolerationSeconds])), {
+          'node.kubernetes.io/unreachable': 42,
+          'node.kubernetes.io/not-ready': 43,
+        });
+        const { capacity = {}, allocatable = {} } = (await api.resource(nodes).get({ name: 'a' })).status ?? {};
+        t.equal(capacity['pods'], '44');
+        t.equal(quantityUnits(capacity['memory'] ?? '') - quantityUnits(allocatable['memory'] ?? ''), 123 * 2 ** 20);
+        t.equal(
+          (await api.resource(leases).get({ namespace: 'kube-node-lease', name: 'a' })).spec?.leaseDurationSeconds,
+          41,
+        );
+      },
+    );
 
-    await t.test('the pod and its commands have their own OOM score, and no `search .`', async (t) => {
-      const exec =
-        'kubectl --kubeconfig "$1/kubeconfig" exec from-folder -- cat /proc/1/oom_score_adj /proc/self/oom_score_adj /etc/resolv.conf';
-      t.match(await host.sh(exec, stateDirectory), /^1000\n1000\nsearch .* cluster.local\n/);
-    });
+    await t.test(
+      "a container and its exec commands get the pod's OOM score, and the host's `search .` is left out of the pod's resolv.conf",
+      async (t) => {
+        const exec =
+          'kubectl --kubeconfig "$1/kubeconfig" exec from-folder -- cat /proc/1/oom_score_adj /proc/self/oom_score_adj /etc/resolv.conf';
+        t.match(await host.sh(exec, stateDirectory), /^1000\n1000\nsearch .* cluster.local\n/);
+      },
+    );
 
-    await t.test('after a broken edit the machine starts with its previous settings, and says so', async (t) => {
-      t.equal(await machine.daemon.stop(), 0);
-      await writeFile(host, 'policy.yaml', 'rules: 1');
-      const resumed = host.start(['flotilla', 'resume']);
-      await resumed.printed(/the agent is ready/);
-      t.match(
-        resumed.output(),
-        /config.yaml:3: apiServerFlags can't be used: .*policy.yaml[^]*starts with its previous settings/,
-      );
-      t.match(await logIn('bob'), `${issuer}#bob`);
-      await eventually('the Node has the problem', async () => {
-        const { annotations = {} } = (await api.resource(nodes).get({ name: 'a' })).metadata;
-        return 'flotilla.dev/config-problem' in annotations;
-      });
-      t.match((await host.flotilla('status')).stdout, /a has rejected its config/);
-    });
+    await t.test(
+      'after an invalid config edit, the machine starts with its previous settings and reports the problem',
+      async (t) => {
+        t.equal(await machine.daemon.stop(), 0);
+        await writeFile(host, 'policy.yaml', 'rules: 1');
+        const resumed = host.start(['flotilla', 'resume']);
+        await resumed.printed(/the agent is ready/);
+        t.match(
+          resumed.output(),
+          /config.yaml:3: apiServerFlags can't be used: .*policy.yaml[^]*starts with its previous settings/,
+        );
+        t.match(await logIn('bob'), `${issuer}#bob`);
+        await eventually('the Node has the problem', async () => {
+          const { annotations = {} } = (await api.resource(nodes).get({ name: 'a' })).metadata;
+          return 'flotilla.dev/config-problem' in annotations;
+        });
+        t.match((await host.flotilla('status')).stdout, /a has rejected its config/);
+      },
+    );
 
-    await t.test('the store takes writes while a pod keeps the disk full, and the pod is evicted', async (t) => {
+    await t.test('the store accepts writes while a pod keeps the disk full, and the pod is evicted', async (t) => {
       await api.resource(pods).delete(pod);
       await testGreedyPod(t, host, api);
     });

@@ -1,4 +1,7 @@
-/** Pods, DNS, Services, policies, ingress and volumes across hosts. A further worker, `x`, runs containerd behind a router. */
+/**
+ * Tests of pod networking, DNS, Services, NetworkPolicies, Ingresses and volumes across several hosts. They add a
+ * worker, `x`, which runs containerd and is on another network segment, behind a router.
+ */
 import { events, persistentVolumes, services } from '@flotilla/api';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import type { Test } from 'tap';
@@ -25,15 +28,18 @@ import {
   webTemplate,
 } from './web-workload.ts';
 
-/** A busy machine must not make the pods move. */
+/**
+ * Tolerates every NoExecute taint, so that the test's pods are not evicted when an overloaded node briefly becomes
+ * NotReady.
+ */
 const tolerations = [{ operator: 'Exists', effect: 'NoExecute' }];
 
 interface Bench extends MachineCluster {
   readonly x: Machine;
   readonly kubectl: Kubectl;
-  /** The `web` pods of `a`, `w` and `x`. */
+  /** The pods of the `web` Deployment, on the nodes `a`, `w` and `x`, in that order. */
   readonly webPods: readonly { readonly name: string; readonly ip: string; readonly node: string }[];
-  /** Asks from outside the cluster until there is an answer. */
+  /** Fetches a URL with curl from outside the cluster, retrying until the request succeeds, and returns the body. */
   fetch(url: string, ...curlFlags: readonly string[]): Promise<string>;
   inPod(pod: string, script: string): Promise<string>;
 }
@@ -41,7 +47,9 @@ interface Bench extends MachineCluster {
 export async function testDataPlane(t: Test, cluster: MachineCluster): Promise<void> {
   const bench = await openBench(t, cluster);
   await testPods(t, bench);
-  await t.test('every server reaches every machine', fullSizeOnly, (t) => testEveryServer(t, bench));
+  await t.test('every server can reach the kubelet of every machine for logs, exec and metrics', fullSizeOnly, (t) =>
+    testEveryServer(t, bench),
+  );
   await testLoadBalancers(t, bench);
   await testIngress(t, { ...bench, addresses: allHosts(bench).map(({ address }) => address) });
   await testPolicies(t, bench);
@@ -50,12 +58,15 @@ export async function testDataPlane(t: Test, cluster: MachineCluster): Promise<v
   await testStoppedAgent(t, bench);
   await testSharedImages(t, cluster, bench.x);
   await bench.kubectl('delete', '--ignore-not-found', 'namespace', namespace);
-  await t.test('a machine that leaves keeps nothing of the pod network', async (t) => {
-    t.match(await bench.x.host.flotilla('leave'), { code: 0 });
-    const traces =
-      'set +e; nft list ruleset | grep flotilla; iptables -S | grep flotilla; ip netns; ls /etc/cni/net.d; ip route | grep 10.244; ip -brief link | grep -vE "^(lo|eth0)"; true';
-    t.equal(await bench.x.host.sh(traces), '');
-  });
+  await t.test(
+    'flotilla leave removes all firewall rules, routes, interfaces and CNI files of the pod network from the machine',
+    async (t) => {
+      t.match(await bench.x.host.flotilla('leave'), { code: 0 });
+      const traces =
+        'set +e; nft list ruleset | grep flotilla; iptables -S | grep flotilla; ip netns; ls /etc/cni/net.d; ip route | grep 10.244; ip -brief link | grep -vE "^(lo|eth0)"; true';
+      t.equal(await bench.x.host.sh(traces), '');
+    },
+  );
 }
 
 async function openBench(t: Test, cluster: MachineCluster): Promise<Bench> {
@@ -63,17 +74,21 @@ async function openBench(t: Test, cluster: MachineCluster): Promise<Bench> {
   const [a] = servers;
   const host = await hosts.add('x', { segment: 1 });
   await hosts.startContainerd(host);
-  // As Docker leaves it.
+  // Docker sets this policy on the machines where it is installed, and the pod network must work despite it.
   await host.sh('iptables -P FORWARD DROP');
   const join = async (): Promise<Machine> =>
     startMachine(host, 'join', await createToken(a, 'worker'), '--runtime=containerd');
-  await t.test('join names the port that the pod network lacks', fullSizeOnly, async (t) => {
-    const unblock = await hosts.blockPort(host, 'udp', 4789);
-    const { daemon } = await join();
-    t.equal(await daemon.exited, 1);
-    t.match(daemon.output(), /pods on x do not reach pods on \w \(192\.0\.2\.\d+\).*open UDP port 4789/);
-    await unblock();
-  });
+  await t.test(
+    'flotilla join fails and names UDP port 4789 when a firewall blocks the pod network',
+    fullSizeOnly,
+    async (t) => {
+      const unblock = await hosts.blockPort(host, 'udp', 4789);
+      const { daemon } = await join();
+      t.equal(await daemon.exited, 1);
+      t.match(daemon.output(), /pods on x do not reach pods on \w \(192\.0\.2\.\d+\).*open UDP port 4789/);
+      await unblock();
+    },
+  );
   const x = await join();
   await a.host.sh('flotilla image load "$1"', await hosts.busyboxArchive());
   await x.ready();
@@ -110,22 +125,28 @@ function allHosts({ servers, worker, x }: Bench): readonly Host[] {
 
 async function testPods(t: Test, bench: Bench): Promise<void> {
   const { hosts, webPods, kubectl, inPod } = bench;
-  await t.test('pods reach each other, Services by name, and the outside as their machine', async (t) => {
-    const outside = await hosts.sockets.listen({ host: internetAddress, port: 80 });
-    t.teardown(() => void outside.close());
-    outside.on('connection', (socket) => {
-      socket.on('error', () => socket.destroy());
-      socket.once('data', () => socket.end(`HTTP/1.0 200 OK\r\n\r\n${socket.remoteAddress}\n`));
-    });
-    const urls = [...webPods.map(({ ip }) => `${ip}:8080/cgi-bin/client`), internetAddress];
-    for (const { name, ip, node } of webPods) {
-      const seen = await inPod(name, `for url in ${urls.join(' ')}; do get $url; done; get web:${webPort} >/dev/null`);
-      const machine = allHosts(bench).find((host) => host.name === node)?.address;
-      t.same(seen.split('\n'), [ip, ip, ip, machine], `from ${node}`);
-    }
-  });
+  await t.test(
+    "pods reach each other and Services by name across machines, and reach outside hosts with their machine's source address",
+    async (t) => {
+      const outside = await hosts.sockets.listen({ host: internetAddress, port: 80 });
+      t.teardown(() => void outside.close());
+      outside.on('connection', (socket) => {
+        socket.on('error', () => socket.destroy());
+        socket.once('data', () => socket.end(`HTTP/1.0 200 OK\r\n\r\n${socket.remoteAddress}\n`));
+      });
+      const urls = [...webPods.map(({ ip }) => `${ip}:8080/cgi-bin/client`), internetAddress];
+      for (const { name, ip, node } of webPods) {
+        const seen = await inPod(
+          name,
+          `for url in ${urls.join(' ')}; do get $url; done; get web:${webPort} >/dev/null`,
+        );
+        const machine = allHosts(bench).find((host) => host.name === node)?.address;
+        t.same(seen.split('\n'), [ip, ip, ip, machine], `from ${node}`);
+      }
+    },
+  );
 
-  await t.test("nobody outside the cluster may use a machine's DNS server", async (t) => {
+  await t.test("a machine's cluster DNS server does not answer clients outside the cluster", async (t) => {
     const question = `dig +short +time=1 +tries="$1" -p 10053 @${bench.worker.host.address} kubernetes.default.svc.cluster.local`;
     t.equal(await bench.x.host.sh(question, '60').then((text) => text.split('\n').at(-1)), '10.96.0.1');
     await t.rejects(hosts.outside.sh(question, '1'), /timed out/);
@@ -155,7 +176,8 @@ async function testPods(t: Test, bench: Bench): Promise<void> {
         metadata: { name: 'web' },
         webhooks: [webhook],
       });
-      // Server b has no pod of the Service, and the pods answer in plain HTTP.
+      // Server b runs no pod of the Service, so its API server must call another machine. The pods answer in plain
+      // HTTP, so a TLS error proves that the call arrived.
       await eventually('the webhook is called', async () => {
         const guarded = {
           apiVersion: 'v1',
@@ -200,13 +222,16 @@ async function testLoadBalancers(t: Test, bench: Bench): Promise<void> {
       .map(({ ip }) => ip)
       .join();
 
-  await t.test('every node serves the port of a LoadBalancer, and its status lists them', async (t) => {
-    const addresses = allHosts(bench).map(({ address }) => address);
-    for (const address of addresses) t.match(await fetch(`${address}:${webPort}`), /^[awx]$/);
-    await eventually('the status lists every node', async () => (await listed('web')) === addresses.join());
-  });
+  await t.test(
+    "every node serves the port of a LoadBalancer Service, and the Service's status lists all node addresses",
+    async (t) => {
+      const addresses = allHosts(bench).map(({ address }) => address);
+      for (const address of addresses) t.match(await fetch(`${address}:${webPort}`), /^[awx]$/);
+      await eventually('the status lists every node', async () => (await listed('web')) === addresses.join());
+    },
+  );
 
-  await t.test("externalTrafficPolicy: Local keeps the client's address", async (t) => {
+  await t.test("a LoadBalancer with externalTrafficPolicy: Local preserves the client's source address", async (t) => {
     await kubectl.apply(loadBalancer('local', 8001, { externalTrafficPolicy: 'Local' }));
     t.equal(await fetch(`${worker.host.address}:8001/cgi-bin/client`), '192.0.2.1');
     t.equal(await fetch(`${bench.x.host.address}:8001/cgi-bin/client`), '198.51.100.1');
@@ -215,7 +240,7 @@ async function testLoadBalancers(t: Test, bench: Bench): Promise<void> {
   });
 
   await t.test(
-    'a LoadBalancer takes no port from a Service, from Flotilla or from a program of the machine',
+    'a LoadBalancer gets a warning Event instead of a port that another Service, Flotilla or a host program already uses',
     async (t) => {
       const program = worker.host.start(['busybox', 'httpd', '-f', '-p', '2222', '-h', '/etc']);
       t.teardown(() => program.stop().then(() => undefined));
@@ -237,72 +262,83 @@ async function testLoadBalancers(t: Test, bench: Bench): Promise<void> {
 }
 
 async function testPolicies(t: Test, { webPods: [onA, onW, onX], kubectl, inPod }: Bench): Promise<void> {
-  await t.test('NetworkPolicies hold between machines, on both runtimes', async (t) => {
-    if (!onA || !onW || !onX) throw new Error('a pod is missing');
-    await kubectl('label', '--overwrite', 'pod', onA.name, 'trusted=yes');
-    const spec = { podSelector: {}, ingress: [{ from: [{ podSelector: { matchLabels: { trusted: 'yes' } } }] }] };
-    await kubectl.apply({
-      apiVersion: 'networking.k8s.io/v1',
-      kind: 'NetworkPolicy',
-      metadata: { name: 'trusted' },
-      spec,
-    });
-    const isShutOut = (from: string, to: string) =>
-      inPod(from, `while timeout 1 wget -qO- ${to}:8080; do sleep 0.2; done`);
-    await Promise.all([isShutOut(onW.name, onX.ip), isShutOut(onX.name, onW.ip)]);
-    t.equal(await inPod(onA.name, `get ${onW.ip}:8080; get ${onX.ip}:8080`), 'w\nx');
-    await kubectl('delete', '--ignore-not-found', 'networkpolicy', 'trusted');
-  });
+  await t.test(
+    'NetworkPolicies are enforced between machines, with both the sandbox runtime and containerd',
+    async (t) => {
+      if (!onA || !onW || !onX) throw new Error('a pod is missing');
+      await kubectl('label', '--overwrite', 'pod', onA.name, 'trusted=yes');
+      const spec = { podSelector: {}, ingress: [{ from: [{ podSelector: { matchLabels: { trusted: 'yes' } } }] }] };
+      await kubectl.apply({
+        apiVersion: 'networking.k8s.io/v1',
+        kind: 'NetworkPolicy',
+        metadata: { name: 'trusted' },
+        spec,
+      });
+      const isShutOut = (from: string, to: string) =>
+        inPod(from, `while timeout 1 wget -qO- ${to}:8080; do sleep 0.2; done`);
+      await Promise.all([isShutOut(onW.name, onX.ip), isShutOut(onX.name, onW.ip)]);
+      t.equal(await inPod(onA.name, `get ${onW.ip}:8080; get ${onX.ip}:8080`), 'w\nx');
+      await kubectl('delete', '--ignore-not-found', 'networkpolicy', 'trusted');
+    },
+  );
 }
 
 async function testVolumes(t: Test, { api, worker, x, kubectl, inPod }: Bench): Promise<void> {
-  await t.test("a claim gets a directory on its pod's machine, which goes with the claim", fullSizeOnly, async (t) => {
-    const template = webTemplate('db', ['w', 'x'], {
-      tolerations,
-      volumeMounts: [{ name: 'data', mountPath: '/data' }],
-    });
-    const claim = {
-      metadata: { name: 'data' },
-      spec: { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Mi' } } },
-    };
-    const spec = {
-      replicas: 2,
-      selector: { matchLabels: { app: 'db' } },
-      template,
-      volumeClaimTemplates: [claim],
-      persistentVolumeClaimRetentionPolicy: { whenDeleted: 'Delete' },
-    };
-    await kubectl.apply({ apiVersion: 'apps/v1', kind: 'StatefulSet', metadata: { name: 'db' }, spec });
-    for (const { metadata } of await podsOn(api, 'db', ['w', 'x']))
-      await inPod(metadata.name, 'echo $NODE >/data/node');
-    for (const { host } of [worker, x]) t.equal(await host.sh(`cat ${stateDirectory}/volumes/*/node`), host.name);
-    await kubectl('delete', '--ignore-not-found', 'statefulset', 'db');
-    await eventually(
-      'the volumes are gone',
-      async () => (await api.resource(persistentVolumes).list()).items.length === 0,
-    );
-    for (const { host } of [worker, x]) t.equal(await host.sh(`ls ${stateDirectory}/volumes`), '');
-  });
+  await t.test(
+    "a claim is backed by a directory on its pod's machine, and the directory is deleted with the claim",
+    fullSizeOnly,
+    async (t) => {
+      const template = webTemplate('db', ['w', 'x'], {
+        tolerations,
+        volumeMounts: [{ name: 'data', mountPath: '/data' }],
+      });
+      const claim = {
+        metadata: { name: 'data' },
+        spec: { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Mi' } } },
+      };
+      const spec = {
+        replicas: 2,
+        selector: { matchLabels: { app: 'db' } },
+        template,
+        volumeClaimTemplates: [claim],
+        persistentVolumeClaimRetentionPolicy: { whenDeleted: 'Delete' },
+      };
+      await kubectl.apply({ apiVersion: 'apps/v1', kind: 'StatefulSet', metadata: { name: 'db' }, spec });
+      for (const { metadata } of await podsOn(api, 'db', ['w', 'x']))
+        await inPod(metadata.name, 'echo $NODE >/data/node');
+      for (const { host } of [worker, x]) t.equal(await host.sh(`cat ${stateDirectory}/volumes/*/node`), host.name);
+      await kubectl('delete', '--ignore-not-found', 'statefulset', 'db');
+      await eventually(
+        'the volumes are gone',
+        async () => (await api.resource(persistentVolumes).list()).items.length === 0,
+      );
+      for (const { host } of [worker, x]) t.equal(await host.sh(`ls ${stateDirectory}/volumes`), '');
+    },
+  );
 }
 
 async function testSilentNode(t: Test, { hosts, api, worker, x, webPods, kubectl }: Bench): Promise<void> {
-  await t.test("a proxy avoids a silent node's pods by its own evidence, unless a Service has no others", async (t) => {
-    const { name = '', ip = '' } = webPods[2] ?? {};
-    await kubectl('label', '--overwrite', 'pod', name, 'only=x');
-    await kubectl.apply(loadBalancer('only-x', 8002, { selector: { only: 'x' } }));
-    const leadsToX = async (port: number): Promise<boolean> =>
-      new RegExp(`tcp \\. ${port} \\. \\w+ : ${ip} `).test(
-        await worker.host.sh('nft list map ip flotilla-services endpoints'),
-      );
-    await eventually('both Services lead to x', async () => (await leadsToX(webPort)) && leadsToX(8002));
-    // The node still reaches the API server, so the control plane sees nothing wrong.
-    const unblock = await hosts.blockPort(x.host, 'udp', 4789);
-    await eventually('the proxy avoids x', async () => !(await leadsToX(webPort)));
-    t.ok(await leadsToX(8002));
-    await podsOn(api, 'web', ['a', 'w', 'x']);
-    await unblock();
-    await eventually('the proxy uses x again', () => leadsToX(webPort));
-  });
+  await t.test(
+    'the service proxy stops routing to pods on a node that it cannot reach, unless a Service has no other endpoints',
+    async (t) => {
+      const { name = '', ip = '' } = webPods[2] ?? {};
+      await kubectl('label', '--overwrite', 'pod', name, 'only=x');
+      await kubectl.apply(loadBalancer('only-x', 8002, { selector: { only: 'x' } }));
+      const leadsToX = async (port: number): Promise<boolean> =>
+        new RegExp(`tcp \\. ${port} \\. \\w+ : ${ip} `).test(
+          await worker.host.sh('nft list map ip flotilla-services endpoints'),
+        );
+      await eventually('both Services lead to x', async () => (await leadsToX(webPort)) && leadsToX(8002));
+      // Only the pod network is blocked. The node still reaches the API server, so the control plane considers it
+      // healthy.
+      const unblock = await hosts.blockPort(x.host, 'udp', 4789);
+      await eventually('the proxy avoids x', async () => !(await leadsToX(webPort)));
+      t.ok(await leadsToX(8002));
+      await podsOn(api, 'web', ['a', 'w', 'x']);
+      await unblock();
+      await eventually('the proxy uses x again', () => leadsToX(webPort));
+    },
+  );
 }
 
 async function testStoppedAgent(t: Test, { x, fetch }: Bench): Promise<void> {

@@ -1,6 +1,7 @@
 /**
- * The disaster drill of docs/backups.md, on three test hosts with default settings: PostgreSQL loses its machine, and then the cluster
- * loses all machines. The backups are in a real S3 server, which runs on the router.
+ * Runs the disaster drill of docs/backups.md on three test hosts with default settings. First the machine that runs
+ * PostgreSQL is destroyed, and then all machines are. The backups are stored in a real S3 server (MinIO), which runs on
+ * the test network's router.
  */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -20,7 +21,7 @@ import {
 import { type Machine, createToken, eventually, startMachine } from './machines.ts';
 import { kubectlOn } from './web-workload.ts';
 
-/** Starts MinIO, and returns the flags of `flotilla` that name a repository in it. */
+/** Starts MinIO, and returns the `flotilla` flags that select a backup repository on that server. */
 async function startS3({ directory, outside }: Hosts): Promise<readonly string[]> {
   const [data, password, credentials] = [join(directory, 's3'), join(directory, 'password'), join(directory, 's3.env')];
   mkdirSync(data);
@@ -48,7 +49,7 @@ async function destroy({ host }: Pick<Machine, 'host'>): Promise<void> {
 
 const flotilla = (host: Host, ...args: readonly string[]): Promise<string> => host.sh('flotilla "$@"', ...args);
 
-/** The pod `db-0`, as seen from a server. */
+/** Returns functions that query and inspect the PostgreSQL pod `db-0` by running kubectl on `server`. */
 function databaseAt(server: Host) {
   const kubectl = kubectlOn(server, 'default');
   const sql = (statement: string): Promise<string> => kubectl(...psqlArgs('db-0', statement));
@@ -65,53 +66,61 @@ function databaseAt(server: Host) {
 
 const skip = hostsMissing() || postgresMissing || missingTools('restic') || skipWithout('minio');
 
-void t.test('a database survives the loss of its machine, and then of all machines', { skip }, async (t) => {
-  const hosts = await openHosts(t);
-  const [a, b, c, repository] = await Promise.all([hosts.add('a'), hosts.add('b'), hosts.add('c'), startS3(hosts)]);
-  const first = startMachine(a, 'init');
-  await first.ready();
-  await Promise.all([b, c].map(async (host) => startMachine(host, 'join', await createToken(first, 'server')).ready()));
-  await flotilla(a, 'image', 'load', await writePostgresArchive(hosts.directory));
-  const claimAnnotations = { 'flotilla.dev/backup-stop-pods': 'true' };
-  await kubectlOn(a, 'default').apply(postgresStatefulSet('db', { preferredNode: 'c', claimAnnotations }));
-  const database = databaseAt(a);
-  await database.untilAnswering();
-  await database.sql('create table rows (n integer primary key)');
-  await database.insertRows(1, 1000);
-  t.equal(await database.node(), 'c', 'the database starts on the machine that will be destroyed');
+void t.test(
+  'a PostgreSQL database is restored from backups after the loss of its machine, and again after the loss of all machines',
+  { skip },
+  async (t) => {
+    const hosts = await openHosts(t);
+    const [a, b, c, repository] = await Promise.all([hosts.add('a'), hosts.add('b'), hosts.add('c'), startS3(hosts)]);
+    const first = startMachine(a, 'init');
+    await first.ready();
+    await Promise.all(
+      [b, c].map(async (host) => startMachine(host, 'join', await createToken(first, 'server')).ready()),
+    );
+    await flotilla(a, 'image', 'load', await writePostgresArchive(hosts.directory));
+    const claimAnnotations = { 'flotilla.dev/backup-stop-pods': 'true' };
+    await kubectlOn(a, 'default').apply(postgresStatefulSet('db', { preferredNode: 'c', claimAnnotations }));
+    const database = databaseAt(a);
+    await database.untilAnswering();
+    await database.sql('create table rows (n integer primary key)');
+    await database.insertRows(1, 1000);
+    t.equal(await database.node(), 'c', 'the database starts on the machine that will be destroyed');
 
-  // The schedule is set up on the machine that will be destroyed, because it must not depend on that machine.
-  await flotilla(c, 'backup', 'schedule', ...repository);
-  await flotilla(c, 'backup', 'now');
-  await database.untilAnswering();
-  await database.insertRows(1001, 1100);
-  await destroy({ host: c });
-  // `status` names a dead machine before its Lease has expired, but the advice below is only given for a node that is not Ready.
-  const isReported = /^! node c [^]*^c +\S+ +server +NotReady /m;
-  await eventually('status reports the node', async () => isReported.test((await a.flotilla('status')).stdout));
+    // The backup schedule is set up on the machine that will be destroyed, to check that backups do not depend on the
+    // machine that configured them.
+    await flotilla(c, 'backup', 'schedule', ...repository);
+    await flotilla(c, 'backup', 'now');
+    await database.untilAnswering();
+    await database.insertRows(1001, 1100);
+    await destroy({ host: c });
+    // Wait until the node is NotReady. `flotilla status` reports a dead machine before its Lease expires, but
+    // `volume restore` only suggests `node remove` for a node that is not Ready.
+    const isReported = /^! node c [^]*^c +\S+ +server +NotReady /m;
+    await eventually('status reports the node', async () => isReported.test((await a.flotilla('status')).stdout));
 
-  const early = await a.flotilla('volume', 'restore', 'data-db-0');
-  t.not(early.code, 0, 'the volume is not restored elsewhere before a person has declared its machine off');
-  t.match(early.stderr, /node remove c/, 'the refusal names the command that declares the machine off');
+    const early = await a.flotilla('volume', 'restore', 'data-db-0');
+    t.not(early.code, 0, 'the volume is not restored elsewhere before a person has declared its machine off');
+    t.match(early.stderr, /node remove c/, 'the refusal names the command that declares the machine off');
 
-  t.comment(await flotilla(a, 'node', 'remove', 'c', '--yes'));
-  t.comment(await flotilla(a, 'volume', 'restore', 'data-db-0'));
-  await database.untilAnswering();
-  t.match(await database.node(), /^[ab]$/, 'two commands bring the database back on another machine');
-  t.equal(await database.summary(), '1000|1|1000', 'the database has every row up to the last backup');
-  t.notMatch(await database.log(), emptyDatabaseLine, 'the database has not started empty');
+    t.comment(await flotilla(a, 'node', 'remove', 'c', '--yes'));
+    t.comment(await flotilla(a, 'volume', 'restore', 'data-db-0'));
+    await database.untilAnswering();
+    t.match(await database.node(), /^[ab]$/, 'two commands bring the database back on another machine');
+    t.equal(await database.summary(), '1000|1|1000', 'the database has every row up to the last backup');
+    t.notMatch(await database.log(), emptyDatabaseLine, 'the database has not started empty');
 
-  await database.insertRows(1001, 2000);
-  await flotilla(b, 'backup', 'now');
-  await Promise.all([a, b].map((host) => destroy({ host })));
+    await database.insertRows(1001, 2000);
+    await flotilla(b, 'backup', 'now');
+    await Promise.all([a, b].map((host) => destroy({ host })));
 
-  const d = await hosts.add('d');
-  const restored = startMachine(d, 'restore', ...repository, '--old-machines-are-off');
-  await restored.ready();
-  const revived = databaseAt(d);
-  await revived.untilAnswering();
-  t.comment(restored.daemon.output());
-  t.equal(await revived.summary(), '2000|1|2000', 'a new machine gets objects, image and rows from the repository');
-  t.notMatch(await revived.log(), emptyDatabaseLine, 'the restored database has not started empty');
-  await eventually('status finds no problem', async () => (await d.flotilla('status')).code === 0);
-});
+    const d = await hosts.add('d');
+    const restored = startMachine(d, 'restore', ...repository, '--old-machines-are-off');
+    await restored.ready();
+    const revived = databaseAt(d);
+    await revived.untilAnswering();
+    t.comment(restored.daemon.output());
+    t.equal(await revived.summary(), '2000|1|2000', 'a new machine gets objects, image and rows from the repository');
+    t.notMatch(await revived.log(), emptyDatabaseLine, 'the restored database has not started empty');
+    await eventually('status finds no problem', async () => (await d.flotilla('status')).code === 0);
+  },
+);

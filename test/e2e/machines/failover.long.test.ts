@@ -1,6 +1,7 @@
 /**
- * The timings of `init` under faults, with default settings. The bounds hold on a machine that is not overloaded, so these run only at
- * the full size; each result shows what was measured. In CI, `cluster.test.ts` has the loss of a machine, without the bounds.
+ * Tests how long failover takes in a cluster that `flotilla init` creates with default settings. The time limits only
+ * hold on a machine that is not overloaded, so these tests run only in the full-size suite, and each result shows the
+ * measured time. In CI, `cluster.test.ts` tests the loss of a machine without the time limits.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
@@ -22,16 +23,23 @@ import { startHttpLoad } from './http-load.ts';
 import { startMachineCluster } from './machines.ts';
 import { testSwarm } from './swarm.ts';
 
-void t.test('the timings leave room for a pause of 10 s, and for a move within 30 s', async (t) => {
-  const { monitorGraceSeconds: grace, electionTtlSeconds, podEvictionSeconds } = machineTimings;
-  const [heartbeatSeconds, storeElectionSeconds, podStartSeconds] = [grace / 4, 3, 3];
-  t.ok(10 + heartbeatSeconds + 1 < grace + podEvictionSeconds);
-  t.ok(storeElectionSeconds + electionTtlSeconds + grace + podEvictionSeconds + podStartSeconds < 30);
-});
-
-void t.test('faults of machines', { skip: fullSizeOnly.skip || hostsMissing() }, testFaults);
 void t.test(
-  'a Swarm of three machines',
+  "the default timings tolerate a 10 s pause of a node without eviction, and reschedule a dead node's pods within 30 s",
+  async (t) => {
+    const { monitorGraceSeconds: grace, electionTtlSeconds, podEvictionSeconds } = machineTimings;
+    const [heartbeatSeconds, storeElectionSeconds, podStartSeconds] = [grace / 4, 3, 3];
+    t.ok(10 + heartbeatSeconds + 1 < grace + podEvictionSeconds);
+    t.ok(storeElectionSeconds + electionTtlSeconds + grace + podEvictionSeconds + podStartSeconds < 30);
+  },
+);
+
+void t.test(
+  'a cluster tolerates pauses, crashes, restarts and the power loss of its machines',
+  { skip: fullSizeOnly.skip || hostsMissing() },
+  testFaults,
+);
+void t.test(
+  'the docker CLI operates a cluster of three machines as a Swarm',
   { skip: fullSizeOnly.skip || hostsMissing() || skipWithout('docker-cli') },
   testSwarm,
 );
@@ -45,20 +53,23 @@ async function testFaults(t: Test): Promise<void> {
   await deployOnAllMachines(cluster);
   const before = await podStates(api);
 
-  await t.test('a pause of 5 s, of the leader and of a worker, moves no pod', async (t) => {
-    await pauseLeaderAndWorker(cluster);
-    await delay(watchMs);
-    t.same(await podStates(api), before);
-  });
+  await t.test(
+    "no pod is evicted or restarted when the leader's machine and a worker are each paused for 5 s",
+    async (t) => {
+      await pauseLeaderAndWorker(cluster);
+      await delay(watchMs);
+      t.same(await podStates(api), before);
+    },
+  );
 
-  await t.test('a killed API server moves no pod', async (t) => {
+  await t.test("no pod is evicted or restarted when the API server on the leader's machine is killed", async (t) => {
     await killLeadersApiServer(cluster);
     await delay(watchMs);
     t.same(await podStates(api), before);
   });
 
   await t.test(
-    'a restart of each machine in turn, then of all servers, restarts no pod and fails no request',
+    'restarting Flotilla on each machine in turn, and then on all servers together, restarts no pod and fails no request',
     async (t) => {
       const load = startHttpLoad(hosts, { addresses: machineAddresses(machines) });
       for (const machine of machines) await restart(machine);
@@ -70,9 +81,12 @@ async function testFaults(t: Test): Promise<void> {
     },
   );
 
-  await t.test("the leader's machine loses power", async (t) => {
-    const { errorSeconds, movedSeconds } = await testPowerLoss(t, cluster);
-    t.ok(errorSeconds < 5, `the Service answers without errors after ${errorSeconds.toFixed(1)} s`);
-    t.ok(movedSeconds < 30, `the Deployment's pods are Ready elsewhere after ${movedSeconds.toFixed(1)} s`);
-  });
+  await t.test(
+    "after the leader's machine loses power, a Service recovers within 5 s and the pods are Ready elsewhere within 30 s",
+    async (t) => {
+      const { errorSeconds, movedSeconds } = await testPowerLoss(t, cluster);
+      t.ok(errorSeconds < 5, `the Service answers without errors after ${errorSeconds.toFixed(1)} s`);
+      t.ok(movedSeconds < 30, `the Deployment's pods are Ready elsewhere after ${movedSeconds.toFixed(1)} s`);
+    },
+  );
 }

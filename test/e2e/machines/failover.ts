@@ -1,4 +1,7 @@
-/** Faults of the machines that run `web`, for the tests of failover and for the benchmark of its timings. */
+/**
+ * This file injects faults into the machines that run the `web` Deployment. The failover tests and the failover
+ * benchmark both use it.
+ */
 import { setTimeout as delay } from 'node:timers/promises';
 import { leases, pods } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
@@ -7,13 +10,17 @@ import { startHttpLoad } from './http-load.ts';
 import { type Machine, type MachineCluster, adminClient, eventually } from './machines.ts';
 import { kubectlOn, namespace, podsOn, readyPods, webObjects, webTemplate } from './web-workload.ts';
 
-/** Longer than a grace period and an election. */
+/**
+ * How long to watch for pod evictions after a fault, in milliseconds. It is longer than the node grace period plus a
+ * leader election.
+ */
 export const watchMs = 26_000;
 
 /** Runs a pod of the Deployment `web` and one of the StatefulSet `db` on each machine. The cluster must have `busyboxImage`. */
 export async function deployOnAllMachines({ servers, worker, api }: MachineCluster): Promise<void> {
   const names = [...servers, worker].map(({ host }) => host.name);
-  // Its pods have no grace period, which makes it hardest to keep them from running twice.
+  // The StatefulSet's pods have no termination grace period, which is the hardest case for ensuring that a pod never
+  // runs on two nodes at once.
   const db = {
     replicas: 4,
     podManagementPolicy: 'Parallel',
@@ -29,7 +36,10 @@ export async function deployOnAllMachines({ servers, worker, api }: MachineClust
   await Promise.all(['web', 'db'].map((app) => podsOn(api, app, names)));
 }
 
-/** Each pod with its restarts. */
+/**
+ * Returns one line for each pod, with its UID, deletion timestamp and restart count. Comparing two results shows
+ * whether any pod was replaced or restarted.
+ */
 export async function podStates(api: ApiClient): Promise<readonly string[]> {
   const { items } = await api.resource(pods).list({ namespace });
   return items.map(
@@ -44,7 +54,7 @@ export async function restart(machine: Machine): Promise<void> {
   await machine.ready();
 }
 
-/** The server whose controller manager leads. */
+/** Returns the server whose controller manager is the elected leader. */
 export async function findLeadingServer({ api, servers }: MachineCluster): Promise<Machine> {
   const { spec } = await api.resource(leases).get({ namespace: 'kube-system', name: 'kube-controller-manager' });
   return servers.find(({ host }) => spec?.holderIdentity === `controllers-${host.name}`) ?? servers[0];
@@ -69,15 +79,20 @@ export function machineAddresses(machines: readonly Machine[]): readonly string[
 
 export interface PowerLoss {
   readonly victim: Machine;
-  /** A server that is left. */
+  /** One of the servers that are still running. */
   readonly survivor: Machine;
-  /** Until the last request that failed began, at the other machines' addresses. */
+  /**
+   * Seconds from the power loss to the start of the last failed request. Requests go only to the surviving machines.
+   */
   readonly errorSeconds: number;
-  /** Until `web` had all its pods Ready on the other machines. */
+  /** Seconds from the power loss until all pods of the `web` Deployment were Ready on the surviving machines. */
   readonly movedSeconds: number;
 }
 
-/** `web` must have a pod on each machine. The victim stays off. */
+/**
+ * Powers off the leader's machine, and measures how long the cluster takes to recover. The `web` Deployment must have a
+ * pod on each machine. The machine is not powered on again.
+ */
 export async function cutLeadersPower(cluster: MachineCluster): Promise<PowerLoss> {
   const machines = [...cluster.servers, cluster.worker];
   const victim = await findLeadingServer(cluster);
@@ -101,7 +116,10 @@ export async function cutLeadersPower(cluster: MachineCluster): Promise<PowerLos
   }
 }
 
-/** Cuts the power of the leader's machine after {@link deployOnAllMachines}, and brings the machine back. */
+/**
+ * Powers off the leader's machine, checks that its pods move, and powers it on again. Call {@link deployOnAllMachines}
+ * first.
+ */
 export async function testPowerLoss(t: Test, cluster: MachineCluster): Promise<PowerLoss> {
   const loss = await cutLeadersPower(cluster);
   const { victim, survivor } = loss;

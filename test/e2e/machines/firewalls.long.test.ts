@@ -1,4 +1,7 @@
-/** Machines that boot Debian with ufw or firewalld: `init` and `join` under systemd, published ports, reloads, a reboot, and `leave`. */
+/**
+ * End-to-end tests on machines that boot Debian with ufw or firewalld. They cover `init` and `join` under systemd,
+ * published ports, firewall reloads, a reboot, and `leave`.
+ */
 import { readFileSync } from 'node:fs';
 import t, { type Test } from 'tap';
 import type { ApiClient } from '@flotilla/api-client';
@@ -28,7 +31,7 @@ type Machine = BootedHost & { readonly firewall: (typeof firewalls)['ufw'] };
 
 interface Bench {
   readonly hosts: Hosts;
-  /** The server runs the sandbox, and the worker containerd. */
+  /** The two machines of the cluster. The server uses the sandbox runtime, and the worker uses containerd. */
   readonly machines: readonly [server: Machine, worker: Machine];
 }
 
@@ -38,7 +41,7 @@ interface Cluster extends Bench {
 }
 
 const ports = { ingress: 80, loadBalancer: 8000, hostPort: 8081, nodePort: 30080 };
-/** The firewalls never allow this node port. */
+/** A node port that the test never opens in either firewall, so it must stay unreachable from outside. */
 const closedPort = 30081;
 
 const server = `trap 'echo term >>/marks/log; sleep 1; echo clean exit >>/marks/log; exit' TERM
@@ -122,13 +125,15 @@ function untilPodsConnect({ api, kubectl }: Cluster): Promise<void> {
   });
 }
 
-/** True if a client outside the cluster gets the page. */
+/** Returns true if a client outside the cluster gets the test page from the given machine and port. */
 async function answers({ hosts }: Bench, { address }: Machine, port: number): Promise<boolean> {
   const curl = ['curl', '--noproxy', '*', '--silent', '--connect-timeout', '2', '--max-time', '30'];
   return (await hosts.outside.run([...curl, `http://${address}:${port}`])).stdout.includes('hello');
 }
 
-/** Returns those of the ports of both machines that answer, as `NAME:PORT`. */
+/**
+ * Requests each port on both machines from outside the cluster, and returns the ports that answer as `MACHINE:PORT`.
+ */
 async function listAnswering(bench: Bench, numbers: readonly number[]): Promise<readonly string[]> {
   const asked = bench.machines.flatMap((machine) =>
     numbers.map(async (port) => ((await answers(bench, machine, port)) ? [`${machine.name}:${port}`] : [])),
@@ -145,7 +150,10 @@ async function testOpenPorts(t: Test, cluster: Cluster): Promise<void> {
   t.strictSame(await listAnswering(cluster, [closedPort]), []);
 }
 
-/** The firewalls do not filter what a machine sends to itself. */
+/**
+ * Waits until each machine serves all published ports to a client on the machine itself. This works even while the
+ * ports are closed, because the firewalls do not filter local traffic.
+ */
 function untilServed(bench: Bench): Promise<unknown> {
   const script = `for port; do echo -e 'GET / HTTP/1.0\\r\\n\\r' | { exec 3<>/dev/tcp/$0/$port; cat >&3; grep hello <&3; }; done`;
   const numbers = [...Object.values(ports), closedPort].map(String);
@@ -162,8 +170,10 @@ function openServicePorts(bench: Bench): Promise<unknown> {
 }
 
 /**
- * Lists a machine's files, units, links, routes, rules, mounts, cgroups, sysctls and processes. It leaves out what belongs to the test, to
- * systemd and to containerd, and the rules that the test adds to the firewalls. firewalld keeps the chains of an empty zone until a reload.
+ * Lists a machine's files, units, links, routes, firewall rules, mounts, cgroups, sysctls and processes, for a
+ * comparison before `init` and after `leave`. It omits what belongs to the test, to systemd and to containerd, and the
+ * rules that the test adds to the firewalls. Only some of the nftables rules are listed, because firewalld keeps the
+ * chains of an empty zone until it is reloaded.
  */
 async function describeMachine(host: BootedHost): Promise<readonly string[]> {
   const listing = await host.sh(`set +e; exec 2>/dev/null
@@ -191,7 +201,7 @@ function listChanges(before: readonly string[], after: readonly string[]): reado
 
 const skip = bootedHostsMissing() || missingTools('containerd', 'curl') || skipWithout('kubernetes');
 
-void t.test('a server with ufw and a worker with firewalld', { skip }, async (t) => {
+void t.test('a cluster works on a server that runs ufw and a worker that runs firewalld', { skip }, async (t) => {
   const bench = await bootMachines(t, ['ufw', 'firewalld']);
   const [a, b] = bench.machines;
   await onBoth(bench, ({ sh, firewall }) => sh(firewall.enable));
@@ -200,7 +210,7 @@ void t.test('a server with ufw and a worker with firewalld', { skip }, async (t)
   const initOutput = await a.sh('flotilla init');
   t.match(initOutput, /^ufw is active/m);
   await t.test(
-    'join names the firewall that is in its way, and the commands that it prints help',
+    'flotilla join names the firewall that blocks it, and prints commands that open the blocked ports',
     fullSizeOnly,
     async (t) => {
       const closedServer = (await b.flotilla(...joinArguments(initOutput))).stderr;
@@ -224,39 +234,49 @@ void t.test('a server with ufw and a worker with firewalld', { skip }, async (t)
   const cluster = await deploy(bench);
 
   await t.test(
-    'pods reach DNS, the API and each other, and nothing that is published gets past the firewalls',
+    'with ufw and firewalld active, pods reach DNS, the API and each other, and published ports stay closed to outside clients',
     async (t) => {
       await untilPodsConnect(cluster);
       await untilServed(bench);
       t.strictSame(await listAnswering(bench, Object.values(ports)), []);
     },
   );
-  await t.test('published ports answer once they are opened', async (t) => {
-    await Promise.all([a.sh(serverIngress), b.sh(workerIngress)]);
-    await openServicePorts(bench);
-    await testOpenPorts(t, cluster);
-  });
-  await t.test('all holds after a reload of the firewalls', async (t) => {
+  await t.test(
+    'published ports answer outside clients once the administrator opens them in ufw and firewalld',
+    async (t) => {
+      await Promise.all([a.sh(serverIngress), b.sh(workerIngress)]);
+      await openServicePorts(bench);
+      await testOpenPorts(t, cluster);
+    },
+  );
+  await t.test('pod networking and published ports keep working after ufw and firewalld are reloaded', async (t) => {
     await onBoth(bench, ({ sh, firewall }) => sh(firewall.reload));
     await testOpenPorts(t, cluster);
   });
-  await t.test('a reboot stops the pods gracefully, and all holds afterwards', async (t) => {
-    await onBoth(bench, ({ reboot }) => reboot());
-    for (const { path } of bench.machines) t.equal(readFileSync(path('/home/marks/log'), 'utf8'), 'term\nclean exit\n');
-    await testOpenPorts(t, cluster);
-  });
-  await t.test('leave leaves nothing behind', async (t) => {
-    await leave(bench);
-    const after = await onBoth(bench, describeMachine);
-    t.strictSame(
-      after.map((lines, i) => listChanges(before[i] ?? [], lines)),
-      [[], []],
-    );
-  });
+  await t.test(
+    'a reboot stops the pods gracefully, and pod networking and published ports work again afterwards',
+    async (t) => {
+      await onBoth(bench, ({ reboot }) => reboot());
+      for (const { path } of bench.machines)
+        t.equal(readFileSync(path('/home/marks/log'), 'utf8'), 'term\nclean exit\n');
+      await testOpenPorts(t, cluster);
+    },
+  );
+  await t.test(
+    'flotilla leave restores the files, units, network settings and firewall rules that a machine had before it joined',
+    async (t) => {
+      await leave(bench);
+      const after = await onBoth(bench, describeMachine);
+      t.strictSame(
+        after.map((lines, i) => listChanges(before[i] ?? [], lines)),
+        [[], []],
+      );
+    },
+  );
 });
 
 void t.test(
-  'a server with firewalld and a worker with ufw, both enabled later',
+  'a cluster works when firewalld on the server and ufw on the worker are enabled after the cluster was created',
   { skip: skip || fullSizeOnly.skip },
   async (t) => {
     const bench = await bootMachines(t, ['firewalld', 'ufw']);
@@ -271,7 +291,8 @@ void t.test(
     );
 
     await onBoth(bench, ({ sh, firewall }) => sh(firewall.enable));
-    // The same commands resume the machines, and print the ports.
+    // Running `init` and `join` again resumes the existing machines, and prints the firewall commands that open their
+    // ports.
     const serverCommands = printedCommands(await a.sh('flotilla init'));
     await a.sh(serverCommands[0] ?? '');
     const workerCommands = printedCommands(await b.sh('flotilla "$@"', ...joinArguments(initOutput)));
@@ -284,7 +305,7 @@ void t.test(
     await testOpenPorts(t, cluster);
 
     await t.test(
-      'all holds after a restart of the firewalls, after a flush of all rules, and after a reboot',
+      'pod networking and published ports work after a restart of the firewalls, a flush of all rules, and a reboot',
       async (t) => {
         await Promise.all([a.sh('systemctl restart firewalld'), b.sh('ufw disable; ufw --force enable')]);
         await testOpenPorts(t, cluster);
@@ -297,11 +318,14 @@ void t.test(
         await testOpenPorts(t, cluster);
       },
     );
-    await t.test("leave keeps the administrator's part of the zone, also while firewalld is stopped", async (t) => {
-      await a.sh('firewall-cmd --permanent --zone=trusted --add-source=198.51.100.0/24; systemctl stop firewalld');
-      await leave(bench);
-      t.equal(await a.sh('firewall-offline-cmd --zone=trusted --list-sources'), '198.51.100.0/24');
-      t.notMatch(await b.sh('iptables -S; nft list tables'), 'flotilla');
-    });
+    await t.test(
+      "flotilla leave keeps the administrator's own sources in firewalld's trusted zone, even while firewalld is stopped",
+      async (t) => {
+        await a.sh('firewall-cmd --permanent --zone=trusted --add-source=198.51.100.0/24; systemctl stop firewalld');
+        await leave(bench);
+        t.equal(await a.sh('firewall-offline-cmd --zone=trusted --list-sources'), '198.51.100.0/24');
+        t.notMatch(await b.sh('iptables -S; nft list tables'), 'flotilla');
+      },
+    );
   },
 );

@@ -1,4 +1,4 @@
-/** Steps for servers whose disks fill. */
+/** Shared test steps that fill a server's disk and check that the store still accepts writes. */
 import { randomBytes } from 'node:crypto';
 import { configMaps, pods } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
@@ -6,7 +6,10 @@ import type { Test } from 'tap';
 import type { Host } from '../../hosts/host.ts';
 import { eventually } from './machines.ts';
 
-/** Appends to the file that is its argument, in ever smaller pieces, and never gives up. */
+/**
+ * A shell script that keeps the disk full. It grows the file named by its argument in ever smaller pieces, and repeats
+ * this forever.
+ */
 const fillScript = `: >>"$0"; while :; do for size in 256M 16M 1M 64K 4K; do
   while fallocate --offset "$(stat -c %s "$0")" --length $size "$0" 2>/dev/null; do :; done; done; sleep 0.2; done`;
 
@@ -21,7 +24,10 @@ export async function writeLargeObject(api: ApiClient, name: string): Promise<vo
 const freeKibibytes = async (host: Host): Promise<number> =>
   Number(await host.sh('df --output=avail -k /var/lib | tail -1'));
 
-/** The pod runs as root. It writes to a hostPath volume, so the disk stays full after its eviction. */
+/**
+ * Starts a pod that fills the disk, and checks that the store still accepts writes and that the pod is evicted. The pod
+ * runs as root and writes to a hostPath volume, so the disk stays full after the eviction.
+ */
 export async function testGreedyPod(t: Test, host: Host, api: ApiClient): Promise<void> {
   const metadata = { namespace: 'default', name: 'greedy' };
   const container = {
@@ -38,7 +44,7 @@ export async function testGreedyPod(t: Test, host: Host, api: ApiClient): Promis
     'the pod has filled the disk',
     async () => (await freeKibibytes(host)) < 1_024 || (await isEvicted()),
   );
-  // The kubelet may have been faster than the pod.
+  // Fill the rest of the disk, because the kubelet may have evicted the pod before the disk was completely full.
   await host.fillDisk();
   for (let i = 0; i < 5; i++) await writeLargeObject(api, `large-${i}`);
   await eventually('the pod is evicted', isEvicted);

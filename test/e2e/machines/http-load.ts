@@ -1,26 +1,29 @@
-/** Requests from outside the cluster to the LoadBalancer of `web`, each on a new connection. */
+/**
+ * A running load generator. It sends HTTP requests from outside the cluster to the LoadBalancer Service `web`, each on
+ * a new connection.
+ */
 import { get } from 'node:http';
 import { errorMessageOf, timeoutSignal } from '@flotilla/base';
 import type { Hosts } from '../../hosts/hosts.ts';
 import { webPort } from './web-workload.ts';
 
 export interface HttpLoad {
-  /** The requests that had no answer in time. `atMs` is when they began, by `performance.now()`. */
+  /** The requests that failed or timed out. `atMs` is the value of `performance.now()` when the request started. */
   readonly failures: readonly { readonly address: string; readonly atMs: number; readonly reason: string }[];
   requests(): number;
-  /** Resolves when the last request has ended. */
+  /** Stops sending requests. Resolves when all pending requests have finished. */
   stop(): Promise<void>;
 }
 
 interface LoadOptions {
   readonly addresses: readonly string[];
-  /** Default: 100. */
+  /** Milliseconds between two requests to the same address. Default: 100. */
   readonly intervalMs?: number;
-  /** Default: 1,000. */
+  /** Milliseconds after which a request counts as failed. Default: 1,000. */
   readonly timeoutMs?: number;
 }
 
-/** Sends a request to each address at each interval. */
+/** Starts sending one HTTP request to each address every `intervalMs`, and records the failures. */
 export function startHttpLoad(
   { sockets }: Hosts,
   { addresses, intervalMs = 100, timeoutMs = 1_000 }: LoadOptions,

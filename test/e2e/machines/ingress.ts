@@ -43,60 +43,67 @@ export async function testIngress(t: Test, bench: IngressBench): Promise<void> {
     (t) => testRestarts(t, bench),
   );
 
-  await t.test('every node serves Ingresses at port 443, with the certificate of their Secret', async (t) => {
-    const { certificate, key } = await makeCertificate({
-      subject: { commonName: 'web.test' },
-      purpose: { type: 'self-signed-server', hosts: ['web.test'] },
-      notBefore: new Date(0),
-      notAfter: new Date(Date.now() + 86_400_000),
-    });
-    const metadata = { name: 'secure' };
-    const spec = {
-      tls: [{ hosts: ['web.test'], secretName: 'secure' }],
-      rules: [{ host: 'web.test', http: { paths: [{ path: '/', pathType: 'Prefix', backend }] } }],
-    };
-    await kubectl.apply(
-      {
-        apiVersion: 'v1',
-        kind: 'Secret',
-        metadata,
-        type: 'kubernetes.io/tls',
-        stringData: { 'tls.crt': certificate, 'tls.key': key },
-      },
-      { apiVersion: 'networking.k8s.io/v1', kind: 'Ingress', metadata, spec },
-    );
-    const authority = `${hosts.directory}/web.crt`;
-    writeFileSync(authority, certificate);
-    for (const address of addresses)
-      t.match(
-        await fetch('https://web.test', '--cacert', authority, '--resolve', `web.test:443:${address}`),
-        /^[awx]$/,
-      );
-    await kubectl('delete', '--ignore-not-found', 'ingress', 'secure');
-  });
-
-  await t.test('the ingress add-on is disabled and enabled on all machines', fullSizeOnly, async (t) => {
-    const [a, b] = bench.servers;
-    const untilPortIsFree = () =>
-      eventually('port 80 is free again', async () => {
-        const { items } = await api.resource(services).list({ namespace: 'kube-system' });
-        return !items.some(({ spec: { type } }) => type === 'LoadBalancer');
+  await t.test(
+    "every node serves Ingresses at port 443, with the TLS certificate from the Ingress's Secret",
+    async (t) => {
+      const { certificate, key } = await makeCertificate({
+        subject: { commonName: 'web.test' },
+        purpose: { type: 'self-signed-server', hosts: ['web.test'] },
+        notBefore: new Date(0),
+        notAfter: new Date(Date.now() + 86_400_000),
       });
-    await a.host.sh('flotilla addons disable ingress');
-    t.match(await b.host.sh('flotilla addons list'), /^ingress +disabled/m);
-    await untilPortIsFree();
-    for (const { host, processOf } of bench.servers) {
-      await eventually(`${host.name} has no ingress process`, async () => processOf('ingress') === undefined);
-      await eventually(
-        `${host.name} has stopped listening`,
-        async () => (await host.sh('ss -Htln sport = :10080')) === '',
+      const metadata = { name: 'secure' };
+      const spec = {
+        tls: [{ hosts: ['web.test'], secretName: 'secure' }],
+        rules: [{ host: 'web.test', http: { paths: [{ path: '/', pathType: 'Prefix', backend }] } }],
+      };
+      await kubectl.apply(
+        {
+          apiVersion: 'v1',
+          kind: 'Secret',
+          metadata,
+          type: 'kubernetes.io/tls',
+          stringData: { 'tls.crt': certificate, 'tls.key': key },
+        },
+        { apiVersion: 'networking.k8s.io/v1', kind: 'Ingress', metadata, spec },
       );
-    }
-    await b.host.sh('flotilla addons enable ingress');
-    for (const address of addresses) t.match(await fetch(address), /^[awx]$/);
-    await kubectl('delete', '--ignore-not-found', 'ingress', 'web');
-    await untilPortIsFree();
-  });
+      const authority = `${hosts.directory}/web.crt`;
+      writeFileSync(authority, certificate);
+      for (const address of addresses)
+        t.match(
+          await fetch('https://web.test', '--cacert', authority, '--resolve', `web.test:443:${address}`),
+          /^[awx]$/,
+        );
+      await kubectl('delete', '--ignore-not-found', 'ingress', 'secure');
+    },
+  );
+
+  await t.test(
+    'disabling or enabling the ingress add-on on one server takes effect on all machines',
+    fullSizeOnly,
+    async (t) => {
+      const [a, b] = bench.servers;
+      const untilPortIsFree = () =>
+        eventually('port 80 is free again', async () => {
+          const { items } = await api.resource(services).list({ namespace: 'kube-system' });
+          return !items.some(({ spec: { type } }) => type === 'LoadBalancer');
+        });
+      await a.host.sh('flotilla addons disable ingress');
+      t.match(await b.host.sh('flotilla addons list'), /^ingress +disabled/m);
+      await untilPortIsFree();
+      for (const { host, processOf } of bench.servers) {
+        await eventually(`${host.name} has no ingress process`, async () => processOf('ingress') === undefined);
+        await eventually(
+          `${host.name} has stopped listening`,
+          async () => (await host.sh('ss -Htln sport = :10080')) === '',
+        );
+      }
+      await b.host.sh('flotilla addons enable ingress');
+      for (const address of addresses) t.match(await fetch(address), /^[awx]$/);
+      await kubectl('delete', '--ignore-not-found', 'ingress', 'web');
+      await untilPortIsFree();
+    },
+  );
 }
 
 async function testRestarts(t: Test, { hosts, servers: [, server], fetch }: IngressBench): Promise<void> {

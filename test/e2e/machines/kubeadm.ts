@@ -1,4 +1,4 @@
-/** The real kubeadm and the real kubelet against a cluster of `flotilla init`. */
+/** Tests that run the upstream kubeadm and kubelet binaries against a cluster that `flotilla init` created. */
 import { X509Certificate, createPublicKey } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { pods } from '@flotilla/api';
@@ -37,7 +37,7 @@ export async function testKubeadmTokens(t: Test, server: Host): Promise<void> {
   t.notMatch(await kubeadm('token list'), new RegExp(`${own}|${theirs}`));
 }
 
-/** Adds a host with containerd and the real kubelet, by `kubeadm join`. */
+/** Adds a host that runs containerd and the upstream kubelet, and joins it to the cluster with `kubeadm join`. */
 export async function joinRealKubelet({ hosts, server, api }: KubeadmCluster, name: string) {
   const joinCommand = await asAdmin(server, 'kubeadm', 'token create --print-join-command');
   return joinWorker({ hosts, api, joinCommand, name, kubelet: 'real' });
@@ -74,7 +74,10 @@ export async function testKubeadmJoin(t: Test, cluster: KubeadmCluster): Promise
   await worker.powerOff();
 }
 
-/** The same key, with a certificate that is in the last percent of its life. */
+/**
+ * Returns a PEM bundle with the private key of `pair` and a new node certificate for that key that is 99 % through its
+ * lifetime.
+ */
 async function nearlyExpired(
   pair: string,
   { server, name }: { readonly server: Host; readonly name: string },

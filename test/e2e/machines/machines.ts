@@ -1,4 +1,4 @@
-/** Clusters of `flotilla init` and `flotilla join` on test hosts. */
+/** Functions that create and inspect clusters on test hosts, using `flotilla init` and `flotilla join`. */
 import { existsSync, readFileSync } from 'node:fs';
 import { type Node, nodes, pods } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
@@ -10,29 +10,38 @@ import { until } from '../support/until.ts';
 
 export const stateDirectory = '/var/lib/flotilla';
 
-/** A host on which `init` or `join` runs with `--foreground`. */
+/** A test host on which `flotilla init` or `flotilla join` runs with `--foreground`. */
 export interface Machine {
   readonly host: Host;
-  /** The command that was last started. */
+  /** The most recently started `flotilla` process of this machine. */
   readonly daemon: Daemon;
-  /** Runs the same command again, without waiting. The last one must have ended. */
+  /**
+   * Starts the same `flotilla` command again, without waiting for it to become ready. The previous process must have
+   * exited.
+   */
   start(): void;
-  /** Resolves when that command says that the machine is in the cluster. */
+  /** Resolves when the running `flotilla` command prints that the machine is part of the cluster. */
   ready(): Promise<void>;
-  /** `agent`, `control-plane` or `brain`, with its pid on the host. */
+  /**
+   * Returns the process that runs a component (`agent`, `control-plane` or `brain`), including its PID on the test
+   * host.
+   */
   processOf(component: string): RunningProcess | undefined;
 }
 
 export interface MachineCluster {
   readonly hosts: Hosts;
-  /** The first one has run `init`. */
+  /** The three servers. The first one created the cluster with `flotilla init`, and the other two joined it. */
   readonly servers: readonly [Machine, Machine, Machine];
   readonly worker: Machine;
-  /** The administrator's client of the first server's API server. */
+  /** An API client with administrator credentials, connected to the first server. */
   readonly api: ApiClient;
 }
 
-/** @param args of `flotilla` */
+/**
+ * Runs `flotilla ARGS --foreground` on a test host, without waiting for the machine to become ready.
+ * @param args the arguments of the `flotilla` command
+ */
 export function startMachine(host: Host, ...args: readonly string[]): Machine {
   const run = (): Daemon => host.start(['flotilla', ...args, '--foreground']);
   let daemon = run();
@@ -51,7 +60,7 @@ export function startMachine(host: Host, ...args: readonly string[]): Machine {
   };
 }
 
-/** The string in the line that `init` prints. */
+/** Waits until `flotilla init` prints its `flotilla join …` line, and returns the join string from that line. */
 export async function printedJoinString({ daemon }: Machine): Promise<string> {
   return (await daemon.printed(/^flotilla join (\S+)\n/m))[1] ?? '';
 }
@@ -64,7 +73,10 @@ export function adminClient(hosts: Hosts, { host }: Pick<Machine, 'host'>): Prom
   return hosts.apiClient(host, `${stateDirectory}/kubeconfig`);
 }
 
-/** Starts servers `a`, `b` and `c` and the worker `w`, all joining at once, with default flags. */
+/**
+ * Starts a cluster of the servers `a`, `b` and `c` and the worker `w` with default flags. The machines join
+ * concurrently.
+ */
 export async function startMachineCluster(hosts: Hosts): Promise<MachineCluster> {
   const [a, b, c, w] = await Promise.all([hosts.add('a'), hosts.add('b'), hosts.add('c'), hosts.add('w')]);
   const first = startMachine(a, 'init');
@@ -75,7 +87,10 @@ export async function startMachineCluster(hosts: Hosts): Promise<MachineCluster>
   return { hosts, servers, worker, api: await adminClient(hosts, first) };
 }
 
-/** The store's members as `NAME voter` or `NAME learner`, sorted. One that has not started has no name. */
+/**
+ * Returns the store's members as `NAME voter` or `NAME learner`, sorted. A member that has not started yet has an empty
+ * name.
+ */
 export async function describeMembers({ host }: Pick<Machine, 'host'>): Promise<readonly string[]> {
   const list = await host.sh(`. ${stateDirectory}/etcdctl.env; etcdctl member list -w json`);
   const { members } = JSON.parse(list) as { members: { name?: string; isLearner?: boolean }[] };
@@ -92,7 +107,10 @@ export async function nodeNames(api: ApiClient): Promise<readonly string[]> {
 
 const sleeper = ['sleep', '7654321'];
 
-/** Runs the pod `sleeper-NODE`, which stays however long its node is silent. */
+/**
+ * Runs a sleeping pod named `sleeper-NODE` on a machine. The pod tolerates all taints, so it is not evicted when its
+ * node becomes unreachable.
+ */
 export async function startSleeper(api: ApiClient, { host }: Pick<Machine, 'host'>, image = 'none'): Promise<void> {
   const metadata = { namespace: 'default', name: `sleeper-${host.name}` };
   const containers = [{ name: 'sleep', image, command: sleeper }];
@@ -114,7 +132,10 @@ export function sleeperPid({ host }: Pick<Machine, 'host'>): number | undefined 
   return host.pids().find((pid) => commandOf(`/proc/${pid}/cmdline`) === `${sleeper.join('\0')}\0`);
 }
 
-/** Lists what Flotilla has on a host: files, processes, links, namespaces, rules and mounts. Empty on a clean one. */
+/**
+ * Lists everything that Flotilla has left on a host: files, processes, links, network namespaces, nftables tables and
+ * mounts. Returns an empty string if the host is clean.
+ */
 export function tracesOn(host: Host): Promise<string> {
   return host.sh(`exec 2>/dev/null; set +e
     find ${stateDirectory} /etc/cni -type f; ls -d /run/flotilla
@@ -123,7 +144,10 @@ export function tracesOn(host: Host): Promise<string> {
     grep ${stateDirectory} /proc/mounts; true`);
 }
 
-/** Like `until`, for a time in which servers come and go: an error counts as "not yet". */
+/**
+ * Polls `condition` until it is true. Unlike `until`, it treats a rejection as "not yet", which suits tests in which
+ * servers stop and restart.
+ */
 export function eventually(what: string, condition: () => Promise<boolean>): Promise<void> {
   return until(what, () => condition().catch(() => false), 200);
 }

@@ -1,4 +1,7 @@
-/** `recover` and `restore`. Old servers that return, and workers that find their way back, need four machines. */
+/**
+ * End-to-end tests of `flotilla recover` and `flotilla restore`. The first test uses one server. The second uses four
+ * machines, to cover old servers that come back and workers that reconnect.
+ */
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import t, { type Test } from 'tap';
 import { hostsMissing, openHosts } from '../../hosts/hosts.ts';
@@ -30,15 +33,19 @@ async function testOneServer(t: Test): Promise<void> {
   t.match(restored.daemon.output(), /claim default\/data has lost its data/, 'it names the volume that is gone');
   t.match((await host.flotilla('status')).stdout, /^! claim default\/data has lost its data/m);
   await host.sh('flotilla volume reset data');
-  // The leases of the leaders in the backup have to expire first.
+  // This takes a while, because the leader election leases from the backup have to expire first.
   const isWell = async (): Promise<boolean> =>
     /^All is well[^]*voter +leader/.test((await host.flotilla('status')).stdout);
   await t.resolves(until('status says that all is well', isWell));
 }
 
-void t.test('one server recovers, and is restored from a backup', { skip: hostsMissing() }, testOneServer);
 void t.test(
-  'day two, and disasters, on three servers and a worker',
+  'a single server keeps its data through flotilla recover, and can be restored from a backup file',
+  { skip: hostsMissing() },
+  testOneServer,
+);
+void t.test(
+  'status, snapshots, backup, recover and restore work in a cluster of three servers and a worker',
   { skip: fullSizeOnly.skip || hostsMissing() },
   async (t) => testRecovery(t, await startMachineCluster(await openHosts(t))),
 );

@@ -1,4 +1,7 @@
-/** Status, snapshots, backup, `recover` and `restore`. It ends with another cluster than it was given. */
+/**
+ * Tests of `flotilla status`, `snapshot`, `backup`, `recover` and `restore` on a cluster of several machines. They
+ * replace the cluster that is passed in with a restored one, so the caller cannot use it afterwards.
+ */
 import { configMaps, nodes, secrets } from '@flotilla/api';
 import { type ApiClient, unlessNotFound } from '@flotilla/api-client';
 import type { Test } from 'tap';
@@ -38,7 +41,10 @@ function clusterId({ host }: Machine): Promise<string> {
   return host.sh(`. ${stateDirectory}/etcdctl.env; etcdctl endpoint status -w fields | grep ClusterID`);
 }
 
-/** Resolves when the node talks to this cluster: it puts back an annotation of its own. */
+/**
+ * Waits until the node is connected to the cluster that `api` belongs to. It deletes an annotation that the node's
+ * agent maintains, and waits for the agent to restore it.
+ */
 async function reportsTo(api: ApiClient, name: string): Promise<void> {
   const patch = {
     type: 'application/merge-patch+json',
@@ -56,7 +62,7 @@ export async function testRecovery(t: Test, { hosts, servers, worker, api }: Mac
   const backup = `${hosts.directory}/backup.tar.age`;
   const withPassphrase = (passphrase: string) => ({ input: `${passphrase}\n` });
 
-  await t.test('status works on every machine, and with a kubeconfig alone', async (t) => {
+  await t.test('flotilla status works on servers, on workers, and with only a kubeconfig', async (t) => {
     const whole =
       /^All is well[^]*(voter +(leader|follower) +0\n[^]*){3}w +\S+ +worker +Ready +v1\S+ +\d{4}-[^]*failure of 1 server/;
     await statusShows(worker, whole);
@@ -67,22 +73,25 @@ export async function testRecovery(t: Test, { hosts, servers, worker, api }: Mac
     t.match((await a.host.flotilla('status', '--kubeconfig', `${stateDirectory}/kubeconfig`)).stdout, /MEMBER[^]*NODE/);
   });
 
-  await t.test('servers take snapshots by the schedule, and keep as many as it says', async (t) => {
-    t.match(
-      (await a.host.flotilla('snapshot', 'schedule', '--interval', '5s')).stderr,
-      /neither 0 nor a duration of 1m/,
-    );
-    const list = (): Promise<string> => a.host.sh('flotilla snapshot list');
-    await eventually('a snapshot is taken', async () => /Z\.db/.test(await list()));
-    await a.host.sh(
-      `cd ${stateDirectory}/snapshots; for year in 2001 2999; do echo old >$year-01-01T00-00-00Z.db; done`,
-    );
-    t.match(await a.host.sh('flotilla snapshot schedule --retention 1'), /every 6h, and keeps 1/);
-    await eventually('the old ones are removed', async () => (await list()).split('\n').length === 2);
-    t.notMatch(await list(), /2001|2999/);
-  });
+  await t.test(
+    'servers take snapshots of the store on a schedule, and delete those that exceed the retention count',
+    async (t) => {
+      t.match(
+        (await a.host.flotilla('snapshot', 'schedule', '--interval', '5s')).stderr,
+        /neither 0 nor a duration of 1m/,
+      );
+      const list = (): Promise<string> => a.host.sh('flotilla snapshot list');
+      await eventually('a snapshot is taken', async () => /Z\.db/.test(await list()));
+      await a.host.sh(
+        `cd ${stateDirectory}/snapshots; for year in 2001 2999; do echo old >$year-01-01T00-00-00Z.db; done`,
+      );
+      t.match(await a.host.sh('flotilla snapshot schedule --retention 1'), /every 6h, and keeps 1/);
+      await eventually('the old ones are removed', async () => (await list()).split('\n').length === 2);
+      t.notMatch(await list(), /2001|2999/);
+    },
+  );
 
-  await t.test('a backup is encrypted', async (t) => {
+  await t.test('flotilla backup requires a passphrase and writes an encrypted file', async (t) => {
     await api
       .resource(secrets)
       .create({ apiVersion: 'v1', kind: 'Secret', metadata: at('password'), data: { password } });
@@ -98,46 +107,49 @@ export async function testRecovery(t: Test, { hosts, servers, worker, api }: Mac
 
   const [firstId, lastRevision] = [await clusterId(a), await mark(api, 'after-the-backup')];
 
-  await t.test('after a lost quorum one server goes on, and the old ones are refused', async (t) => {
-    t.match((await a.host.flotilla('recover', '--foreground')).stderr, /the cluster serves at/);
-    await eventually('a has the write', async () =>
-      /after-the-backup/.test(
-        await a.host.sh(
-          `. ${stateDirectory}/etcdctl.env; etcdctl get --consistency=s --keys-only --prefix /registry/configmaps/default`,
+  await t.test(
+    'after the quorum is lost, flotilla recover continues on one server, and the old servers cannot rejoin the new cluster',
+    async (t) => {
+      t.match((await a.host.flotilla('recover', '--foreground')).stderr, /the cluster serves at/);
+      await eventually('a has the write', async () =>
+        /after-the-backup/.test(
+          await a.host.sh(
+            `. ${stateDirectory}/etcdctl.env; etcdctl get --consistency=s --keys-only --prefix /registry/configmaps/default`,
+          ),
         ),
-      ),
-    );
-    await Promise.all([b.host.powerOff(), c.host.powerOff()]);
-    await statusShows(a, /^! the store has lost its quorum \(1 of 3 voters answer\)\n.*flotilla recover/m);
+      );
+      await Promise.all([b.host.powerOff(), c.host.powerOff()]);
+      await statusShows(a, /^! the store has lost its quorum \(1 of 3 voters answer\)\n.*flotilla recover/m);
 
-    const recover = a.host.start(['flotilla', 'recover', '--foreground']);
-    const [, keptIn = ''] = await recover.printed(/revocations included[^]*Its old data is in (\S+)\.\n/);
-    t.match(await a.host.sh('ls "$1"', keptIn), /log/);
-    t.same(await describeMembers(a), ['a voter']);
-    t.not(await clusterId(a), firstId);
-    const recovered = await adminClient(hosts, a);
-    t.ok(await has(recovered, 'after-the-backup'));
-    t.ok((await mark(recovered, 'recovered')) > lastRevision + 1e9);
-    await reportsTo(recovered, 'w');
+      const recover = a.host.start(['flotilla', 'recover', '--foreground']);
+      const [, keptIn = ''] = await recover.printed(/revocations included[^]*Its old data is in (\S+)\.\n/);
+      t.match(await a.host.sh('ls "$1"', keptIn), /log/);
+      t.same(await describeMembers(a), ['a voter']);
+      t.not(await clusterId(a), firstId);
+      const recovered = await adminClient(hosts, a);
+      t.ok(await has(recovered, 'after-the-backup'));
+      t.ok((await mark(recovered, 'recovered')) > lastRevision + 1e9);
+      await reportsTo(recovered, 'w');
 
-    await Promise.all([b, c].map(async (old) => (await old.host.powerOn(), old.start())));
-    await Promise.all([b.ready(), c.ready()]);
-    const old = await adminClient(hosts, b);
-    await eventually('the old servers have a quorum', async () => (await mark(old, 'in-the-old-cluster')) > 0);
-    t.notOk(await has(recovered, 'in-the-old-cluster'));
-    t.notOk(await has(old, 'recovered'));
-    t.same(await describeMembers(a), ['a voter']);
+      await Promise.all([b, c].map(async (old) => (await old.host.powerOn(), old.start())));
+      await Promise.all([b.ready(), c.ready()]);
+      const old = await adminClient(hosts, b);
+      await eventually('the old servers have a quorum', async () => (await mark(old, 'in-the-old-cluster')) > 0);
+      t.notOk(await has(recovered, 'in-the-old-cluster'));
+      t.notOk(await has(old, 'recovered'));
+      t.same(await describeMembers(a), ['a voter']);
 
-    await a.host.powerOff();
-    await worker.daemon.stop();
-    worker.start();
-    const readiness = await worker.host.run(['curl', '-sk', '--max-time', '4', 'https://127.0.0.1:6444/readyz']);
-    t.equal(readiness.stdout, '', 'a worker does not go back to the old cluster, even if the new one is gone');
-    await statusShows(worker, /no API server is ready/);
-    await Promise.all([b.host.powerOff(), c.host.powerOff()]);
-  });
+      await a.host.powerOff();
+      await worker.daemon.stop();
+      worker.start();
+      const readiness = await worker.host.run(['curl', '-sk', '--max-time', '4', 'https://127.0.0.1:6444/readyz']);
+      t.equal(readiness.stdout, '', 'a worker does not go back to the old cluster, even if the new one is gone');
+      await statusShows(worker, /no API server is ready/);
+      await Promise.all([b.host.powerOff(), c.host.powerOff()]);
+    },
+  );
 
-  await t.test('a backup brings the cluster back on a new machine', async (t) => {
+  await t.test('flotilla restore rebuilds the cluster on a new machine from a backup file', async (t) => {
     const host = await hosts.add('new');
     const restore = (file: string, passphrase: string) =>
       host.run(['flotilla', 'restore', file, '--foreground'], withPassphrase(passphrase));

@@ -1,4 +1,4 @@
-/** `init` and `join` where something is wrong or unusual. */
+/** End-to-end tests of `flotilla init` and `flotilla join` in failing or unusual setups. */
 import { existsSync, readFileSync } from 'node:fs';
 import { secrets } from '@flotilla/api';
 import { fullSizeOnly, sampled, type SkipOption } from '@flotilla/base/test/support/test-run';
@@ -40,47 +40,51 @@ async function started(host: Host, ...args: readonly string[]): Promise<Machine>
   return machine;
 }
 
-void t.test('the checks name every cause, and change nothing', { skip }, async (t) => {
-  const host = await (await openHosts(t)).add('a');
-  const refusal = async (...args: readonly string[]): Promise<string> => {
-    const { code, stderr } = await host.flotilla(...args);
-    return code === 1 ? stderr : `exit code ${code}`;
-  };
-  t.match(await refusal('init'), /systemd does not run this machine: add --foreground/);
-  t.match(
-    await refusal('init', '--foreground', '--address', '10.9.9.9'),
-    /give --address one of 192\.0\.2\.11 \(eth0\)/,
-  );
-  const unreachable = `flotilla-worker:abcdef.0123456789abcdef@192.0.2.1:6443/sha256:${'0'.repeat(64)}`;
-  t.match(
-    await refusal('join', unreachable, '--foreground'),
-    /192\.0\.2\.1:6443: .*ECONNREFUSED.*check that Flotilla runs there/,
-  );
+void t.test(
+  'the preflight checks of init and join report every problem, and leave the machine unchanged',
+  { skip },
+  async (t) => {
+    const host = await (await openHosts(t)).add('a');
+    const refusal = async (...args: readonly string[]): Promise<string> => {
+      const { code, stderr } = await host.flotilla(...args);
+      return code === 1 ? stderr : `exit code ${code}`;
+    };
+    t.match(await refusal('init'), /systemd does not run this machine: add --foreground/);
+    t.match(
+      await refusal('init', '--foreground', '--address', '10.9.9.9'),
+      /give --address one of 192\.0\.2\.11 \(eth0\)/,
+    );
+    const unreachable = `flotilla-worker:abcdef.0123456789abcdef@192.0.2.1:6443/sha256:${'0'.repeat(64)}`;
+    t.match(
+      await refusal('join', unreachable, '--foreground'),
+      /192\.0\.2\.1:6443: .*ECONNREFUSED.*check that Flotilla runs there/,
+    );
 
-  await host.sh('ip address add 10.100.0.5/24 dev eth0');
-  const init = await refusal('init', '--foreground', '--datastore-endpoint', 'nonsense');
-  t.match(init, /the Service range 10\.96\.0\.0\/12 overlaps this machine's network 10\.100\.0\.0\/24 on eth0/);
-  t.match(init, /--datastore-endpoint nonsense can't be used/);
+    await host.sh('ip address add 10.100.0.5/24 dev eth0');
+    const init = await refusal('init', '--foreground', '--datastore-endpoint', 'nonsense');
+    t.match(init, /the Service range 10\.96\.0\.0\/12 overlaps this machine's network 10\.100\.0\.0\/24 on eth0/);
+    t.match(init, /--datastore-endpoint nonsense can't be used/);
 
-  await host.sh('busybox httpd -p 6443; mkdir -p /var/lib/mine/logs; touch /var/lib/mine/logs/app.log');
-  const flags = ['--runtime=containerd', '--node-name=A_1', '--state-dir=/var/lib/mine'];
-  const local = await refusal('init', '--foreground', ...flags);
-  for (const cause of [
-    /\/var\/lib\/mine\/logs is not Flotilla's/,
-    /"A_1" can't be a node's name/,
-    /TCP port 6443, for the API server, is in use/,
-    /containerd does not answer/,
-  ]) {
-    t.match(local, cause);
-  }
-  t.equal(await tracesOn(host), '');
+    await host.sh('busybox httpd -p 6443; mkdir -p /var/lib/mine/logs; touch /var/lib/mine/logs/app.log');
+    const flags = ['--runtime=containerd', '--node-name=A_1', '--state-dir=/var/lib/mine'];
+    const local = await refusal('init', '--foreground', ...flags);
+    for (const cause of [
+      /\/var\/lib\/mine\/logs is not Flotilla's/,
+      /"A_1" can't be a node's name/,
+      /TCP port 6443, for the API server, is in use/,
+      /containerd does not answer/,
+    ]) {
+      t.match(local, cause);
+    }
+    t.equal(await tracesOn(host), '');
 
-  await host.sh('mkdir "$1"; echo \'{"format": 999}\' >"$1/machine.json"', stateDirectory);
-  t.match(await refusal('init', '--foreground'), /was written by a newer Flotilla \(format 999/);
-});
+    await host.sh('mkdir "$1"; echo \'{"format": 999}\' >"$1/machine.json"', stateDirectory);
+    t.match(await refusal('init', '--foreground'), /was written by a newer Flotilla \(format 999/);
+  },
+);
 
 scenario(
-  'a join that fails or is interrupted is undone, and one that is killed resumes',
+  'a flotilla join that fails or is interrupted is rolled back, and a join that is killed resumes when it is run again',
   { skip },
   async (t, hosts) => {
     const [first, host] = await Promise.all([hosts.add('a'), hosts.add('b')]);
@@ -96,7 +100,7 @@ scenario(
       );
     };
     await checkUndone(t, startMachine(host, 'join', token, '--node-name', 'a'), /the node name "a" is taken/);
-    await t.test('a join names the port that a firewall blocks', fullSizeOnly, async (t) => {
+    await t.test('flotilla join names the port that a firewall blocks, and rolls back', fullSizeOnly, async (t) => {
       for (const [protocol, port] of [
         ['tcp', 2380],
         ['udp', 4789],
@@ -127,96 +131,121 @@ scenario(
   },
 );
 
-scenario('servers whose addresses change come back, and a worker returns by join', fullSizeOnly, async (t, hosts) => {
-  const [first, second, third, last] = await Promise.all([
-    hosts.add('a'),
-    hosts.add('b'),
-    hosts.add('c'),
-    hosts.add('w'),
-  ]);
-  const a = await started(first, 'init', '--address', first.address);
-  let worker = await started(last, 'join', await printedJoinString(a));
-  await startSleeper(await adminClient(hosts, a), worker);
-  const pod = sleeperPid(worker);
+scenario(
+  'servers recover after their IP addresses change, and a worker reconnects by running flotilla join again',
+  fullSizeOnly,
+  async (t, hosts) => {
+    const [first, second, third, last] = await Promise.all([
+      hosts.add('a'),
+      hosts.add('b'),
+      hosts.add('c'),
+      hosts.add('w'),
+    ]);
+    const a = await started(first, 'init', '--address', first.address);
+    let worker = await started(last, 'join', await printedJoinString(a));
+    await startSleeper(await adminClient(hosts, a), worker);
+    const pod = sleeperPid(worker);
 
-  await first.changeAddress('192.0.2.50');
-  await eventually('the only server is back', () => hasAddress(first, first));
-  await worker.daemon.stop();
-  worker = await started(last, 'join', await createToken(a, 'worker'));
-  await eventually('the worker is back', () => hasAddress(first, last));
-  t.equal(sleeperPid(worker), pod);
-  await worker.daemon.stop();
+    await first.changeAddress('192.0.2.50');
+    await eventually('the only server is back', () => hasAddress(first, first));
+    await worker.daemon.stop();
+    worker = await started(last, 'join', await createToken(a, 'worker'));
+    await eventually('the worker is back', () => hasAddress(first, last));
+    t.equal(sleeperPid(worker), pod);
+    await worker.daemon.stop();
 
-  const b = await started(second, 'join', await createToken(a, 'server'));
-  await started(third, 'join', await createToken(a, 'server'));
-  await third.powerOff();
-  await second.changeAddress('192.0.2.51');
-  await eventually('a server is back although the quorum needs it', () => hasAddress(first, second));
-  await eventually('the store has its new URL', async () =>
-    (await second.sh(`. ${stateDirectory}/etcdctl.env; etcdctl member list`)).includes('https://192.0.2.51:2380'),
-  );
-  t.same(await describeMembers(b), ['a voter', 'b voter', 'c voter']);
-});
+    const b = await started(second, 'join', await createToken(a, 'server'));
+    await started(third, 'join', await createToken(a, 'server'));
+    await third.powerOff();
+    await second.changeAddress('192.0.2.51');
+    await eventually('a server is back although the quorum needs it', () => hasAddress(first, second));
+    await eventually('the store has its new URL', async () =>
+      (await second.sh(`. ${stateDirectory}/etcdctl.env; etcdctl member list`)).includes('https://192.0.2.51:2380'),
+    );
+    t.same(await describeMembers(b), ['a voter', 'b voter', 'c voter']);
+  },
+);
 
-scenario('five servers are five voters, and tolerate the loss of two', fullSizeOnly, async (t, hosts) => {
-  const a = await started(await hosts.add('a'), 'init');
-  const join = async (name: string) => started(await hosts.add(name), 'join', await createToken(a, 'server'));
-  const [b] = await Promise.all([join('b'), join('c'), join('d')]);
-  t.equal((await describeMembers(a)).filter((member) => member.endsWith('learner')).length, 1, 'four are three voters');
-  const e = await join('e');
-  t.match(e.daemon.output(), '5 voters, and tolerates the failure of 2 servers');
+scenario(
+  'in a cluster of five servers all five are voters, and the store tolerates the loss of two',
+  fullSizeOnly,
+  async (t, hosts) => {
+    const a = await started(await hosts.add('a'), 'init');
+    const join = async (name: string) => started(await hosts.add(name), 'join', await createToken(a, 'server'));
+    const [b] = await Promise.all([join('b'), join('c'), join('d')]);
+    t.equal(
+      (await describeMembers(a)).filter((member) => member.endsWith('learner')).length,
+      1,
+      'four are three voters',
+    );
+    const e = await join('e');
+    t.match(e.daemon.output(), '5 voters, and tolerates the failure of 2 servers');
 
-  await Promise.all([a.host.powerOff(), b.host.powerOff()]);
-  await eventually('the other three take a write', async () => (await createToken(e, 'server')) !== '');
-  for (const name of ['a', 'b']) await e.host.sh('flotilla node remove --force "$1"', name);
-  t.same(await describeMembers(e), ['c voter', 'd voter', 'e voter']);
-});
+    await Promise.all([a.host.powerOff(), b.host.powerOff()]);
+    await eventually('the other three take a write', async () => (await createToken(e, 'server')) !== '');
+    for (const name of ['a', 'b']) await e.host.sh('flotilla node remove --force "$1"', name);
+    t.same(await describeMembers(e), ['c voter', 'd voter', 'e voter']);
+  },
+);
 
-scenario('one server', { skip: missingTools('cc') }, async (t, hosts) => {
-  const host = await hosts.add('a', { movableClock: true });
-  await host.sh('flotilla image load "$1"', await hosts.busyboxArchive());
+scenario(
+  'a single server handles an interrupted init, a new address and expiring certificates',
+  { skip: missingTools('cc') },
+  async (t, hosts) => {
+    const host = await hosts.add('a', { movableClock: true });
+    await host.sh('flotilla image load "$1"', await hosts.busyboxArchive());
 
-  await t.test('keeps the images from before when its init is undone', async (t) => {
-    const { daemon } = startMachine(host, 'init');
-    await daemon.printed(/member is ready/);
-    await daemon.stop('SIGINT');
-    t.match(daemon.output(), 'All changes were undone');
-    t.match(await host.sh('flotilla image ls'), 'busybox');
-  });
-
-  const a = await started(host, 'init');
-  await startSleeper(await adminClient(hosts, a), a, busyboxImage);
-
-  await t.test('comes back when its address changes, and restarts its pod', async (t) => {
-    const before = sleeperPid(a);
-    await host.changeAddress('192.0.2.50');
-    await eventually('it has the new address', () => hasAddress(host, host));
-    await t.resolves(until('the pod runs again', () => ![undefined, before].includes(sleeperPid(a))));
-  });
-
-  const renewOn = async (t: Test, day: number): Promise<void> => {
-    const certificate = (): string => readFileSync(host.path(`${stateDirectory}/pki/apiserver.crt`), 'utf8');
-    const [before, pod] = [certificate(), sleeperPid(a)];
-    host.shiftClock(day * 86_400);
-    await eventually(`all works on day ${day}`, async () => {
-      if (certificate() === before || a.processOf('agent')?.state !== 'ready') return false;
-      // Programs in Go do not see the moved clock.
-      return (await host.flotilla('logs', 'sleeper-a')).code === 0;
+    await t.test('rolling back an interrupted flotilla init keeps the images that were loaded before it', async (t) => {
+      const { daemon } = startMachine(host, 'init');
+      await daemon.printed(/member is ready/);
+      await daemon.stop('SIGINT');
+      t.match(daemon.output(), 'All changes were undone');
+      t.match(await host.sh('flotilla image ls'), 'busybox');
     });
-    t.equal(sleeperPid(a), pod);
-  };
-  await t.test('renews its certificates while it runs', (t) => renewOn(t, 250));
-  await t.test('renews them after they have expired, and after the clock was set back', fullSizeOnly, async (t) => {
-    for (const day of [700, 0]) await renewOn(t, day);
-  });
 
-  await t.test('keeps nothing but the loaded image when it leaves', async (t) => {
-    await host.sh('flotilla leave --force');
-    t.match(await host.sh('flotilla image ls'), 'busybox');
-    await host.sh('flotilla image rm "$1"', busyboxImage);
-    t.equal(await tracesOn(host), '');
-  });
-});
+    const a = await started(host, 'init');
+    await startSleeper(await adminClient(hosts, a), a, busyboxImage);
+
+    await t.test('a single server recovers after its IP address changes, and restarts its pod', async (t) => {
+      const before = sleeperPid(a);
+      await host.changeAddress('192.0.2.50');
+      await eventually('it has the new address', () => hasAddress(host, host));
+      await t.resolves(until('the pod runs again', () => ![undefined, before].includes(sleeperPid(a))));
+    });
+
+    const renewOn = async (t: Test, day: number): Promise<void> => {
+      const certificate = (): string => readFileSync(host.path(`${stateDirectory}/pki/apiserver.crt`), 'utf8');
+      const [before, pod] = [certificate(), sleeperPid(a)];
+      host.shiftClock(day * 86_400);
+      await eventually(`all works on day ${day}`, async () => {
+        if (certificate() === before || a.processOf('agent')?.state !== 'ready') return false;
+        // Use `flotilla logs` and not kubectl, because Go programs do not see the shifted clock.
+        return (await host.flotilla('logs', 'sleeper-a')).code === 0;
+      });
+      t.equal(sleeperPid(a), pod);
+    };
+    await t.test('a running server renews its certificates before they expire, without restarting its pod', (t) =>
+      renewOn(t, 250),
+    );
+    await t.test(
+      'a running server renews its certificates after they have expired, and after the clock was set back',
+      fullSizeOnly,
+      async (t) => {
+        for (const day of [700, 0]) await renewOn(t, day);
+      },
+    );
+
+    await t.test(
+      'flotilla leave on the only server removes everything except the image that the user loaded',
+      async (t) => {
+        await host.sh('flotilla leave --force');
+        t.match(await host.sh('flotilla image ls'), 'busybox');
+        await host.sh('flotilla image rm "$1"', busyboxImage);
+        t.equal(await tracesOn(host), '');
+      },
+    );
+  },
+);
 
 scenario('a cluster runs on an existing etcd, over TLS', { skip: missingTools('etcd') }, async (t, hosts) => {
   const first = await hosts.add('a');
@@ -239,31 +268,35 @@ scenario('a cluster runs on an existing etcd, over TLS', { skip: missingTools('e
   t.same(await nodeNames(await adminClient(hosts, a)), ['a']);
 
   const skip = fullSizeOnly.skip || missingTools('containerd');
-  await t.test('a server on containerd joins and leaves, and takes over from a backup', { skip }, async (t) => {
-    const second = await hosts.add('b');
-    await hosts.startContainerd(second);
-    const b = await started(second, 'join', await createToken(a, 'server'), '--runtime', 'containerd');
-    t.notOk(existsSync(second.path(`${stateDirectory}/brain`)));
-    await startSleeper(await adminClient(hosts, b), b, busyboxImage);
-    t.match(await second.sh('flotilla get nodes -o wide'), /\nb .*containerd:/);
-    t.match(await second.flotilla('leave', '--force'), { code: 0 });
-    t.equal(await second.sh('ctr --namespace k8s.io containers list --quiet'), '');
-    t.match(await second.flotilla('init', '--foreground', ...datastore), { stderr: /holds a cluster already/ });
+  await t.test(
+    'a server with containerd joins and leaves a cluster on external etcd, and then restores that cluster from a backup',
+    { skip },
+    async (t) => {
+      const second = await hosts.add('b');
+      await hosts.startContainerd(second);
+      const b = await started(second, 'join', await createToken(a, 'server'), '--runtime', 'containerd');
+      t.notOk(existsSync(second.path(`${stateDirectory}/brain`)));
+      await startSleeper(await adminClient(hosts, b), b, busyboxImage);
+      t.match(await second.sh('flotilla get nodes -o wide'), /\nb .*containerd:/);
+      t.match(await second.flotilla('leave', '--force'), { code: 0 });
+      t.equal(await second.sh('ctr --namespace k8s.io containers list --quiet'), '');
+      t.match(await second.flotilla('init', '--foreground', ...datastore), { stderr: /holds a cluster already/ });
 
-    const secret = { apiVersion: 'v1', kind: 'Secret', metadata: { namespace: 'default', name: 'kept' } } as const;
-    await (await adminClient(hosts, a)).resource(secrets).create({ ...secret, data: { password: 'c2VjcmV0' } });
-    const [backup, passphrase] = [`${hosts.directory}/backup`, `${hosts.directory}/passphrase`];
-    await first.sh('echo secret >"$2"; flotilla backup "$1" <"$2"', backup, passphrase);
-    await first.powerOff();
-    const restored = await started(second, 'restore', backup, `--passphrase-file=${passphrase}`);
-    t.same(await describeMembers(restored), ['b voter'], 'its backup is restored to a store of its own');
-    const { data } = await (await adminClient(hosts, restored)).resource(secrets).get(secret.metadata);
-    t.same(data, { password: 'c2VjcmV0' });
-  });
+      const secret = { apiVersion: 'v1', kind: 'Secret', metadata: { namespace: 'default', name: 'kept' } } as const;
+      await (await adminClient(hosts, a)).resource(secrets).create({ ...secret, data: { password: 'c2VjcmV0' } });
+      const [backup, passphrase] = [`${hosts.directory}/backup`, `${hosts.directory}/passphrase`];
+      await first.sh('echo secret >"$2"; flotilla backup "$1" <"$2"', backup, passphrase);
+      await first.powerOff();
+      const restored = await started(second, 'restore', backup, `--passphrase-file=${passphrase}`);
+      t.same(await describeMembers(restored), ['b voter'], 'its backup is restored to a store of its own');
+      const { data } = await (await adminClient(hosts, restored)).resource(secrets).get(secret.metadata);
+      t.same(data, { password: 'c2VjcmV0' });
+    },
+  );
 });
 
 scenario(
-  'under systemd, init installs a unit whose restart restarts no pod, and leave removes it',
+  'under systemd, init installs a unit that can be restarted without restarting pods, and leave removes the unit',
   { skip: fullSizeOnly.skip || missingTools('systemd-analyze') },
   async (t, hosts) => {
     const host = await hosts.add('a');

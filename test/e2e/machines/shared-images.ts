@@ -1,4 +1,7 @@
-/** Images that an administrator loads on a server run on all machines. */
+/**
+ * Tests of shared images: an image that an administrator loads or builds on a server can run on every machine of the
+ * cluster.
+ */
 import { readdirSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { join } from 'node:path';
@@ -18,7 +21,10 @@ import { type Machine, type MachineCluster, eventually, isReady, stateDirectory 
 const list = { namespace: 'kube-system', name: 'flotilla-images' };
 const blobs = `${stateDirectory}/shared-images/blobs/sha256`;
 
-/** @param onContainerd a further worker */
+/**
+ * Runs the shared image tests on an existing cluster.
+ * @param onContainerd an additional worker that uses containerd as its runtime
+ */
 export async function testSharedImages(t: Test, cluster: MachineCluster, onContainerd: Machine): Promise<void> {
   const { servers, worker, api } = cluster;
   const [a, b, c] = servers;
@@ -28,7 +34,10 @@ export async function testSharedImages(t: Test, cluster: MachineCluster, onConta
     await writeImageArchive(host.path('/var/lib/image.tar'), [{ name, layers }]);
     return host.sh('flotilla image load /var/lib/image.tar "$@"', ...flags);
   };
-  /** Resolves to the image's version, or to why the pod waits. */
+  /**
+   * Runs a pod with `image` on a machine. Returns the content of the image's version file, or the error message if the
+   * image cannot be pulled.
+   */
   const run = async (
     { host }: Machine,
     image: string,
@@ -63,55 +72,68 @@ export async function testSharedImages(t: Test, cluster: MachineCluster, onConta
   const onWorkers = (image: string, policy: string) =>
     Promise.all([worker, onContainerd].map((one) => run(one, image, policy)));
 
-  await t.test('an image that is loaded on a server runs everywhere, and a reloaded tag takes effect', async (t) => {
-    t.equal(await load(a, 'app:latest', 'first'), 'loaded docker.io/library/app:latest for all machines');
-    t.same(await Promise.all([run(b, 'app', 'Always'), onWorkers('app', 'Never')]), ['first', ['first', 'first']]);
-    await load(b, 'app:latest', 'second');
-    t.same(await onWorkers('app', 'IfNotPresent'), ['second', 'second']);
-    t.match(await c.host.sh('flotilla image ls'), /^docker.io\/library\/app:latest .* yes$/m);
-  });
+  await t.test(
+    'an image that is loaded on one server runs on every machine, and loading the same tag again replaces it',
+    async (t) => {
+      t.equal(await load(a, 'app:latest', 'first'), 'loaded docker.io/library/app:latest for all machines');
+      t.same(await Promise.all([run(b, 'app', 'Always'), onWorkers('app', 'Never')]), ['first', ['first', 'first']]);
+      await load(b, 'app:latest', 'second');
+      t.same(await onWorkers('app', 'IfNotPresent'), ['second', 'second']);
+      t.match(await c.host.sh('flotilla image ls'), /^docker.io\/library\/app:latest .* yes$/m);
+    },
+  );
 
-  await t.test('an image that is built on a server runs everywhere, also from a shared base', async (t) => {
+  await t.test('an image that is built on one server from a shared base image runs on the workers', async (t) => {
     const dockerfile = 'FROM app\nRUN echo -n " and built" >>/version';
     const script = 'mkdir /var/lib/empty && echo "$1" | flotilla image build -t built -f - /var/lib/empty';
     t.match(await b.host.sh(script, dockerfile), /^built docker.io\/library\/built:latest for all machines$/m);
     t.same(await onWorkers('built', 'Always'), ['second and built', 'second and built']);
   });
 
-  await t.test('a node may fetch shared images, and nothing else; it may not change their list', async (t) => {
-    const curl = `curl -s -o /dev/null -w '%{http_code}' --cacert ${stateDirectory}/pki/ca.crt`;
-    const asNode = `${curl} --cert ${stateDirectory}/nodes/${worker.host.name}/pki/kubelet-client-current.pem`;
-    const server = `https://${a.host.address}:6443`;
-    const shared = readdirSync(a.host.path(blobs));
-    const urlOf = (hex = ''): string => `${server}/flotilla/images/app/blobs/sha256:${hex}`;
-    t.equal(await worker.host.sh(`${asNode} ${urlOf(shared[0])}`), '200');
-    t.match(await worker.host.sh(`${curl} ${urlOf(shared[0])}`), /^40[13]$/);
-    // This is the store into which the server's kubelet pulls, with its pods' credentials.
-    await load(a, 'private:1', 'secret', `--image-dir=${stateDirectory}/images`);
-    const own = readdirSync(a.host.path(`${stateDirectory}/images/blobs/sha256`)).filter(
-      (hex) => !shared.includes(hex),
-    );
-    t.equal(await worker.host.sh(`${asNode} ${urlOf(own[0] ?? 'none')}`), '404');
-    const patch = `-X PATCH -H content-type:application/merge-patch+json -d '{"data":{"a":"b"}}'`;
-    t.equal(
-      await worker.host.sh(`${asNode} ${patch} ${server}/api/v1/namespaces/${list.namespace}/configmaps/${list.name}`),
-      '403',
-    );
-  });
+  await t.test(
+    'a node can download the blobs of shared images but no other blobs, and cannot edit the list of shared images',
+    async (t) => {
+      const curl = `curl -s -o /dev/null -w '%{http_code}' --cacert ${stateDirectory}/pki/ca.crt`;
+      const asNode = `${curl} --cert ${stateDirectory}/nodes/${worker.host.name}/pki/kubelet-client-current.pem`;
+      const server = `https://${a.host.address}:6443`;
+      const shared = readdirSync(a.host.path(blobs));
+      const urlOf = (hex = ''): string => `${server}/flotilla/images/app/blobs/sha256:${hex}`;
+      t.equal(await worker.host.sh(`${asNode} ${urlOf(shared[0])}`), '200');
+      t.match(await worker.host.sh(`${curl} ${urlOf(shared[0])}`), /^40[13]$/);
+      // Load an image into the server's private image store. Its kubelet pulls into that store with pods' credentials, so
+      // other nodes must not be able to read it.
+      await load(a, 'private:1', 'secret', `--image-dir=${stateDirectory}/images`);
+      const own = readdirSync(a.host.path(`${stateDirectory}/images/blobs/sha256`)).filter(
+        (hex) => !shared.includes(hex),
+      );
+      t.equal(await worker.host.sh(`${asNode} ${urlOf(own[0] ?? 'none')}`), '404');
+      const patch = `-X PATCH -H content-type:application/merge-patch+json -d '{"data":{"a":"b"}}'`;
+      t.equal(
+        await worker.host.sh(
+          `${asNode} ${patch} ${server}/api/v1/namespaces/${list.namespace}/configmaps/${list.name}`,
+        ),
+        '403',
+      );
+    },
+  );
 
-  await t.test('an image that a server has pulled with credentials is not shared', fullSizeOnly, async (t) => {
-    const { image, secret } = await openPrivateRegistry(t);
-    await allowRegistry(t, b, new URL(`http://${image}`));
-    await api.resource(secrets).create(secret);
-    const withSecret = { imagePullSecrets: [{ name: secret.metadata.name }] };
-    t.equal(await run(b, image, 'IfNotPresent', withSecret), 'hello');
-    t.match(await b.host.sh('flotilla image ls'), /team\/web:1 .* no$/m);
-    for (const one of [a, worker, onContainerd])
-      t.match(await run(one, image, 'Never', withSecret), /is not present with pull policy of Never/);
-    await api.resource(secrets).delete(secret.metadata);
-  });
+  await t.test(
+    'an image that a server pulled with an image pull Secret is not shared with other machines',
+    fullSizeOnly,
+    async (t) => {
+      const { image, secret } = await openPrivateRegistry(t);
+      await allowRegistry(t, b, new URL(`http://${image}`));
+      await api.resource(secrets).create(secret);
+      const withSecret = { imagePullSecrets: [{ name: secret.metadata.name }] };
+      t.equal(await run(b, image, 'IfNotPresent', withSecret), 'hello');
+      t.match(await b.host.sh('flotilla image ls'), /team\/web:1 .* no$/m);
+      for (const one of [a, worker, onContainerd])
+        t.match(await run(one, image, 'Never', withSecret), /is not present with pull policy of Never/);
+      await api.resource(secrets).delete(secret.metadata);
+    },
+  );
 
-  /** Loads an image on `c`, and damages the copy on `a`. */
+  /** Loads an image on server `c`, and corrupts the copy of its blobs on server `a`. */
   const loadAndDamage = async (t: Test, version: string): Promise<void> => {
     const before = readdirSync(a.host.path(blobs));
     await load(c, 'app:latest', version);
@@ -120,13 +142,16 @@ export async function testSharedImages(t: Test, cluster: MachineCluster, onConta
     for (const hex of added) writeFileSync(join(a.host.path(blobs), hex), 'damaged');
   };
 
-  await t.test('an image outlives its copy on the server that loaded it, and a damaged copy is not used', async (t) => {
-    await loadAndDamage(t, 'third');
-    await c.host.sh(`rm -r ${blobs}/*`);
-    t.same(await onWorkers('app', 'Never'), ['third', 'third']);
-  });
+  await t.test(
+    'a shared image still runs after the server that loaded it loses its copy, and a corrupt copy on another server is skipped',
+    async (t) => {
+      await loadAndDamage(t, 'third');
+      await c.host.sh(`rm -r ${blobs}/*`);
+      t.same(await onWorkers('app', 'Never'), ['third', 'third']);
+    },
+  );
 
-  await t.test('an image outlives the server that loaded it', fullSizeOnly, async (t) => {
+  await t.test('a shared image still runs after the server that loaded it loses power', fullSizeOnly, async (t) => {
     await loadAndDamage(t, 'fourth');
     await c.host.powerOff();
     t.same(await onWorkers('app', 'Never'), ['fourth', 'fourth']);
@@ -136,16 +161,20 @@ export async function testSharedImages(t: Test, cluster: MachineCluster, onConta
     await eventually('c is Ready', async () => isReady(await api.resource(nodes).get({ name: c.host.name })));
   });
 
-  await t.test('a removed image is no longer shared', async (t) => {
+  await t.test('flotilla image rm stops sharing an image with other machines', async (t) => {
     await a.host.sh('flotilla image rm app private:1');
-    // The build has left both in this machine's own store, where they would outlast `leave`.
+    // The build left both images in the local image store of server `b`. Remove them, because `flotilla leave` would
+    // keep them and a later test expects a clean machine.
     await b.host.sh('flotilla image rm app built');
     t.notMatch(JSON.stringify((await api.resource(configMaps).get(list)).data ?? {}), /library\/app/);
     t.match(await run(c, 'app', 'Never'), /is not present with pull policy of Never/);
   });
 }
 
-/** Lets a machine pull from a registry on the test's loopback. It restarts Flotilla there. */
+/**
+ * Lets a machine pull images from a registry that listens on the test process's loopback address. This restarts
+ * Flotilla on the machine.
+ */
 async function allowRegistry(t: Test, machine: Machine, { host: registry, origin, port }: URL): Promise<void> {
   const address = { host: '127.0.0.1', port: Number(port) };
   const sockets = createSocketFactory([`--net=${machine.host.path('/proc/1/ns/net')}`]);

@@ -1,4 +1,7 @@
-/** `flotilla status` on a server with the sandbox and a worker with containerd, which fall sick in one way after the other. */
+/**
+ * Tests that `flotilla status` diagnoses faults, which are injected one at a time. The cluster has a server with the
+ * sandbox runtime and a worker with containerd.
+ */
 import { endAfter } from '@flotilla/base';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import t, { type Test } from 'tap';
@@ -38,12 +41,15 @@ async function testSickMachines(t: Test): Promise<void> {
   const hosts = await openHosts(t);
   const [a, w] = await Promise.all([hosts.add('a'), hosts.add('w')]);
 
-  await t.test('init fails, and says why, if a firewall keeps pods from DNS and the API', async (t) => {
-    t.teardown(await dropPodInput(a));
-    const { code, stderr } = await a.flotilla('init', '--foreground');
-    t.equal(code, 1);
-    t.match(stderr, /pods on a do not reach the API at 10\.96\.0\.1:443.*firewall[^]*DNS[^]*All changes were undone/);
-  });
+  await t.test(
+    'flotilla init fails with an explanation if a firewall blocks pods from reaching DNS and the API server',
+    async (t) => {
+      t.teardown(await dropPodInput(a));
+      const { code, stderr } = await a.flotilla('init', '--foreground');
+      t.equal(code, 1);
+      t.match(stderr, /pods on a do not reach the API at 10\.96\.0\.1:443.*firewall[^]*DNS[^]*All changes were undone/);
+    },
+  );
 
   const server = startMachine(a, 'init');
   const joinString = await printedJoinString(server);
@@ -51,7 +57,7 @@ async function testSickMachines(t: Test): Promise<void> {
   await kubectlOn(a, 'default').apply(denyAll, database);
   await hosts.startContainerd(w);
 
-  await t.test('a workload that is down is listed, and does not fail a join', async (t) => {
+  await t.test('flotilla status reports a StatefulSet that has no ready pod', async (t) => {
     const [finding] = await untilFindings(a, 'workload-down statefulset/default/db');
     t.match(finding?.cause, /^StatefulSet default\/db has 0 of 1 pods ready/);
   });
@@ -68,7 +74,7 @@ async function testSickMachines(t: Test): Promise<void> {
   ];
   for (const sickness of sicknesses) {
     await t.test(
-      `status names the cause first, and nothing once it is gone: ${Object.values(sickness).join(' ')}`,
+      `flotilla status lists the root cause of a fault first, and nothing after it is fixed: ${Object.values(sickness).join(' ')}`,
       async (t) => {
         const heal = await beginSickness(sickness, sickness.machine === 'a' ? a : w, hosts);
         const cause = `${expectedCode(sickness)} node/${sickness.machine}`;
@@ -80,20 +86,27 @@ async function testSickMachines(t: Test): Promise<void> {
     );
   }
 
-  await t.test('status answers while the control plane hangs', async (t) => {
+  await t.test('flotilla status reports that no API server is ready while the control plane is frozen', async (t) => {
     const pid = `${server.processOf('control-plane')?.pid}`;
     await a.sh('kill -STOP "$1"', pid);
     t.teardown(() => a.sh('kill -CONT "$1" || true', pid));
     t.match(await a.flotilla('status', '--timeout=3s'), { code: 1, stdout: /^! no API server is ready/m });
   });
 
-  await t.test('status tells a stopped Flotilla from a machine that is down', async (t) => {
-    await untilFindings(a);
-    await worker.daemon.stop();
-    t.match((await untilFindings(a, 'node-silent node/w'))[0]?.cause, 'although its machine answers');
-    await w.powerOff();
-    t.equal(describeFindings(await readFindings(a))[0], 'node-down node/w');
-  });
+  await t.test(
+    'flotilla status distinguishes a machine on which Flotilla is stopped from a machine that is powered off',
+    async (t) => {
+      await untilFindings(a);
+      await worker.daemon.stop();
+      t.match((await untilFindings(a, 'node-silent node/w'))[0]?.cause, 'although its machine answers');
+      await w.powerOff();
+      t.equal(describeFindings(await readFindings(a))[0], 'node-down node/w');
+    },
+  );
 }
 
-void t.test('status on sick machines', { skip: fullSizeOnly.skip || hostsMissing() }, testSickMachines);
+void t.test(
+  'flotilla status diagnoses faults on a server and a worker',
+  { skip: fullSizeOnly.skip || hostsMissing() },
+  testSickMachines,
+);

@@ -1,4 +1,7 @@
-/** `flotilla status` on a running cluster of machines. */
+/**
+ * A test of `flotilla status` on a running cluster of machines, and functions that other tests use to wait for its
+ * findings.
+ */
 import type { Finding } from '@flotilla/api';
 import type { Test } from 'tap';
 import { readFindings } from '../../chaos/cluster/sickness.ts';
@@ -9,7 +12,10 @@ import { type Machine, stateDirectory } from './machines.ts';
 export const describeFindings = (findings: readonly Finding[]): readonly string[] =>
   findings.map(({ code, subject }) => `${code} ${subject}`);
 
-/** Waits until `status` reports all of these, each as `CODE SUBJECT`. Given none, it waits until all is well. */
+/**
+ * Waits until `flotilla status` reports all `wanted` findings, each written as `CODE SUBJECT`. If `wanted` is empty,
+ * waits until there are no findings. Returns the last findings.
+ */
 export async function untilFindings(host: Host, ...wanted: readonly string[]): Promise<readonly Finding[]> {
   let findings: readonly Finding[] = [];
   const isThere = async (): Promise<boolean> => {
@@ -26,7 +32,10 @@ export async function untilFindings(host: Host, ...wanted: readonly string[]): P
   return findings;
 }
 
-/** Drops what a machine's pods send to the machine itself, as a firewall does that Flotilla does not know. */
+/**
+ * Drops all packets that a machine's pods send to the machine itself, like a firewall that Flotilla cannot configure.
+ * Returns a function that removes the rule.
+ */
 export async function dropPodInput(host: Host): Promise<() => Promise<string>> {
   await host.sh(
     "nft 'table ip strict { chain in { type filter hook input priority 10; ip saddr 10.244.0.0/16 drop; }; }'",
@@ -35,21 +44,24 @@ export async function dropPodInput(host: Host): Promise<() => Promise<string>> {
 }
 
 export async function testStatus(t: Test, server: Machine, worker: Machine): Promise<void> {
-  await t.test('status, on a worker too, and the metrics name a firewall that keeps pods from DNS', async (t) => {
-    t.match(worker.daemon.output(), /checking the cluster\n[^]*^(All is well|[!?] )/m, 'join ends with the checks');
-    await untilFindings(server.host);
-    t.teardown(await dropPodInput(worker.host));
-    const subject = `node/${worker.host.name}`;
-    await untilFindings(worker.host, `dns-unreachable ${subject}`);
-    const scrape = `kubectl --kubeconfig ${stateDirectory}/kubeconfig get --raw /metrics/findings`;
-    const series = `\nflotilla_status_findings{code="dns-unreachable",subject="${subject}"} 1`;
-    const lines = /^! pods on w do not reach the cluster's DNS .*\n {2}To do: let the firewall of w /m;
-    let metrics = '';
-    // On a busy machine a probe may be late, and is then reported as not made.
-    await Promise.all([
-      until('the metrics name it', async () => (metrics = await server.host.sh(scrape)).includes(series)),
-      until('the server names it', async () => lines.test((await server.host.flotilla('status')).stdout)),
-    ]);
-    t.match(metrics, '\nflotilla_status_healthy 0\n');
-  });
+  await t.test(
+    'flotilla status on a server and on a worker, and the metrics, report a firewall that blocks pods from reaching DNS',
+    async (t) => {
+      t.match(worker.daemon.output(), /checking the cluster\n[^]*^(All is well|[!?] )/m, 'join ends with the checks');
+      await untilFindings(server.host);
+      t.teardown(await dropPodInput(worker.host));
+      const subject = `node/${worker.host.name}`;
+      await untilFindings(worker.host, `dns-unreachable ${subject}`);
+      const scrape = `kubectl --kubeconfig ${stateDirectory}/kubeconfig get --raw /metrics/findings`;
+      const series = `\nflotilla_status_findings{code="dns-unreachable",subject="${subject}"} 1`;
+      const lines = /^! pods on w do not reach the cluster's DNS .*\n {2}To do: let the firewall of w /m;
+      let metrics = '';
+      // Poll for the findings, because on a busy machine a probe can time out and is then reported as not performed.
+      await Promise.all([
+        until('the metrics name it', async () => (metrics = await server.host.sh(scrape)).includes(series)),
+        until('the server names it', async () => lines.test((await server.host.flotilla('status')).stdout)),
+      ]);
+      t.match(metrics, '\nflotilla_status_healthy 0\n');
+    },
+  );
 }

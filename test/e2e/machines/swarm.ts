@@ -1,4 +1,7 @@
-/** Swarm's commands and `flotilla compose` on three machines. `test/e2e/workloads/swarm.ts` has the rest of them, on one. */
+/**
+ * Tests Docker Swarm commands and `flotilla compose` on three machines. The single-machine Swarm tests are in
+ * `test/e2e/workloads/swarm.ts`.
+ */
 import type { Test } from 'tap';
 import { openHosts } from '../../hosts/hosts.ts';
 import { dockerAt } from '../support/docker.ts';
@@ -39,9 +42,11 @@ export async function testSwarm(t: Test): Promise<void> {
       );
     });
 
-  await t.test('a compose project', (t) => testCompose(t, all));
+  await t.test('flotilla compose runs a project with builds, ports and volumes across three machines', (t) =>
+    testCompose(t, all),
+  );
 
-  await t.test('a published port answers on every node', async (t) => {
+  await t.test('the published port of a Swarm service answers on every node', async (t) => {
     await docker('network create -d overlay shop');
     await docker(
       `service create --name web --network shop --mount source=data,target=/data -e PAGE=1 -p ${webPort}:80 --update-order start-first --update-failure-action rollback ${webImage}`,
@@ -58,32 +63,39 @@ export async function testSwarm(t: Test): Promise<void> {
     await docker('service scale web=3');
   });
 
-  await t.test('a rolling update loses no request, and neither does a bad one, which rolls back', async (t) => {
-    // Like nginx, it looks the name up once.
-    const client = `trap exit TERM; touch /tmp/healthy; until at=$(wget -O /dev/null web 2>&1 | busybox grep -o '[0-9.]*:80'); do sleep 1; done
+  await t.test(
+    'a Swarm service loses no request during a rolling update, or during a failing update that is rolled back',
+    async (t) => {
+      // The client resolves the service's name only once, as nginx does, and then keeps using that address.
+      const client = `trap exit TERM; touch /tmp/healthy; until at=$(wget -O /dev/null web 2>&1 | busybox grep -o '[0-9.]*:80'); do sleep 1; done
       while :; do wget -qO- $at || echo lost; sleep 0.2; done`;
-    await docker(`service create --name client --network shop --constraint node.hostname==a ${webImage} sh -c`, client);
-    const answers = async () => new Set((await docker('service logs --raw client')).split('\n'));
-    await eventually('the client is served', async () => (await answers()).has('1'));
-    const loop = 'while :; do for place; do busybox wget -qO- "$place" || echo "lost at $place"; done; sleep 0.1; done';
-    const load = hosts.outside.start(['sh', '-c', loop, 'sh', ...all.map(({ address }) => `${address}:${webPort}`)]);
-    await load.printed(/^1$/m);
-    await docker('service update --env-add PAGE=2 web');
-    t.equal(await pageAt(c), '2');
-    await docker.attempt('service update --env-add PAGE=3 --env-add SICK=yes --health-retries 1 web');
-    await eventually(
-      'it is rolled back',
-      async () => (await docker('service inspect web -f {{.UpdateStatus.State}}')) === 'rollback_completed',
-    );
-    const pages = load.output().trim().split('\n');
-    await load.stop();
-    t.same([...new Set(pages)], ['1', '2'], `all of ${pages.length} requests to the published port are answered`);
-    t.equal(await pageAt(b), '2');
-    t.same([...(await answers())], ['1', '2'], 'and all to the virtual IP');
-    await docker('service rm client');
-  });
+      await docker(
+        `service create --name client --network shop --constraint node.hostname==a ${webImage} sh -c`,
+        client,
+      );
+      const answers = async () => new Set((await docker('service logs --raw client')).split('\n'));
+      await eventually('the client is served', async () => (await answers()).has('1'));
+      const loop =
+        'while :; do for place; do busybox wget -qO- "$place" || echo "lost at $place"; done; sleep 0.1; done';
+      const load = hosts.outside.start(['sh', '-c', loop, 'sh', ...all.map(({ address }) => `${address}:${webPort}`)]);
+      await load.printed(/^1$/m);
+      await docker('service update --env-add PAGE=2 web');
+      t.equal(await pageAt(c), '2');
+      await docker.attempt('service update --env-add PAGE=3 --env-add SICK=yes --health-retries 1 web');
+      await eventually(
+        'it is rolled back',
+        async () => (await docker('service inspect web -f {{.UpdateStatus.State}}')) === 'rollback_completed',
+      );
+      const pages = load.output().trim().split('\n');
+      await load.stop();
+      t.same([...new Set(pages)], ['1', '2'], `all of ${pages.length} requests to the published port are answered`);
+      t.equal(await pageAt(b), '2');
+      t.same([...(await answers())], ['1', '2'], 'and all to the virtual IP');
+      await docker('service rm client');
+    },
+  );
 
-  await t.test('the tasks of a drained node move, and so do those of a dead one', async (t) => {
+  await t.test('the tasks of a Swarm service move away from a drained node and from a dead node', async (t) => {
     await docker('node update --availability drain b');
     await untilOn('web', /^[ac]{3}$/);
     await untilOn('agent', /^c$/);

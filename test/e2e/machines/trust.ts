@@ -1,4 +1,7 @@
-/** The security properties that need real machines. `packages/assembly/machines/test/trust.test.ts` has the attacks on the API. */
+/**
+ * Tests the security properties that can only be checked on real machines. Attacks on the API are tested in
+ * `packages/assembly/machines/test/trust.test.ts`.
+ */
 import type { Test } from 'tap';
 import type { Host } from '../../hosts/host.ts';
 import { skipWithout } from '../../tools/programs.ts';
@@ -9,20 +12,34 @@ export async function testTrust(
   t: Test,
   { hosts, servers: [{ host: server }], worker, api }: MachineCluster,
 ): Promise<void> {
-  await t.test('every port of the control plane wants TLS and a credential', (t) => testListeners(t, server));
-  await t.test("a worker has no key but its node's, and no token", (t) => testWorkerKeys(t, worker.host));
+  await t.test('every listening port of the control plane requires TLS and a credential', (t) =>
+    testListeners(t, server),
+  );
+  await t.test('a worker stores no private key except those of its own kubelet, and no join token', (t) =>
+    testWorkerKeys(t, worker.host),
+  );
   const skip = skipWithout('kubernetes');
-  await t.test('kubeadm and flotilla manage the same tokens', { skip }, (t) => testKubeadmTokens(t, server));
-  await t.test('kubeadm joins a real kubelet, which rotates its key', { skip }, (t) =>
-    testKubeadmJoin(t, { hosts, server, api }),
+  await t.test("kubeadm token and flotilla token list and delete each other's bootstrap tokens", { skip }, (t) =>
+    testKubeadmTokens(t, server),
+  );
+  await t.test(
+    'kubeadm join adds an upstream kubelet to the cluster, and that kubelet rotates its client key',
+    { skip },
+    (t) => testKubeadmJoin(t, { hosts, server, api }),
   );
 }
 
-/** DNS and the ingress controller. They serve pods and their users. */
+/**
+ * The ports of cluster DNS and of the ingress controller. The scan skips them, because they serve pods and outside
+ * clients without a credential.
+ */
 const dataPlanePorts = new Set(['10053', '10080', '10443']);
 const paths = ['/metrics', '/health', '/members', '/pods', '/api/v1/secrets', '/flotilla/members'];
 
-/** The status codes of some requests to a port; `000` stands for no response. */
+/**
+ * Requests several sensitive paths from `origin`, and returns the distinct HTTP status codes. `000` means that there
+ * was no response.
+ */
 async function codesOf(host: Host, origin: string, ...flags: readonly string[]): Promise<readonly string[]> {
   const targets = paths.flatMap((path) => ['-o', '/dev/null', origin + path]);
   const { stdout } = await host.run([

@@ -1,4 +1,4 @@
-/** Three servers, of which one has a member that can't serve. */
+/** End-to-end tests of a cluster of three servers in which the store member of one server cannot serve requests. */
 import { setTimeout } from 'node:timers/promises';
 import { endpointSlices, namespaces } from '@flotilla/api';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
@@ -8,7 +8,7 @@ import { writeLargeObject } from './full-disk.ts';
 import { adminClient, createToken, eventually, startMachine, stateDirectory } from './machines.ts';
 
 void t.test(
-  'a server that is not ready leaves the endpoints of default/kubernetes',
+  'a server that is not ready is removed from the endpoints of the default/kubernetes Service',
   { skip: fullSizeOnly.skip || hostsMissing() },
   async (t) => {
     const hosts = await openHosts(t);
@@ -36,7 +36,7 @@ void t.test(
       await untilEndpoints(others);
       t.match(
         await first.sh('kubectl --kubeconfig "$1/kubeconfig" get --raw /readyz 2>&1 || :', stateDirectory),
-        /etcd-member failed: this server's member has not served for/,
+        /etcd-member failed: this server's store member has been unavailable for/,
       );
       await t.resolves(sick.resource(namespaces).get({ name: 'default' }), 'it answers a read');
       await t.resolves(writeLargeObject(sick, `through-a-${Date.now()}`), 'it answers a write');
@@ -44,42 +44,53 @@ void t.test(
       await untilEndpoints([first, ...others]);
     };
     await untilEndpoints([first, ...others]);
-    // The API server of `a` began with one member, and lists the members every 10 s.
+    // Wait until the API server of `a` has discovered the other store members. It started with one member, and
+    // refreshes the list every 10 s.
     await setTimeout(11_000);
 
-    await t.test('when its disk is full, and its reserve is used up', async (t) => {
-      // Truncating a file to its own size frees the blocks beyond its end.
-      const dropReserve = `cd "$1/brain/a"; kill -STOP "$2"; sleep 0.2; rm -r reserve
+    await t.test(
+      'a server whose disk is full and whose disk reserve is used up is removed from the endpoints, but still answers requests',
+      async (t) => {
+        // Use up the member's reserved disk space. Truncating a log file to its own size frees the blocks that were
+        // preallocated beyond its end.
+        const dropReserve = `cd "$1/brain/a"; kill -STOP "$2"; sleep 0.2; rm -r reserve
       perl -e 'truncate $_, -s for @ARGV' log/*; kill -CONT "$2"`;
-      await first.sh(dropReserve, stateDirectory, String(a.processOf('brain')?.pid));
-      const free = await first.fillDisk();
-      for (let i = 0; i < 4; i++)
-        await eventually('a write succeeds', () => writeLargeObject(healthy, `large-${Date.now()}`).then(() => true));
-      await checkOutage(t, free);
-    });
+        await first.sh(dropReserve, stateDirectory, String(a.processOf('brain')?.pid));
+        const free = await first.fillDisk();
+        for (let i = 0; i < 4; i++)
+          await eventually('a write succeeds', () => writeLargeObject(healthy, `large-${Date.now()}`).then(() => true));
+        await checkOutage(t, free);
+      },
+    );
 
-    await t.test('when its member hangs', async (t) => {
-      const pid = String(a.processOf('brain')?.pid);
-      await first.sh('kill -STOP "$1"', pid);
-      await checkOutage(t, () => first.sh('kill -CONT "$1"', pid));
-    });
+    await t.test(
+      'a server whose store member is frozen is removed from the endpoints, but still answers requests',
+      async (t) => {
+        const pid = String(a.processOf('brain')?.pid);
+        await first.sh('kill -STOP "$1"', pid);
+        await checkOutage(t, () => first.sh('kill -CONT "$1"', pid));
+      },
+    );
 
-    await t.test('when no member serves, a request is refused at once, and the endpoints stay', async (t) => {
-      const signalMembers = (signal: string) =>
-        Promise.all(
-          servers.map(({ host, processOf }) => host.sh('kill "$1" "$2"', signal, String(processOf('brain')?.pid))),
+    await t.test(
+      'when no store member serves, the API server rejects requests immediately and the endpoints stay unchanged',
+      async (t) => {
+        const signalMembers = (signal: string) =>
+          Promise.all(
+            servers.map(({ host, processOf }) => host.sh('kill "$1" "$2"', signal, String(processOf('brain')?.pid))),
+          );
+        await signalMembers('-STOP');
+        const get = 'kubectl --kubeconfig "$1/kubeconfig" --request-timeout 5s get --raw "$2" 2>&1 || :';
+        await eventually('a refuses requests', async () =>
+          (await first.sh(get, stateDirectory, '/api/v1/namespaces/default')).includes('this API server is not ready'),
         );
-      await signalMembers('-STOP');
-      const get = 'kubectl --kubeconfig "$1/kubeconfig" --request-timeout 5s get --raw "$2" 2>&1 || :';
-      await eventually('a refuses requests', async () =>
-        (await first.sh(get, stateDirectory, '/api/v1/namespaces/default')).includes('this API server is not ready'),
-      );
-      t.match(
-        await first.sh(get, stateDirectory, '/apis/discovery.k8s.io/v1/endpointslices?resourceVersion=0'),
-        first.address,
-      );
-      await signalMembers('-CONT');
-      await untilEndpoints([first, ...others]);
-    });
+        t.match(
+          await first.sh(get, stateDirectory, '/apis/discovery.k8s.io/v1/endpointslices?resourceVersion=0'),
+          first.address,
+        );
+        await signalMembers('-CONT');
+        await untilEndpoints([first, ...others]);
+      },
+    );
   },
 );

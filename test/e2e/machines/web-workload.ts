@@ -1,4 +1,7 @@
-/** A Deployment behind a LoadBalancer, for tests of traffic on hosts. Its pages name the pod's node and the client's address. */
+/**
+ * A test workload for traffic between hosts: a Deployment of web servers behind a LoadBalancer Service. One page
+ * returns the pod's node name, and another returns the client's address.
+ */
 import { type Pod, isTerminating, pods } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
 import { busyboxImage } from '../../hosts/containers.ts';
@@ -10,15 +13,21 @@ import { eventually, stateDirectory } from './machines.ts';
 export const namespace = 'traffic';
 
 export interface Kubectl {
-  /** Returns the trimmed stdout. Rejects if kubectl fails. */
+  /** Runs kubectl with these arguments and returns its trimmed stdout. Rejects if kubectl fails. */
   (...args: readonly string[]): Promise<string>;
   apply(...objects: readonly object[]): Promise<string>;
 }
 
-/** Errors of an election in the store, which an overloaded machine can cause at any time. */
+/**
+ * Matches the errors that kubectl prints while the store elects a leader. An overloaded machine can cause an election
+ * at any time.
+ */
 const transientError = /etcdserver: |ServiceUnavailable|unable to handle the request/;
 
-/** kubectl on a server, by default in {@link namespace}, with `flags` before each command. A command may run twice. */
+/**
+ * Returns a function that runs kubectl on a server, by default in {@link namespace}, with `flags` before each command.
+ * It retries after transient errors, so a command may be executed more than once.
+ */
 export function kubectlOn(server: Pick<Host, 'run'>, inNamespace = namespace, ...flags: readonly string[]): Kubectl {
   const argv = [
     kubernetesProgram('kubectl'),
@@ -54,7 +63,10 @@ interface PodExtras {
   readonly volumeMounts?: readonly object[];
 }
 
-/** A pod template with the label `app`, for these nodes only. */
+/**
+ * Returns a pod template for the web server, with the label `app`. Its pods are spread evenly over `nodeNames` and run
+ * nowhere else.
+ */
 export function webTemplate(app: string, nodeNames: readonly string[], { tolerations, volumeMounts }: PodExtras = {}) {
   const matchExpressions = [{ key: 'kubernetes.io/hostname', operator: 'In', values: nodeNames }];
   const container = {
@@ -96,7 +108,10 @@ export function loadBalancer(name: string, port: number, spec: object = {}): obj
 
 export const webPort = 8000;
 
-/** The namespace, the Deployment `web` with a pod on each of these nodes, and its LoadBalancer. */
+/**
+ * Returns the manifests of the test namespace, of the Deployment `web` with one pod on each of `nodeNames`, and of its
+ * LoadBalancer Service.
+ */
 export function webObjects(nodeNames: readonly string[], extras?: PodExtras): readonly object[] {
   const spec = {
     replicas: nodeNames.length,
@@ -116,7 +131,10 @@ export async function readyPods(api: ApiClient, app: string): Promise<readonly P
   return items.filter((pod) => isReady(pod) && !isTerminating(pod));
 }
 
-/** Waits until the Ready pods are on exactly these nodes, and returns them in that order. */
+/**
+ * Waits until the Ready pods of `app` run on exactly the nodes in `nodeNames`, and returns the pods in the order of
+ * that list.
+ */
 export async function podsOn(api: ApiClient, app: string, nodeNames: readonly string[]): Promise<readonly Pod[]> {
   let found: readonly Pod[] = [];
   const rank = ({ spec }: Pod): number => nodeNames.indexOf(spec.nodeName ?? '');

@@ -73,7 +73,7 @@ export const usedSeries: readonly string[] = [
   series('kubelet', 'namespace pod', traffic),
 ].flat();
 
-/** These need pods with cgroups. */
+/** The series that kube-prometheus reads and that only exist when pods run in cgroups. */
 export const usedCgroupSeries: readonly string[] = [
   series('kubelet', 'operation_type', ['kubelet_cgroup_manager_duration_seconds_bucket']),
   series('kubelet', container, [

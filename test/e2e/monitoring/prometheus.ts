@@ -1,4 +1,7 @@
-/** A real Prometheus, with the job names of kube-prometheus and rules that select and combine series as its rules and dashboards do. */
+/**
+ * Runs a real Prometheus against a cluster. It uses the job names of kube-prometheus, and recording rules that select
+ * and combine series in the same way as kube-prometheus' rules and dashboards.
+ */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
@@ -27,7 +30,10 @@ const writes = 'verb=~"POST|PUT|PATCH|DELETE"';
 const p99 = (metric: string, job: string): string =>
   `histogram_quantile(0.99, sum by (le) (rate(${metric}_bucket{job="${job}"}[5m]))) >= 0`;
 
-/** Each must have a result. A label or a bucket that differs from Kubernetes' leaves it empty. */
+/**
+ * PromQL expressions, by rule name, that must each return a result. An expression returns nothing if a label or a
+ * bucket differs from Kubernetes.
+ */
 const rules: Readonly<Record<string, string>> = {
   all_targets_up: 'min(up) == 1 and count(count by (job) (up)) == 6',
   one_version: 'count(count by (git_version) (kubernetes_build_info)) == 1 and count(kubernetes_build_info) == 6',
@@ -55,7 +61,7 @@ const rules: Readonly<Record<string, string>> = {
   health: 'count(count by (job) (kubernetes_healthcheck == 1)) == 6',
 };
 
-/** The Job `long` has written as much. */
+/** A PromQL expression that checks that the 1 MiB that the Job `long` writes to its loop device is counted. */
 const diskWrites = 'container_fs_writes_bytes_total{device=~"/dev/loop.+"} >= 1048576';
 
 function configOf({ targets, token, caFile }: Monitored, rulesFile: string): object {
@@ -106,7 +112,7 @@ export async function testPrometheus(t: Test, monitored: Monitored): Promise<voi
     return recorded.filter(({ record }) => !names.includes(`"${record}"`)).map(({ expr }) => expr);
   };
   let missing = await withoutResult();
-  // Rates need activity between two scrapes.
+  // Each round runs a pod and creates a Service, because `rate()` needs activity between two scrapes.
   let round = 0;
   const isComplete = async (): Promise<boolean> => {
     await runScriptInPod(cluster, `lookup-${round++}`, 'getent ahostsv4 kubernetes.default');

@@ -1,4 +1,7 @@
-/** A cluster in which every component serves metrics, with a workload, and the way to each of them. */
+/**
+ * A test cluster that runs a workload and in which every component serves metrics, with the addresses and credentials
+ * needed to scrape them.
+ */
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
@@ -15,15 +18,18 @@ import { apply, adminClient, kubectlOutput, serviceUrl } from '../support/object
 
 export interface Monitored {
   readonly cluster: Cluster;
-  /** Component → `host:port`. Only the sandbox runtime has `dns`. */
+  /** Maps each component to the `host:port` of its metrics endpoint. `dns` is present only with the sandbox runtime. */
   readonly targets: Readonly<Record<string, string>>;
-  /** The token of a ServiceAccount with the rights that docs/monitoring.md gives Prometheus. */
+  /** The token of a ServiceAccount that has the permissions that docs/monitoring.md recommends for Prometheus. */
   readonly token: string;
   readonly caFile: string;
   readonly hasCgroups: boolean;
 }
 
-/** The components whose certificates the cluster's CA has issued for the addresses in `targets`. */
+/**
+ * The components whose serving certificates can be verified, because the cluster's CA issued them for the addresses in
+ * `targets`.
+ */
 export const verifiable: ReadonlySet<string> = new Set(['apiserver', 'scheduler', 'controllers']);
 
 const rbac = { apiVersion: 'rbac.authorization.k8s.io/v1', metadata: { name: 'prometheus' } };
@@ -52,7 +58,7 @@ const rights = [
   },
 ];
 
-/** Gives the API server's work queue something to do. */
+/** A CustomResourceDefinition that is created only so that the API server's work queue metrics have samples. */
 const definition = {
   apiVersion: 'apiextensions.k8s.io/v1',
   kind: 'CustomResourceDefinition',
@@ -65,7 +71,10 @@ const definition = {
   },
 };
 
-/** Mounts a loop device. On cgroup v1, newer kernels count a device's I/O only once a throttle has been set for it. */
+/**
+ * Mounts a loop device whose I/O is counted in cgroup statistics, and returns the mount point. It briefly sets a
+ * throttle for the device, because on cgroup v1 newer kernels only count the I/O of a device that has had one.
+ */
 function mountCountedDisk(t: Teardown): string {
   const path = mkdtempSync(join(tmpdir(), 'flotilla-disk-'));
   const script =
@@ -141,7 +150,10 @@ export async function startMonitored(t: Teardown, kind: 'process' | 'sandbox' | 
   return { cluster, targets, token, hasCgroups, caFile: join(dirname(cluster.kubeconfig), 'pki', 'ca.crt') };
 }
 
-/** Makes an address of the nodes' network reachable from this machine, as docs/monitoring.md says. */
+/**
+ * Makes an address on the nodes' private network reachable from this machine through a LoadBalancer Service, as
+ * described in docs/monitoring.md. Returns the `host:port` to connect to.
+ */
 async function publish(
   cluster: Cluster,
   { name, address, port }: { name: string; address: string; port: number },
@@ -169,7 +181,11 @@ export async function freePorts(count: number): Promise<readonly number[]> {
   return ports;
 }
 
-/** @param token empty: none. Default: that of Prometheus. */
+/**
+ * Requests `path` from a component's metrics endpoint, and returns the status code and the body.
+ * @param token the bearer token, or an empty string for an anonymous request. Default: the token of the `prometheus`
+ *   ServiceAccount.
+ */
 export async function scrape(
   monitored: Monitored,
   { component, path, token = monitored.token }: { component: string; path: string; token?: string },

@@ -1,7 +1,8 @@
 /**
- * A parent of `flotilla init` and three children on test hosts, each behind a firewall that refuses all inbound connections: `shop` is
- * `flotilla init`, `laptop` is `flotilla up`, and `real` is Kubernetes. At the small size the parent has two servers instead of three, and
- * `real` is only etcd and kube-apiserver.
+ * Starts a parent cluster (`flotilla init`) and three child clusters on test hosts. Each child is behind a firewall
+ * that rejects all inbound connections. The child `shop` runs `flotilla init`, `laptop` runs `flotilla up`, and `real`
+ * is upstream Kubernetes. In the small suite the parent has two servers instead of three, and `real` consists only of
+ * etcd and kube-apiserver.
  */
 import { json } from 'node:stream/consumers';
 import { type ApiClient, loadKubeconfig } from '@flotilla/api-client';
@@ -25,7 +26,7 @@ const { realNodeCount, serverCount } = sized({
   full: { realNodeCount: 1, serverCount: 3 },
 });
 
-/** The children that have a node. */
+/** The child clusters that have a node and can therefore run pods. */
 export const withPods = childNames.filter((name) => name !== 'real' || realNodeCount > 0);
 
 export interface Site {
@@ -37,7 +38,10 @@ export interface Site {
 export interface Server extends Site {
   readonly machine: Machine;
   readonly api: ApiClient;
-  /** Reads from a child through this server. Rejects unless it answers 200. */
+  /**
+   * Sends a GET request to a child cluster's API through this parent server, and returns the JSON body. Rejects unless
+   * the status is 200.
+   */
   visit(child: ChildName, path: string): Promise<unknown>;
 }
 
@@ -56,7 +60,10 @@ function siteOf(host: Host, kubeconfig: string): Site {
   };
 }
 
-/** The children join while the parent has one server, so they must learn of the others. */
+/**
+ * Starts the parent cluster and its three children. The children join while the parent has only one server, so they
+ * must discover the servers that are added later.
+ */
 export async function startFleet(t: Teardown): Promise<Fleet> {
   const plane = await startControlPlane(t, { store: 'real', apiserver: 'real' });
   const { hosts } = plane;

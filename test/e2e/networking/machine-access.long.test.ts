@@ -1,4 +1,7 @@
-/** The machine's terminal reaches into a cluster in namespaces: the same steps for an ordinary user and for root. */
+/**
+ * Tests that programs on the host can reach the Services of a cluster that runs in its own Linux namespaces. The same
+ * steps run for a rootless cluster and for a cluster of root.
+ */
 import { chmodSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -12,7 +15,7 @@ import { runScriptInPod, tryFetchText, untilReady } from '../support/objects.ts'
 import { missingTools } from '../support/tools.ts';
 import { until } from '../support/until.ts';
 
-/** Pods see the programs of the machine, but not those in a user's home. */
+/** The system-wide Python. Pods can run the host's system programs, but not programs in a user's home directory. */
 const python = '/usr/bin/python3';
 
 const trial = await trySandbox();
@@ -25,7 +28,10 @@ const service = (name: string, spec: object): object => ({
   spec: { selector: { app: 'web' }, ports: [{ port: 80, targetPort: 8080 }], ...spec },
 });
 
-/** The example's pods, a load balancer at port 80 for them, and one at UDP port 53 for the cluster's DNS. */
+/**
+ * Writes a manifest and returns its path. It contains the example Deployment, a LoadBalancer Service for it on port 80,
+ * and a LoadBalancer Service on UDP port 53 for the cluster's DNS.
+ */
 function writeManifest(t: Test): string {
   const [deployment] = parseAllDocuments(readFileSync(exampleManifest, 'utf8').replace('replicas: 3', 'replicas: 2'));
   const names = service('names', { type: 'LoadBalancer', selector: undefined, ports: [{ port: 53, protocol: 'UDP' }] });
@@ -40,7 +46,7 @@ function writeManifest(t: Test): string {
   const items = [deployment?.toJS() as unknown, service('web', { type: 'LoadBalancer' }), names, slice];
   const directory = mkdtempSync(join(tmpdir(), 'flotilla-manifest-'));
   t.teardown(() => rmSync(directory, { recursive: true }));
-  // The cluster's user must be able to read it.
+  // The unprivileged user that runs the cluster must be able to read the manifest.
   chmodSync(directory, 0o755);
   const file = join(directory, 'web.json');
   writeFileSync(file, JSON.stringify({ apiVersion: 'v1', kind: 'List', items }), { mode: 0o644 });
@@ -68,32 +74,38 @@ async function testMachineAccess(t: Test, { keepsRoot }: { readonly keepsRoot: b
   const url = await printedFor('web');
   await untilReady(cluster, 2);
 
-  await t.test('`up`, `url` and an event name the address at which port 80 of a load balancer answers', async (t) => {
-    t.equal(Number(url.port || 80), served(80));
-    await until('curl is answered', async () => (await runCommand('curl', ['-s', url.href])).stdout !== '');
-    t.match(await tryFetchText(url.href), /^hello from web-/);
-    t.equal((await cluster.flotilla('url', 'web')).stdout, `http://${url.hostname}:${served(80)}/\n`);
-    const events = async (): Promise<string> =>
-      (await cluster.kubectl('get', 'events', '--field-selector=reason=ServedAtOtherPort')).stdout;
-    if (!isMoved(80)) t.equal(await events(), '');
-    else await until('an event says so', async () => (await events()).includes(`TCP ${url.hostname}:8080`));
-  });
+  await t.test(
+    '`flotilla up`, `flotilla url` and an Event report the address at which port 80 of a load balancer is served',
+    async (t) => {
+      t.equal(Number(url.port || 80), served(80));
+      await until('curl is answered', async () => (await runCommand('curl', ['-s', url.href])).stdout !== '');
+      t.match(await tryFetchText(url.href), /^hello from web-/);
+      t.equal((await cluster.flotilla('url', 'web')).stdout, `http://${url.hostname}:${served(80)}/\n`);
+      const events = async (): Promise<string> =>
+        (await cluster.kubectl('get', 'events', '--field-selector=reason=ServedAtOtherPort')).stdout;
+      if (!isMoved(80)) t.equal(await events(), '');
+      else await until('an event says so', async () => (await events()).includes(`TCP ${url.hostname}:8080`));
+    },
+  );
 
-  await t.test('a low port of UDP is served in the same way', async (t) => {
+  await t.test('a load balancer on UDP port 53 answers at the address that `flotilla up` prints', async (t) => {
     const { hostname, port } = await printedFor('names');
     t.equal(Number(port), served(53));
     const words = ['+short', `@${hostname}`, '-p', port, 'kubernetes.default.svc.cluster.local'];
     await until('dig is answered', async () => (await runCommand('dig', words)).stdout === '10.96.0.1\n');
   });
 
-  await t.test('Python in a pod finds a service by name, also one in a further range', async (t) => {
-    const range = { apiVersion: 'networking.k8s.io/v1', kind: 'ServiceCIDR', metadata: { name: 'further' } };
-    const file = join(cluster.directory, 'further.json');
-    const items = [{ ...range, spec: { cidrs: ['10.200.0.0/24'] } }, service('further', { clusterIP: '10.200.0.7' })];
-    writeFileSync(file, JSON.stringify({ apiVersion: 'v1', kind: 'List', items }), { mode: 0o644 });
-    await until('the service is taken', async () => (await cluster.kubectl('apply', '-f', file)).code === 0);
-    // Only a node that keeps the range to itself refuses an address without a service.
-    const program = `
+  await t.test(
+    'Python in a pod reaches Services by name, including a Service in an additional ServiceCIDR',
+    async (t) => {
+      const range = { apiVersion: 'networking.k8s.io/v1', kind: 'ServiceCIDR', metadata: { name: 'further' } };
+      const file = join(cluster.directory, 'further.json');
+      const items = [{ ...range, spec: { cidrs: ['10.200.0.0/24'] } }, service('further', { clusterIP: '10.200.0.7' })];
+      writeFileSync(file, JSON.stringify({ apiVersion: 'v1', kind: 'List', items }), { mode: 0o644 });
+      await until('the service is taken', async () => (await cluster.kubectl('apply', '-f', file)).code === 0);
+      // The program first waits until an unused address in the new range is refused. That shows that the node handles the
+      // range itself and no longer routes it outside.
+      const program = `
 import socket, time, urllib.request
 probe = socket.socket(type=socket.SOCK_DGRAM); probe.connect(("10.200.0.8", 80))
 try:
@@ -103,10 +115,11 @@ for name in ["web", "further"]:
     while True:
         try: print(urllib.request.urlopen(f"http://{name}/", timeout=5).read().decode(), end=""); break
         except OSError: time.sleep(0.1)`;
-    t.match(await runScriptInPod(cluster, 'python', `${python} -c '${program}'`), /^(hello from web-[\w-]+\n){2}$/);
-  });
+      t.match(await runScriptInPod(cluster, 'python', `${python} -c '${program}'`), /^(hello from web-[\w-]+\n){2}$/);
+    },
+  );
 
-  await t.test('a host port answers on 127.0.0.1 by each pod that holds it, one on each node', async (t) => {
+  await t.test('a hostPort on 127.0.0.1 reaches both pods that declare it, which run on different nodes', async (t) => {
     const hostPort = await reservePort();
     const patch = [{ op: 'add', path: '/spec/template/spec/containers/0/ports/0/hostPort', value: hostPort }];
     await cluster.kubectl('patch', 'deployment', 'web', '--type=json', '-p', JSON.stringify(patch));
@@ -121,11 +134,13 @@ for name in ["web", "further"]:
   });
 }
 
-t.test('the machine reaches the cluster of an ordinary user', { skip }, (t) =>
+t.test('programs on the host reach the load balancers and host ports of a rootless cluster', { skip }, (t) =>
   testMachineAccess(t, { keepsRoot: false }),
 );
 
 const skipRoot = process.getuid?.() === 0 ? skip : 'only root can run it';
-t.test('the machine reaches the cluster of root', { skip: fullSizeOnly.skip || skipRoot }, (t) =>
-  testMachineAccess(t, { keepsRoot: true }),
+t.test(
+  'programs on the host reach the load balancers and host ports of a cluster that runs as root',
+  { skip: fullSizeOnly.skip || skipRoot },
+  (t) => testMachineAccess(t, { keepsRoot: true }),
 );

@@ -1,4 +1,7 @@
-/** Floods of idle connections, from a local user and from a pod, against a cluster in one process with few descriptors. */
+/**
+ * Tests that a cluster survives floods of idle connections from a local user and from a pod. The cluster runs in one
+ * process that has a low limit on file descriptors.
+ */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { chmodSync, mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
@@ -18,7 +21,7 @@ const floodSize = String(sized({ small: 150, full: 2000 }));
 const script = readFileSync(new URL('../../../test/e2e/security/hold-connections.cjs', import.meta.url), 'utf8');
 const holdConnections = (targets: readonly string[]): string[] => ['-e', script, floodSize, ...targets];
 
-/** A program that runs Node with the low limit. */
+/** Writes a wrapper script that runs Node.js with a limit of `descriptors` open files, and returns its path. */
 function limitedNode(t: Test): string {
   const directory = mkdtempSync(join(tmpdir(), 'flotilla-limited-'));
   t.teardown(() => rmSync(directory, { recursive: true }));
@@ -28,7 +31,10 @@ function limitedNode(t: Test): string {
   return file;
 }
 
-/** Resolves to the number of connections that the flood holds, until the test ends. */
+/**
+ * Starts a program that floods the cluster with connections, and returns how many it holds open. The connections stay
+ * open until the test ends.
+ */
 async function flood(t: Test, file: string, args: readonly string[]): Promise<number> {
   const child = spawn(file, args, { stdio: ['pipe', 'pipe', 'inherit'] });
   const closed = once(child, 'close');
@@ -71,58 +77,73 @@ const trial = await trySandbox();
 const host = machineAddress();
 const skip = trial.works ? missingTools('kubectl', 'curl', 'nft', 'ss') : `${trial.reason}; ${trial.remedy}`;
 
-t.test('no flood of connections takes the cluster down', { skip }, async (t) => {
+t.test('a cluster with few file descriptors keeps serving during floods of idle connections', { skip }, async (t) => {
   const shape = { ...smallCluster, ...longTimeouts, runtime: 'sandbox', node: limitedNode(t) } as const;
   const cluster = await startCluster(t, shape);
 
-  await t.test('a local user floods every port of the cluster', async (t) => {
-    const urls = await openHttpListeners(cluster);
-    const { stdout } = await runCommand('ss', ['--no-header', '--tcp', '--listening', '--numeric', '--processes']);
-    const own = stdout.split('\n').filter((line) => listeningPids(cluster).some((pid) => line.includes(`pid=${pid},`)));
-    const targets = own.map((line) => `tcp:${line.split(/\s+/)[3]}`);
-    t.ok(targets.length >= 7, targets.join(' '));
-    for (const url of urls) t.ok(targets.includes(`tcp:${new URL(url).host}`), `${url} is among them`);
-    const api = /https:\/\/([\d.]+:\d+)/.exec(readFileSync(cluster.kubeconfig, 'utf8'))?.[1];
-    t.ok((await flood(t, process.execPath, holdConnections([...targets, `tls:${api}`]))) > 50);
-    await assertServes(t, cluster, 'after-user');
-    t.match(
-      await Promise.all(urls.map(fetchText)),
-      ['hello', 'hello', /<html/],
-      'the proxy, the ingress and the dashboard serve',
-    );
-  });
+  await t.test(
+    'the cluster keeps serving while a local user floods all of its ports with idle connections',
+    async (t) => {
+      const urls = await openHttpListeners(cluster);
+      const { stdout } = await runCommand('ss', ['--no-header', '--tcp', '--listening', '--numeric', '--processes']);
+      const own = stdout
+        .split('\n')
+        .filter((line) => listeningPids(cluster).some((pid) => line.includes(`pid=${pid},`)));
+      const targets = own.map((line) => `tcp:${line.split(/\s+/)[3]}`);
+      t.ok(targets.length >= 7, targets.join(' '));
+      for (const url of urls) t.ok(targets.includes(`tcp:${new URL(url).host}`), `${url} is among them`);
+      const api = /https:\/\/([\d.]+:\d+)/.exec(readFileSync(cluster.kubeconfig, 'utf8'))?.[1];
+      t.ok((await flood(t, process.execPath, holdConnections([...targets, `tls:${api}`]))) > 50);
+      await assertServes(t, cluster, 'after-user');
+      t.match(
+        await Promise.all(urls.map(fetchText)),
+        ['hello', 'hello', /<html/],
+        'the proxy, the ingress and the dashboard serve',
+      );
+    },
+  );
 
   const needsAddress = { skip: host === undefined && 'this machine has only loopback addresses' };
-  await t.test('a pod floods its egress, the API, DNS and its kubelet', needsAddress, async (t) => {
-    let held = 0;
-    const server = createServer((socket) => {
-      held++;
-      socket.on('error', () => socket.destroy()).resume();
-    }).listen(0, host);
-    await once(server, 'listening');
-    t.teardown(() => void server.close());
-    const outside = `${host}:${(server.address() as AddressInfo).port}`;
-    await cluster.kubectl(
-      'run',
-      'hog',
-      '--image=none',
-      '--command',
-      '--',
-      'sh',
-      '-c',
-      'trap exit TERM; sleep 600 & wait',
-    );
-    await cluster.kubectl('wait', '--for=condition=Ready', 'pod/hog', '--timeout=120s');
-    const path = '{.status.addresses[0].address}:{.status.daemonEndpoints.kubeletEndpoint.Port}';
-    const { stdout: kubelet } = await cluster.kubectl('get', 'node', 'node-1', '-o', `jsonpath=${path}`);
-    const targets = [`tcp:${outside}`, 'tls:10.96.0.1:443', 'tcp:10.243.0.1:53', 'tcp:10.96.0.10:53', `tcp:${kubelet}`];
-    const exec = ['--kubeconfig', cluster.kubeconfig, '--cache-dir=', 'exec', '-i', 'hog', '--', 'node'];
-    t.ok((await flood(t, 'kubectl', [...exec, ...holdConnections(targets)])) > 50);
-    t.equal(held, descriptors / 16, 'the pod has its share of egress');
-    await assertServes(t, cluster, 'after-pod');
-    t.equal(
-      await runScriptInPod(cluster, 'neighbor', `bash -c '</dev/tcp/${outside.replace(':', '/')}' && echo open`),
-      'open\n',
-    );
-  });
+  await t.test(
+    'the cluster keeps serving while a pod floods its egress, the API server, DNS and its kubelet with idle connections',
+    needsAddress,
+    async (t) => {
+      let held = 0;
+      const server = createServer((socket) => {
+        held++;
+        socket.on('error', () => socket.destroy()).resume();
+      }).listen(0, host);
+      await once(server, 'listening');
+      t.teardown(() => void server.close());
+      const outside = `${host}:${(server.address() as AddressInfo).port}`;
+      await cluster.kubectl(
+        'run',
+        'hog',
+        '--image=none',
+        '--command',
+        '--',
+        'sh',
+        '-c',
+        'trap exit TERM; sleep 600 & wait',
+      );
+      await cluster.kubectl('wait', '--for=condition=Ready', 'pod/hog', '--timeout=120s');
+      const path = '{.status.addresses[0].address}:{.status.daemonEndpoints.kubeletEndpoint.Port}';
+      const { stdout: kubelet } = await cluster.kubectl('get', 'node', 'node-1', '-o', `jsonpath=${path}`);
+      const targets = [
+        `tcp:${outside}`,
+        'tls:10.96.0.1:443',
+        'tcp:10.243.0.1:53',
+        'tcp:10.96.0.10:53',
+        `tcp:${kubelet}`,
+      ];
+      const exec = ['--kubeconfig', cluster.kubeconfig, '--cache-dir=', 'exec', '-i', 'hog', '--', 'node'];
+      t.ok((await flood(t, 'kubectl', [...exec, ...holdConnections(targets)])) > 50);
+      t.equal(held, descriptors / 16, 'the pod has its share of egress');
+      await assertServes(t, cluster, 'after-pod');
+      t.equal(
+        await runScriptInPod(cluster, 'neighbor', `bash -c '</dev/tcp/${outside.replace(':', '/')}' && echo open`),
+        'open\n',
+      );
+    },
+  );
 });

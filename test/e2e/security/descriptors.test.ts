@@ -1,4 +1,7 @@
-/** Nothing that `flotilla up` starts inherits the store's open files, or a descriptor that `up` itself has inherited. */
+/**
+ * Tests that no process that `flotilla up` starts inherits the store's open files, or a file descriptor that
+ * `flotilla up` itself inherited.
+ */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import {
@@ -29,12 +32,15 @@ const all = ['no config', 'single.yaml', 'local.yaml'].flatMap((config) =>
   ['sandbox', 'process'].flatMap((runtime) => ['root', 'an ordinary user'].map((user) => [config, runtime, user])),
 );
 const inCi = [
-  'no config, sandbox runtime, as root',
-  'single.yaml, process runtime, as an ordinary user',
-  'local.yaml, sandbox runtime, as an ordinary user',
+  'flotilla up leaks no descriptors: no config, sandbox runtime, as root',
+  'flotilla up leaks no descriptors: single.yaml, process runtime, as an ordinary user',
+  'flotilla up leaks no descriptors: local.yaml, sandbox runtime, as an ordinary user',
 ];
 
-/** `ls` itself reads the directory through descriptor 3. */
+/**
+ * A shell command that prints its open file descriptors. Descriptor 3 is always among them, because `ls` opens the
+ * directory that it lists.
+ */
 const list = 'echo $(ls /proc/self/fd)';
 const notes = '"${CONTAINER_ROOT:-/tmp}"';
 const note = (name: string) => ({ exec: { command: ['sh', '-c', `${list} > ${notes}/${name}`] } });
@@ -56,7 +62,10 @@ const pod = {
   },
 };
 
-/** A shipped config with ports and addresses that no other cluster on this machine has. */
+/**
+ * Returns the text of a config from `cluster-configs/`, with its ports and addresses changed so that they do not
+ * collide with other clusters on this machine.
+ */
 function shippedConfig(name: string): string {
   const source = readFileSync(new URL(`../../../cluster-configs/${name}`, import.meta.url), 'utf8');
   const second = 64 + Math.floor(Math.random() * 190);
@@ -68,7 +77,10 @@ function shippedConfig(name: string): string {
   return stringify({ ...config, ports: 'auto' });
 }
 
-/** Empty for a process or a descriptor that is gone. */
+/**
+ * Returns the result of `read`, or an empty array if the process or descriptor that it reads from `/proc` no longer
+ * exists.
+ */
 function unlessGone<T>(read: () => readonly T[]): readonly T[] {
   try {
     return read();
@@ -94,13 +106,14 @@ function openFiles(pid: string): readonly string[] {
 const trial = await trySandbox();
 
 for (const [config = '', runtime, userName] of all) {
-  const title = `${config}, ${runtime} runtime, as ${userName}`;
+  const title = `flotilla up leaks no descriptors: ${config}, ${runtime} runtime, as ${userName}`;
   const missing = runtime === 'sandbox' && !trial.works ? `${trial.reason}; ${trial.remedy}` : missingTools('kubectl');
   await t.test(title, { skip: fullSizeOnlyUnless(inCi.includes(title)).skip || missing }, async (t) => {
     const directory = mkdtempSync(join(tmpdir(), 'flotilla-fds-'));
     const user = userName === 'root' ? {} : unprivilegedUser(flotillaCommand);
     give(directory, user);
-    // Without namespaces `up` falls back to the process runtime.
+    // To get the process runtime, use a Node.js wrapper that cannot create Linux namespaces. `flotilla up` then falls
+    // back to that runtime.
     const node = runtime === 'process' ? writeNodeWithoutNamespaces(directory) : process.execPath;
     const env = { ...process.env, HOME: directory, XDG_STATE_HOME: '', KUBECONFIG: '' };
     const options = { ...user, cwd: directory, env };
@@ -146,11 +159,12 @@ for (const [config = '', runtime, userName] of all) {
     const inPod = (script: string, ...more: string[]) => kubectl(['exec', 'fds', ...more, '--', 'sh', '-c', script]);
     const seen = await inPod(`cd ${notes}; grep . main hook probe; printf exec:; ${list}`);
     t.equal(seen, ['main', 'hook', 'probe', 'exec'].map((name) => `${name}:0 1 2 3\n`).join(''));
-    // kubectl asks for a terminal only if it has one.
+    // Run kubectl under `script`, because it requests a TTY for the container only if it has one itself.
     const onTerminal = ['-qec', `kubectl exec -it fds -- sh -c 'test -t 0 && ${list}'`, '/dev/null'];
     t.match((await runCommand('script', onTerminal, options)).stdout, /0 1 2 3\r/);
 
-    // A process that is being started holds its parent's descriptors for a moment; a leak is there both times.
+    // Count only descriptors that appear in both samples. A process that is just starting briefly holds its parent's
+    // descriptors, whereas a leak persists.
     const held = holders().filter((one) => before.includes(one));
     t.same(
       held.filter((one) => one.endsWith(secretFile)),

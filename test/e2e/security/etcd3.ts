@@ -1,4 +1,7 @@
-/** The store of a cluster serves others too: npm `etcd3` with the credential that `flotilla up` leaves. */
+/**
+ * Tests that other applications can use a cluster's store. The npm package `etcd3` connects with the client credential
+ * that `flotilla up` writes.
+ */
 import { Etcd3 } from 'etcd3';
 import type { Test } from 'tap';
 import type { Cluster } from '../support/cluster.ts';

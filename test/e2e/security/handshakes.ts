@@ -1,4 +1,7 @@
-/** Every server that asks for a certificate judges it once a connection, in a whole handshake. */
+/**
+ * Tests that the servers that accept client certificates refuse TLS session resumption and renegotiation. Each
+ * connection's certificate is thus verified exactly once, in a full handshake.
+ */
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -7,7 +10,10 @@ import { errorCodeOf } from '@flotilla/base';
 import type { Test } from 'tap';
 import type { Cluster } from '../support/cluster.ts';
 
-/** Whether a session is resumed, and `done` or the code of the error with which a renegotiation ends. */
+/**
+ * Tries to resume a TLS session with the server at `address`, and then to renegotiate. Returns whether the session was
+ * resumed, and the result of the renegotiation: `done`, or an error code.
+ */
 async function shortcutsAt(address: string, files: Readonly<Record<'certificate' | 'key', string>>): Promise<object> {
   const [, host, port] = /^(?:https:\/\/)?(127\.[\d.]+):(\d+)$/.exec(address) ?? [];
   if (host === undefined) throw new Error(`${address} is not on the loopback network`);
@@ -26,7 +32,10 @@ async function shortcutsAt(address: string, files: Readonly<Record<'certificate'
   return { isResumed, renegotiation };
 }
 
-/** Needs the process runtime, whose kubelet listens on this machine. */
+/**
+ * Checks the store, the API server and a kubelet. The cluster must use the process runtime, because only then does the
+ * kubelet listen on the host's network.
+ */
 export async function testHandshakes(t: Test, cluster: Cluster): Promise<void> {
   const { brainEndpoints, storeCredential, apiServers } = cluster.running();
   const pki = join(cluster.state, 'pki');

@@ -1,5 +1,6 @@
-// For `node -e`. Arguments: COUNT, then targets as tcp:HOST:PORT or tls:HOST:PORT. Opens COUNT idle connections to each, prints how many
-// are still open, and holds those until its input ends.
+// A script for `node -e` that floods servers with idle connections. Its arguments are COUNT, followed by targets in the
+// form tcp:HOST:PORT or tls:HOST:PORT. It opens COUNT connections to each target, prints how many are still open, and
+// holds them until its stdin ends.
 const [count, ...targets] = process.argv.slice(1);
 const open = new Set();
 const connectOne = (protocol, host, port) =>

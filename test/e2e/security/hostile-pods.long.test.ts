@@ -1,4 +1,7 @@
-/** The promise of `docs/security.md`, under attack by pods that Pod Security `baseline` admits. */
+/**
+ * Tests the guarantees in `docs/security.md` by attacking a cluster with pods that the Pod Security level `baseline`
+ * admits.
+ */
 import { readlinkSync } from 'node:fs';
 import t, { type Test } from 'tap';
 import { fullSizeOnly, fullSizeOnlyUnless } from '@flotilla/base/test/support/test-run';
@@ -26,25 +29,31 @@ async function attack(t: Test, outside: Arena): Promise<void> {
     ...fullSizeOnlyUnless(['user', ...alsoAgainst].includes(arena.kind)),
     buffered: true,
   });
-  // The evictions take ten seconds, in which the other attacks run.
+  // Run three attacks at a time, so that other attacks proceed during the ten seconds that the evictions take.
   t.jobs = 3;
   await Promise.all(attacks.map((one) => t.test(one.name, optionsFor(one), (t) => one.run(t, arena))));
-  await t.test('the cluster and the neighbor have survived', async (t) => {
-    t.match((await podUntil(arena, neighbor, () => true)).status, { phase: 'Running' });
-    t.equal(await kubectlOutput(arena.cluster, 'exec', neighbor, '--', 'cat', '/secret/note'), 'canary-neighbor');
-    t.same(
-      arena.cluster.running().processes.filter(({ restarts }) => restarts > 0),
-      [],
-    );
-  });
   await t.test(
-    "Secret volumes lie in memory, and no record on disk holds a Secret's value",
+    'after all attacks by hostile pods, no cluster component has restarted and a neighboring pod still runs',
+    async (t) => {
+      t.match((await podUntil(arena, neighbor, () => true)).status, { phase: 'Running' });
+      t.equal(await kubectlOutput(arena.cluster, 'exec', neighbor, '--', 'cat', '/secret/note'), 'canary-neighbor');
+      t.same(
+        arena.cluster.running().processes.filter(({ restarts }) => restarts > 0),
+        [],
+      );
+    },
+  );
+  await t.test(
+    "Secret volumes are stored in memory, and no file on disk outside the store contains a Secret's value",
     fullSizeOnlyUnless(arena.kind !== 'root'),
     (t) => checkSecrets(t, arena),
   );
 }
 
-/** Outside `baseline`, a pod may have all that the attackers were after. */
+/**
+ * Checks that `kubectl debug node/…` works. In a namespace that does not enforce Pod Security `baseline`, a pod may
+ * access the host's files, IPC, network and processes.
+ */
 async function debugNode(t: Test, cluster: Cluster, image: string): Promise<void> {
   const script = `cat /host${cluster.directory}/note; echo; readlink /proc/self/ns/ipc; grep -c pod /proc/net/dev; ps; echo end; sleep 600`;
   const created = await kubectlOutput(
@@ -75,27 +84,41 @@ const skip = whereAllowed.skip || withImageTools.skip || missingTools('kubectl')
 const image = skip === false ? await pushAttackerImage(t) : '';
 const shape = { isDefault: true, env: { NOTE: 'canary-environment' } };
 
-await t.test('the default cluster of an ordinary user', { skip }, async (t) => {
+await t.test('the default rootless cluster withstands attacks by hostile pods', { skip }, async (t) => {
   const cluster = await startCluster(t, { ...shape, registries: await startMirror(t) });
-  await t.test('`up --registries` names a mirror', (t) => testMirror(t, cluster));
+  await t.test('images are pulled from the mirror that `flotilla up --registries` names', (t) =>
+    testMirror(t, cluster),
+  );
   await attack(t, { cluster, image, kind: 'user', hasCgroups: !isRoot && delegatedCgroup().length > 0 });
-  await t.test('kubectl debug node/… works', (t) => debugNode(t, cluster, image));
-});
-
-await t.test('the default cluster of root, with cgroups', { skip: skip || (!isRoot && 'needs root') }, async (t) => {
-  const cluster = await startCluster(t, { ...shape, keepsRoot: true });
-  await attack(t, { cluster, image, kind: 'root', hasCgroups: true });
-  await t.test('kubectl debug node/… works', (t) => debugNode(t, cluster, image));
-  await t.test('batch pods give way to production', async (t) =>
-    testReclamation(t, await cluster.createNamespace('reclamation')),
+  await t.test('kubectl debug node/… gives access to the node in a rootless cluster', (t) =>
+    debugNode(t, cluster, image),
   );
 });
 
-await t.test('a node on containerd', { skip: fullSizeOnly.skip || skip || withContainerd.skip }, async (t) => {
-  await attack(t, {
-    cluster: await startContainerdCluster(t, { 'pod-max-pids': 400, 'allow-localhost-registries': true }),
-    image,
-    kind: 'containerd',
-    hasCgroups: true,
-  });
-});
+await t.test(
+  'the default cluster of root, with cgroups, withstands attacks by hostile pods',
+  { skip: skip || (!isRoot && 'needs root') },
+  async (t) => {
+    const cluster = await startCluster(t, { ...shape, keepsRoot: true });
+    await attack(t, { cluster, image, kind: 'root', hasCgroups: true });
+    await t.test('kubectl debug node/… gives access to the node in a cluster of root', (t) =>
+      debugNode(t, cluster, image),
+    );
+    await t.test('batch pods that use reclaimed resources yield to production pods', async (t) =>
+      testReclamation(t, await cluster.createNamespace('reclamation')),
+    );
+  },
+);
+
+await t.test(
+  'a node that uses containerd withstands attacks by hostile pods',
+  { skip: fullSizeOnly.skip || skip || withContainerd.skip },
+  async (t) => {
+    await attack(t, {
+      cluster: await startContainerdCluster(t, { 'pod-max-pids': 400, 'allow-localhost-registries': true }),
+      image,
+      kind: 'containerd',
+      hasCgroups: true,
+    });
+  },
+);

@@ -1,6 +1,8 @@
 /**
- * The kubelet's and the proxy's part of two dual-stack machines, without a cluster. One has links like the sandbox's, and the other gets
- * its links from the plugin `ptp`. Both have sysctls that invite each attack. `tenants/links.ts` repeats the main cases with real pods.
+ * Attacks the pod network that the kubelet and the service proxy set up on two dual-stack machines, without a full
+ * cluster. On one machine the pod links (veth pairs) are created as the sandbox runtime creates them, and on the other
+ * by the CNI plugin `ptp`. Both machines have permissive sysctls that would let every attack succeed.
+ * `tenants/links.ts` repeats the main cases with real pods.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
@@ -17,7 +19,7 @@ import type { MachineScene } from './pod-links/machine-actor.ts';
 
 interface Machine {
   readonly host: Host;
-  /** The third byte of its pod CIDR. */
+  /** The machine's number N, which gives it the pod CIDR 10.244.N.0/24. */
   readonly number: number;
   readonly linkMaker: 'sandbox' | 'ptp';
 }
@@ -29,7 +31,10 @@ echo 2 > ipv6/conf/default/accept_ra
 ip -6 route add 2001:db8:77::/64 dev eth0
 iptables -P FORWARD DROP; ip6tables -P FORWARD ACCEPT`;
 
-/** A link as an earlier release of the sandbox made it, without any sysctl. */
+/**
+ * A shell script that creates a pod's veth pair as an older release of the sandbox runtime did, without setting any
+ * sysctl on it.
+ */
 const sandboxLink = `name=$1 link=$2 address=$3 node=$4 ipv6=$5 router=$6
 ip link add "$link" up type veth peer name eth0 netns "$name"
 ip route add "$address" dev "$link" src "$node"; ip address add "$router" dev "$link" nodad; ip route add "$ipv6" dev "$link"
@@ -42,7 +47,10 @@ done`;
 const ipv6Router = ({ number }: Machine): string => `fd00:10:244:${number}::1`;
 const podRanges = ({ number }: Machine): string[] => [`10.244.${number}.0/24`, `fd00:10:244:${number}::/64`];
 
-/** Adds pods in the order 2, 3, …, as `host-local` numbers them. */
+/**
+ * Creates a network namespace and a link for a pod whose addresses end in `last`. Call it with 2, 3, … in order,
+ * because the `host-local` IPAM plugin assigns addresses in that order.
+ */
 async function addPod(machine: Machine, last: number): Promise<PodPlace> {
   const { host, number, linkMaker } = machine;
   const [name, address, ipv6] = [`pod-${last}`, `10.244.${number}.${last}`, `fd00:10:244:${number}::${last}`];
@@ -90,7 +98,10 @@ async function startActor(machine: Machine, all: readonly Machine[]): Promise<Da
   return actor;
 }
 
-/** Lists all that Flotilla keeps on a machine, without what changes by itself, in a fixed order. */
+/**
+ * Returns a sorted listing of the network state that Flotilla maintains on a machine: rules, routes, neighbors, links
+ * and sysctls. Entries that change over time are omitted, so that two listings can be compared.
+ */
 function describeNetwork(host: Host): Promise<string> {
   return host.sh(`{ nft list ruleset | sed -n '/^table .* flotilla-/,/^}/p' | grep -v ' expires '; iptables -S FORWARD
     ip route; ip -6 route | grep ^fd00; ip neighbour show nud permanent; bridge fdb | grep ' dst '
@@ -99,7 +110,10 @@ function describeNetwork(host: Host): Promise<string> {
   } | sort`);
 }
 
-/** `$1` is the link of the machine's first pod. */
+/**
+ * Shell scripts that each break a part of a machine's pod network, which Flotilla must then repair. `$1` is the name of
+ * the link of the machine's first pod.
+ */
 const damages = [
   'nft flush ruleset; iptables -P FORWARD DROP',
   'nft flush table ip flotilla-services; nft flush chain ip flotilla-policies check-ingress; nft delete table arp flotilla-links',
@@ -120,7 +134,7 @@ const skip =
   missingTools('python3', 'iptables') ||
   (!existsSync('/usr/lib/cni/ptp') && 'needs containernetworking-plugins');
 
-void t.test('the pod network of two machines', { skip }, async (t) => {
+void t.test('the pod network of two machines blocks attacks by pods and repairs itself', { skip }, async (t) => {
   const hosts = await openHosts(t);
   const [a, b] = await Promise.all([hosts.add('a'), hosts.add('b')]);
   const machines = [
@@ -148,37 +162,44 @@ void t.test('the pod network of two machines', { skip }, async (t) => {
   ];
   const forged = '10.244.1.99';
 
-  await t.test('a machine takes nothing from the link of a pod that was there before its kubelet', async (t) => {
-    for (const one of both) t.same(await attackMachine(one.pod, one.neighbor, ipv6Router(one)), [], one.linkMaker);
-  });
+  await t.test(
+    'a machine drops forged and malicious packets from a pod link that existed before the kubelet started',
+    async (t) => {
+      for (const one of both) t.same(await attackMachine(one.pod, one.neighbor, ipv6Router(one)), [], one.linkMaker);
+    },
+  );
 
-  await t.test('a new link is guarded before the kubelet has seen it', async (t) => {
+  await t.test('the firewall rules guard a new pod link even before the kubelet has seen it', async (t) => {
     for (const one of both) {
       const pid = one.actor.pid() ?? NaN;
       process.kill(pid, 'SIGSTOP');
       t.same(await attackMachine(await addPod(one, 4), one.neighbor, ipv6Router(one)), [], one.linkMaker);
-      // `nsenter` has stopped itself along with its child, and continues it.
+      // Send SIGCONT to the parent, `nsenter`. It stopped itself when its child was stopped, and it continues the child
+      // when it resumes.
       process.kill(Number(/^PPid:\s+(\d+)/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1]), 'SIGCONT');
     }
   });
 
-  await t.test('no pod sends into the tunnel, but pods may use its port among themselves', async (t) => {
-    const further = [
-      { name: 'IPv6', address: '2001:db8::b' },
-      { name: 'broadcast', address: b.address.replace(/\d+$/, '255') },
-      { name: 'multicast', address: '224.0.0.1' },
-    ];
-    for (const { pod, host } of both) {
-      t.same(
-        await attackTunnel(pod, second.neighbor, { entrances: [...entrances, ...further], forged }),
-        [],
-        host.name,
-      );
-    }
-  });
+  await t.test(
+    'a pod cannot inject packets into the VXLAN tunnel, but pods can use UDP port 4789 between themselves',
+    async (t) => {
+      const further = [
+        { name: 'IPv6', address: '2001:db8::b' },
+        { name: 'broadcast', address: b.address.replace(/\d+$/, '255') },
+        { name: 'multicast', address: '224.0.0.1' },
+      ];
+      for (const { pod, host } of both) {
+        t.same(
+          await attackTunnel(pod, second.neighbor, { entrances: [...entrances, ...further], forged }),
+          [],
+          host.name,
+        );
+      }
+    },
+  );
 
   await t.test(
-    "a pod that sends from the tunnel's port gets another one, and so none of the tunnel's packets",
+    "a pod's packets from source port 4789 get a different source port, so the pod cannot receive VXLAN traffic",
     async (t) => {
       const listener = await listen({ host: b }, [7777]);
       await send(first.pod, [['udp', b.address, 7777, 'end', 4789]]);
@@ -188,37 +209,40 @@ void t.test('the pod network of two machines', { skip }, async (t) => {
     },
   );
 
-  await t.test('whatever another program changes is repaired, and logged', async (t) => {
-    const repairAll = async ({ host, pod, actor }: typeof first): Promise<void> => {
-      const [link = ''] = await findLink(pod);
-      await until('the last link is set up', async () => !(await describeNetwork(host)).includes('rp_filter:0'));
-      const whole = await describeNetwork(host);
-      t.notMatch(actor.output(), /repair|failed/, 'nothing was repaired without a cause');
-      for (const damage of damages) {
-        const logged = actor.output().length;
-        await host.sh(damage, link);
-        const startMs = performance.now();
-        await until(`the repair of ${damage}`, () => actor.output().slice(logged).includes('repaired'));
-        await t.resolves(
-          until('all is back', async () => (await describeNetwork(host)) === whole),
-          `${host.name}: ${damage.slice(0, 60)}`,
-        );
-        t.comment(`back after ${Math.round(performance.now() - startMs)} ms`);
+  await t.test(
+    "Flotilla repairs and logs every change that another program makes to the pod network's rules, routes, links and sysctls",
+    async (t) => {
+      const repairAll = async ({ host, pod, actor }: typeof first): Promise<void> => {
+        const [link = ''] = await findLink(pod);
+        await until('the last link is set up', async () => !(await describeNetwork(host)).includes('rp_filter:0'));
+        const whole = await describeNetwork(host);
+        t.notMatch(actor.output(), /repair|failed/, 'nothing was repaired without a cause');
+        for (const damage of damages) {
+          const logged = actor.output().length;
+          await host.sh(damage, link);
+          const startMs = performance.now();
+          await until(`the repair of ${damage}`, () => actor.output().slice(logged).includes('repaired'));
+          await t.resolves(
+            until('all is back', async () => (await describeNetwork(host)) === whole),
+            `${host.name}: ${damage.slice(0, 60)}`,
+          );
+          t.comment(`back after ${Math.round(performance.now() - startMs)} ms`);
+        }
+      };
+      await Promise.all(both.map(repairAll));
+      for (const [from, to] of [both, both.toReversed()] as (typeof both)[]) {
+        const listener = await listen(to.pod, [7777]);
+        await send(from.pod, [
+          ['udp', to.pod.address, 7777, 'IPv4'],
+          ['udp', to.pod.ipv6 ?? '', 7777, 'end'],
+        ]);
+        await listener.printed(/IPv4/);
+        t.same(await received(listener), ['IPv4'], `the pod on ${from.host.name} reaches the other one`);
       }
-    };
-    await Promise.all(both.map(repairAll));
-    for (const [from, to] of [both, both.toReversed()] as (typeof both)[]) {
-      const listener = await listen(to.pod, [7777]);
-      await send(from.pod, [
-        ['udp', to.pod.address, 7777, 'IPv4'],
-        ['udp', to.pod.ipv6 ?? '', 7777, 'end'],
-      ]);
-      await listener.printed(/IPv4/);
-      t.same(await received(listener), ['IPv4'], `the pod on ${from.host.name} reaches the other one`);
-    }
-  });
+    },
+  );
 
-  await t.test('a repair that fails is reported until it succeeds', async (t) => {
+  await t.test('a failing repair of the pod network is reported as a problem until it succeeds', async (t) => {
     const { actor } = first;
     const endProblem = async (heal: () => Promise<unknown>, count: number): Promise<void> => {
       const logged = actor.output().length;
@@ -242,20 +266,23 @@ void t.test('the pod network of two machines', { skip }, async (t) => {
     await endProblem(() => a.sh('ip link delete rival'), 1);
   });
 
-  await t.test('without the rules, the same attacks succeed', async (t) => {
-    await Promise.all(both.map(({ actor }) => actor.stop()));
-    const unguard = `nft delete table inet flotilla-links; nft delete table arp flotilla-links
+  await t.test(
+    "the attacks on pod links and on the VXLAN tunnel succeed once Flotilla's firewall rules are removed",
+    async (t) => {
+      await Promise.all(both.map(({ actor }) => actor.stop()));
+      const unguard = `nft delete table inet flotilla-links; nft delete table arp flotilla-links
       for family in ip ip6; do nft delete table $family flotilla-sources; done
       nft flush chain inet flotilla-pods passing; nft flush chain inet flotilla-pods ending; iptables -P FORWARD ACCEPT`;
-    await Promise.all([a.sh(unguard), b.sh(unguard)]);
-    const open = await attackTunnel(first.pod, second.neighbor, { entrances, forged });
-    t.equal(open.length, 3 * entrances.length, open.join('; '));
-    t.notMatch(
-      (await attackMachine(first.pod, first.neighbor)).join(),
-      /advertisement|forged|neighbor 203.0.113.1/,
-      'sysctls stop the worst',
-    );
-    const succeeded = await attackMachine(await addPod(first, 5), first.neighbor, ipv6Router(first));
-    t.equal(succeeded.length, 19, succeeded.join('; '));
-  });
+      await Promise.all([a.sh(unguard), b.sh(unguard)]);
+      const open = await attackTunnel(first.pod, second.neighbor, { entrances, forged });
+      t.equal(open.length, 3 * entrances.length, open.join('; '));
+      t.notMatch(
+        (await attackMachine(first.pod, first.neighbor)).join(),
+        /advertisement|forged|neighbor 203.0.113.1/,
+        'sysctls stop the worst',
+      );
+      const succeeded = await attackMachine(await addPod(first, 5), first.neighbor, ipv6Router(first));
+      t.equal(succeeded.length, 19, succeeded.join('; '));
+    },
+  );
 });

@@ -1,4 +1,7 @@
-/** Containers see the machine's /usr. A cluster whose state lies there, as in `/usr/src/app`, shows them no key all the same. */
+/**
+ * Containers in the sandbox runtime can see the host's /usr. This file tests that they still cannot read a cluster's
+ * keys when its state directory is below /usr, as in `/usr/src/app`.
+ */
 import { existsSync, mkdirSync } from 'node:fs';
 import t from 'tap';
 import { trySandbox } from '@flotilla/runtime';
@@ -7,7 +10,10 @@ import { smallCluster, startCluster } from '../support/cluster.ts';
 import { runScriptInPod } from '../support/objects.ts';
 import { missingTools } from '../support/tools.ts';
 
-/** The test runs again in a mount namespace in which this directory is empty and open to all, and has the Node that runs the test. */
+/**
+ * The directory below /usr that holds the cluster's state. The test re-runs itself in a mount namespace in which this
+ * directory is a world-writable tmpfs that contains only the Node.js binary.
+ */
 const place = '/usr/games';
 const prepare =
   'mount -t tmpfs none "$0" && touch "$0/node" && mount --bind "$1" "$0/node" && shift && exec "$0/node" "$@"';
@@ -19,13 +25,16 @@ async function whyNot(): Promise<string | false> {
 }
 
 if (process.env['TMPDIR'] === place) {
-  await t.test('a pod finds the Node that runs the cluster, and no key, state or home', async (t) => {
-    const env = { HOME: `${place}/home`, XDG_STATE_HOME: `${place}/state` };
-    const cluster = await startCluster(t, { ...smallCluster, runtime: 'sandbox', env });
-    mkdirSync(`${place}/home/.ssh`, { recursive: true });
-    const search = `find ${place} -name '*.key' -o -name kubeconfig -o -name .ssh -o -name e2e.yaml; ls /node`;
-    t.equal(await runScriptInPod(cluster, 'thief', search), `${cluster.directory}/e2e.yaml\nnode\n`);
-  });
+  await t.test(
+    'when a cluster lives below /usr, a pod sees the Node.js binary but no key, state directory or home directory',
+    async (t) => {
+      const env = { HOME: `${place}/home`, XDG_STATE_HOME: `${place}/state` };
+      const cluster = await startCluster(t, { ...smallCluster, runtime: 'sandbox', env });
+      mkdirSync(`${place}/home/.ssh`, { recursive: true });
+      const search = `find ${place} -name '*.key' -o -name kubeconfig -o -name .ssh -o -name e2e.yaml; ls /node`;
+      t.equal(await runScriptInPod(cluster, 'thief', search), `${cluster.directory}/e2e.yaml\nnode\n`);
+    },
+  );
 } else {
   const become = ['unshare', '--mount', 'sh', '-c', prepare, place];
   await runAgain(import.meta.url, { name: `below ${place}`, skip: await whyNot(), become, env: { TMPDIR: place } });

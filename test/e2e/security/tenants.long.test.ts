@@ -1,4 +1,7 @@
-/** Attacks on the promise to a cluster's administrator in `docs/security.md`. Each module has its own tenants, and leaves the machines as it found them. */
+/**
+ * Tests the multi-tenancy guarantee that `docs/security.md` gives a cluster's administrator, by letting tenants attack
+ * it. Each imported test function creates its own tenants, and leaves the machines as it found them.
+ */
 import t from 'tap';
 import { hostsMissing, openHosts } from '../../hosts/hosts.ts';
 import { missingTools } from '../support/tools.ts';
@@ -14,14 +17,18 @@ import { testServices } from './tenants/services.ts';
 
 const skip = hostsMissing() || missingTools('containerd', 'runc', 'cc', 'python3');
 
-void t.test('tenants on a server with the sandbox and a worker with containerd', { skip }, async (t) => {
-  const cluster = await startTenantCluster(await openHosts(t));
-  await testRights(t, cluster);
-  await testQuota(t, cluster);
-  await testContainerStart(t, cluster);
-  await testTargets(t, cluster);
-  await testLinks(t, cluster);
-  await testServices(t, cluster);
-  await testKeptLayers(t, cluster);
-  await testProbeAnswers(t, cluster);
-});
+void t.test(
+  'tenants cannot escape their namespaces in a cluster with a sandbox server and a containerd worker',
+  { skip },
+  async (t) => {
+    const cluster = await startTenantCluster(await openHosts(t));
+    await testRights(t, cluster);
+    await testQuota(t, cluster);
+    await testContainerStart(t, cluster);
+    await testTargets(t, cluster);
+    await testLinks(t, cluster);
+    await testServices(t, cluster);
+    await testKeptLayers(t, cluster);
+    await testProbeAnswers(t, cluster);
+  },
+);

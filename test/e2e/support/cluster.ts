@@ -1,5 +1,6 @@
 /**
- * A cluster as users have one: `flotilla up` as a process, in a directory of its own, on ports of its own, ended with the test.
+ * The main fixture of the end-to-end tests. It runs `flotilla up` as a child process, as a user would, in a temporary
+ * directory and on free ports, and stops it when the test ends.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -19,53 +20,65 @@ export const flotillaCommand = join(
 );
 export const exampleManifest = fileURLToPath(new URL('../../../examples/web.yaml', import.meta.url));
 
-/** As much of a test as a fixture needs. */
+/** The part of tap's `Test` that a fixture needs in order to register its cleanup. */
 export interface Teardown {
   teardown(callback: () => Promise<void> | void): void;
 }
 
 export interface ClusterShape {
-  /** Runs `flotilla up` without a config, so the fields that a config holds have no effect. Default: false. */
+  /**
+   * Runs `flotilla up` without a config file. The options of this interface that are written to the config then have no
+   * effect. Default: false.
+   */
   readonly isDefault?: boolean;
-  /** The name of a shipped config to run, with the same consequence. */
+  /**
+   * The name of a config that ships with Flotilla, to run instead of a generated config. The options of this interface
+   * that are written to the config then have no effect.
+   */
   readonly shipped?: string;
-  /** A whole config, which takes the place of the shipped one of its name. */
+  /** A complete config to run instead of a generated one. Set `shipped` to the cluster name that it declares. */
   readonly config?: object;
   readonly processes?: 'separate' | 'one';
   readonly brains?: number;
-  /** Whether the store speaks TLS. Default: true. */
+  /** Whether the store uses TLS. Default: true. */
   readonly storeTls?: boolean;
   readonly apiServers?: number;
   readonly schedulers?: number;
   readonly controllers?: number;
   readonly kubelets?: number;
-  /** Default: `auto`. */
+  /** The container runtime of the nodes. Default: `auto`. */
   readonly runtime?: 'sandbox' | 'process';
   readonly dualStack?: boolean;
   readonly metricsPorts?: Readonly<Record<string, number>>;
   readonly electionTtlSeconds?: number;
   readonly monitorGraceSeconds?: number;
-  /** Whether pods outlive `flotilla up`. Default: false. */
+  /** Whether pods keep running after `flotilla up` exits. Default: false. */
   readonly keepPods?: boolean;
-  /** Whether a test that root runs keeps root's rights for the cluster. Default: the cluster runs as `nobody`. */
+  /** Whether the cluster runs as root when the test does. By default it runs as `nobody`. */
   readonly keepsRoot?: boolean;
-  /** The user and group that root runs the cluster as, in place of `nobody`. */
+  /** The user and group ID to run the cluster as when the test runs as root. Default: that of `nobody`. */
   readonly uid?: number;
-  /** A manifest for `--apply`. */
+  /** The path of a manifest to pass to `flotilla up --apply`. */
   readonly apply?: string;
-  /** A `registries.yaml`: for `--registries` if `isDefault` is set, or else for the config. */
+  /**
+   * The path of a `registries.yaml`. It is passed as `--registries` if `isDefault` is set, and otherwise written to the
+   * config.
+   */
   readonly registries?: string;
-  /** The Node that runs it all. Default: the one at hand. */
+  /** The path of the Node.js binary that runs the cluster. Default: the binary that runs the test. */
   readonly node?: string;
-  /** Added to the environment of `flotilla up`. */
+  /** Additional environment variables for `flotilla up`. */
   readonly env?: NodeJS.ProcessEnv;
-  /** Called each time `flotilla up` is spawned: whoever measures starts the clock here. */
+  /** Called just before each start of `flotilla up`. Benchmarks start their timer here. */
   readonly onSpawn?: () => void;
-  /** Called with what `flotilla up` prints, as it comes. */
+  /** Called with each chunk of text that `flotilla up` writes to stdout or stderr. */
   readonly onPrinted?: (text: string) => void;
 }
 
-/** All in one process, and pods without a sandbox: for tests of what talks to the API server. */
+/**
+ * A minimal cluster that runs all components in one process and runs pods without a sandbox. It suits tests of API
+ * clients.
+ */
 export const smallCluster: ClusterShape = {
   processes: 'one',
   runtime: 'process',
@@ -76,7 +89,10 @@ export const smallCluster: ClusterShape = {
   kubelets: 1,
 };
 
-/** For tests that are not about timeouts: a busy machine must not make a node look dead, or end a leader's term. */
+/**
+ * Generous timeouts for tests that are not about timeouts. They keep an overloaded machine from marking a node as
+ * NotReady or making a leader lose its lease.
+ */
 export const longTimeouts: ClusterShape = { monitorGraceSeconds: 300, electionTtlSeconds: 120 };
 
 interface RunningProcess {
@@ -87,20 +103,20 @@ interface RunningProcess {
   readonly restarts: number;
 }
 
-/** The files that clients of the store need. */
+/** The paths of the CA certificate, client certificate and key that a client of the store needs. */
 interface StoreCredential {
   readonly authority: string;
   readonly certificate: string;
   readonly key: string;
 }
 
-/** The same, read: for `createEtcdClient`. */
+/** The store's endpoints and the contents of its client TLS files, in the form that `createEtcdClient` takes. */
 export interface StoreAccess {
   readonly endpoints: readonly string[];
   readonly tls: { readonly ca: Buffer; readonly cert: Buffer; readonly key: Buffer };
 }
 
-/** `running.json`, as far as tests read it. */
+/** The fields of a cluster's `running.json` that tests read. */
 interface RunningFile {
   readonly pid: number;
   readonly kubeconfig: string;
@@ -118,35 +134,38 @@ export interface Output {
 }
 
 export interface Cluster {
-  /** The project in which `flotilla up` runs, which is also its user's home. */
+  /** The project directory in which `flotilla up` runs. It is also the home directory of the cluster's user. */
   readonly directory: string;
   /** The cluster's state directory. */
   readonly state: string;
   readonly kubeconfig: string;
   /** The namespace that `kubectl` and the functions of `objects.ts` work in. */
   readonly namespace: string;
-  /** Creates a namespace, and returns the same cluster with that as its `namespace`. */
+  /** Creates a namespace, and returns a handle to the same cluster whose `namespace` is the new one. */
   createNamespace(name: string): Promise<Cluster>;
   readonly store: StoreAccess;
   running(): RunningFile;
-  /** The process id of a component that runs. */
+  /** Returns the process ID of a running component. Throws if the component is not running. */
   pidOf(name: string): number;
-  /** Signals a component by its name in the config. */
+  /** Sends a signal (by default SIGKILL) to the component that has this name in the config. */
   kill(name: string, signal?: NodeJS.Signals): void;
-  /** Waits until the supervisor says that a component runs under another process id. */
+  /** Waits until the supervisor reports that a component is ready again, with a process ID other than `oldPid`. */
   untilBack(name: string, oldPid: number): Promise<void>;
   kubectl(...args: string[]): Promise<Output>;
-  /** Parses what `kubectl -o json` prints; throws when kubectl fails. */
+  /** Runs kubectl with `-o json` and returns the parsed output. Throws if kubectl fails. */
   kubectlJson(...args: string[]): Promise<unknown>;
-  /** The command `flotilla`, as the user of the cluster. */
+  /** Runs the `flotilla` command as the cluster's user. */
   flotilla(...args: string[]): Promise<Output>;
-  /** A command line, as the user of the cluster and in its directory. */
+  /** Runs a shell command as the cluster's user, in the project directory. */
   shell(command: string): Promise<Output>;
-  /** With the variables of `etcdctl.env`. */
+  /** Runs etcdctl against the cluster's store, with the environment variables from `etcdctl.env`. */
   etcdctl(...args: string[]): Promise<Output>;
-  /** Everything that `flotilla up` printed. */
+  /** Returns everything that `flotilla up` has printed so far. */
   readonly printed: () => string;
-  /** Stops the cluster, and kills the pods that take more than a second to exit. `start` starts it again on the same state. */
+  /**
+   * Stops the cluster, killing pods that take more than a second to exit, and returns the exit code of `flotilla up`.
+   * Call `start` to restart the cluster with the same state.
+   */
   stop(): Promise<number | null>;
   start(): Promise<void>;
 }
@@ -173,7 +192,7 @@ function configOf(shape: ClusterShape): unknown {
   };
 }
 
-/** Starts a cluster and waits until it says that it is ready. */
+/** Starts a cluster with `flotilla up`, and waits until `running.json` reports it as ready. */
 export async function startCluster(t: Teardown, shape: ClusterShape = {}): Promise<Cluster> {
   const directory = mkdtempSync(join(tmpdir(), 'flotilla-e2e-'));
   const user = shape.keepsRoot === true ? {} : unprivilegedUser(flotillaCommand, shape.uid);
@@ -199,7 +218,7 @@ export async function startCluster(t: Teardown, shape: ClusterShape = {}): Promi
       const { pid, ready } = running();
       return pid === supervisor.pid && ready;
     } catch (error) {
-      // The file is not there yet, or is what a crash has left.
+      // The cluster is not ready if `running.json` does not exist yet, or was left truncated by a crash.
       if ((error as NodeJS.ErrnoException).code === 'ENOENT' || error instanceof SyntaxError) return false;
       throw error;
     }
@@ -254,7 +273,7 @@ export async function startCluster(t: Teardown, shape: ClusterShape = {}): Promi
     async createNamespace(name) {
       const { code, stderr } = await run('kubectl', ['create', 'namespace', name]);
       if (code !== 0) throw new Error(`kubectl create namespace: ${stderr}`);
-      // Pods are rejected until then.
+      // Wait for the default ServiceAccount, because the API server rejects pods in the namespace until it exists.
       const hasAccount = async (): Promise<boolean> =>
         (await run('kubectl', ['get', 'serviceaccount', 'default', '-n', name])).code === 0;
       await until(`${name} has its default ServiceAccount`, hasAccount);
@@ -306,18 +325,18 @@ export interface RunOptions {
   readonly env?: NodeJS.ProcessEnv;
   readonly uid?: number;
   readonly gid?: number;
-  /** The text for its standard input. Default: none. */
+  /** The text to write to the command's standard input. Default: empty. */
   readonly input?: string;
 }
 
-/** Runs a command to its end. */
+/** Runs a command until it exits, and returns its exit code and output. */
 export async function runCommand(
   command: string,
   args: readonly string[],
   { input = '', ...options }: RunOptions = {},
 ): Promise<Output> {
   const child = spawn(command, args, { ...options, stdio: ['pipe', 'pipe', 'pipe'] });
-  // A quick command may have ended before its input is written.
+  // Ignore write errors, because a quick command may exit before its input has been written.
   child.stdin.on('error', () => child.stdin.destroy()).end(input);
   let stdout = '';
   let stderr = '';

@@ -1,18 +1,24 @@
-/** The unmodified `docker` command. */
+/** A wrapper that runs the unmodified `docker` CLI against a cluster's Docker API. */
 import { join } from 'node:path';
 import { programPath } from '../../tools/programs.ts';
 import type { Output } from './cluster.ts';
 
-/** `DOCKER` names another release to try. */
+/** The path of the `docker` binary. Set the environment variable `DOCKER` to test another release. */
 export const dockerProgram = process.env['DOCKER'] ?? join(programPath('docker-cli'), 'bin', 'docker');
 
 export interface Docker {
-  /** Splits the command at spaces, and appends `words`. Returns the trimmed stdout; rejects if the command fails. */
+  /**
+   * Runs docker with `command` split at spaces, followed by `words` unchanged. Returns the trimmed stdout, and rejects
+   * if docker fails.
+   */
   (command: string, ...words: readonly string[]): Promise<string>;
   attempt(command: string, ...words: readonly string[]): Promise<Output>;
 }
 
-/** @param printed the output of `flotilla docker-env` */
+/**
+ * Returns a function that runs the `docker` CLI against a cluster.
+ * @param printed the output of `flotilla docker-env`, which contains the cluster's `DOCKER_HOST`
+ */
 export function dockerAt(printed: string, run: (argv: readonly string[]) => Promise<Output>): Docker {
   const host = /^export DOCKER_HOST='(.+)'$/m.exec(printed)?.[1];
   if (host === undefined) throw new Error(`flotilla docker-env printed: ${printed}`);

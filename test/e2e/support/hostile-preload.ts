@@ -1,4 +1,7 @@
-/** For `NODE_OPTIONS=--import`: gives each `flotilla` command the hostile profile, and leaves the test that runs it alone. */
+/**
+ * A preload module for `NODE_OPTIONS=--import`. It applies the limits, umask and variables of `hostile-profile.ts` to
+ * each `flotilla` command, but not to the test process that starts the command.
+ */
 import { execFileSync } from 'node:child_process';
 import { hostileLimits, hostileUmask, hostileVariables } from './hostile-profile.ts';
 

@@ -1,8 +1,14 @@
-/** The shell of a developer who has changed every default. `flotilla up` must start the same cluster from it. */
+/**
+ * Describes the shell environment of a developer who has changed every default: umask, resource limits and variables.
+ * `flotilla up` must start the same cluster from this environment as from a clean one.
+ */
 
 export const hostileUmask = '077';
 
-/** For `prlimit`. `up` raises the soft limits, and has to live with the hard one for open files. */
+/**
+ * Unusually low resource limits, as `prlimit` flags. `flotilla up` raises the soft limits, but has to work within the
+ * hard limit on open files.
+ */
 export const hostileLimits = ['--nofile=64:1024', '--fsize=200000000:', '--cpu=60:', '--stack=2000000:', '--core=0'];
 
 export const hostileVariables = {

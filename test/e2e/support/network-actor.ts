@@ -1,6 +1,7 @@
 /**
- * A process in the network of one node, for tests of services: it runs the node's proxy, answers as pods do, and asks as their clients do. Orders
- * come from the test's own process, one message each.
+ * A helper process for Service tests that runs in the network namespace of one node. It runs the node's service proxy,
+ * and plays both the pods behind a Service and their clients. The test process controls it by sending one IPC message
+ * for each `Order`.
  */
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { type RemoteInfo, createSocket } from 'node:dgram';
@@ -35,7 +36,7 @@ export interface Place {
   readonly transport: Transport;
   readonly host: string;
   readonly port: number;
-  /** The port from which a client of UDP or TCP asks. Default: a new one each time. */
+  /** The source port of a UDP or TCP client. Default: a new ephemeral port for each request. */
   readonly clientPort?: number;
 }
 
@@ -53,37 +54,43 @@ export type Order =
   | { readonly what: 'stop' }
   /** Replaces all pods and network policies. */
   | { readonly what: 'replace'; readonly pods: readonly Pod[]; readonly policies: readonly NetworkPolicy[] }
-  /** @returns what the proxy has warned of so far */
+  /** Returns the warnings that the proxy has logged so far. */
   | { readonly what: 'warnings' }
   | { readonly what: 'apply'; readonly objects: Objects }
   | { readonly what: 'remove'; readonly service: string }
-  /** Answers with its own address and the client's. */
+  /** Starts a server that responds with its own address and the client's address. */
   | { readonly what: 'serve'; readonly place: Place }
-  /** @returns the answer, or the code of the error; `silence` when none came in time */
+  /** Sends one request. Returns the response, the error code, or `silence` if the request timed out. */
   | { readonly what: 'ask'; readonly place: Place; readonly from?: string; readonly timeoutMs: number }
-  /** Resets each connection. */
+  /** Starts a TCP server that resets every connection. */
   | { readonly what: 'reset'; readonly place: Omit<Place, 'transport'> }
-  /** Sends back what it hears. */
+  /** Starts a TCP echo server. */
   | { readonly what: 'echo'; readonly place: Omit<Place, 'transport'> }
-  /** @returns how many exchanges there were a second, and how long one took, in milliseconds */
+  /**
+   * Measures request-response round trips against an echo server. Returns the round trips per second and their median
+   * duration in milliseconds.
+   */
   | {
       readonly what: 'exchange';
       readonly place: Omit<Place, 'transport'>;
       readonly clients: number;
       readonly lastsMs: number;
     }
-  /** @returns how many connections a second were opened, one after the other by each client */
+  /**
+   * Measures how fast connections can be opened, with each client connecting sequentially. Returns the connections per
+   * second.
+   */
   | {
       readonly what: 'connect';
       readonly place: Omit<Place, 'transport'>;
       readonly clients: number;
       readonly lastsMs: number;
     }
-  /** @returns the status of the answer to a health check, or the error */
+  /** Sends an HTTP health check. Returns the status code, or the error as a string. */
   | { readonly what: 'health'; readonly host: string; readonly port: number }
-  /** Runs a program in this network. @returns its output */
+  /** Runs a program in this network namespace, and returns its stdout. */
   | { readonly what: 'run'; readonly command: readonly [string, ...string[]] }
-  /** @returns the reasons of all events so far */
+  /** Returns the reasons of all Events recorded so far. */
   | { readonly what: 'events' };
 
 const client = createMemoryServer().client();
@@ -155,7 +162,7 @@ async function ask(
   return text(spawn('python3', words, { stdio: ['ignore', 'pipe', 'ignore'] }).stdout);
 }
 
-/** @returns milliseconds until the services are in force */
+/** Starts the proxy, and returns the milliseconds until its first sync of the Services is complete. */
 async function startTimed(options: Extract<Order, { what: 'proxy' }>['options']): Promise<number> {
   const startedMs = performance.now();
   proxy = await startProxy({ ...options, client, logger });
@@ -190,7 +197,8 @@ async function connectOften({ place, clients, lastsMs }: Extract<Order, { what: 
       for (; performance.now() - startedMs < lastsMs; count++) {
         const socket = connect(place);
         await once(socket, 'connect');
-        // After a reset the port is free at once; after a close the ports would run out.
+        // Reset the connection, which frees the source port immediately. A normal close would leave ports in TIME_WAIT
+        // until they run out.
         socket.resetAndDestroy();
       }
     }),

@@ -1,10 +1,13 @@
-/** A machine on which the sandbox can't start, such as a container with Docker's default seccomp profile. */
+/**
+ * Simulates a machine on which the sandbox runtime cannot start because it may not create Linux namespaces, such as a
+ * container with Docker's default seccomp profile.
+ */
 import { chmodSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 
 /**
- * Writes a program `node` into the directory, and returns its path. It starts this Node under a seccomp filter that refuses `unshare`
- * with EPERM, also to every descendant.
+ * Writes a wrapper program named `node` into `directory`, and returns its path. The wrapper runs the current Node.js
+ * binary under a seccomp filter that makes `unshare` fail with EPERM, also in all child processes.
  */
 export function writeNodeWithoutNamespaces(directory: string): string {
   const [prctl, unshare] = process.arch === 'arm64' ? [167, 97] : [157, 272];

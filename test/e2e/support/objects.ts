@@ -1,4 +1,7 @@
-/** Reads and waits for objects of a cluster. Polling goes straight to the API: a kubectl for each poll would keep a core busy. */
+/**
+ * Functions that read a test cluster's objects and wait for them to change. They poll the API directly, because
+ * starting kubectl for each poll would keep a CPU core busy.
+ */
 import { randomUUID } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import { type IncomingMessage, get } from 'node:http';
@@ -10,10 +13,13 @@ import { errorCodeOf, timeoutSignal } from '@flotilla/base';
 import type { Cluster } from './cluster.ts';
 import { timeoutMs, until } from './until.ts';
 
-/** One client per kubeconfig. An idle client does not keep the process alive. */
+/**
+ * Cached API clients, by kubeconfig path. They are never closed, because an idle client does not keep the process
+ * alive.
+ */
 const clients = new Map<string, ApiClient>();
 
-/** Returns the administrator's client. */
+/** Returns an API client with the cluster administrator's credentials. */
 export async function adminClient({ kubeconfig }: Cluster): Promise<ApiClient> {
   const client =
     clients.get(kubeconfig) ?? createApiClient({ ...(await loadKubeconfig(kubeconfig)), transport: 'rest', timeoutMs });
@@ -21,7 +27,10 @@ export async function adminClient({ kubeconfig }: Cluster): Promise<ApiClient> {
   return client;
 }
 
-/** Like `until`, with longer pauses: each read of the API costs the cluster some 10 ms of CPU. */
+/**
+ * Polls `condition` like `until`, but only every 200 ms, because each API read costs the cluster about 10 ms of CPU
+ * time.
+ */
 export function pollApi(what: string, condition: () => Promise<boolean>): Promise<void> {
   return until(what, condition, 200);
 }
@@ -54,7 +63,9 @@ export function isReady({ metadata, status }: Pod): boolean {
   return status?.conditions?.some(({ type, status }) => type === 'Ready' && status === 'True') === true;
 }
 
-/** Waits until exactly so many pods exist and all are ready. */
+/**
+ * Waits until exactly `count` pods match `selector` (by default `app=web`) and all of them are ready. Returns the pods.
+ */
 export async function untilReady(cluster: Cluster, count: number, selector?: string): Promise<readonly Pod[]> {
   let found: readonly Pod[] = [];
   await pollApi(`${count} pods are ready`, async () => {
@@ -64,7 +75,7 @@ export async function untilReady(cluster: Cluster, count: number, selector?: str
   return found;
 }
 
-/** The whole output of a pod that runs the script. */
+/** Runs a shell script in a new pod, waits until the pod has finished, and returns its log. */
 export async function runScriptInPod(cluster: Cluster, name: string, script: string, image = 'none'): Promise<string> {
   await kubectlOutput(
     cluster,
@@ -85,7 +96,7 @@ export async function runScriptInPod(cluster: Cluster, name: string, script: str
   return kubectlOutput(cluster, 'logs', name);
 }
 
-/** The URL at which the service's load balancer answers on this machine. */
+/** Waits until a LoadBalancer Service has an address, and returns the URL at which it answers on this machine. */
 export async function serviceUrl(cluster: Cluster, name = 'web'): Promise<string> {
   const client = await adminClient(cluster);
   let address: string | undefined;
@@ -100,8 +111,9 @@ export async function serviceUrl(cluster: Cluster, name = 'web'): Promise<string
 }
 
 /**
- * One GET over a connection of its own. It does not use `fetch`: on Node 20 the first `fetch` of a process never ends if the server closes
- * the connection at once, as a load balancer without pods does.
+ * Sends a GET request on a new connection and returns the body. It avoids the global `fetch`, because on Node 20 a
+ * process's first `fetch` hangs forever if the server closes the connection immediately, as a load balancer without
+ * pods does.
  */
 export async function fetchText(url: string): Promise<string> {
   const response = await new Promise<IncomingMessage>((resolve, reject) => {
@@ -110,7 +122,7 @@ export async function fetchText(url: string): Promise<string> {
   return await text(response);
 }
 
-/** Like {@link fetchText}, but returns '' while nothing serves the URL. */
+/** Like {@link fetchText}, but returns an empty string if the connection is refused or reset. */
 export async function tryFetchText(url: string): Promise<string> {
   try {
     return await fetchText(url);
@@ -132,7 +144,7 @@ export async function readLeaseHolder(cluster: Cluster, election: string): Promi
   }
 }
 
-/** Waits for another leader than `otherThan`, and returns it. */
+/** Waits until the Lease `election` has a holder other than `otherThan`, and returns that holder. */
 export async function untilLed(cluster: Cluster, election: string, otherThan = ''): Promise<string> {
   let leader = '';
   await pollApi(`${election} is led`, async () => {
@@ -142,7 +154,7 @@ export async function untilLed(cluster: Cluster, election: string, otherThan = '
   return leader;
 }
 
-/** The component that leads the store. */
+/** Returns the component name, such as `brain-2`, of the store member that is the Raft leader. */
 export async function leadingBrain(cluster: Cluster): Promise<string> {
   const { stdout } = await cluster.etcdctl('endpoint', 'status', '-w', 'json');
   const statuses = JSON.parse(stdout) as {

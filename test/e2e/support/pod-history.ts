@@ -1,13 +1,16 @@
-/** Every pod that was ever created, as the store's own watch tells it: what caches or lists may hide, this shows. */
+/**
+ * A record of every pod that was created in a cluster. It comes from a watch on the store itself, so it includes
+ * short-lived pods that a cache or a list could miss.
+ */
 import { createEtcdClient, prefixRange } from '@flotilla/etcd-client';
 import type { Cluster, Teardown } from './cluster.ts';
 
 export interface PodHistory {
-  /** Keys of the pods created so far, in order. A name that was used twice stands there twice. */
+  /** The keys (`NAMESPACE/NAME`) of the pods created so far, in order. A name that was used twice appears twice. */
   readonly created: readonly string[];
-  /** The revision up to which the history is complete. */
+  /** Returns the store revision up to which the history is complete. */
   readonly revision: () => number;
-  /** Resolves once the history shows everything up to now. */
+  /** Resolves once the history includes every change made before this call. */
   catchUp(): Promise<void>;
 }
 
@@ -42,7 +45,8 @@ export async function watchPods(t: Teardown, cluster: Cluster): Promise<PodHisto
     created,
     revision: () => revision,
     async catchUp() {
-      // A write of our own is an event like any other: once it is seen, so is everything before it.
+      // Write a marker key. Watch events arrive in order, so once the marker's revision has been seen, all earlier
+      // changes have been seen too.
       const { header: written } = await client.kv.put({ key: '/flotilla-e2e/mark', value: '' });
       while (revision < written.revision) await new Promise<void>((resolve) => waiters.push(resolve));
     },

@@ -1,7 +1,7 @@
-/** Processes of this machine, as /proc shows them. */
+/** Functions that inspect this machine's processes through /proc. */
 import { readFileSync, readdirSync } from 'node:fs';
 
-/** Process ids whose environment (`NAME=value\0…`) fulfils the condition. */
+/** Returns the IDs of all processes whose environment, in the form `NAME=value\0…`, satisfies `condition`. */
 export function childProcesses(condition: (environment: string) => boolean): number[] {
   return readdirSync('/proc')
     .filter((name) => /^\d+$/.test(name))
@@ -13,7 +13,7 @@ function environmentOf(pid: number): string {
   try {
     return readFileSync(`/proc/${pid}/environ`, 'utf8');
   } catch (error) {
-    // It ended meanwhile, or is another user's.
+    // The process has exited in the meantime, or belongs to another user.
     if (['ENOENT', 'ESRCH', 'EACCES'].includes((error as NodeJS.ErrnoException).code ?? '')) return '';
     throw error;
   }
@@ -30,11 +30,17 @@ export function isAlive(pid: number): boolean {
 
 export interface Activity {
   readonly cpuMs: number;
-  /** How often its main thread began to run after it had waited for something: what an idle process does by itself. */
+  /**
+   * The number of voluntary context switches of the process's main thread. For an idle process, this counts how often
+   * its own timers wake it.
+   */
   readonly wakeUps: number;
 }
 
-/** Since the process began. Threads that have ended count no more. Linux only. */
+/**
+ * Returns a process's CPU time and wake-ups since it started. The CPU time of threads that have exited is not included.
+ * Works only on Linux.
+ */
 export function readProcessActivity(pid: number): Activity {
   const tasks = `/proc/${pid}/task`;
   const cpuMs = readdirSync(tasks).reduce((sum, thread) => sum + cpuMsOf(`${tasks}/${thread}`), 0);
@@ -42,7 +48,10 @@ export function readProcessActivity(pid: number): Activity {
   return { cpuMs, wakeUps: Number(wakeUps) };
 }
 
-/** To the nanosecond, where `stat` counts hundredths of a second. */
+/**
+ * Returns a thread's CPU time in milliseconds, or 0 if the thread has exited. It reads `schedstat`, which has
+ * nanosecond resolution, whereas `stat` only has hundredths of a second.
+ */
 function cpuMsOf(task: string): number {
   try {
     return Number(readFileSync(`${task}/schedstat`, 'latin1').split(' ')[0]) / 1e6;

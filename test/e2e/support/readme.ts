@@ -1,4 +1,4 @@
-/** The README's text, for the tests that follow it. */
+/** Reads the README and extracts its shell commands, for the tests that run them. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -8,7 +8,7 @@ export const root = fileURLToPath(new URL('../../../', import.meta.url));
 export const project = process.env['INSTALLED_PROJECT'] ?? root;
 export const readme = readFileSync(join(root, 'README.md'), 'utf8');
 
-/** Returns the lines of the first shell block under a heading. */
+/** Returns the lines of the first shell code block under the given heading of the README. */
 export function commandsUnder(heading: string): readonly string[] {
   const [, section = ''] = readme.split(`## ${heading}\n`);
   const block = /```sh\n(.*?)\n```/s.exec(section)?.[1];

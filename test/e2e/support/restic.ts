@@ -1,9 +1,15 @@
-/** Makes a test's restic repository quick to open. restic otherwise spends half a second of CPU on scrypt in every call. */
+/**
+ * Speeds up tests that use restic by making the repository's key cheap to derive. Otherwise every restic call spends
+ * half a second of CPU time on scrypt.
+ */
 import { createCipheriv, createHash, scryptSync } from 'node:crypto';
 import { readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 
-/** As restic's design document describes it. `data` is a nonce, the master key under AES-256-CTR, and a Poly1305-AES tag. */
+/**
+ * A key file of a restic repository, as described in restic's design document. `data` consists of a nonce, the master
+ * key encrypted with AES-256-CTR, and a Poly1305-AES tag.
+ */
 interface KeyFile {
   readonly N: number;
   readonly r: number;
@@ -12,7 +18,10 @@ interface KeyFile {
   readonly data: string;
 }
 
-/** Replaces the only key of a repository in a directory by one with the same password and a trivial scrypt cost. */
+/**
+ * Replaces the only key file of a local restic repository with one that has the same password but minimal scrypt
+ * parameters.
+ */
 export function makeRepositoryKeyCheap(repository: string, password: string): void {
   const directory = join(repository, 'keys');
   const file = join(directory, readdirSync(directory)[0] ?? '');
@@ -33,7 +42,7 @@ export function makeRepositoryKeyCheap(repository: string, password: string): vo
   rmSync(file);
 }
 
-/** RFC 8439, section 2.5. */
+/** Computes the Poly1305 tag of a message, as specified in RFC 8439, section 2.5. */
 function poly1305(message: Buffer, { r, pad }: { readonly r: Buffer; readonly pad: Buffer }): Buffer {
   const littleEndian = (bytes: Buffer): bigint => bytes.reduceRight((sum, byte) => (sum << 8n) + BigInt(byte), 0n);
   const factor = littleEndian(r) & 0x0ffffffc0ffffffc0ffffffc0fffffffn;

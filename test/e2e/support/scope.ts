@@ -1,4 +1,7 @@
-/** The life of what a program without a test runner starts: it ends with the part of the program that started it, however that ends. */
+/**
+ * Cleanup scopes for programs that use the test fixtures without a test runner, such as benchmarks. A scope collects
+ * teardown callbacks, and runs them when its part of the program finishes, fails or is interrupted.
+ */
 import type { Teardown } from './cluster.ts';
 
 interface Scope extends Teardown {
@@ -9,7 +12,7 @@ const open = new Set<Scope>();
 let over = false;
 
 function openScope(): Scope {
-  // Between an interruption and our end nothing may start: nobody would end it.
+  // After an interruption, refuse to open a new scope, because nothing would close it before the process exits.
   if (over) throw new Error('it was interrupted: nothing starts any more');
   const callbacks: (() => Promise<void> | void)[] = [];
   let closing: Promise<void> | undefined;
@@ -25,7 +28,10 @@ function openScope(): Scope {
   return scope;
 }
 
-/** Runs `use` with a scope and ends, in reverse order, all that `use` handed to it. */
+/**
+ * Runs `use` with a new scope. When `use` returns or throws, runs the teardown callbacks that it registered, in reverse
+ * order.
+ */
 export async function withScope<T>(use: (scope: Teardown) => Promise<T>): Promise<T> {
   const scope = openScope();
   try {
@@ -35,15 +41,15 @@ export async function withScope<T>(use: (scope: Teardown) => Promise<T>): Promis
   }
 }
 
-/** Ends everything that any part started; from then on nothing can be started. */
+/** Closes all open scopes, and prevents new ones from being opened. */
 async function closeAllScopes(): Promise<void> {
   over = true;
   await Promise.all([...open].map((scope) => scope.close()));
 }
 
 /**
- * Sees to it that what was started ends before this process does, when it is told to stop and when it fails. Being told again
- * changes nothing: what is being ended must not be left half-way.
+ * Installs handlers that close all scopes and then exit the process on SIGINT, SIGTERM or an uncaught exception.
+ * Further signals are ignored, so that the cleanup is not abandoned halfway.
  */
 export function endWithScopes(say: (line: string) => void): void {
   let ending: Promise<void> | undefined;
@@ -57,7 +63,8 @@ export function endWithScopes(say: (line: string) => void): void {
     });
   }
   process.on('uncaughtException', (error) => {
-    // Whatever was under way fails when all that it uses is ended.
+    // Do not print errors that occur during the cleanup. Work in progress is expected to fail when its resources are
+    // closed.
     if (!ending) say(error.stack ?? String(error));
     end(1);
   });

@@ -1,6 +1,7 @@
 /**
- * A server and a client of SCTP in Python, because Node has no such sockets. Arguments: an address and a port. Many kernels translate the
- * addresses of SCTP but have no sockets for it. There the programs exchange the first two packets of an association through raw sockets.
+ * An SCTP server and client, written in Python because Node.js has no SCTP sockets. Both take an address and a port as
+ * arguments. Many kernels can NAT SCTP but do not support SCTP sockets. On those kernels, the programs use raw sockets
+ * to exchange the first two packets of an association.
  */
 const common = `
 import socket, struct, sys
@@ -28,7 +29,10 @@ def receive(kind, own_port):
         if (its_kind, to_port) == (kind, own_port): return (address, port), packet[52:].rstrip(bytes(1))
 `;
 
-/** Prints a line when it listens, and answers with its own address and the client's. It ends with its input, and so with its parent. */
+/**
+ * A Python SCTP server. It prints a line when it is listening, and responds with its own address and the client's. It
+ * exits when its stdin closes, and therefore when its parent exits.
+ */
 export const sctpServer = `${common}
 import os, threading
 threading.Thread(target=lambda: (sys.stdin.read(), os._exit(0)), daemon=True).start()
@@ -41,8 +45,9 @@ while True:
     client, _ = receive(INIT, at[1]); send(INIT_ACK, at[1], client, f'{at[0]} {client[0]}'.encode())`;
 
 /**
- * Prints the answer, if the answer comes from the address and port that were asked. A third argument is its timeout in milliseconds. The
- * client measures that itself: in an emulated machine, the start of Python alone takes longer.
+ * A Python SCTP client. It prints the response, provided that it came from the address and port that the client
+ * connected to. Its third argument is a timeout in milliseconds. The client enforces the timeout itself, because on an
+ * emulated machine just starting Python takes longer than the timeout.
  */
 export const sctpClient = `${common}
 s.settimeout(int(sys.argv[3]) / 1000)

@@ -1,4 +1,7 @@
-/** Two nodes and the machine around them, each with a network of its own, in which tests of services serve and ask. Ends with the test. */
+/**
+ * A test network for Services. It has two nodes and an outside machine, each in its own network namespace with a helper
+ * process (an `Actor`) that runs servers and clients there. Everything stops when the test ends.
+ */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
@@ -14,29 +17,38 @@ import type { Teardown } from './cluster.ts';
 import type { Order, Place, Transport } from './network-actor.ts';
 
 export interface Actor {
-  /** @returns what the order says */
+  /** Sends an order to the helper process, and returns the result that `Order` documents for it. */
   follow(order: Order): Promise<unknown>;
-  /** Ends the process as `kill -9` does. */
+  /** Kills the helper process with SIGKILL, and waits until it has exited. */
   kill(): Promise<void>;
-  /** Asks until the answer is one that `accept` wants. */
+  /** Sends requests to `place` until `accept` returns true for a response, and returns that response. */
   askUntil(place: Place, accept: (answer: string) => boolean, from?: string): Promise<string>;
 }
 
 export interface ServiceNetwork {
-  /** The node with the proxy. */
+  /** The node that runs the service proxy under test. */
   readonly node: Actor;
   readonly otherNode: Actor;
-  /** A machine that is no part of the cluster. */
+  /** A machine that is not part of the cluster. */
   readonly outside: Actor;
-  /** Takes all ranges of services, as `up` does from the ServiceCIDRs. */
+  /**
+   * Routes the given Service ranges to the nodes, as `flotilla up` does for the cluster's ServiceCIDRs. Pass the
+   * complete list on each call.
+   */
   readonly routeServiceRanges: (cidrs: readonly string[]) => Promise<void>;
 }
 
-/** Addresses of the node: its own, and one that users may give to a service. */
+/**
+ * The addresses of the node with the proxy: its IPv4 and IPv6 node addresses, and one more that a Service can use as an
+ * external IP.
+ */
 export const nodeAddress = '10.243.0.11';
 export const nodeAddress6 = 'fd00:10:243::b';
 export const externalAddress = '10.243.0.50';
-/** Endpoints: one on the node with the proxy, and two on the other one. */
+/**
+ * The addresses of the test endpoints. `near` is on the node with the proxy, and the two `far` addresses are on the
+ * other node.
+ */
 export const near = '10.244.0.5';
 export const far = ['10.244.1.5', '10.244.1.6'] as const;
 export const near6 = 'fd00:10:244::5';
@@ -44,7 +56,10 @@ export const far6 = 'fd00:10:244:1::5';
 export const endpointPort = 8080;
 export const podRanges = ['10.244.0.0/16', 'fd00:10:244::/56'];
 
-/** An answer is asked for again after this time: a rule that is not there yet may have swallowed the question. */
+/**
+ * Milliseconds after which a request is retried. A request may be silently dropped if the proxy has not yet written its
+ * rules.
+ */
 const timeoutMs = 1_000;
 
 const actorFile = fileURLToPath(new URL('./network-actor.js', import.meta.url));
@@ -59,7 +74,8 @@ export async function openServiceNetwork(t: Teardown, namespaces: OwnedNamespace
   const ipv6 = { gateway: 'fd00:10:243::1/64', serviceCidr: 'fd00:10:96::/112' };
   const layout = { nodes, gateway: '10.243.0.1/24', serviceCidr: '10.96.0.0/12', ipv6 };
   await createNodeNetworks(namespaces, layout);
-  // The pods' addresses are the nodes' own here: that saves a network for each pod, and is the same to whoever sends there.
+  // Assign the pod addresses directly to the nodes. This avoids a network namespace for each pod, and looks the same to
+  // a client.
   const own = [
     ['node-n0', `${near}/32`, 'lo'],
     ['node-n0', `${near6}/128`, 'lo'],
@@ -97,7 +113,10 @@ export interface PodPlace {
   readonly addresses: Readonly<Record<IpFamily, string>>;
 }
 
-/** Arguments: the pod's name, its node's name, its two addresses. */
+/**
+ * A shell script that creates a pod's network namespace and connects it to its node. Arguments: the pod's name, the
+ * node's name, the pod's IPv4 address and its IPv6 address.
+ */
 const podScript = `set -e
 ip netns add "$1"
 ip -n "node-$2" -batch - <<END
@@ -115,7 +134,10 @@ route add default via 169.254.1.1 dev eth0 onlink
 route add default via fe80::1 dev eth0
 END`;
 
-/** A pod with a network of its own, as in the sandbox: its node routes all of its packets. */
+/**
+ * Adds a pod that has its own network namespace and routes all packets through its node, as in the sandbox runtime.
+ * Returns a helper process that runs in the pod.
+ */
 export async function addPod(
   t: Teardown,
   namespaces: OwnedNamespaces,

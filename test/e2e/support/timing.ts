@@ -1,14 +1,21 @@
+/** Functions for tests that measure durations and check them against a limit. */
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import type { Test } from 'tap';
 
-/** The statistic for measured times and rates: a few disturbed samples don't move it, and a regression moves them all. */
+/**
+ * Returns the median of the samples. Tests use it for times and rates, because a few outliers do not change it, whereas
+ * a regression shifts all samples.
+ */
 export function median(samples: readonly number[]): number {
   const middle = samples.toSorted((a, b) => a - b)[samples.length >> 1];
   if (middle === undefined) throw new Error('there are no samples');
   return middle;
 }
 
-/** Only the full size has enough samples for a verdict: one stall of a shared disk outlasts all those of the small size, which prints them and skips the check. */
+/**
+ * Prints the measured times, and asserts that their median is below `limitMs`. The assertion is skipped in the small
+ * suite, which takes so few samples that a single stall of a shared disk could affect all of them.
+ */
 export function checkMedianTime(
   t: Test,
   what: string,

@@ -1,6 +1,6 @@
 /**
- * Runs the cluster under test as a user without rights, where the machine lets us change to one: that is how most people run
- * it, and what needs root by accident then fails.
+ * Helps tests run the cluster as an unprivileged user when the test itself runs as root. Most people run Flotilla that
+ * way, and it exposes code that accidentally needs root.
  */
 import { spawnSync } from 'node:child_process';
 import { chownSync, chmodSync } from 'node:fs';
@@ -12,7 +12,10 @@ export interface RunAs {
 
 const nobody = 65_534;
 
-/** The user `uid` (default: `nobody`) when we are root and that user can run Flotilla from where it lies; else who we are. */
+/**
+ * Returns the `spawn` options for running as the user `uid` (default: `nobody`). Returns no options, which means the
+ * current user, if the test is not running as root or if that user cannot read `command`.
+ */
 export function unprivilegedUser(command: string, uid = nobody): RunAs {
   if (process.getuid?.() !== 0) return {};
   const user = { uid, gid: uid };
@@ -20,7 +23,7 @@ export function unprivilegedUser(command: string, uid = nobody): RunAs {
   return tried.status === 0 ? user : {};
 }
 
-/** Gives a directory to the user who will work in it. */
+/** Makes a directory private (mode 0700), and makes the given user its owner. */
 export function give(directory: string, { uid, gid }: RunAs): void {
   chmodSync(directory, 0o700);
   if (uid !== undefined && gid !== undefined) chownSync(directory, uid, gid);

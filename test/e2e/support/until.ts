@@ -1,22 +1,27 @@
-/** Polls a condition that offers nothing to subscribe to. */
+/** Provides `until`, which polls a condition for which there is no event to wait on. */
 import { setTimeout as delay } from 'node:timers/promises';
 
-/** Long enough that only a real failure reaches it, whatever else the machine does. */
+/**
+ * The default timeout of waits in tests, in milliseconds. It is long enough that only a real failure reaches it, even
+ * on an overloaded machine.
+ */
 export const timeoutMs = 120_000;
 
 const maxBackOffMs = 1_200;
 
 let maxWaitMs = timeoutMs;
 
-/** Gives every later `until` of this process more time, for tests of an emulated machine. */
+/**
+ * Sets the timeout of all later `until` calls in this process. Tests on a slow emulated machine use it to wait longer.
+ */
 export function extendWaits(ms: number): void {
   maxWaitMs = ms;
 }
 
 /**
- * Resolves when `condition` holds. What it throws ends the wait at once. A costly condition, such as one that runs kubectl, is polled
- * less often as the wait goes on.
- * @param what completes "timed out waiting until …"
+ * Polls `condition` until it is true. If `condition` throws, the wait fails immediately. A slow condition, such as one
+ * that runs kubectl, is polled less often the longer the wait lasts.
+ * @param what completes the error message "timed out waiting until …"
  */
 export async function until(what: string, condition: () => boolean | Promise<boolean>, pauseMs = 50): Promise<void> {
   const startMs = performance.now();

@@ -1,6 +1,7 @@
 /**
- * A stream of writes through an etcd client: one in flight, a new key each, the next as soon as the last is answered. Whoever
- * disturbs the store meanwhile learns from it what was acknowledged and how long nothing was.
+ * A continuous stream of writes through an etcd client. Each write uses a new key, and is sent as soon as the previous
+ * one has finished. Tests that inject faults into the store use it to find out which writes were acknowledged and how
+ * long the store was unavailable.
  */
 import { errorCodeOf, markHandled } from '@flotilla/base';
 import type { EtcdClient } from '@flotilla/etcd-client';
@@ -9,21 +10,27 @@ export interface WriteStream {
   /** Keys whose writes were acknowledged, in order. */
   readonly acknowledged: readonly string[];
   /**
-   * The longest time between two acknowledgements that follow each other, milliseconds.
-   * @param from only from this acknowledgement on, counted from 0
+   * Returns the longest time between two consecutive acknowledgements, in milliseconds.
+   * @param from the zero-based index of the first acknowledgement to consider
    */
   longestGapMs(from?: number): number;
-  /** Resolves when the last write has been answered; throws what ended the stream before. */
+  /**
+   * Stops the stream, and resolves when the last write has finished. Rejects if an unexpected error ended the stream
+   * earlier.
+   */
   stop(): Promise<void>;
 }
 
 export interface WriteStreamOptions {
   readonly prefix: string;
-  /** After this time an unanswered write is given up and the next one sent. Default: 500. */
+  /** Milliseconds after which an unanswered write is abandoned and the next one is sent. Default: 500. */
   readonly timeoutMs?: number;
 }
 
-/** Not acknowledged: the write may or may not be there, and counts for nothing. */
+/**
+ * The codes of transient errors, which do not end the stream. A write that fails with one of them may or may not have
+ * been applied, and is not recorded as acknowledged.
+ */
 const passing: ReadonlySet<unknown> = new Set([
   'ETCD_UNKNOWN_OUTCOME',
   'ETCD_UNAVAILABLE',
@@ -45,13 +52,13 @@ export function startWriteStream(client: EtcdClient, options: WriteStreamOptions
         timesMs.push(performance.now());
       } catch (error) {
         if (!passing.has(errorCodeOf(error))) throw error;
-        // A refusal may come at once: whoever refuses must not be kept busy by that.
+        // Pause briefly, because a member may reject writes immediately, and a tight retry loop would keep it busy.
         await new Promise((resolve) => setTimeout(resolve, 1));
       }
     }
   };
   const running = run();
-  // `stop()` throws the error.
+  // If the loop fails, `stop()` rethrows the error, so it is not an unhandled rejection.
   markHandled(running);
   return {
     acknowledged,

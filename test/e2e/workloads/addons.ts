@@ -1,4 +1,7 @@
-/** `flotilla addons` on a local cluster. It disables all add-ons for a while, so nothing else may run meanwhile. */
+/**
+ * Tests `flotilla addons` on a local cluster. The test temporarily disables all add-ons, so no other test may use the
+ * cluster at the same time.
+ */
 import type { Test } from 'tap';
 import type { Cluster } from '../support/cluster.ts';
 import { apply, tryFetchText } from '../support/objects.ts';
@@ -39,7 +42,7 @@ export async function testAddons(t: Test, cluster: Cluster): Promise<void> {
   await eventually('the first claim is bound', () => isBound('old'));
   t.ok(await servesIngress());
 
-  await t.test('a disabled add-on stops serving, and its users are told how to enable it', async (t) => {
+  await t.test('a disabled add-on stops serving, and commands that need it say how to enable it', async (t) => {
     t.match(await addons('disable', 'nginx'), { code: 1, stderr: /nginx.*dashboard, ingress, metrics, .*storage/ });
     await addons('disable', 'ingress');
     await addons('disable', 'dashboard', 'metrics', 'storage');
@@ -62,7 +65,7 @@ export async function testAddons(t: Test, cluster: Cluster): Promise<void> {
     t.ok(await isBound('old'));
   });
 
-  await t.test('an add-on that is enabled again serves what was created meanwhile', async (t) => {
+  await t.test('a re-enabled add-on handles the objects that were created while it was disabled', async (t) => {
     await addons('enable', 'dashboard', 'ingress', 'metrics', 'storage');
     await eventually('the ingress controller serves', servesIngress);
     await eventually('the second claim is bound', () => isBound('new'));

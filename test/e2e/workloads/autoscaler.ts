@@ -1,9 +1,9 @@
-/** `kubectl autoscale` on a fresh cluster: the load is measured and followed with nothing else installed. */
+/** Tests that `kubectl autoscale` works on a fresh cluster without installing a metrics server or anything else. */
 import type { Test } from 'tap';
 import type { Cluster } from '../support/cluster.ts';
 import { apply, kubectlOutput, untilReady } from '../support/objects.ts';
 
-/** Works a little and rests a little: more than a hundredth of a processor on any machine. */
+/** A shell loop that alternates between computing and sleeping. It uses more than 10m of CPU on any machine. */
 const work = 'while :; do i=0; while [ $i -lt 8000 ]; do i=$((i+1)); done; sleep 0.2; done';
 
 const labels = { app: 'web' };

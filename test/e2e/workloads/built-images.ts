@@ -1,4 +1,7 @@
-/** From a Dockerfile to a pod that answers, and to its successor after an edit. */
+/**
+ * Tests the path from a Dockerfile to a pod that serves requests, and checks that a rebuild after a source edit
+ * replaces the pod.
+ */
 import { statSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Test } from 'tap';
@@ -18,7 +21,10 @@ USER web
 CMD ["httpd", "-f", "-p", "8080", "-h", "public"]
 `;
 
-/** Builds the project in `web` of the cluster's directory, and deploys it behind a load balancer. */
+/**
+ * Creates a small project in the subdirectory `web` of the cluster's directory, builds its image, and deploys it behind
+ * a load balancer.
+ */
 export async function deployFromSource(cluster: Cluster) {
   const context = join(cluster.directory, 'web');
   const flotilla = async (...args: string[]): Promise<string> => {
@@ -55,7 +61,10 @@ export async function deployFromSource(cluster: Cluster) {
   return { context, build, untilAnswer };
 }
 
-/** There only `$KUBECONFIG` leads to the cluster. */
+/**
+ * Runs `flotilla image build` in the build context `cwd`, and returns its output. That directory is not the cluster's
+ * project directory, so the command can find the cluster only through `$KUBECONFIG`.
+ */
 async function buildInContext({ directory, kubeconfig }: Cluster, cwd: string): Promise<string> {
   const { uid, gid } = statSync(directory);
   const options = { cwd, uid, gid, env: { ...process.env, HOME: directory, KUBECONFIG: kubeconfig } };

@@ -1,4 +1,7 @@
-/** The add-on `capacity` as a user meets it: real pods, metrics, quotas and budgets. `reclamation.ts` has the part that takes hours. */
+/**
+ * End-to-end tests of the `capacity` add-on with real pods, metrics, ResourceQuotas and PodDisruptionBudgets.
+ * Reclamation of unused resources, which normally takes hours, is tested in `reclamation.ts`.
+ */
 import { readFileSync } from 'node:fs';
 import { type Container, type Pod, events, nodes, pods, resourceQuotas } from '@flotilla/api';
 import { errorMessageOf } from '@flotilla/base';
@@ -8,7 +11,8 @@ import { parse } from 'yaml';
 import type { Cluster } from '../support/cluster.ts';
 import { apply, kubectlOutput, adminClient, isReady, listPods, pollApi, untilReady } from '../support/objects.ts';
 
-// The node has no images, and the CPU that a pod's start takes must not change its recommendation.
+// Adapt the guide's examples in two ways. The node has no images, so use the image `none`. Cap the CPU recommendation,
+// so that the CPU spike of a starting pod cannot change it.
 const guide = readFileSync(new URL('../../../docs/capacity.md', import.meta.url), 'utf8')
   .replace('image: busybox', 'image: none')
   .replace('maxAllowed: { cpu: 2,', 'maxAllowed: { cpu: 25m,');
@@ -55,7 +59,10 @@ export async function testCapacity(t: Test, cluster: Cluster): Promise<void> {
     autoscalers
       .patch({ namespace, name }, { type: 'application/merge-patch+json', body: { spec } })
       .then(() => 'accepted', errorMessageOf);
-  /** The resources that a new pod would get, or why it is rejected. */
+  /**
+   * Creates a pod as a dry run, and returns the resources that admission gives its container, or the error message if
+   * the pod is rejected.
+   */
   const admitted = (resources: Container['resources'], { metadata = {}, spec = {} } = {}) =>
     client
       .resource(pods)
@@ -90,7 +97,7 @@ export async function testCapacity(t: Test, cluster: Cluster): Promise<void> {
   );
   await apply(cluster, autoscaler('hog', policy({ controlledResources: ['memory'] })));
 
-  await t.test('a running pod is resized in place, without a restart', async (t) => {
+  await t.test('a VerticalPodAutoscaler resizes a running pod in place, without restarting it', async (t) => {
     const actual = async () => (await listPods(cluster))[0]?.status?.containerStatuses?.[0];
     await pollApi('the pod is resized', async () => (await actual())?.resources?.requests?.['cpu'] === '25m');
     t.match(await actual(), { resources: sized, containerID: web?.status?.containerStatuses?.[0]?.containerID });
@@ -100,24 +107,30 @@ export async function testCapacity(t: Test, cluster: Cluster): Promise<void> {
     );
   });
 
-  await t.test('a new pod is created with the same size', async (t) => {
-    const metadata = { labels: web?.metadata.labels, ownerReferences: web?.metadata.ownerReferences };
-    t.same(await admitted(tiny, { metadata }), sized);
-    t.same(await admitted({ limits: tiny.limits }, { metadata }), { requests: sized.requests, limits: sized.requests });
-    t.same(await admitted(tiny), tiny, 'unless it belongs to no target');
-    t.same(await admitted({ limits: batch }, { metadata }), { requests: batch, limits: batch }, 'or is a batch pod');
-    await change('web', policy({ controlledValues: 'RequestsOnly', maxAllowed: { cpu: '25m' } }));
-    await pollApi('the limits stay, and cap the requests', async () => {
-      const resources = await admitted(tiny, { metadata });
-      return (
-        typeof resources === 'object' &&
-        resources.requests?.['memory'] === '32Mi' &&
-        resources.limits?.['memory'] === '32Mi'
-      );
-    });
-  });
+  await t.test(
+    "a new pod of a VerticalPodAutoscaler's target gets the recommended resources at admission",
+    async (t) => {
+      const metadata = { labels: web?.metadata.labels, ownerReferences: web?.metadata.ownerReferences };
+      t.same(await admitted(tiny, { metadata }), sized);
+      t.same(await admitted({ limits: tiny.limits }, { metadata }), {
+        requests: sized.requests,
+        limits: sized.requests,
+      });
+      t.same(await admitted(tiny), tiny, 'unless it belongs to no target');
+      t.same(await admitted({ limits: batch }, { metadata }), { requests: batch, limits: batch }, 'or is a batch pod');
+      await change('web', policy({ controlledValues: 'RequestsOnly', maxAllowed: { cpu: '25m' } }));
+      await pollApi('the limits stay, and cap the requests', async () => {
+        const resources = await admitted(tiny, { metadata });
+        return (
+          typeof resources === 'object' &&
+          resources.requests?.['memory'] === '32Mi' &&
+          resources.limits?.['memory'] === '32Mi'
+        );
+      });
+    },
+  );
 
-  await t.test('a container that is OOM-killed gets more memory', async (t) => {
+  await t.test('a VerticalPodAutoscaler gives more memory to a container that was OOM-killed', async (t) => {
     const [pod] = await listPods(cluster, 'app=hog');
     await pollApi(
       'the kill is counted',
@@ -134,57 +147,69 @@ export async function testCapacity(t: Test, cluster: Cluster): Promise<void> {
     t.equal((await listPods(cluster, 'app=hog'))[0]?.metadata.uid, pod?.metadata.uid);
   });
 
-  await t.test('a budget blocks an eviction, and a quota a resize', async (t) => {
-    await untilEvent(/Failed to update pod bare-.*disruption budget/);
-    await apply(cluster, {
-      apiVersion: 'v1',
-      kind: 'ResourceQuota',
-      metadata: { name: 'compute' },
-      spec: { hard: { 'requests.cpu': '300m' } },
-    });
-    await pollApi(
-      'the quota counts',
-      async () => !!(await client.resource(resourceQuotas).get({ namespace, name: 'compute' })).status?.used,
-    );
-    await change('web', policy({ minAllowed: { cpu: '400m' } }));
-    await untilEvent(/Failed to update pod web-.*exceeded quota/);
-    t.same((await listPods(cluster))[0]?.spec.containers[0]?.resources, sized);
-  });
+  await t.test(
+    "a PodDisruptionBudget blocks a VerticalPodAutoscaler's eviction, and a ResourceQuota blocks its resize",
+    async (t) => {
+      await untilEvent(/Failed to update pod bare-.*disruption budget/);
+      await apply(cluster, {
+        apiVersion: 'v1',
+        kind: 'ResourceQuota',
+        metadata: { name: 'compute' },
+        spec: { hard: { 'requests.cpu': '300m' } },
+      });
+      await pollApi(
+        'the quota counts',
+        async () => !!(await client.resource(resourceQuotas).get({ namespace, name: 'compute' })).status?.used,
+      );
+      await change('web', policy({ minAllowed: { cpu: '400m' } }));
+      await untilEvent(/Failed to update pod web-.*exceeded quota/);
+      t.same((await listPods(cluster))[0]?.spec.containers[0]?.resources, sized);
+    },
+  );
 
-  await t.test('the writer is told of what is not honored', async (t) => {
-    const updatePolicy = { evictionRequirements: [] };
-    await t.rejects(apply(cluster, autoscaler('more', { updatePolicy })), /unknown field .*evictionRequirements/);
-    t.match(await change('web', policy({ minAllowed: { cpu: 2 }, maxAllowed: { cpu: '1' } })), 'must not exceed');
-    t.match(await change('web', { targetRef: { name: 'other' } }), 'create another');
-  });
+  await t.test(
+    'the API server rejects a VerticalPodAutoscaler with unsupported fields, inconsistent bounds or a changed target',
+    async (t) => {
+      const updatePolicy = { evictionRequirements: [] };
+      await t.rejects(apply(cluster, autoscaler('more', { updatePolicy })), /unknown field .*evictionRequirements/);
+      t.match(await change('web', policy({ minAllowed: { cpu: 2 }, maxAllowed: { cpu: '1' } })), 'must not exceed');
+      t.match(await change('web', { targetRef: { name: 'other' } }), 'create another');
+    },
+  );
 
-  await t.test('batch pods are limited, count against a quota, and are never production pods', async (t) => {
-    t.match(await admitted({ limits: batch }), 'must limit requests.kubernetes.io/batch-cpu');
-    await apply(cluster, example('ResourceQuota'));
-    await pollApi('the quota counts them', async () => typeof (await admitted({ limits: batch })) === 'object');
-    t.match(await admitted({ limits: { ...batch, 'kubernetes.io/batch-cpu': '9000' } }), 'exceeded quota');
-    t.match(await admitted({ limits: { ...batch, 'kubernetes.io/batch-cpu': '500m' } }), 'counts millicores');
-    t.match(await admitted({ requests: batch }), 'needs positive limits');
-    t.match(
-      await admitted({ limits: batch, requests: { 'kubernetes.io/batch-memory': '1' } }),
-      'needs positive limits',
-    );
-    t.match(await admitted({ limits: batch, requests: { cpu: '1m' } }), 'must not have');
-    t.match(await admitted({ limits: batch }, { spec: { priorityClassName: 'production' } }), 'a production pod');
-    await apply(cluster, example('Job'));
-    await pollApi(
-      'the Job has run',
-      async () => (await listPods(cluster, 'job-name=report'))[0]?.status?.phase === 'Succeeded',
-    );
-  });
+  await t.test(
+    'batch pods must set limits, count against a ResourceQuota, and cannot have production priority',
+    async (t) => {
+      t.match(await admitted({ limits: batch }), 'must limit requests.kubernetes.io/batch-cpu');
+      await apply(cluster, example('ResourceQuota'));
+      await pollApi('the quota counts them', async () => typeof (await admitted({ limits: batch })) === 'object');
+      t.match(await admitted({ limits: { ...batch, 'kubernetes.io/batch-cpu': '9000' } }), 'exceeded quota');
+      t.match(await admitted({ limits: { ...batch, 'kubernetes.io/batch-cpu': '500m' } }), 'is measured in millicores');
+      t.match(await admitted({ requests: batch }), 'must have positive limits');
+      t.match(
+        await admitted({ limits: batch, requests: { 'kubernetes.io/batch-memory': '1' } }),
+        'must have positive limits',
+      );
+      t.match(await admitted({ limits: batch, requests: { cpu: '1m' } }), 'must not have');
+      t.match(await admitted({ limits: batch }, { spec: { priorityClassName: 'production' } }), 'a production pod');
+      await apply(cluster, example('Job'));
+      await pollApi(
+        'the Job has run',
+        async () => (await listPods(cluster, 'job-name=report'))[0]?.status?.phase === 'Succeeded',
+      );
+    },
+  );
 
-  await t.test('disabling withdraws the offers, and keeps the recommendations', async (t) => {
-    t.ok((await offers()).every((bytes) => bytes > 0));
-    await cluster.flotilla('addons', 'disable', 'capacity');
-    await pollApi('no node offers batch resources', async () => (await offers()).every((bytes) => bytes === 0));
-    t.ok(findRecommendation(await autoscalers.get({ namespace, name: 'hog' }), 'main'));
-  });
+  await t.test(
+    "disabling the capacity add-on removes the nodes' batch resources, and keeps the existing recommendations",
+    async (t) => {
+      t.ok((await offers()).every((bytes) => bytes > 0));
+      await cluster.flotilla('addons', 'disable', 'capacity');
+      await pollApi('no node offers batch resources', async () => (await offers()).every((bytes) => bytes === 0));
+      t.ok(findRecommendation(await autoscalers.get({ namespace, name: 'hog' }), 'main'));
+    },
+  );
 
-  // Its budget would block the drains of other subjects.
+  // Delete the namespace, because its PodDisruptionBudget would block the node drains of other tests in this cluster.
   await kubectlOutput(cluster, 'delete', 'namespace', namespace);
 }

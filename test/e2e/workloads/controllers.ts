@@ -1,6 +1,7 @@
 /**
- * The controllers of workloads, with real processes and kubectl. The StatefulSet runs a store of three members, each a `flotilla brain`:
- * a member that lost its name or its volume could not join again, and what was written would be lost.
+ * End-to-end tests of the DaemonSet, CronJob and StatefulSet controllers, with real processes and kubectl. The
+ * StatefulSet runs a store of three `flotilla brain` members. This is a strict test, because a member that lost its
+ * name or its volume could not rejoin, and data would be lost.
  */
 import type { Pod } from '@flotilla/api';
 import type { Test } from 'tap';
@@ -13,7 +14,10 @@ const [clientPort, peerPort] = [12_379, 12_380];
 const selector = { matchLabels: { app: 'brain' } };
 const timeout = '--timeout=300s';
 
-/** Pods that are processes have no cluster DNS. So each member has a service, whose address outlives the pod. */
+/**
+ * Returns a Service for one member of the store. The process runtime has no cluster DNS, so the Service's cluster IP
+ * gives the member an address that outlives its pod.
+ */
 const serviceOf = (name: string): object => ({
   apiVersion: 'v1',
   kind: 'Service',
@@ -28,7 +32,10 @@ const serviceOf = (name: string): object => ({
   },
 });
 
-/** In the command of a container, `$$` stands for one `$`. */
+/**
+ * Returns the shell script that starts a store member. `$$$$` becomes the shell's `$$`, because Kubernetes reduces `$$`
+ * to `$` in a container's command.
+ */
 const scriptOf = (addresses: readonly string[]): string => `
   echo $$$$ > "$CONTAINER_ROOT/data/pid"
   case $HOSTNAME in ${members.map((name, i) => `${name}) own=${addresses[i]};;`).join(' ')} esac
@@ -43,7 +50,7 @@ const storeAt = (addresses: readonly string[]): object => ({
   metadata: { name: 'brain' },
   spec: {
     replicas: members.length,
-    // No member is ready before there is a majority.
+    // Start the pods in parallel, because no member becomes ready until a majority is running.
     podManagementPolicy: 'Parallel',
     selector,
     template: {
@@ -138,7 +145,10 @@ export async function testCronJob(t: Test, cluster: Cluster): Promise<void> {
   t.equal(await kubectl('get', 'jobs,pods', '-l', 'job-name', '-o', 'name'), '');
 }
 
-/** Ends by draining nodes, for which it waits until the cluster's other tests are done. */
+/**
+ * Tests a StatefulSet that runs a store of three members. The last step drains nodes, so it first waits for `others`,
+ * the tests that run concurrently in the same cluster.
+ */
 export async function testStatefulSet(t: Test, cluster: Cluster, others: Promise<unknown>): Promise<void> {
   const kubectl = (...args: string[]): Promise<string> => kubectlOutput(cluster, ...args);
   await apply(cluster, ...members.map(serviceOf));
@@ -162,7 +172,7 @@ export async function testStatefulSet(t: Test, cluster: Cluster, others: Promise
     return pods;
   };
 
-  await t.test('a store of three members is rolled', async (t) => {
+  await t.test('a rolling restart of a StatefulSet replaces all three store members without losing data', async (t) => {
     await apply(cluster, storeAt(addresses));
     const before = await untilWhole();
     await write('first');
@@ -170,40 +180,46 @@ export async function testStatefulSet(t: Test, cluster: Cluster, others: Promise
     t.equal(new Set(uidsOf([...before, ...(await untilWhole())])).size, 6);
   });
 
-  await t.test('a member that is scaled away comes back and catches up', async (t) => {
-    await kubectl('scale', 'statefulset/brain', '--replicas=2');
-    const left = await untilReady(cluster, 2, 'app=brain');
-    t.same(
-      left.map(({ metadata }) => metadata.name),
-      ['brain-0', 'brain-1'],
-    );
-    await write('without brain-2');
-    await kubectl('scale', 'statefulset/brain', '--replicas=3');
-    await untilWhole();
-  });
+  await t.test(
+    'a store member that is removed by scaling its StatefulSet down rejoins and catches up after scaling up',
+    async (t) => {
+      await kubectl('scale', 'statefulset/brain', '--replicas=2');
+      const left = await untilReady(cluster, 2, 'app=brain');
+      t.same(
+        left.map(({ metadata }) => metadata.name),
+        ['brain-0', 'brain-1'],
+      );
+      await write('without brain-2');
+      await kubectl('scale', 'statefulset/brain', '--replicas=3');
+      await untilWhole();
+    },
+  );
 
-  await t.test('a member that is killed comes back and catches up', async () => {
-    // The answer may be lost, since this ends the container.
+  await t.test('a store member in a StatefulSet is restarted after it is killed, and catches up', async () => {
+    // Ignore the result of this exec, which may fail because its command kills the container.
     await cluster.kubectl('exec', 'brain-1', '--', 'sh', '-c', 'kill -9 $(cat "$CONTAINER_ROOT/data/pid")');
     await write('after the kill');
     await kubectl('wait', 'pod/brain-1', '--for=jsonpath={.status.containerStatuses[0].restartCount}=1', timeout);
     await untilWhole();
   });
 
-  await t.test('a budget lets one node be drained, and keeps the majority from a second', async (t) => {
-    await others;
-    await kubectl('create', 'pdb', 'brain', '--selector=app=brain', '--min-available=2');
-    const [, second, third] = (await untilWhole()).map(({ spec }) => spec.nodeName ?? '');
-    await kubectl('wait', 'pdb/brain', '--for=jsonpath={.status.disruptionsAllowed}=1', timeout);
-    t.match(await kubectl('drain', third ?? '', '--ignore-daemonsets', timeout), /pod\/brain-2 evicted/u);
-    await until('a drain is refused', async () => {
-      const { code, stderr } = await cluster.kubectl('drain', second ?? '', '--ignore-daemonsets', '--timeout=1s');
-      if (code === 0) throw new Error('a second member was evicted');
-      return stderr.includes("would violate the pod's disruption budget");
-    });
-    t.equal((await listPods(cluster, 'app=brain')).filter(isReady).length, 2);
-    await write('while drained');
-    await kubectl('uncordon', second ?? '', third ?? '');
-    await untilWhole();
-  });
+  await t.test(
+    "a PodDisruptionBudget allows one node to be drained, and blocks a second drain that would break the store's quorum",
+    async (t) => {
+      await others;
+      await kubectl('create', 'pdb', 'brain', '--selector=app=brain', '--min-available=2');
+      const [, second, third] = (await untilWhole()).map(({ spec }) => spec.nodeName ?? '');
+      await kubectl('wait', 'pdb/brain', '--for=jsonpath={.status.disruptionsAllowed}=1', timeout);
+      t.match(await kubectl('drain', third ?? '', '--ignore-daemonsets', timeout), /pod\/brain-2 evicted/u);
+      await until('a drain is refused', async () => {
+        const { code, stderr } = await cluster.kubectl('drain', second ?? '', '--ignore-daemonsets', '--timeout=1s');
+        if (code === 0) throw new Error('a second member was evicted');
+        return stderr.includes("would violate the pod's disruption budget");
+      });
+      t.equal((await listPods(cluster, 'app=brain')).filter(isReady).length, 2);
+      await write('while drained');
+      await kubectl('uncordon', second ?? '', third ?? '');
+      await untilWhole();
+    },
+  );
 }

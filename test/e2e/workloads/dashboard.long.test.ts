@@ -1,4 +1,4 @@
-/** The dashboard in a real browser, on a real cluster. */
+/** End-to-end tests of the dashboard, using Chromium against a real cluster. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
@@ -15,10 +15,16 @@ import { testBatch } from './dashboard/batch.ts';
 import { fitsScreens, linkIn, openDashboard, shows } from './dashboard/browser.ts';
 import { testChanges } from './dashboard/changes.ts';
 
-/** A row has more than four elements, so a table that drew all rows would have over 4,000. */
+/**
+ * The number of pods in the test of large tables. Each row has more than four DOM elements, so a table that rendered
+ * all rows would have over 4,000.
+ */
 const manyPods = 1000;
 
-/** Starts a command of `flotilla` that runs until the test ends. Returns a function that gives its output so far. */
+/**
+ * Starts a `flotilla` command that runs until the test ends. Returns a function that returns the command's output so
+ * far.
+ */
 function startCommand(t: Test, ...args: string[]): () => string {
   const child = spawn(process.execPath, [flotillaCommand, ...args], { stdio: ['ignore', 'pipe', 'ignore'] });
   const ended = once(child, 'exit');
@@ -31,149 +37,159 @@ function startCommand(t: Test, ...args: string[]): () => string {
   return () => printed;
 }
 
-t.test('the dashboard', { skip: missingTools('chromium', 'kubectl') }, async (t) => {
-  const cluster = await startCluster(t, {
-    ...smallCluster,
-    ...sized<ClusterShape>({ small: { processes: 'one', brains: 1 }, full: { processes: 'separate', brains: 3 } }),
-    monitorGraceSeconds: 300,
-  });
-  const dashboard = await openDashboard(t, cluster);
-  const { link, page, dialog, crashes, kubectl, region, rows, follow, press } = dashboard;
+t.test(
+  'the dashboard displays and changes a running cluster in a real browser',
+  { skip: missingTools('chromium', 'kubectl') },
+  async (t) => {
+    const cluster = await startCluster(t, {
+      ...smallCluster,
+      ...sized<ClusterShape>({ small: { processes: 'one', brains: 1 }, full: { processes: 'separate', brains: 3 } }),
+      monitorGraceSeconds: 300,
+    });
+    const dashboard = await openDashboard(t, cluster);
+    const { link, page, dialog, crashes, kubectl, region, rows, follow, press } = dashboard;
 
-  await t.test('nothing passes without the secret of the link', async (t) => {
-    for (const path of ['/api/v1/secrets', `/${'x'.repeat(22)}/api/v1/secrets`]) {
-      t.equal((await fetch(new URL(path, link))).status, 403);
-      await t.rejects(once(new WebSocket(new URL(`${path}?watch=true`, link)), 'open'), /403|socket hang up/);
-    }
-    const answer = await fetch(new URL('../api/v1/secrets', link));
-    t.equal(answer.status, 200);
-    t.match(answer.headers.get('content-security-policy'), /sandbox/, 'only the page itself runs scripts');
-    t.equal((await fetch(`${link}..%2Fmain.js`)).status, 404, 'no path leads out of the directory');
-  });
+    await t.test('the dashboard rejects requests that lack the secret token from its link', async (t) => {
+      for (const path of ['/api/v1/secrets', `/${'x'.repeat(22)}/api/v1/secrets`]) {
+        t.equal((await fetch(new URL(path, link))).status, 403);
+        await t.rejects(once(new WebSocket(new URL(`${path}?watch=true`, link)), 'open'), /403|socket hang up/);
+      }
+      const answer = await fetch(new URL('../api/v1/secrets', link));
+      t.equal(answer.status, 200);
+      t.match(answer.headers.get('content-security-policy'), /sandbox/, 'only the page itself runs scripts');
+      t.equal((await fetch(`${link}..%2Fmain.js`)).status, 404, 'no path leads out of the directory');
+    });
 
-  await t.test('the overview follows the cluster, and says why something is pending or blocked', async (t) => {
-    await page.goto(link);
-    await shows(t, region('Needs attention'), 'Nothing is pending');
-    await shows(t, rows('Store'), /brain-\d.*\dleader\d/);
-    await shows(t, rows('Elections'), /kube-scheduler.*scheduler-\d.*scheduler-\d, \w+ ago/);
-    await shows(t, rows('Nodes'), /node-1.*Ready/);
-    await kubectl('apply -f -', readFileSync(exampleManifest, 'utf8'));
-    const picky = { metadata: { finalizers: ['example.com/hold'] }, spec: { nodeSelector: { disk: 'gold' } } };
-    await kubectl(`run picky --image=none --overrides=${JSON.stringify(picky)}`);
-    await shows(t, rows('Needs attention'), /picky.*Unschedulable.*didn't match Pod's node affinity/);
-    await kubectl('run crashing --image=none --image-pull-policy=Never --command -- false');
-    await shows(t, rows('Needs attention'), /CrashLoopBackOff.*Container crashing exited with code 1/);
-    await page.reload();
-    await shows(t, rows('Findings'), /workload-down.*pod picky is Pending.*flotilla why picky/);
-    await fitsScreens(t, page, 'overview');
-    await kubectl('delete pod crashing');
-    await kubectl('delete pod picky --wait=false');
-    await shows(t, rows('Needs attention'), /picky.*finalizers: example.com\/hold/);
-  });
-
-  await t.test('keys lead from a workload to the log and the shell of its pod', async (t) => {
-    await page.keyboard.press('2');
-    await shows(t, rows('Workloads'), /web.*3\/3 ready/);
-    await fitsScreens(t, page, 'workloads');
-    await follow('web');
-    await shows(t, rows('Events'), 'ScalingReplicaSet');
-    await follow(/^web-\w+-\w+$/);
-    await shows(t, rows('Events'), 'Started');
-    await fitsScreens(t, page, 'pod');
-    await follow('Logs');
-    await shows(t, page.getByRole('log'), 'listening on 8080');
-    const first = await page.getByRole('log').textContent();
-    await until('the log grows', async () => (await page.getByRole('log').textContent()) !== first);
-    await page.getByRole('searchbox').fill('LISTENING');
-    await shows(t, page.locator('mark'), 'listening');
-    t.equal(await page.getByRole('log').textContent(), 'listening on 8080\n');
-    await fitsScreens(t, page, 'logs');
-    const [download] = await Promise.all([page.waitForEvent('download'), follow('Download')]);
-    t.match(readFileSync(await download.path(), 'utf8'), 'GET /');
-    await follow('Terminal');
-    await shows(t, page.locator('.xterm-rows'), /[$#]/);
-    await page.keyboard.type('echo $((6*7))-$POD_NAME\n');
-    await shows(t, page.locator('.xterm-rows'), '42-web-');
-    await fitsScreens(t, page, 'terminal');
-    await page.keyboard.press('Shift+Tab');
-    t.equal(await page.evaluate('document.activeElement.ariaLabel'), 'Container', 'the keyboard is not trapped');
-    await follow('Events');
-    await shows(t, rows('Events'), 'FailedScheduling');
-    await fitsScreens(t, page, 'events');
-  });
-
-  await t.test('it is dark where the system is, or where the user says so', async (t) => {
-    const ground = (): Promise<string> => page.evaluate('getComputedStyle(document.body).backgroundColor');
-    const light = await ground();
-    await page.emulateMedia({ colorScheme: 'dark' });
-    const dark = await ground();
-    t.not(dark, light);
-    await page.emulateMedia({ colorScheme: 'light' });
-    await page.getByRole('button', { name: 'Toggle dark mode' }).press('Enter');
-    t.equal(await ground(), dark);
-  });
-
-  await testAnswers(t, dashboard);
-  await testBatch(t, dashboard);
-  await testChanges(t, dashboard);
-
-  await t.test('the page has the rights of its caller, and no others', async (t) => {
-    await kubectl('create serviceaccount guest');
-    await kubectl('create rolebinding guest --clusterrole=view --serviceaccount=default:guest');
-    const { server, tls } = await loadKubeconfig(cluster.kubeconfig);
-    const credential = { token: await kubectl('create token guest') };
-    const file = join(cluster.directory, 'guest.json');
-    writeFileSync(
-      file,
-      JSON.stringify(
-        buildKubeconfig({ clusterName: 'e2e', server, authority: tls?.ca ?? '', user: 'guest', credential }),
-      ),
+    await t.test(
+      "the dashboard's overview updates live, and explains why a pod is pending, crashing or stuck in deletion",
+      async (t) => {
+        await page.goto(link);
+        await shows(t, region('Needs attention'), 'Nothing is pending');
+        await shows(t, rows('Store'), /brain-\d.*\dleader\d/);
+        await shows(t, rows('Elections'), /kube-scheduler.*scheduler-\d.*scheduler-\d, \w+ ago/);
+        await shows(t, rows('Nodes'), /node-1.*Ready/);
+        await kubectl('apply -f -', readFileSync(exampleManifest, 'utf8'));
+        const picky = { metadata: { finalizers: ['example.com/hold'] }, spec: { nodeSelector: { disk: 'gold' } } };
+        await kubectl(`run picky --image=none --overrides=${JSON.stringify(picky)}`);
+        await shows(t, rows('Needs attention'), /picky.*Unschedulable.*didn't match Pod's node affinity/);
+        await kubectl('run crashing --image=none --image-pull-policy=Never --command -- false');
+        await shows(t, rows('Needs attention'), /CrashLoopBackOff.*Container crashing exited with code 1/);
+        await page.reload();
+        await shows(t, rows('Findings'), /workload-down.*pod picky is Pending.*flotilla why picky/);
+        await fitsScreens(t, page, 'overview');
+        await kubectl('delete pod crashing');
+        await kubectl('delete pod picky --wait=false');
+        await shows(t, rows('Needs attention'), /picky.*finalizers: example.com\/hold/);
+      },
     );
-    await page.goto(await linkIn(startCommand(t, 'dashboard', '--kubeconfig', file, '-n', 'default')));
-    await shows(t, region('Store'), /guest" cannot get path/);
-    await shows(t, region('Nodes'), /guest" cannot list resource "nodes"/);
-    await page.keyboard.press('3');
-    await follow(/^web-\w+-\w+$/);
-    await follow('Terminal');
-    await shows(t, page.locator('.xterm-rows'), 'Could not open a shell');
-    await press('Delete');
-    await shows(t, dialog, 'Delete Pod web-');
-    await press('Delete');
-    await shows(t, dialog, /guest" cannot delete resource "pods"/);
-  });
 
-  await t.test(
-    `it goes on after the API server was killed, and draws ${manyPods} pods with few elements`,
-    fullSizeOnly,
-    async (t) => {
-      await kubectl('delete statefulsets,daemonsets --all');
-      await page.goto(`${link}#/pods`);
-      await shows(t, region('Pods'), 'Pods 2');
-      const pid = cluster.pidOf('apiserver-1');
-      cluster.kill('apiserver-1');
-      await cluster.untilBack('apiserver-1', pid);
-      await until('the API server answers', async () => (await cluster.kubectl('cordon', 'node-1')).code === 0);
-      startCommand(t, 'nodes', '--kubeconfig', cluster.kubeconfig, '--simulate', '12');
-      const untainted = async (): Promise<number | undefined> =>
-        (await kubectl('get nodes -o custom-columns=:.spec.taints')).match(/<none>/g)?.length;
-      await until('the nodes take pods', async () => (await untainted()) === 12);
-      await kubectl(`create deployment many --image=none --replicas=${manyPods}`);
-      await shows(t, region('Pods'), `Pods ${manyPods + 2}`);
-      t.ok((await page.locator('*').count()) < 2_000);
-      await page.keyboard.press('/');
-      await page.keyboard.type('many running');
-      await shows(t, region('Pods'), `Pods ${manyPods}`);
-      await fitsScreens(t, page, 'pods');
-    },
-  );
+    await t.test(
+      "the dashboard can be navigated by keyboard from a workload to its pod's log and terminal",
+      async (t) => {
+        await page.keyboard.press('2');
+        await shows(t, rows('Workloads'), /web.*3\/3 ready/);
+        await fitsScreens(t, page, 'workloads');
+        await follow('web');
+        await shows(t, rows('Events'), 'ScalingReplicaSet');
+        await follow(/^web-\w+-\w+$/);
+        await shows(t, rows('Events'), 'Started');
+        await fitsScreens(t, page, 'pod');
+        await follow('Logs');
+        await shows(t, page.getByRole('log'), 'listening on 8080');
+        const first = await page.getByRole('log').textContent();
+        await until('the log grows', async () => (await page.getByRole('log').textContent()) !== first);
+        await page.getByRole('searchbox').fill('LISTENING');
+        await shows(t, page.locator('mark'), 'listening');
+        t.equal(await page.getByRole('log').textContent(), 'listening on 8080\n');
+        await fitsScreens(t, page, 'logs');
+        const [download] = await Promise.all([page.waitForEvent('download'), follow('Download')]);
+        t.match(readFileSync(await download.path(), 'utf8'), 'GET /');
+        await follow('Terminal');
+        await shows(t, page.locator('.xterm-rows'), /[$#]/);
+        await page.keyboard.type('echo $((6*7))-$POD_NAME\n');
+        await shows(t, page.locator('.xterm-rows'), '42-web-');
+        await fitsScreens(t, page, 'terminal');
+        await page.keyboard.press('Shift+Tab');
+        t.equal(await page.evaluate('document.activeElement.ariaLabel'), 'Container', 'the keyboard is not trapped');
+        await follow('Events');
+        await shows(t, rows('Events'), 'FailedScheduling');
+        await fitsScreens(t, page, 'events');
+      },
+    );
 
-  await t.test('a member that does not answer is down', fullSizeOnly, async (t) => {
-    await follow('Overview');
-    cluster.kill('brain-3', 'SIGSTOP');
-    t.teardown(() => cluster.kill('brain-3', 'SIGCONT'));
-    await shows(t, rows('Store'), /\ddown/);
-    await fitsScreens(t, page, 'member-down');
-  });
+    await t.test('the dashboard uses dark mode if the system prefers it or the user toggles it', async (t) => {
+      const ground = (): Promise<string> => page.evaluate('getComputedStyle(document.body).backgroundColor');
+      const light = await ground();
+      await page.emulateMedia({ colorScheme: 'dark' });
+      const dark = await ground();
+      t.not(dark, light);
+      await page.emulateMedia({ colorScheme: 'light' });
+      await page.getByRole('button', { name: 'Toggle dark mode' }).press('Enter');
+      t.equal(await ground(), dark);
+    });
 
-  t.strictSame(crashes, [], 'no script of the page failed');
-});
+    await testAnswers(t, dashboard);
+    await testBatch(t, dashboard);
+    await testChanges(t, dashboard);
+
+    await t.test('the dashboard has only the permissions of the kubeconfig that it was started with', async (t) => {
+      await kubectl('create serviceaccount guest');
+      await kubectl('create rolebinding guest --clusterrole=view --serviceaccount=default:guest');
+      const { server, tls } = await loadKubeconfig(cluster.kubeconfig);
+      const credential = { token: await kubectl('create token guest') };
+      const file = join(cluster.directory, 'guest.json');
+      writeFileSync(
+        file,
+        JSON.stringify(
+          buildKubeconfig({ clusterName: 'e2e', server, authority: tls?.ca ?? '', user: 'guest', credential }),
+        ),
+      );
+      await page.goto(await linkIn(startCommand(t, 'dashboard', '--kubeconfig', file, '-n', 'default')));
+      await shows(t, region('Store'), /guest" cannot get path/);
+      await shows(t, region('Nodes'), /guest" cannot list resource "nodes"/);
+      await page.keyboard.press('3');
+      await follow(/^web-\w+-\w+$/);
+      await follow('Terminal');
+      await shows(t, page.locator('.xterm-rows'), 'Could not open a shell');
+      await press('Delete');
+      await shows(t, dialog, 'Delete Pod web-');
+      await press('Delete');
+      await shows(t, dialog, /guest" cannot delete resource "pods"/);
+    });
+
+    await t.test(
+      `the dashboard reconnects after the API server is killed, and renders ${manyPods} pods with few DOM elements`,
+      fullSizeOnly,
+      async (t) => {
+        await kubectl('delete statefulsets,daemonsets --all');
+        await page.goto(`${link}#/pods`);
+        await shows(t, region('Pods'), 'Pods 2');
+        const pid = cluster.pidOf('apiserver-1');
+        cluster.kill('apiserver-1');
+        await cluster.untilBack('apiserver-1', pid);
+        await until('the API server answers', async () => (await cluster.kubectl('cordon', 'node-1')).code === 0);
+        startCommand(t, 'nodes', '--kubeconfig', cluster.kubeconfig, '--simulate', '12');
+        const untainted = async (): Promise<number | undefined> =>
+          (await kubectl('get nodes -o custom-columns=:.spec.taints')).match(/<none>/g)?.length;
+        await until('the nodes take pods', async () => (await untainted()) === 12);
+        await kubectl(`create deployment many --image=none --replicas=${manyPods}`);
+        await shows(t, region('Pods'), `Pods ${manyPods + 2}`);
+        t.ok((await page.locator('*').count()) < 2_000);
+        await page.keyboard.press('/');
+        await page.keyboard.type('many running');
+        await shows(t, region('Pods'), `Pods ${manyPods}`);
+        await fitsScreens(t, page, 'pods');
+      },
+    );
+
+    await t.test('the dashboard shows a store member that does not respond as down', fullSizeOnly, async (t) => {
+      await follow('Overview');
+      cluster.kill('brain-3', 'SIGSTOP');
+      t.teardown(() => cluster.kill('brain-3', 'SIGCONT'));
+      await shows(t, rows('Store'), /\ddown/);
+      await fitsScreens(t, page, 'member-down');
+    });
+
+    t.strictSame(crashes, [], 'no script of the page failed');
+  },
+);

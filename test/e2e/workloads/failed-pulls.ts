@@ -1,4 +1,7 @@
-/** Pods whose images can't be pulled, and the example, which needs none. */
+/**
+ * Tests the status of pods whose images cannot be pulled, and checks that `examples/web.yaml` runs without pulling any
+ * image.
+ */
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -9,7 +12,7 @@ import { until } from '../support/until.ts';
 
 interface RefusingProxy {
   readonly url: string;
-  /** The targets of its CONNECT requests. */
+  /** The `host:port` targets of the CONNECT requests that the proxy has received. */
   readonly asked: ReadonlySet<string>;
 }
 
@@ -24,7 +27,10 @@ export async function startRefusingProxy(t: Test): Promise<RefusingProxy> {
   return { url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`, asked };
 }
 
-/** @param proxy is the cluster's HTTPS_PROXY */
+/**
+ * Checks that failed image pulls are reported with their cause.
+ * @param proxy the proxy that the cluster's HTTPS_PROXY points to. It refuses every request.
+ */
 export async function testFailedPulls(t: Test, cluster: Cluster, proxy: RefusingProxy): Promise<void> {
   const untilBackOff = async (job: string): Promise<string> => {
     const path = 'jsonpath={.items[*].status.containerStatuses[0].state.waiting}';
@@ -42,7 +48,7 @@ export async function testFailedPulls(t: Test, cluster: Cluster, proxy: Refusing
   t.match(await untilBackOff('misspelt'), /the proxy responded with 403/);
   t.same([...proxy.asked], ['reg.invalid:443']);
   t.match(await untilBackOff('curious'), /127.0.0.2 is a loopback or link-local address; to allow/);
-  // On an overloaded machine, a server may miss its first probes.
+  // Ignore `Unhealthy` warnings, because on an overloaded machine a pod may fail its first probes.
   const warnings = await kubectlOutput(cluster, 'get', 'events', '--field-selector=type=Warning,reason!=Unhealthy');
   t.notMatch(warnings, /\/web/, 'the example raises no warning');
   await kubectlOutput(cluster, 'delete', 'deployments,services,jobs', '--all', '--wait=false');

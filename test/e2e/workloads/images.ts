@@ -1,4 +1,7 @@
-/** Common images and servers in a cluster of an ordinary user: containers with other users, port 80, updates without failed requests. */
+/**
+ * Tests that common images and servers work in a rootless cluster: containers that run as other users, servers that
+ * listen on port 80, and rolling updates without failed requests.
+ */
 import { existsSync, readFileSync } from 'node:fs';
 import { userInfo } from 'node:os';
 import { fullSizeOnly, sized } from '@flotilla/base/test/support/test-run';
@@ -17,16 +20,19 @@ import { until } from '../support/until.ts';
 
 export const imageTools = ['nginx', 'docker-registry', 'skopeo', 'umoci', 'busybox', 'newuidmap'];
 
-/** Settings of Debian's docker-registry, which is written in Go. */
+/** The config of Debian's docker-registry, which the test uses as an example of a server written in Go. */
 const registry = { version: '0.1', storage: { inmemory: {} }, http: { addr: ':80', secret: 'test' } };
 
-/** Whether the user who runs the cluster has subordinate user ids. If root runs the test, the cluster's user is `nobody`. */
+/**
+ * Returns true if the user that runs the cluster has subordinate user IDs in /etc/subuid. If the test runs as root,
+ * that user is `nobody`.
+ */
 export function hasOtherUsers(): boolean {
   const name = process.getuid?.() === 0 ? 'nobody' : userInfo().username;
   return existsSync('/etc/subuid') && readFileSync('/etc/subuid', 'utf8').includes(`${name}:`);
 }
 
-/** Serves a deployment on this machine, and returns where once it answers. */
+/** Exposes a Deployment through a LoadBalancer Service, waits until it answers, and returns its URL. */
 async function expose(cluster: Cluster, deployment: string, path = ''): Promise<string> {
   await kubectlOutput(
     cluster,
@@ -43,13 +49,13 @@ async function expose(cluster: Cluster, deployment: string, path = ''): Promise<
 }
 
 interface Load {
-  /** The errors, and the answers with a status other than 200. */
+  /** One entry for each request that failed or got a status other than 200. */
   readonly failures: readonly string[];
   readonly answers: ReadonlyMap<string, number>;
   stop(): Promise<void>;
 }
 
-/** Clients that ask one after the other, each time over a connection of its own. */
+/** Starts `clients` concurrent clients that each request `url` in a loop, using a new connection for every request. */
 function askAllTheTime(url: string, clients: number): Load {
   const failures: string[] = [];
   const answers = new Map<string, number>();
@@ -89,17 +95,18 @@ export async function testImages(t: Test, cluster: Cluster): Promise<void> {
   const busybox = await buildImage(directory, 'busybox', { layers: [busyboxEntries()], config: [['cmd', 'sh']] });
   await copyImage(busybox, `docker://${host}/busybox:1`);
 
-  await t.test('an image that runs as another user listens on port 80', async (t) => {
+  await t.test('a container whose image has a non-root user can listen on port 80', async (t) => {
     await kubectlOutput(cluster, 'create', 'deployment', 'hello', `--image=${host}/nginx:1`);
     t.equal(await fetchText(await expose(cluster, 'hello')), 'first');
     t.match(await kubectlOutput(cluster, 'logs', 'deployment/hello'), /"GET \/ HTTP\/1.1" 200/);
   });
 
-  await t.test('an update under load loses no request', async (t) => {
+  await t.test('a rolling update of an nginx Deployment under load fails no request', async (t) => {
     const container = {
       name: 'nginx',
       readinessProbe: { httpGet: { port: 80 }, periodSeconds: 1 },
-      // As in every cluster, proxies need a moment to stop sending requests to a pod that ends.
+      // The preStop delay is needed, as in any Kubernetes cluster, because proxies take a moment to stop routing to a
+      // terminating pod.
       lifecycle: { preStop: { exec: { command: ['sleep', '3'] } } },
     };
     const patch = { spec: { replicas: 3, template: { spec: { containers: [container] } } } };
@@ -116,43 +123,47 @@ export async function testImages(t: Test, cluster: Cluster): Promise<void> {
   });
 
   const skip = hasOtherUsers() ? false : 'this user has no range in /etc/subuid';
-  await t.test('a program that starts as root changes its user', { skip }, async (t) => {
+  await t.test('nginx that starts as root in a rootless cluster can switch to another user', { skip }, async (t) => {
     await kubectlOutput(cluster, 'create', 'deployment', 'root', `--image=${host}/nginx:root`);
     t.equal(await fetchText(await expose(cluster, 'root')), 'from root');
   });
 
-  await t.test('three replicas listen on port 80: busybox, Python, and a server in Go', fullSizeOnly, async (t) => {
-    const servers = [
-      { name: 'busybox', image: `${host}/busybox:1`, command: ['httpd', '-f', '-p', '80', '-h', '/bin'], path: 'sh' },
-      { name: 'python', image: 'none', command: ['python3', '-m', 'http.server', '80'], path: '' },
-      {
-        name: 'go',
-        image: 'none',
-        command: [
-          'sh',
-          '-c',
-          `echo '${JSON.stringify(registry)}' >/tmp/settings; exec docker-registry serve /tmp/settings`,
-        ],
-        path: 'v2/',
-      },
-    ];
-    await Promise.all(
-      servers.map(async ({ name, image, command, path }) => {
-        await kubectlOutput(
-          cluster,
-          'create',
-          'deployment',
-          name,
-          `--image=${image}`,
-          '--replicas=3',
-          '--',
-          ...command,
-        );
-        await untilReady(cluster, 3, `app=${name}`);
-        const response = await fetch(await expose(cluster, name, path));
-        t.equal(response.status, 200, name);
-        await response.arrayBuffer();
-      }),
-    );
-  });
+  await t.test(
+    'three replicas each of BusyBox httpd, a Python server and a Go server can all listen on port 80',
+    fullSizeOnly,
+    async (t) => {
+      const servers = [
+        { name: 'busybox', image: `${host}/busybox:1`, command: ['httpd', '-f', '-p', '80', '-h', '/bin'], path: 'sh' },
+        { name: 'python', image: 'none', command: ['python3', '-m', 'http.server', '80'], path: '' },
+        {
+          name: 'go',
+          image: 'none',
+          command: [
+            'sh',
+            '-c',
+            `echo '${JSON.stringify(registry)}' >/tmp/settings; exec docker-registry serve /tmp/settings`,
+          ],
+          path: 'v2/',
+        },
+      ];
+      await Promise.all(
+        servers.map(async ({ name, image, command, path }) => {
+          await kubectlOutput(
+            cluster,
+            'create',
+            'deployment',
+            name,
+            `--image=${image}`,
+            '--replicas=3',
+            '--',
+            ...command,
+          );
+          await untilReady(cluster, 3, `app=${name}`);
+          const response = await fetch(await expose(cluster, name, path));
+          t.equal(response.status, 200, name);
+          await response.arrayBuffer();
+        }),
+      );
+    },
+  );
 }

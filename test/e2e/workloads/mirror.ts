@@ -1,4 +1,4 @@
-/** A plain-HTTP mirror of Docker Hub, named in a `registries.yaml`. */
+/** Tests image pulls through a plain HTTP mirror of Docker Hub that is configured in a `registries.yaml`. */
 import { chmodSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Test } from 'tap';
@@ -7,10 +7,12 @@ import { serveImage } from '@flotilla/oci/test/support/memory-registry';
 import type { Cluster } from '../support/cluster.ts';
 import { runScriptInPod } from '../support/objects.ts';
 
-/** Returns the path of the `registries.yaml`. */
+/**
+ * Starts a registry that acts as a mirror of Docker Hub, and returns the path of a `registries.yaml` that points to it.
+ */
 export async function startMirror(t: Test): Promise<string> {
   const tar = await packTar([...busyboxEntries(), { name: 'origin', text: 'mirror' }]);
-  // Only the file allows this loopback address.
+  // Use a loopback address that the kubelet refuses to pull from unless `registries.yaml` names it.
   const host = await serveImage(t, [{ tar }], '127.0.0.2');
   const directory = temporaryDirectory(t);
   chmodSync(directory, 0o755);

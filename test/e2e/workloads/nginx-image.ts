@@ -1,8 +1,11 @@
-/** Debian's nginx as an image, laid out as nginx's own: it listens on port 80 and logs to its standard streams. */
+/**
+ * Builds a test image from Debian's nginx. Like the official nginx image, it listens on port 80 and logs to stdout and
+ * stderr.
+ */
 import { buildImage, busyboxEntries, type LayerEntry } from '@flotilla/oci/test/support/image-bench';
 import { programEntries } from './program-entries.ts';
 
-/** The ids of `www-data` in Debian. */
+/** The user and group IDs of `www-data` in Debian. */
 const owner = { uid: 33, gid: 33 };
 
 const program = '/usr/sbin/nginx';
@@ -12,17 +15,20 @@ export interface NginxRecipe {
   readonly name: string;
   /** The content of the page that nginx serves. */
   readonly page: string;
-  /** The image's user. As root, nginx gives up its rights itself: then it needs other users. */
+  /**
+   * The user that the image runs as. If it is `root`, nginx switches to `www-data` itself, which in a rootless cluster
+   * requires subordinate user IDs.
+   */
   readonly user: 'root' | 'www-data';
 }
 
-/** Returns the image as skopeo calls it. */
+/** Builds the nginx image in `directory`, and returns a reference to it in the form that skopeo takes. */
 export function buildNginxImage(directory: string, { name, page, user }: NginxRecipe): Promise<string> {
   const command = [program, '-g', 'daemon off;'];
   return buildImage(directory, name, {
     layers: [
       [...busyboxEntries(), ...programEntries(program, ...settings), ...runtimeFiles],
-      // Only the user to whom nginx changes may read it, beside root.
+      // Only `www-data` and root can read the page, so serving it shows that nginx runs as the right user.
       [{ name: 'var/www/html/index.html', text: page, mode: 0o400, ...owner }],
     ],
     config: [...command.map((word) => ['cmd', word] as const), ['user', user], ['stopsignal', 'SIGQUIT']],

@@ -1,4 +1,7 @@
-/** A real PostgreSQL for the tests of users' data: an image made of Debian's programs, and a StatefulSet that runs it on a claim. */
+/**
+ * A real PostgreSQL for tests of persistent data. This file builds an image from Debian's PostgreSQL binaries, and a
+ * StatefulSet that runs the image on a PersistentVolumeClaim.
+ */
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import {
@@ -12,16 +15,22 @@ import { postgresEntries, postgresVersion } from './program-entries.ts';
 
 export const postgresImageName = 'localhost/postgres:test';
 
-/** The image's VOLUME. The database is in its subdirectory `pgdata`, which is `$PGDATA`. */
+/** The path that the image declares as its VOLUME. The database is in the subdirectory `pgdata`, which is `$PGDATA`. */
 export const postgresVolumePath = '/var/lib/postgresql/data';
 
 /** The image prints this line when it finds no database in its volume and creates an empty one. */
 export const emptyDatabaseLine = 'creating an empty database';
 
-/** The value of tap's `skip` for a test that needs the image. */
+/**
+ * The value of tap's `skip` option for tests that need the PostgreSQL image: a reason if PostgreSQL is not installed,
+ * and otherwise false.
+ */
 export const postgresMissing = postgresVersion === undefined && 'needs postgresql';
 
-/** Like the official image's entry point, it starts as root, creates a database if there is none, and switches to the user `postgres`. */
+/**
+ * The image's entry point. Like that of the official image, it starts as root, creates a database if there is none, and
+ * switches to the user `postgres`.
+ */
 const entryPoint = `#!/bin/sh
 set -e
 mkdir -p "$PGDATA"
@@ -34,7 +43,10 @@ fi
 exec su postgres -c 'exec postgres -k /tmp -c shared_buffers=16MB'
 `;
 
-/** The image has PostgreSQL's server, its usual clients, and all of BusyBox's programs. The clients need no options. */
+/**
+ * Builds an image with the PostgreSQL server, its usual clients, and all BusyBox commands. The environment is set up so
+ * that the clients connect without any options.
+ */
 export async function postgresImage(): Promise<RawImage> {
   const clients = ['psql', 'pg_isready', 'pg_dump', 'pg_restore', 'pg_basebackup', 'pgbench'];
   const { bin, entries } = postgresEntries(...clients);
@@ -84,7 +96,7 @@ export function postgresStatefulSet(name: string, options: PostgresOptions = {})
   const container = {
     name: 'postgres',
     image: postgresImageName,
-    // A readiness probe would go on costing CPU time after the start.
+    // Use a startup probe, because a readiness probe would keep using CPU time for as long as the pod runs.
     startupProbe: { exec: { command: ['pg_isready'] }, periodSeconds: 2, timeoutSeconds: 30, failureThreshold: 300 },
     volumeMounts: [{ name: 'data', mountPath: postgresVolumePath }],
   };
@@ -106,7 +118,10 @@ export function postgresStatefulSet(name: string, options: PostgresOptions = {})
   };
 }
 
-/** Returns the arguments of kubectl that run SQL in a pod of the image, and print the rows without headers or padding. */
+/**
+ * Returns the kubectl arguments that run `sql` with psql in a PostgreSQL pod, and print the rows without headers or
+ * padding.
+ */
 export function psqlArgs(pod: string, sql: string): string[] {
   return ['exec', pod, '--', 'psql', '--no-align', '--tuples-only', '--quiet', '--command', sql];
 }

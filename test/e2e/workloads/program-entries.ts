@@ -1,10 +1,10 @@
-/** Layer entries that put files of this machine into an image, at the same paths. */
+/** Functions that copy files from this machine into the layers of test images, keeping their paths. */
 import { spawnSync } from 'node:child_process';
 import { existsSync, readFileSync, readdirSync, statSync } from 'node:fs';
 import { join, normalize } from 'node:path';
 import type { LayerEntry } from '@flotilla/oci/test/support/image-bench';
 
-/** The files, and the shared libraries that the programs among them need. */
+/** Returns layer entries for the given files, and for the shared libraries that the executables among them need. */
 export function programEntries(...paths: readonly string[]): readonly LayerEntry[] {
   const { stdout } = spawnSync('ldd', paths, { encoding: 'utf8' });
   const libraries = [...stdout.matchAll(/(\/\S+) \(0x/g)].map(([, path = '']) => normalize(path));
@@ -15,7 +15,10 @@ export function programEntries(...paths: readonly string[]): readonly LayerEntry
   }));
 }
 
-/** Debian keeps each version of a program in a directory of its own. */
+/**
+ * Returns the name of the last entry of `parent` that matches `pattern`, or undefined if there is none. Debian installs
+ * each version of some programs in a separate directory, such as `/usr/lib/postgresql/15`.
+ */
 export function installedVersion(parent: string, pattern: RegExp): string | undefined {
   return existsSync(parent) ? readdirSync(parent).findLast((name) => pattern.test(name)) : undefined;
 }
@@ -27,7 +30,10 @@ export function filesBelow(directory: string): readonly string[] {
 
 export const postgresVersion = installedVersion('/usr/lib/postgresql', /^\d+$/);
 
-/** Debian's PostgreSQL server with these of its client programs, and the directory of the programs. */
+/**
+ * Returns the layer entries for Debian's PostgreSQL server and the named client programs, and the directory that
+ * contains the programs.
+ */
 export function postgresEntries(...clients: readonly string[]): { bin: string; entries: readonly LayerEntry[] } {
   const home = `/usr/lib/postgresql/${postgresVersion}`;
   const programs = [

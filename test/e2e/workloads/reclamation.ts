@@ -1,6 +1,8 @@
 /**
- * Reclamation with real pods on one node with cgroups. The controller runs in the test, so that it can skip the hours in which a
- * reservation sinks, and it sees the node as small, so that a pod can fill it cheaply. The rest is the cluster's own.
+ * Tests resource reclamation (running batch pods on resources that production pods request but do not use) with real
+ * pods on one node with cgroups. The capacity controller runs inside the test. This lets the test skip the hours that a
+ * reservation takes to decay, and show the controller a small node that one pod can fill cheaply. All other components
+ * are the cluster's own.
  */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -46,7 +48,10 @@ function withSmallNodes(transport: Transport): Transport {
   };
 }
 
-/** Takes what the files in /orders say: 200 MiB, or all of the first CPU that it may use. */
+/**
+ * A script for the test pods that uses resources on command. If `/orders/memory-POD` exists, it allocates 200 MiB. If
+ * `/orders/cpu-POD` exists, it spins on the first CPU that it may use.
+ */
 const obey = `cpu=$(sed -n 's/^Cpus_allowed_list:\\s*\\([0-9]*\\).*/\\1/p' /proc/self/status)
 exec taskset -c $cpu perl -e 'for (;;) {
   vec($kept, 200 << 20, 8) = 1 if !$kept && -e "/orders/memory-$ENV{HOSTNAME}";
@@ -88,7 +93,10 @@ export async function testReclamation(t: Test, cluster: Cluster): Promise<void> 
       Number(summary.pods.find(({ podRef }) => podRef.name === name)?.cpu?.usageCoreNanoSeconds) / 1e9;
     return { production: of('production'), steady: of('steady') };
   };
-  /** Waits until the pod has used so much more CPU time, and returns the times of both. */
+  /**
+   * Waits until the pod `name` has used `seconds` more CPU time than in `since`, and returns the total CPU times of
+   * both pods.
+   */
   const untilUsed = async (
     name: 'production' | 'steady',
     seconds: number,
@@ -113,7 +121,7 @@ export async function testReclamation(t: Test, cluster: Cluster): Promise<void> 
   const get = async (name: string): Promise<Pod | undefined> => (await listPods(cluster, `app=${name}`))[0];
   const offer = async () => batchAmountsIn((await client.resource(nodes).list()).items[0]?.status?.allocatable);
 
-  // The pods of earlier subjects would fill the small node.
+  // Delete the pods of earlier tests in this cluster, because their requests would fill the small node.
   for (const { metadata } of (await client.resource(pods).list()).items)
     await client.resource(pods).delete(metadata, { gracePeriodSeconds: 0 });
   const batchClass = {

@@ -1,4 +1,4 @@
-/** The add-on `registry`: from `skopeo copy` to a pod. */
+/** Tests the `registry` add-on: images that are pushed to it with skopeo or buildah can be run in pods. */
 import { join } from 'node:path';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import { busyboxEntries, packTar, writeImageArchive } from '@flotilla/oci/test/support/image-bench';
@@ -24,13 +24,18 @@ export async function testRegistry(t: Test, cluster: Cluster): Promise<void> {
     t.match(await cluster.shell(`XDG_RUNTIME_DIR=$PWD ${copy}`), { code: 0 });
     t.match(await runScriptInPod(cluster, text, 'cat /version', name), text);
   }
-  // The tag `dev` has the pull policy IfNotPresent, and `latest` has Always.
+  // Pushing the same tag twice checks that a pod gets the new image even with the pull policy IfNotPresent, the default
+  // for the tag `dev`. The tag `latest`, used below, defaults to Always.
   await pushAndRun(t, 'first', 'dev');
   await pushAndRun(t, 'second', 'dev');
-  await t.test('a pod that always pulls gets the pushed image', fullSizeOnly, (t) => pushAndRun(t, 'third', 'latest'));
+  await t.test(
+    'a pod with the pull policy Always runs the image that was pushed to the registry add-on',
+    fullSizeOnly,
+    (t) => pushAndRun(t, 'third', 'latest'),
+  );
 
   const skip = fullSizeOnly.skip || (process.getuid?.() !== 0 && 'needs root') || skipWithout('buildah');
-  await t.test('buildah pulls and pushes as root', { skip }, async (t) => {
+  await t.test('buildah, run as root, pulls from and pushes to the registry add-on', { skip }, async (t) => {
     const [context, name] = [join(cluster.directory, 'derived'), `${host}/derived:1`];
     writeFiles(context, { Dockerfile: `FROM ${host}/app\nCOPY version /\n`, version: 'fourth' });
     const buildah = openBuildah(join(cluster.directory, 'buildah'));

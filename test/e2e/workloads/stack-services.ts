@@ -1,4 +1,7 @@
-/** The add-on `compose` in a cluster of sandboxes: what needs real pods, or the real API server's admission. */
+/**
+ * Tests StackServices (the `compose` add-on) in a cluster with the sandbox runtime. It covers the behavior that needs
+ * real pods or the real API server's admission.
+ */
 import type { Test } from 'tap';
 import { configMaps, namespaces, persistentVolumeClaims, roleBindings, roles, serviceAccounts } from '@flotilla/api';
 import { createApiClient, loadKubeconfig } from '@flotilla/api-client';
@@ -73,21 +76,27 @@ export async function testStackServices(t: Test, cluster: Cluster): Promise<void
   ];
   for (const service of services) await resource.create(service);
 
-  await t.test("a container has the image's user by name, and its files in an empty volume", async (t) => {
-    await untilPhase('db', 'Running');
-    const script = 'id -u; id -g; stat -c "%a %u" /data /data/deep/seed; cat /data/link /data/motd; echo " $LITERAL"';
-    t.equal(await sh('db', script), '1001\n1002\n750 1001\n640 1001\nfrom the imagehello $(PAGE) $$');
-  });
+  await t.test(
+    "a StackService's container runs as a user named in its image, and an empty volume is filled with the image's files",
+    async (t) => {
+      await untilPhase('db', 'Running');
+      const script = 'id -u; id -g; stat -c "%a %u" /data /data/deep/seed; cat /data/link /data/motd; echo " $LITERAL"';
+      t.equal(await sh('db', script), '1001\n1002\n750 1001\n640 1001\nfrom the imagehello $(PAGE) $$');
+    },
+  );
 
-  await t.test("dependents wait for the image's HEALTHCHECK, and for completion", async (t) => {
-    t.match(await statusOf('migrate'), { phase: 'Waiting', message: 'waiting for db to be healthy' });
-    await sh('db', 'touch /tmp/healthy');
-    await untilPhase('app', 'Ready');
-    t.equal((await statusOf('migrate')).phase, 'Completed');
-    t.equal(await sh('app', 'ls /data'), 'deep\nmotd', 'a volume that is not empty is left alone');
-  });
+  await t.test(
+    "a StackService with dependsOn waits until its dependency passes the image's HEALTHCHECK, or has completed",
+    async (t) => {
+      t.match(await statusOf('migrate'), { phase: 'Waiting', message: 'waiting for db to be healthy' });
+      await sh('db', 'touch /tmp/healthy');
+      await untilPhase('app', 'Ready');
+      t.equal((await statusOf('migrate')).phase, 'Completed');
+      t.equal(await sh('app', 'ls /data'), 'deep\nmotd', 'a volume that is not empty is left alone');
+    },
+  );
 
-  await t.test('names resolve, and connections pass, only on a shared network', async (t) => {
+  await t.test('StackServices can resolve and connect to each other only if they share a network', async (t) => {
     await untilPhase('front', 'Ready');
     const ask = (from: string, ...names: string[]) =>
       sh(from, `for name in ${names.join(' ')}; do busybox timeout 2 wget -qO- $name || echo no; done`);
@@ -103,18 +112,21 @@ export async function testStackServices(t: Test, cluster: Cluster): Promise<void
     );
   });
 
-  await t.test("a name's address outlives the pod, and a replica finds itself by its own name", async (t) => {
-    const addressOf = async (from: string, name: string) =>
-      /\(([\d.]+):80\)/.exec(await sh(from, `busybox wget -O /dev/null ${name} 2>&1`))?.[1];
-    const address = await addressOf('front', 'app');
-    const podAddress = await sh('app', 'busybox hostname -i');
-    t.not(address, podAddress);
-    t.same([await addressOf('app', 'app'), await addressOf('front', 'tasks.app')], [podAddress, podAddress]);
-    await kubectlOutput(cluster, 'delete', 'pod', '-l', `${serviceLabel}=app`);
-    await until('the address answers again', async () => (await sh('front', `wget -qO- ${address}`)) === 'app', 200);
-  });
+  await t.test(
+    "a StackService's name resolves to an address that outlives its pod, but to the pod's own address inside that pod",
+    async (t) => {
+      const addressOf = async (from: string, name: string) =>
+        /\(([\d.]+):80\)/.exec(await sh(from, `busybox wget -O /dev/null ${name} 2>&1`))?.[1];
+      const address = await addressOf('front', 'app');
+      const podAddress = await sh('app', 'busybox hostname -i');
+      t.not(address, podAddress);
+      t.same([await addressOf('app', 'app'), await addressOf('front', 'tasks.app')], [podAddress, podAddress]);
+      await kubectlOutput(cluster, 'delete', 'pod', '-l', `${serviceLabel}=app`);
+      await until('the address answers again', async () => (await sh('front', `wget -qO- ${address}`)) === 'app', 200);
+    },
+  );
 
-  await t.test('published ports answer on this machine', async (t) => {
+  await t.test('the published ports of a StackService answer on the host', async (t) => {
     for (const name of ['app', 'front']) {
       const port = (await statusOf(name)).ports?.[0]?.published;
       await until(`${name} answers`, async () => (await tryFetchText(`http://127.0.0.1:${port}`)).trim() === name);
@@ -122,7 +134,7 @@ export async function testStackServices(t: Test, cluster: Cluster): Promise<void
     }
   });
 
-  await t.test('a StackService does nothing that its writer could not do', async (t) => {
+  await t.test("a StackService cannot be used to bypass its creator's RBAC permissions or Pod Security", async (t) => {
     const metadata = { namespace, name: 'writer' };
     const rbac = 'rbac.authorization.k8s.io';
     const rules = [{ verbs: ['create'], apiGroups: [stackServices.group, 'apps', 'batch', ''], resources: ['*'] }];
@@ -157,12 +169,19 @@ export async function testStackServices(t: Test, cluster: Cluster): Promise<void
     }
   });
 
-  await t.test('Swarm', { skip: skipWithout('docker-cli') }, (t) => testSwarm(t, cluster));
+  await t.test(
+    'the docker CLI manages Swarm stacks and services in the cluster',
+    { skip: skipWithout('docker-cli') },
+    (t) => testSwarm(t, cluster),
+  );
 
-  await t.test('deleting the StackServices deletes all that they made', async (t) => {
-    await kubectlOutput(cluster, 'delete', 'stackservices', '--all');
-    const left = () => kubectlOutput(cluster, 'get', 'all,networkpolicies', '-o', 'name');
-    await until('nothing is left', async () => (await left()) === '');
-    t.match(await kubectlOutput(cluster, 'get', 'pvc', 'data'), 'Bound');
-  });
+  await t.test(
+    "deleting StackServices deletes the objects that they created, but keeps the user's PersistentVolumeClaim",
+    async (t) => {
+      await kubectlOutput(cluster, 'delete', 'stackservices', '--all');
+      const left = () => kubectlOutput(cluster, 'get', 'all,networkpolicies', '-o', 'name');
+      await until('nothing is left', async () => (await left()) === '');
+      t.match(await kubectlOutput(cluster, 'get', 'pvc', 'data'), 'Bound');
+    },
+  );
 }

@@ -1,4 +1,7 @@
-/** Storage as a chart expects it: a StatefulSet claims volumes without naming a class, and finds its data again. */
+/**
+ * Tests storage as a typical Helm chart uses it: a StatefulSet claims volumes without naming a StorageClass, and a
+ * recreated pod finds its data again.
+ */
 import type { Test } from 'tap';
 import type { Cluster } from '../support/cluster.ts';
 import { apply, kubectlOutput, untilReady } from '../support/objects.ts';

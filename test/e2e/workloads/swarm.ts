@@ -1,4 +1,7 @@
-/** `flotilla docker-env` on a local cluster, driven by the unmodified `docker` command. The image must be loaded. */
+/**
+ * Tests the Docker Swarm API that `flotilla docker-env` serves for a local cluster, using the unmodified `docker` CLI.
+ * The caller must have loaded `webImage`.
+ */
 import { statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { Test } from 'tap';
@@ -44,51 +47,60 @@ export async function testSwarm(t: Test, cluster: Cluster): Promise<void> {
   const files = { 'stack.yaml': stackFile(port), 'word.txt': 'sesame ', 'motd.txt': 'hello' };
   for (const [name, text] of Object.entries(files)) writeFileSync(join(directory, name), text);
 
-  await t.test('the socket is private, and serves only Swarm', async (t) => {
-    t.equal(statSync(dirname(/unix:\/\/(.+)'/.exec(stdout)?.[1] ?? '')).mode & 0o777, 0o700);
-    t.match(await docker('version'), 'Server: Flotilla');
-    t.equal(await docker('info -f {{.Swarm.LocalNodeState}}'), 'active');
-    t.match(await rejection('ps'), '/containers is not served');
-  });
+  await t.test(
+    "the socket of flotilla docker-env is private to the user, and serves only Docker's Swarm API",
+    async (t) => {
+      t.equal(statSync(dirname(/unix:\/\/(.+)'/.exec(stdout)?.[1] ?? '')).mode & 0o777, 0o700);
+      t.match(await docker('version'), 'Server: Flotilla');
+      t.equal(await docker('info -f {{.Swarm.LocalNodeState}}'), 'active');
+      t.match(await rejection('ps'), '/containers is not served');
+    },
+  );
 
-  await t.test('a stack runs, with its names, secrets, configs and ports', async (t) => {
-    t.equal(await rejection('stack deploy -d -c stack.yaml shop'), '');
-    await prints('shop_front 1/1\nshop_my_db 1/1', 'stack services shop --format', '{{.Name}} {{.Replicas}}');
-    await until(
-      'the port answers',
-      async () => (await tryFetchText(`http://127.0.0.1:${port}`)) === 'rows\nsesame hello',
-    );
-    const tasks = await docker('stack ps shop');
-    await docker('stack deploy -d -c stack.yaml shop');
-    t.same(
-      (await docker('stack ps -q shop')).split('\n').map((id) => tasks.includes(id.slice(0, 12))),
-      [true, true],
-      'deploying it again changes nothing',
-    );
-    t.match(tasks, /shop_front\.1 +web:1 +node-\d +Running +Running/);
-    t.match(await docker('stack ls'), /shop +2/);
-    t.match(await docker('service logs shop_my_db'), /^shop_my_db\.1\.\w+@node-\d +\| serving$/);
-    t.match(await docker('service inspect --pretty shop_front'), `PublishedPort = ${port}`);
-    t.match(await docker('config inspect --pretty shop_motd'), 'hello');
-    t.notMatch(await docker('secret inspect shop_word'), 'Data');
-    t.match(await docker('network ls'), /shop_default +overlay +swarm/);
-  });
+  await t.test(
+    'docker stack deploy runs a stack with its service names, secrets, configs and published ports',
+    async (t) => {
+      t.equal(await rejection('stack deploy -d -c stack.yaml shop'), '');
+      await prints('shop_front 1/1\nshop_my_db 1/1', 'stack services shop --format', '{{.Name}} {{.Replicas}}');
+      await until(
+        'the port answers',
+        async () => (await tryFetchText(`http://127.0.0.1:${port}`)) === 'rows\nsesame hello',
+      );
+      const tasks = await docker('stack ps shop');
+      await docker('stack deploy -d -c stack.yaml shop');
+      t.same(
+        (await docker('stack ps -q shop')).split('\n').map((id) => tasks.includes(id.slice(0, 12))),
+        [true, true],
+        'deploying it again changes nothing',
+      );
+      t.match(tasks, /shop_front\.1 +web:1 +node-\d +Running +Running/);
+      t.match(await docker('stack ls'), /shop +2/);
+      t.match(await docker('service logs shop_my_db'), /^shop_my_db\.1\.\w+@node-\d +\| serving$/);
+      t.match(await docker('service inspect --pretty shop_front'), `PublishedPort = ${port}`);
+      t.match(await docker('config inspect --pretty shop_motd'), 'hello');
+      t.notMatch(await docker('secret inspect shop_word'), 'Data');
+      t.match(await docker('network ls'), /shop_default +overlay +swarm/);
+    },
+  );
 
-  await t.test('what would go wrong is refused, and what is ignored is named', async (t) => {
-    t.match(await rejection('secret rm shop_word'), 'is in use by service');
-    t.match(await rejection('network rm shop_default'), 'is in use by service');
-    t.match(await rejection('network create -d overlay --opt encrypted safe'), 'encryption is not supported');
-    t.match(await rejection(`service create -d --name shop_front ${webImage}`), 'already exists');
-    t.match(
-      await rejection(`service create -d --name odd --sysctl a=b -e A={{.Task.Slot}} ${webImage}`),
-      /Sysctls.* not supported; templates/,
-    );
-    t.match(await rejection('service update -d --init shop_my_db'), 'Init is not supported, and is ignored');
-    writeFileSync(join(directory, 'word.txt'), 'changed');
-    t.match(await rejection('stack deploy -d -c stack.yaml shop'), 'only updates to Labels are allowed');
-  });
+  await t.test(
+    'the Swarm API rejects unsafe or unsupported requests, and warns about options that it ignores',
+    async (t) => {
+      t.match(await rejection('secret rm shop_word'), 'is in use by service');
+      t.match(await rejection('network rm shop_default'), 'is in use by service');
+      t.match(await rejection('network create -d overlay --opt encrypted safe'), 'encryption is not supported');
+      t.match(await rejection(`service create -d --name shop_front ${webImage}`), 'already exists');
+      t.match(
+        await rejection(`service create -d --name odd --sysctl a=b -e A={{.Task.Slot}} ${webImage}`),
+        /Sysctls.* not supported; templates/,
+      );
+      t.match(await rejection('service update -d --init shop_my_db'), 'Init is not supported, and is ignored');
+      writeFileSync(join(directory, 'word.txt'), 'changed');
+      t.match(await rejection('stack deploy -d -c stack.yaml shop'), 'only updates to Labels are allowed');
+    },
+  );
 
-  await t.test('a failed update rolls back', async (t) => {
+  await t.test('docker service update with --update-failure-action rollback rolls back a failed update', async (t) => {
     await docker.attempt(
       'service update --update-order start-first --update-failure-action rollback --args /missing shop_my_db',
     );
@@ -100,43 +112,51 @@ export async function testSwarm(t: Test, cluster: Cluster): Promise<void> {
     t.equal(await docker('service ps shop_my_db -f desired-state=running --format {{.Name}}'), 'shop_my_db.1');
   });
 
-  await t.test('the commands wait for their services', fullSizeOnly, async (t) => {
-    t.match(await docker(`service create --name solo -e PAGE=1 -p 80 --replicas 2 ${webImage}`), 'converged');
-    const url = `http://127.0.0.1:${await docker('service inspect solo -f', '{{(index .Endpoint.Ports 0).PublishedPort}}')}`;
-    t.match(await docker('service scale solo=1'), 'converged');
-    await docker('service update --env-add PAGE=2 solo');
-    t.equal(await tryFetchText(url), '2\n');
-    await docker('service rollback solo');
-    t.equal(await tryFetchText(url), '1\n');
-    t.match(
-      await docker(`service create --mode replicated-job --replicas 2 --name job ${webImage} true`),
-      'job complete',
-    );
-    t.match(await docker(`service create --mode global-job --name each ${webImage} true`), 'complete');
-    const [node = ''] = (await docker('node ls -q')).split('\n');
-    await docker(`node update --label-add disk=ssd ${node}`);
-    t.match(
-      await docker(`service create --mode global --constraint node.labels.disk==ssd --name agent ${webImage}`),
-      'converged',
-    );
-    t.match(await docker(`node ps ${node}`), `agent.${node}`);
-    t.match(await docker(`node inspect --pretty ${node}`), 'disk=ssd');
-    t.match(await rejection(`service create -d --name rival -p ${port}:80 ${webImage}`), 'already published');
-    await docker('service rm solo job each agent');
-  });
+  await t.test(
+    'docker service create, scale, update and rollback wait until the service has converged',
+    fullSizeOnly,
+    async (t) => {
+      t.match(await docker(`service create --name solo -e PAGE=1 -p 80 --replicas 2 ${webImage}`), 'converged');
+      const url = `http://127.0.0.1:${await docker('service inspect solo -f', '{{(index .Endpoint.Ports 0).PublishedPort}}')}`;
+      t.match(await docker('service scale solo=1'), 'converged');
+      await docker('service update --env-add PAGE=2 solo');
+      t.equal(await tryFetchText(url), '2\n');
+      await docker('service rollback solo');
+      t.equal(await tryFetchText(url), '1\n');
+      t.match(
+        await docker(`service create --mode replicated-job --replicas 2 --name job ${webImage} true`),
+        'job complete',
+      );
+      t.match(await docker(`service create --mode global-job --name each ${webImage} true`), 'complete');
+      const [node = ''] = (await docker('node ls -q')).split('\n');
+      await docker(`node update --label-add disk=ssd ${node}`);
+      t.match(
+        await docker(`service create --mode global --constraint node.labels.disk==ssd --name agent ${webImage}`),
+        'converged',
+      );
+      t.match(await docker(`node ps ${node}`), `agent.${node}`);
+      t.match(await docker(`node inspect --pretty ${node}`), 'disk=ssd');
+      t.match(await rejection(`service create -d --name rival -p ${port}:80 ${webImage}`), 'already published');
+      await docker('service rm solo job each agent');
+    },
+  );
 
-  await t.test('a service outside of the stack shares its network, secret and config', fullSizeOnly, async (t) => {
-    const script = 'until wget -qO- my_db; do sleep 1; done; cat /run/secrets/shop_word /shop_motd';
-    const shared = '--network shop_default --secret shop_word --config shop_motd --no-healthcheck';
-    await docker(`service create --mode replicated-job --name guest ${shared} ${webImage} sh -c`, script);
-    t.match(await docker('service logs --raw guest'), /rows\nsesame hello$/);
-    const names = (kind: string) => docker(`${kind} ls --format {{.Name}}`);
-    t.same([await names('secret'), await names('config')], ['shop_word', 'shop_motd']);
-    t.same((await names('service')).split('\n'), ['guest', 'shop_front', 'shop_my_db']);
-    await docker('service rm guest');
-  });
+  await t.test(
+    "a Swarm service outside a stack can use the stack's network, secret and config",
+    fullSizeOnly,
+    async (t) => {
+      const script = 'until wget -qO- my_db; do sleep 1; done; cat /run/secrets/shop_word /shop_motd';
+      const shared = '--network shop_default --secret shop_word --config shop_motd --no-healthcheck';
+      await docker(`service create --mode replicated-job --name guest ${shared} ${webImage} sh -c`, script);
+      t.match(await docker('service logs --raw guest'), /rows\nsesame hello$/);
+      const names = (kind: string) => docker(`${kind} ls --format {{.Name}}`);
+      t.same([await names('secret'), await names('config')], ['shop_word', 'shop_motd']);
+      t.same((await names('service')).split('\n'), ['guest', 'shop_front', 'shop_my_db']);
+      await docker('service rm guest');
+    },
+  );
 
-  await t.test("the socket has the rights of its kubeconfig's user", async (t) => {
+  await t.test("the socket of flotilla docker-env has only the permissions of its kubeconfig's user", async (t) => {
     const kubeconfig = join(directory, 'viewer.json');
     await kubectlOutput(cluster, 'create', 'serviceaccount', 'viewer');
     const subject = `--serviceaccount=${cluster.namespace}:viewer`;
@@ -159,7 +179,7 @@ export async function testSwarm(t: Test, cluster: Cluster): Promise<void> {
       t.match((await viewer.attempt(command)).stderr, /forbidden/, command);
   });
 
-  await t.test('removing the stack leaves only its volume', async (t) => {
+  await t.test('docker stack rm deletes everything in the stack except its volume', async (t) => {
     await docker('stack rm --detach=false shop');
     const left = () =>
       kubectlOutput(cluster, 'get', '-n', 'swarm', 'all,secrets,configmaps,networkpolicies,pvc', '-o', 'name');

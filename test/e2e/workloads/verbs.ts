@@ -1,4 +1,4 @@
-/** `flotilla get`, `logs` and `delete` beside kubectl. */
+/** Tests `flotilla get`, `flotilla logs` and `flotilla delete`, and compares the output of `get` with kubectl's. */
 import type { Test } from 'tap';
 import type { Cluster } from '../support/cluster.ts';
 import { apply, untilReady } from '../support/objects.ts';

@@ -1,4 +1,7 @@
-/** A small web server whose image has what Docker's differ in from Kubernetes': users, a HEALTHCHECK, and files under a mount path. */
+/**
+ * A small web server image for Compose and Swarm tests. It uses the image features that Docker and Kubernetes treat
+ * differently: named users, a HEALTHCHECK, and files under a mount path.
+ */
 import { join } from 'node:path';
 import { type LayerEntry, busyboxEntries, packTar, writeImageArchive } from '@flotilla/oci/test/support/image-bench';
 
@@ -21,11 +24,12 @@ const files: readonly LayerEntry[] = [
 ];
 
 /**
- * Writes an archive for `flotilla image load`, and returns its path. The server answers on port 80 with `$PAGE`. It is healthy while
- * /tmp/healthy exists, which it creates unless `$SICK` is set. At SIGTERM it finishes the requests that it has accepted.
+ * Writes the web image as an archive for `flotilla image load`, and returns the archive's path. The server responds on
+ * port 80 with `$PAGE`. It is healthy while /tmp/healthy exists, and creates that file unless `$SICK` is set. On
+ * SIGTERM it finishes the requests that it has accepted.
  */
 export async function writeWebImage(directory: string): Promise<string> {
-  // Port 80, in the state ESTABLISHED.
+  // The server is busy while a TCP connection on port 80 (hex 0050) is in the state ESTABLISHED (01).
   const isBusy = 'busybox grep -qs ":0050 [0-9A-F:]* 01 " /proc/net/tcp /proc/net/tcp6';
   const script = `echo "$PAGE" > /tmp/index.html; echo serving; trap 'while ${isBusy}; do sleep 0.1; done; exit' TERM
     httpd -h /tmp; test -n "$SICK" || touch /tmp/healthy; sleep 9999 & wait`;

@@ -1,8 +1,9 @@
 /**
- * Counts the steps of each function and the allocated bytes of a request, at two sizes. In the CPU time of a small request, a cheap
- * quadratic loop hides behind the linear work. It can't hide in its own count.
+ * Checks that the API server's work grows linearly with the size of a request, by counting each function's executed
+ * steps and the allocated bytes at two sizes. Counting finds cheap quadratic loops that a CPU time measurement would
+ * miss, because at small sizes the linear work dominates the time.
  */
-// First, so that it counts all that is loaded after it.
+// This import must come first, because it only counts the steps of modules that are loaded after it.
 import { growth } from '@flotilla/apiserver/test/support/growth';
 import { sampled } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
@@ -15,12 +16,18 @@ import { isRepresentative, subjectsForShape, writtenKinds } from './subjects.ts'
 const server = await startGrowthServer();
 t.teardown(() => server.stop());
 
-/** Half of the pairs among four times as many items are still enough for `growth` to notice. */
+/**
+ * The number of items in the small request. The large request has four times as many, which is enough for `growth` to
+ * detect a loop over half of all pairs of items.
+ */
 const size = 64;
 
 type Task = readonly [Subject, readonly Operation[]];
 
-/** Reading the counts costs more than a request, so several subjects share it. A place that grows names its file and function. */
+/**
+ * Sends each task's requests at both sizes, and returns the file and function of each place whose work grows faster
+ * than linearly. Several subjects are measured together, because reading the counters is slower than a request.
+ */
 async function placesThatGrow(tasks: readonly Task[]): Promise<readonly string[]> {
   const [small, large]: [Call[], Call[]] = [[], []];
   const trials = tasks.map(([subject, operations]) => [startTrial(server, subject), operations] as const);
@@ -42,7 +49,9 @@ function testInBatches(tasks: readonly Task[], batchSize: number): void {
   for (let start = 0; start < tasks.length; start += batchSize) {
     const batch = tasks.slice(start, start + batchSize);
     const names = batch.map(([{ name }]) => name).join('; ');
-    t.test(`steps and memory grow about linearly for ${names}`, async (t) => t.same(await placesThatGrow(batch), []));
+    t.test(`the API server's steps and memory grow about linearly for ${names}`, async (t) =>
+      t.same(await placesThatGrow(batch), []),
+    );
   }
 }
 
@@ -51,7 +60,8 @@ testInBatches(
   6,
 );
 
-// Everything in a pod template is covered by the pod's families of siblings, at a fraction of the cost.
+// Skip the large shapes that contain a whole pod template. The `siblings` shapes of Pod cover the same fields at a
+// fraction of the cost.
 const shapes = sampled(writtenKinds, 12)
   .flatMap((kind) => (['valid', 'duplicate'] as const).flatMap((items) => generateShapes(kind, { items })))
   .filter((shape) => isRepresentative(shape) && shape.parts.length < 60);

@@ -1,6 +1,7 @@
 /**
- * Compares the API server's CPU time for N and for 8 N items, through its REST port. Each list and map of each kind is written with valid
- * and with invalid items. At the first place of each field, it also takes all other shapes and all operations.
+ * Checks that the API server's CPU time grows about linearly, by comparing REST requests with N and with 8 N items.
+ * Each list and map of each kind is written with valid and with invalid items. Where a field occurs for the first time,
+ * it is also tested with all other generated shapes and all operations.
  */
 import { sampled, sampledTests, seed } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
@@ -14,7 +15,10 @@ import { isRepresentative, shapesFor, subjectsForShape, writtenKinds } from './s
 const server = await startGrowthServer();
 t.teardown(() => server.stop());
 
-/** A rejection names at most 100 errors of ordinary length, and may quote the request a few times. */
+/**
+ * Returns the maximum acceptable size of an error response, in bytes. A rejection lists at most 100 errors of ordinary
+ * length, and may quote the request a few times.
+ */
 const errorMaxBytes = (requestBytes: number): number => 1024 * 1024 + 8 * requestBytes;
 const counts = { comparisons: 0, accepted: 0 };
 
@@ -45,7 +49,7 @@ async function problemsOf(subject: Subject, operations: readonly Operation[], si
 }
 
 for (const known of knownCases) {
-  t.test(`the time grows about linearly for ${known.name}`, async (t) => {
+  t.test(`the API server's CPU time grows about linearly for ${known.name}`, async (t) => {
     t.same(await problemsOf(known, [known.operation], 300), []);
   });
 }
@@ -56,17 +60,21 @@ function operationsOf(shape: GeneratedShape, subject: Subject, index: number): r
   if (!isRepresentative(shape))
     return layout === 'alone' && (items === 'valid' || items === 'invalid') ? all.slice(0, 1) : [];
   if (items === 'valid' && layout !== 'along') return all;
-  // The seed chooses one more. Tables show only valid objects.
+  // Use the first operation, plus one other that the seed selects. The last one, reading as a table, is excluded
+  // because it only applies to valid objects.
   const others = all.slice(1, -1);
   return [...all.slice(0, 1), ...others.filter((_, at) => at === (index + seed) % others.length)];
 }
 
-/** N for a shape with one collection. With fewer items, the fixed cost of a request hides a cheap quadratic loop. */
+/**
+ * The number of items (N) in the small request for a shape with one collection. With fewer items, the fixed cost of a
+ * request would hide a cheap quadratic loop.
+ */
 const itemsPerObject = Number(process.env['ITEMS'] ?? 250);
 
 for (const [kind, sample] of sampledTests(writtenKinds, 9)) {
   t.test(
-    `the time grows about linearly for the lists and maps of ${kind.apiVersion} ${kind.kind}`,
+    `the API server's CPU time grows about linearly for the lists and maps of ${kind.apiVersion} ${kind.kind}`,
     sample,
     async (t) => {
       const problems: string[] = [];
@@ -80,8 +88,11 @@ for (const [kind, sample] of sampledTests(writtenKinds, 9)) {
   );
 }
 
-t.test('many of the requests were accepted, so they passed through all of the server', (t) => {
-  t.comment(`${counts.accepted} of ${counts.comparisons} comparisons were of accepted requests`);
-  t.ok(counts.accepted > counts.comparisons / 4);
-  t.end();
-});
+t.test(
+  "over a quarter of the growth test's requests were accepted, so the measurements cover the whole write path",
+  (t) => {
+    t.comment(`${counts.accepted} of ${counts.comparisons} comparisons were of accepted requests`);
+    t.ok(counts.accepted > counts.comparisons / 4);
+    t.end();
+  },
+);

@@ -1,4 +1,7 @@
-/** A custom resource with each type of list and map, with defaults, patterns, an embedded object and CEL rules. */
+/**
+ * A CustomResourceDefinition for the growth tests. Its schema has every type of list and map, as well as defaults,
+ * patterns, an embedded object and CEL rules.
+ */
 import { type Kind, customKinds, customResourceDefinitions, decodeObject, definitionSource } from '@flotilla/api';
 
 const text = { type: 'string', maxLength: 64, pattern: '^[a-z]' };

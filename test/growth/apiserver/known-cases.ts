@@ -1,4 +1,4 @@
-/** Requests whose cost once grew faster than their size. CI runs all of them. */
+/** Regression cases: requests whose cost in the API server once grew faster than their size. CI runs all of them. */
 import { type Kind, type KubeObject, configMaps, customResourceDefinitions, pods, services } from '@flotilla/api';
 import { growObject } from '../grow-object.ts';
 import { grownKind } from './custom-kind.ts';
@@ -16,7 +16,7 @@ export function keyed<T>(count: number, prefix: string, value: T): Record<string
   return Object.fromEntries(many(count, (id) => [prefix + id, value]));
 }
 
-/** A small valid object with other fields, and other metadata besides its name. */
+/** Returns a small valid object of `kind`, with `fields` and `metadata` merged into it. */
 export function objectWith(kind: Kind, fields: object, metadata: object = {}): KubeObject {
   const base = growObject({ kind, name: '', parts: [], items: 'valid' }, 0);
   return { ...base, ...fields, metadata: { ...base.metadata, ...metadata } };
@@ -68,7 +68,7 @@ export const knownCases: readonly KnownCase[] = [
     const affinity = { podAffinity: { requiredDuringSchedulingIgnoredDuringExecution: [term] } };
     return podWith({ affinity }, { labels: { k: long(size) } });
   }),
-  known('containers that each ask for another resource', pods, (size) => {
+  known('containers that each request a different extended resource', pods, (size) => {
     const asking = (prefix: string) =>
       many(size / 2, (id) => ({
         name: prefix + id,
@@ -80,18 +80,18 @@ export const knownCases: readonly KnownCase[] = [
       initContainers: asking('i').map((one) => ({ ...one, restartPolicy: 'Always' })),
     });
   }),
-  known('a container that uses all claims of its pod', pods, claimingPod),
+  known('a container that uses all resource claims of its pod', pods, claimingPod),
   known('containers beside claims', pods, (size) =>
     podWith({ resourceClaims: podClaims(size), containers: many(size, (id) => ({ name: id, image: 'i' })) }),
   ),
-  known('unknown claims beside known ones', pods, (size) =>
+  known('references to unknown resource claims in a pod with many claims', pods, (size) =>
     podWith({
       resourceClaims: podClaims(size),
       containers: [{ ...container, resources: { claims: many(size, (id) => ({ name: `x${id}` })) } }],
     }),
   ),
   known(
-    'the health of all claims of a container',
+    'a status that reports the health of all resource claims of a container',
     pods,
     (size) => {
       const allocatedResourcesStatus = claims(size).map(({ name }) => ({ name: `claim:${name}` }));
@@ -118,10 +118,15 @@ export const knownCases: readonly KnownCase[] = [
     const ports = many(size, (id, index) => ({ name: `p${id}`, port: (index % 65_535) + 1 }));
     return objectWith(services, { spec: { type: 'LoadBalancer', allocateLoadBalancerNodePorts: false, ports } });
   }),
-  known('updaters that each own a key', configMaps, (size) => managedMap(size, 'Update')),
-  known('appliers that each own a key that changes', configMaps, (size) => managedMap(size, 'Apply', 'new'), {
-    operation: 'update',
-  }),
+  known('many Update field managers that each own one key', configMaps, (size) => managedMap(size, 'Update')),
+  known(
+    'many Apply field managers that each own one key that changes',
+    configMaps,
+    (size) => managedMap(size, 'Apply', 'new'),
+    {
+      operation: 'update',
+    },
+  ),
   known(
     'finalizers of a custom resource',
     grownKind,
@@ -130,7 +135,7 @@ export const knownCases: readonly KnownCase[] = [
       operation: 'merge patch',
     },
   ),
-  known('keys of a list in a definition', customResourceDefinitions, (size) => {
+  known('many x-kubernetes-list-map-keys in a CustomResourceDefinition', customResourceDefinitions, (size) => {
     const properties = keyed(size, 'k', { type: 'string' });
     const keys = Object.keys(properties);
     const items = { type: 'object', required: keys, properties };
@@ -138,11 +143,11 @@ export const knownCases: readonly KnownCase[] = [
       list: { type: 'array', 'x-kubernetes-list-type': 'map', 'x-kubernetes-list-map-keys': keys, items },
     });
   }),
-  known('a default with all values of an enum', customResourceDefinitions, (size) => {
+  known('a CRD default that lists all values of an enum', customResourceDefinitions, (size) => {
     const values = many(size, (id) => id);
     return definitionWith({ list: { type: 'array', default: values, items: { type: 'string', enum: values } } });
   }),
-  known('a default with many objects of many fields', customResourceDefinitions, (size) => {
+  known('a CRD default with many objects that each have many fields', customResourceDefinitions, (size) => {
     const items = { type: 'object', properties: keyed(size, 'k', { type: 'string' }) };
     return definitionWith({ list: { type: 'array', default: many(size, () => ({})), items } });
   }),

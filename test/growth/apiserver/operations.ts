@@ -1,22 +1,28 @@
-/** The requests that carry a large object through the API server. Writes are dry runs, so that they can be repeated. */
+/**
+ * Builds the different requests (create, update, patches, apply, table read) that send a large object through the API
+ * server. Writes are dry runs, so that they can be repeated.
+ */
 import { type Kind, type KubeObject, decodeObject, encodeProtobuf, hasProtobuf } from '@flotilla/api';
 import { isRecord } from '@flotilla/base';
 import { type Call, type GrowthServer, collectionPath } from './server.ts';
 
-/** Objects of one kind that differ in their size. */
+/** A family of test objects of one kind that differ only in size. */
 export interface Subject {
   readonly kind: Kind;
   readonly name: string;
-  /** The subresource that writes the part that grows; empty for the object itself. */
+  /** The subresource through which the growing part is written, such as `status`. Empty for the main resource. */
   readonly subresource: string;
   objectAt(size: number): KubeObject;
-  /** The object that a write finds. Default: `objectAt` with half the size, so that some items stay and others are new. */
+  /**
+   * Returns the object that is already stored when an update or patch arrives. Default: `objectAt` with half the size,
+   * so that the write keeps some items and adds others.
+   */
   storedAt?(size: number): KubeObject;
 }
 
 interface Place {
   readonly collection: string;
-  /** The stored object, or its subresource. */
+  /** The URL path of the stored object, or of its subresource. */
   readonly item: string;
 }
 
@@ -34,17 +40,17 @@ function apply(item: string, query: string, object: KubeObject): Call {
   return patch(`${item}${dryRun}&${query}`, 'apply-patch+yaml', object);
 }
 
-/** Another order makes each merge look for its items. */
+/** Returns a copy of `value` with every list reversed. A different order forces a merge to search for each item. */
 function reversed<T>(value: T): T {
   if (Array.isArray(value)) return value.map(reversed).reverse() as T;
   if (!isRecord(value)) return value;
   return Object.fromEntries(Object.entries(value).map(([key, inner]) => [key, reversed(inner)])) as T;
 }
 
-/** Requests that need no stored object. */
+/** Builders for the requests that do not need an existing stored object, by operation name. */
 const creations = {
   create: (object, { collection }) => ({ method: 'POST', path: collection + dryRun, body: json(object) }),
-  // The comment keeps the server from reading the text as JSON.
+  // The body is JSON with a YAML comment in front, which forces the server to use its YAML parser.
   'create from YAML': (object, { collection }) => ({
     method: 'POST',
     path: collection + dryRun,
@@ -83,7 +89,7 @@ const changes = {
 
 export type Operation = keyof typeof creations | keyof typeof changes;
 
-/** Returns the operations that a subject takes, the plainest first. */
+/** Returns the operations that apply to a subject's kind and subresource, with the simplest one first. */
 export function operationsFor({ kind, subresource }: Pick<Subject, 'kind' | 'subresource'>): readonly Operation[] {
   const all = [
     ...(kind.resource.verbs.includes('create') && subresource === '' ? Object.keys(creations) : []),
@@ -94,15 +100,15 @@ export function operationsFor({ kind, subresource }: Pick<Subject, 'kind' | 'sub
 }
 
 export interface Trial {
-  /** Stores what the operation needs, and returns its request. */
+  /** Stores the object that the operation needs, if any, and returns the request to measure. */
   prepare(operation: Operation, size: number): Promise<Call>;
-  /** Removes the stored objects. */
+  /** Deletes the objects that `prepare` has stored. */
   end(): Promise<void>;
 }
 
 let storedCount = 0;
 
-/** Operations of the same size share their stored object. */
+/** Starts a trial, which prepares the requests for one subject. Operations of the same size share one stored object. */
 export function startTrial(server: GrowthServer, subject: Subject): Trial {
   const { kind, subresource } = subject;
   const collection = collectionPath(kind);
@@ -122,7 +128,8 @@ export function startTrial(server: GrowthServer, subject: Subject): Trial {
       if (suffix) await server.send(patch(`${path}${suffix}?fieldManager=owner`, 'apply-patch+yaml', named));
       return { name };
     };
-    // An object that the server or the store rejects at this size is changed from a small one.
+    // If the API server or the store rejects the object at this size, store an empty one instead, which the measured
+    // request then changes.
     const stored =
       (await storeAs(subject.storedAt?.(size) ?? subject.objectAt(Math.ceil(size / 2)))) ??
       (await storeAs(subject.objectAt(0)));
@@ -156,7 +163,10 @@ function isCreation(operation: Operation): operation is keyof typeof creations {
   return operation in creations;
 }
 
-/** The names of a definition and of an APIService follow from their spec. */
+/**
+ * Returns a copy of `object` with the given name. For a CustomResourceDefinition or an APIService it also updates the
+ * spec, because their names must match their specs.
+ */
 function withName(object: KubeObject, name: string): KubeObject {
   const spec: unknown = Reflect.get(object, 'spec');
   const metadata = { ...object.metadata, name };

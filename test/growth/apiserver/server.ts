@@ -1,4 +1,7 @@
-/** An API server in this process, so that its CPU time can be read, with a namespace in which every admission plugin has work. */
+/**
+ * Starts an API server for the growth tests. It runs in the test's process so that its CPU time can be measured, and
+ * its `default` namespace is set up so that every admission plugin has work to do.
+ */
 import { generateKeyPairSync } from 'node:crypto';
 import { Agent, request } from 'node:https';
 import type { Kind } from '@flotilla/api';
@@ -11,7 +14,7 @@ export interface Call {
   readonly method: string;
   readonly path: string;
   readonly body?: string | Buffer;
-  /** Default: JSON. */
+  /** The request's Content-Type. Default: `application/json`. */
   readonly contentType?: string;
   readonly accept?: string;
 }
@@ -19,13 +22,13 @@ export interface Call {
 export interface Answer {
   readonly code: number;
   readonly bytes: number;
-  /** The beginning of the body. */
+  /** The first bytes of the response body, for error messages. */
   readonly excerpt: string;
 }
 
 export interface GrowthServer {
   send(call: Call): Promise<Answer>;
-  /** Removes an object from the store, in spite of its finalizers. */
+  /** Deletes an object directly from the store, ignoring its finalizers. */
   erase(kind: Kind, name: string): Promise<void>;
   stop(): Promise<void>;
 }
@@ -42,7 +45,10 @@ const limits = [
   { type: 'Container', defaultRequest: { cpu: '1m' }, min: { cpu: '1m' } },
   { type: 'Pod', min: { cpu: '1m' } },
 ];
-/** These levels check every rule of Pod Security and reject nothing, so the plugins after it run too. */
+/**
+ * Namespace labels that make Pod Security check every rule but reject nothing, so that the admission plugins after it
+ * run too.
+ */
 const labels = { 'pod-security.kubernetes.io/warn': 'restricted', 'pod-security.kubernetes.io/audit': 'baseline' };
 
 const setup: readonly (readonly [method: string, path: string, body: object])[] = [
@@ -75,7 +81,7 @@ export async function startGrowthServer(): Promise<GrowthServer> {
     });
     if (answer.code >= 300) throw new Error(`${method} ${path}: ${answer.excerpt}`);
   }
-  // The definition is served a moment after it is stored.
+  // Wait, because a CustomResourceDefinition is served only a moment after it is stored.
   await until(
     'the custom resource is served',
     async () => (await send({ method: 'GET', path: collectionPath(grownKind) })).code === 200,
@@ -93,7 +99,10 @@ export async function startGrowthServer(): Promise<GrowthServer> {
   };
 }
 
-/** The client's work counts as the server's, so it only counts the bytes of the answer. */
+/**
+ * Sends one request, and returns the status code, size and beginning of the response. The body is not parsed, because
+ * the client runs in the same process and its CPU time would be attributed to the server.
+ */
 function exchange(origin: string, agent: Agent, call: Call): Promise<Answer> {
   const { method, path, body = '', contentType = 'application/json', accept = 'application/json' } = call;
   const headers = { accept, 'content-type': contentType, 'content-length': Buffer.byteLength(body) };

@@ -1,4 +1,7 @@
-/** Chooses the generated shapes that the API server is tested with, and the operations for each. */
+/**
+ * Selects the kinds and generated shapes that the API server's growth tests use, and turns each shape into test
+ * subjects.
+ */
 import { type Kind, kinds, pods } from '@flotilla/api';
 import { findCollections } from '../collections.ts';
 import { type Items, type Shape, growObject } from '../grow-object.ts';
@@ -6,23 +9,33 @@ import { type GeneratedShape, generateShapes } from '../shapes.ts';
 import { grownKind } from './custom-kind.ts';
 import { type Subject, operationsFor } from './operations.ts';
 
-/** The kinds that can be written. Pods come first, so that the fields that templates share with them are tested there in most ways. */
+/**
+ * The kinds that clients can create or update. Pod comes first, so that the fields it shares with pod templates get
+ * their most thorough tests on Pod.
+ */
 export const writtenKinds: readonly Kind[] = [pods, ...kinds.filter((kind) => kind !== pods), grownKind].filter(
   (kind) => operationsFor({ kind, subresource: '' }).length > 0,
 );
 
-/** The field of a collection → its first kind and path. The same code handles it at most other places, such as in each pod template. */
+/**
+ * Maps the field of each collection, such as `Container.env`, to the first kind and path at which it occurs. Only that
+ * occurrence is tested thoroughly, because the same code usually handles the others, for example in each pod template.
+ */
 const firstPlaces = new Map<string, string>();
 for (const kind of writtenKinds) {
   for (const { field, path } of findCollections(kind)) {
-    // The custom resource has its own code for metadata too.
+    // For the custom resource, use the path as the key, so that all of its collections count as first occurrences. Even
+    // its metadata is handled by separate code.
     const key = kind === grownKind ? path : field;
     if (!firstPlaces.has(key)) firstPlaces.set(key, `${kind.apiVersion} ${kind.kind} ${path}`);
   }
 }
 const firsts = new Set(firstPlaces.values());
 
-/** Whether a shape is about the first place of its field, or about all of its kind. */
+/**
+ * Returns true if a shape should be tested thoroughly: it grows the first occurrence of a field, or all collections of
+ * its kind together.
+ */
 export function isRepresentative({ kind, collection, layout, parts }: GeneratedShape): boolean {
   const isFirst = (path: string): boolean => firsts.has(`${kind.apiVersion} ${kind.kind} ${path}`);
   if (layout === 'siblings')
@@ -35,7 +48,10 @@ export function shapesFor(kind: Kind): readonly GeneratedShape[] {
   return all.flatMap((items) => generateShapes(kind, { items }));
 }
 
-/** Returns a subject for each endpoint that writes a part of the shape. */
+/**
+ * Returns one subject for each endpoint (the main resource or a subresource) through which a part of the shape is
+ * written.
+ */
 export function subjectsForShape(shape: Shape): readonly Subject[] {
   const { kind, name, parts } = shape;
   const endpointOf = (path: string): string => {

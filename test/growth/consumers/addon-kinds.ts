@@ -1,4 +1,7 @@
-/** The kinds of the add-ons, as the API server serves them once their definitions are established. */
+/**
+ * Provides the add-ons' custom resource kinds, as the API server would serve them once their CustomResourceDefinitions
+ * are established.
+ */
 import {
   type CustomResourceDefinition,
   type Kind,

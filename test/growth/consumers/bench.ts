@@ -1,6 +1,7 @@
 /**
- * Runs one component on an API server in memory, gives it some objects, and measures the CPU time that it spends on them. Starting a
- * component is not measured, but costs more than most runs, so a component serves several runs. Its objects are reset in between.
+ * A test bench that runs one component against an in-memory API server, creates objects, and measures the CPU time that
+ * the component spends on them. Starting a component is not measured but takes longer than most runs, so one instance
+ * is reused for several runs, and the stored objects are reset in between.
  */
 import { setImmediate as yieldTurn } from 'node:timers/promises';
 import { type Kind, type KubeObject, builtinKinds, forbidden } from '@flotilla/api';
@@ -15,9 +16,9 @@ export interface Bench {
   readonly server: MemoryServer;
   readonly client: ApiClient;
   readonly clock: ManualClock;
-  /** Stores an object as it is, or deletes it. */
+  /** Writes an object directly to storage without validation, or deletes it if `isDeleted` is set. */
   put(object: KubeObject, options?: { readonly isDeleted: boolean }): void;
-  /** The objects of a kind that are stored now. */
+  /** Returns the currently stored objects of a kind. */
   list<T extends KubeObject>(kind: Kind<T>): readonly T[];
 }
 
@@ -25,15 +26,24 @@ export interface RunningConsumer {
   /** Rejects if the component crashes. */
   readonly stopped: Promise<void>;
   close(): Promise<void>;
-  /** Sends the component the requests that it serves, if it serves any. */
+  /**
+   * Sends `count` client requests, such as DNS queries, to the component. Only components that serve requests implement
+   * this.
+   */
   request?(count: number): Promise<void>;
-  /** Whether the component has done its usual work on the neighbors. */
+  /**
+   * Returns true if the component has done its usual work on the small objects from `neighbors.ts`, which shows that it
+   * is wired up correctly.
+   */
   works(): boolean | Promise<boolean>;
 }
 
 export interface Consumer {
   readonly name: string;
-  /** Whether the component consumes pods before they have a node. Default: pods that run on the node. */
+  /**
+   * Whether the component works on pods that are not yet scheduled, as the scheduler does. By default it is given pods
+   * that run on the node.
+   */
   readonly takesPendingPods?: boolean;
   /** Kinds that the component reads without listing or watching them. */
   readonly alsoReads?: readonly Kind[];
@@ -41,18 +51,21 @@ export interface Consumer {
 }
 
 export interface Scenario {
-  /** Created together. They are then changed, and deleted. */
+  /** The objects of the scenario. The bench creates them together, then changes them, and finally deletes them. */
   readonly objects: readonly KubeObject[];
 
-  /** How many requests a component that serves any gets. Default: 1. */
+  /** The number of client requests to send to a component that serves requests. Default: 1. */
   readonly requests?: number;
-  /** How long the objects stay before they are changed, in milliseconds. Default: 100. */
+  /** The simulated milliseconds between creating the objects and changing them. Default: 100. */
   readonly stayMs?: number;
 }
 
 const allKinds = [...builtinKinds.kinds, ...customKindsOfAddons];
 const resourceNames = [...new Set(allKinds.map(resourceName))];
-/** Like a tenant's quota: a component may create this many objects of each resource. */
+/**
+ * The number of objects of each resource that a component may create before the bench rejects further ones. This
+ * imitates a tenant's ResourceQuota.
+ */
 const quotaCount = 5;
 
 export function findKind({ apiVersion, kind }: Sent): Kind {
@@ -61,14 +74,17 @@ export function findKind({ apiVersion, kind }: Sent): Kind {
   return found;
 }
 
-/** Returns the object as the API server would store it. @throws Error if the server would reject it */
+/**
+ * Returns the object as the API server would store it.
+ * @throws Error if the API server would reject the object
+ */
 export function accepted(sent: Sent): KubeObject {
   const { object, errors } = admitObject(findKind(sent), sent as KubeObject);
   if (errors.length > 0) throw new Error(`${sent.kind} ${sent.metadata.name} is invalid: ${errors[0]?.slice(0, 300)}`);
   return withUid(object);
 }
 
-/** The uid follows from kind and name, so that objects can refer to each other. */
+/** Returns a copy of `object` whose UID is `KIND-NAME`. The predictable UID lets test objects refer to each other. */
 export function withUid(object: KubeObject): KubeObject {
   return { ...object, metadata: { ...object.metadata, uid: `${object.kind}-${object.metadata.name}` } };
 }
@@ -84,9 +100,9 @@ async function settle(): Promise<void> {
 let neighbors: Promise<string> | undefined;
 
 interface WatchedBench extends Bench {
-  /** The resources that were watched so far, such as `apps/deployments`. */
+  /** The resources that the component has watched so far, such as `apps/deployments`. */
   readonly watched: ReadonlySet<string>;
-  /** Returns a function that restores the objects that are stored now, and resets the quota. */
+  /** Records the currently stored objects. Returns a function that restores them and resets the creation quota. */
   snapshot(): () => void;
 }
 
@@ -146,7 +162,7 @@ interface Session {
   readonly bench: WatchedBench;
   readonly running: RunningConsumer;
   readonly restore: () => void;
-  /** Rejects with the error of the component if that crashes first. */
+  /** Awaits `work`, but rejects with the component's error if the component crashes first. */
   unlessCrashed<T>(work: Promise<T>): Promise<T>;
 }
 
@@ -169,7 +185,10 @@ async function withNewSession<T>(consumer: Consumer, use: (session: Session) => 
 }
 
 const sessions = new Map<Consumer, Session>();
-/** No kubelet renews the node's Lease, so the controllers would find the node dead a little later. */
+/**
+ * The simulated milliseconds after which a running component is no longer reused. No kubelet renews the node's Lease,
+ * so soon after this the controllers would mark the node as dead.
+ */
 const sessionMaxMs = 8000;
 
 async function withSharedSession<T>(consumer: Consumer, use: (session: Session) => Promise<T>): Promise<T> {
@@ -193,7 +212,7 @@ export async function stopConsumers(): Promise<void> {
   sessions.clear();
 }
 
-/** Starts the component, and returns whether it works, and the kinds that it has asked the API server to watch. */
+/** Starts a component, and returns whether it does its usual work and which kinds it watches or reads. */
 export function probeConsumer(
   consumer: Consumer,
 ): Promise<{ readonly works: boolean; readonly kinds: readonly Kind[] }> {
@@ -206,7 +225,10 @@ export function probeConsumer(
   });
 }
 
-/** Lets the component work on a scenario, and then looks at the outcome, before the objects are changed or deleted. */
+/**
+ * Creates a scenario's objects, lets the component work on them, and returns the result of calling `look` on the bench.
+ * The objects are not changed or deleted.
+ */
 export function observe<T>(consumer: Consumer, scenario: Scenario, look: (bench: Bench) => T | Promise<T>): Promise<T> {
   return withNewSession(consumer, async ({ bench }) => {
     for (const object of scenario.objects) bench.put(object);
@@ -215,9 +237,12 @@ export function observe<T>(consumer: Consumer, scenario: Scenario, look: (bench:
   });
 }
 
-/** @returns the CPU time in milliseconds that the component needs for the whole life of the objects */
+/**
+ * Runs a scenario, given as JSON, on a component.
+ * @returns the CPU time in milliseconds that the component spent while the objects were created, changed and deleted
+ */
 function runScenario(consumer: Consumer, text: string): Promise<number> {
-  // Each version is parsed anew, as it would be after a watch event.
+  // Parse the objects separately for each version, so that the versions share no memory, as after a real watch event.
   const { objects, requests = 1, stayMs = 100 } = JSON.parse(text) as Scenario;
   const changed = (JSON.parse(text) as Scenario).objects.map((object) => {
     const { labels, generation = 0 } = object.metadata;
@@ -239,7 +264,10 @@ function runScenario(consumer: Consumer, text: string): Promise<number> {
   });
 }
 
-/** Like `findExcessGrowth`, for what a component does with the scenario of each size. */
+/**
+ * Checks with `findExcessGrowth` that a component's CPU time grows about linearly with the size of a scenario. Returns
+ * a description of the excess, or undefined if there is none.
+ */
 export function findExcessWork(
   consumer: Consumer,
   scenarioAt: (size: number) => Scenario,

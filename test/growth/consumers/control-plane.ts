@@ -1,4 +1,7 @@
-/** The scheduler, the controllers and the add-ons' controllers, each started through its real entry point. */
+/**
+ * Adapters that run the scheduler, the controller manager and the add-ons' controllers on the growth test bench. Each
+ * is started through its real entry point.
+ */
 import { type KubeObject, deployments, endpointSlices, pods } from '@flotilla/api';
 import { type ApiClient, type Transport, clientOver } from '@flotilla/api-client';
 import { seededRandomness } from '@flotilla/base';
@@ -12,7 +15,10 @@ import type { Bench, Consumer } from './bench.ts';
 
 const election = { identity: 'test', leaseTtlSeconds: 1_000_000 };
 
-/** The in-memory server has no metrics API. This one reports the same usage for the first containers of every running pod. */
+/**
+ * Returns a client that adds a fake metrics API, which the in-memory server lacks. It reports the same fixed usage for
+ * the first 64 containers of every running pod.
+ */
 function withMetrics(bench: Bench): ApiClient {
   const real = bench.client.transport;
   const transport: Transport = {

@@ -1,4 +1,7 @@
-/** Objects that have made a component work too long, and that the generator does not build: they need certain values, or several kinds. */
+/**
+ * Regression cases: objects that once made a component do superlinear work. The shape generator does not build them,
+ * because they need specific values or objects of several kinds.
+ */
 import type { Consumer } from './bench.ts';
 import { capacity, compose, controllers, scheduler } from './control-plane.ts';
 import {
@@ -22,10 +25,10 @@ import * as agent from './node-agent.ts';
 export interface FoundCase {
   readonly title: string;
   readonly consumer: Consumer;
-  /** N of the first comparison. */
+  /** The number of items (N) in the first comparison of N with 8 N items. */
   readonly size: number;
   objectsAt(size: number): readonly Sent[];
-  /** As in `Scenario`. */
+  /** Returns the number of client requests to send at a given size. See `Scenario.requests`. */
   readonly requestsAt?: (size: number) => number;
   readonly stayMs?: number;
 }
@@ -60,7 +63,10 @@ export function indexedJob(spec: object, podSpec: object = {}): Sent {
 
 export const retention = { containerId: 'c', volumesId: 'v' };
 
-/** The work for each of these may grow with the size, but not faster. */
+/**
+ * Cases in which two collections grow together, so that a nested loop over both would be quadratic. The component's
+ * work must grow only linearly with the size.
+ */
 export const productCases: readonly FoundCase[] = [
   {
     title: 'spread constraints and a node selector',
@@ -106,7 +112,7 @@ export const productCases: readonly FoundCase[] = [
     ],
   },
   {
-    title: 'the owners of an object that changes',
+    title: 'the owner references of an object that changes',
     consumer: controllers,
     size: 1000,
     objectsAt(size) {
@@ -183,7 +189,7 @@ export const productCases: readonly FoundCase[] = [
     ],
   },
   {
-    title: 'the ports of a Service and those of its slice',
+    title: 'the ports of a Service and the ports of its EndpointSlice',
     consumer: agent.proxy,
     size: 300,
     objectsAt: (size) => [balancer('grown', manyPorts(size)), slice('grown', { ports: manyPorts(size) })],
@@ -198,7 +204,7 @@ export const productCases: readonly FoundCase[] = [
     ],
   },
   {
-    title: 'questions about a headless Service and its ports',
+    title: 'queries for a headless Service with many ports',
     consumer: agent.dns,
     size: 200,
     objectsAt: (size) => [
@@ -208,7 +214,7 @@ export const productCases: readonly FoundCase[] = [
     requestsAt: (size) => size / 40,
   },
   {
-    title: 'the hosts of the rules and of the certificates',
+    title: "the hosts in an Ingress's rules and in its TLS section",
     consumer: agent.ingress,
     size: 1000,
     objectsAt(size) {
@@ -257,7 +263,7 @@ export const productCases: readonly FoundCase[] = [
     },
   },
   {
-    title: 'the sized containers of one pod and the containers of another',
+    title: 'the containers of a running pod and the containers of a pending pod',
     consumer: capacity,
     size: 8,
     stayMs: 16_000,
@@ -267,7 +273,7 @@ export const productCases: readonly FoundCase[] = [
     ],
   },
   {
-    title: 'the replicas of a service that does not restart and its variables',
+    title: 'the replicas and environment variables of a StackService that does not restart',
     consumer: compose,
     size: 25,
     objectsAt: (size) => [
@@ -278,7 +284,7 @@ export const productCases: readonly FoundCase[] = [
     ],
   },
   {
-    title: 'the anonymous volumes of a service',
+    title: 'the anonymous volumes of a StackService',
     consumer: compose,
     size: 150,
     objectsAt: (size) => [

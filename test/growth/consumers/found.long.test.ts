@@ -1,4 +1,4 @@
-/** The objects that have been found to make a component work too long. All of them run at the small size too. */
+/** Regression tests for objects that once made a component do too much work. All cases run in the small suite too. */
 import type { KubeObject } from '@flotilla/api';
 import t from 'tap';
 import { type Consumer, type Scenario, accepted, findExcessWork, stopConsumers, withUid } from './bench.ts';
@@ -10,7 +10,7 @@ import * as agent from './node-agent.ts';
 t.teardown(stopConsumers);
 
 for (const { title, consumer, size, objectsAt, requestsAt, stayMs } of productCases) {
-  await t.test(`the work of the ${consumer.name} on ${title} grows linearly`, async (t) => {
+  await t.test(`the CPU time of the ${consumer.name} component grows linearly with ${title}`, async (t) => {
     const scenarioAt = (count: number): Scenario => ({
       objects: objectsAt(count).map(accepted),
       requests: requestsAt?.(count) ?? 1,
@@ -32,7 +32,10 @@ function cronJob(schedule: string, lastScheduleTime: string): Scenario {
   return one(sent('batch/v1 CronJob', 'grown', { spec, status: { lastScheduleTime } }));
 }
 
-/** A job with that many replicas has run, and is changed into a service whose replica has an anonymous volume. */
+/**
+ * Returns a scenario in which a StackService has run as a job with `replicas` replicas, and is then changed to an
+ * ordinary service with an anonymous volume.
+ */
 function formerJob(replicas: number): Scenario {
   const task = { retention, mounts: [{ type: 'volume', target: '/v' }] };
   const job = accepted(stackService('grown', { mode: 'replicated-job', replicas, task })) as KubeObject & {
@@ -45,7 +48,10 @@ function formerJob(replicas: number): Scenario {
 
 type ValueCase = readonly [title: string, consumer: Consumer, scenarioOf: (isExtreme: boolean) => Scenario];
 
-/** One value that must not buy work: the extreme one may cost at most 20 times as much as the usual one. */
+/**
+ * Cases in which a single extreme value in a small object must not cause a lot of work. The extreme object may cost at
+ * most 20 times as much CPU time as the ordinary one.
+ */
 const valueCases: readonly ValueCase[] = [
   [
     'a Deployment with 2^31 replicas',
@@ -53,7 +59,7 @@ const valueCases: readonly ValueCase[] = [
     (isExtreme) => one(workload('Deployment', { replicas: isExtreme ? largest : 9 })),
   ],
   [
-    'a parallel StatefulSet with 2^31 replicas from the ordinal 2^31',
+    'a parallel StatefulSet with 2^31 replicas that starts at the ordinal 2^31',
     controllers,
     (isExtreme) => {
       const number = isExtreme ? largest : 9;
@@ -71,7 +77,7 @@ const valueCases: readonly ValueCase[] = [
     },
   ],
   [
-    'a large Job that asks for 100,000 pods at once',
+    'a large Job with a parallelism of 100,000',
     controllers,
     (isExtreme) => {
       const count = isExtreme ? 100_000 : 1;
@@ -80,7 +86,7 @@ const valueCases: readonly ValueCase[] = [
     },
   ],
   [
-    'a CronJob that never runs',
+    'a CronJob whose schedule never matches a date',
     controllers,
     (isExtreme) => cronJob(isExtreme ? '* * 31 2,4,6,9,11 *' : '* * * * *', '2025-12-31T23:59:00Z'),
   ],
@@ -101,7 +107,7 @@ const valueCases: readonly ValueCase[] = [
 ];
 
 for (const [title, consumer, scenarioOf] of valueCases) {
-  await t.test(`${title} costs the ${consumer.name} about as much as a usual one`, async (t) => {
+  await t.test(`${title} costs the ${consumer.name} component about as much CPU time as an ordinary one`, async (t) => {
     t.equal(await findExcessWork(consumer, (size) => scenarioOf(size > 1), { size: 1, maxSize: 8 }), undefined);
   });
 }

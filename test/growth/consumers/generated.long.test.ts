@@ -1,6 +1,7 @@
 /**
- * No component's work grows faster than the objects that it consumes. Each component is asked which kinds it watches, and each list and
- * map of those kinds is grown, so a new watch or a new field is covered without a change here.
+ * Checks that no component's work grows faster than the size of the objects that it consumes. The test observes which
+ * kinds each component watches, and grows each list and map of those kinds. A new watch or a new field is therefore
+ * covered without a change to this file.
  */
 import type { Kind, KubeObject } from '@flotilla/api';
 import { memoizeRecent } from '@flotilla/base';
@@ -19,8 +20,9 @@ t.teardown(stopConsumers);
 const largeSize = 1600;
 
 /**
- * Every collection grows alone. The shapes with several large collections cost much more, and are left out where they repeat others: for
- * init and ephemeral containers, and deep inside a pod template, which components copy but don't interpret.
+ * Returns true if a generated shape should be tested. Shapes that grow a single collection always are. Shapes that grow
+ * several collections are much slower, and are skipped where they would repeat others: for init and ephemeral
+ * containers, and deep inside a pod template, which components copy but do not interpret.
  */
 function isChosen({ layout, collection: { path } }: GeneratedShape, kind: Kind): boolean {
   if (layout === 'alone' || layout === 'together') return layout === 'alone';
@@ -35,11 +37,14 @@ interface Subject {
   readonly consumers: Consumer[];
 }
 
-/** Growing an object costs as much as consuming it, so all consumers of a kind get the same objects. */
+/**
+ * The kinds to test, each with the components that consume it. Building a large object is as slow as consuming it, so
+ * all consumers of a kind share the same objects.
+ */
 const subjects = new Map<string, Subject>();
 
 for (const consumer of consumers) {
-  await t.test(`${consumer.name}: the component does its usual work on the bench`, async (t) => {
+  await t.test(`the ${consumer.name} component does its usual work on the growth test bench`, async (t) => {
     const { works, kinds } = await probeConsumer(consumer);
     t.ok(works);
     t.ok(kinds.length > 0);
@@ -53,31 +58,38 @@ for (const consumer of consumers) {
   });
 }
 
-// Tenants write namespaced kinds, so those come first.
+// Test namespaced kinds first, because those are the ones that tenants can write.
 const ordered = [...subjects].sort(([, a], [, b]) => Number(b.kind.namespaced) - Number(a.kind.namespaced));
 
 for (const [[name, subject], sample] of sampledTests(ordered, 8)) {
-  await t.test(`the work on a ${name} grows linearly with each of its lists and maps`, sample, async (t) => {
-    const base = smallBaseObject(subject.kind, subject);
-    t.same(admitObject(subject.kind, base as KubeObject).errors, [], 'the small object is valid');
-    const shapes = generateShapes(subject.kind, { base }).filter((shape) => isChosen(shape, subject.kind));
-    for (const shape of sampled(shapes, 32)) {
-      const admit = memoizeRecent(8, (size: number) => admitObject(subject.kind, growObject(shape, size, base)));
-      const validSize = [1, 2, 4, 8, 16]
-        .map((divisor) => largeSize / divisor)
-        .find((size) => admit(size).errors.length === 0);
-      // A collection that may not have 100 items can't cost much.
-      if (validSize === undefined) continue;
-      const scenarioAt = (size: number): Scenario => withTwin(admit(size).object);
-      const sizes = { size: Math.floor(validSize / 8), maxSize: validSize < largeSize ? validSize : 8 * largeSize };
-      for (const consumer of subject.consumers) {
-        t.equal(await findExcessWork(consumer, scenarioAt, sizes), undefined, `${consumer.name}: ${shape.name}`);
+  await t.test(
+    `the work of every component on a ${name} grows linearly with each of its lists and maps`,
+    sample,
+    async (t) => {
+      const base = smallBaseObject(subject.kind, subject);
+      t.same(admitObject(subject.kind, base as KubeObject).errors, [], 'the small object is valid');
+      const shapes = generateShapes(subject.kind, { base }).filter((shape) => isChosen(shape, subject.kind));
+      for (const shape of sampled(shapes, 32)) {
+        const admit = memoizeRecent(8, (size: number) => admitObject(subject.kind, growObject(shape, size, base)));
+        const validSize = [1, 2, 4, 8, 16]
+          .map((divisor) => largeSize / divisor)
+          .find((size) => admit(size).errors.length === 0);
+        // Skip a collection that validation limits to fewer than 100 items, because it cannot cause much work.
+        if (validSize === undefined) continue;
+        const scenarioAt = (size: number): Scenario => withTwin(admit(size).object);
+        const sizes = { size: Math.floor(validSize / 8), maxSize: validSize < largeSize ? validSize : 8 * largeSize };
+        for (const consumer of subject.consumers) {
+          t.equal(await findExcessWork(consumer, scenarioAt, sizes), undefined, `${consumer.name}: ${shape.name}`);
+        }
       }
-    }
-  });
+    },
+  );
 }
 
-/** A second large object shows the work on pairs of items from two objects, such as the host ports of two pods. */
+/**
+ * Returns a scenario with `object` and a copy of it. Two large objects expose work on pairs of items from different
+ * objects, such as the host ports of two pods.
+ */
 function withTwin(object: KubeObject): Scenario {
   return { objects: [object, { ...object, metadata: { ...object.metadata, name: 'twin' } }].map(withUid) };
 }

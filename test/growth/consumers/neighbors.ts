@@ -1,7 +1,8 @@
 /**
- * The small objects that every component finds beside a large one, and the small objects from which large ones grow. They refer to each
- * other, so that a large object has an effect: a Service selects pods, an Ingress has a backend, a pod has a node. The generator numbers
- * its items, so the neighbors are named `v0`.
+ * The small objects of the component growth tests: the "neighbors" that always exist next to the large object, and the
+ * base objects from which large objects are grown. They refer to each other so that a large object has an effect: a
+ * Service selects pods, an Ingress has a backend, and a pod has a node. The neighbors are named `v0` because that is
+ * the first name that the shape generator produces.
  */
 import { type Kind, applyMergePatch } from '@flotilla/api';
 import { controllerName } from '@flotilla/ingress';
@@ -22,7 +23,10 @@ export const container = { name: 'c0', image: 'none', resources: { requests: { c
 export const template = { metadata: { labels }, spec: { containers: [container] } };
 const ready = [{ type: 'Ready', status: 'True' }];
 
-/** Builds an object in the namespace `default`. `fields` is a merge patch, so it may add to the metadata. */
+/**
+ * Builds an object in the namespace `default`. `type` is `APIVERSION KIND`. `fields` is applied as a merge patch, so it
+ * can also add metadata.
+ */
 export function sent(type: string, name: string, fields: object = {}): Sent {
   const [apiVersion = '', kind = ''] = type.split(' ');
   return applyMergePatch({ apiVersion, kind, metadata: { namespace: 'default', name } }, fields) as Sent;
@@ -127,7 +131,7 @@ export async function createNeighbors(): Promise<readonly Sent[]> {
   ];
 }
 
-/** The fields that the kinds of the add-ons need to be valid. */
+/** The fields that an object of each add-on kind needs in order to be valid, by kind. */
 const customFields: Readonly<Record<string, object>> = {
   VerticalPodAutoscaler: verticalAutoscaler,
   Subscription: subscription,
@@ -142,7 +146,7 @@ const customFields: Readonly<Record<string, object>> = {
   Globalization: { spec: { feed } },
 };
 
-/** Returns the small object named `grown` from which the large objects of a kind grow. */
+/** Returns the small valid object, named `grown`, from which the large test objects of a kind are built. */
 export function smallBaseObject(kind: Kind, { takesPendingPods = false }): object {
   const special: Readonly<Record<string, () => Sent>> = {
     Pod: () => (takesPendingPods ? pendingPod('grown') : runningPod('grown', 1)),

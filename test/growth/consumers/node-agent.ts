@@ -1,4 +1,7 @@
-/** The components of a node's agent. All but the proxy are started through their real entry points. */
+/**
+ * Adapters that run the kubelet, the service proxy, DNS and the ingress controller on the growth test bench. All except
+ * the proxy are started through their real entry points.
+ */
 import { Resolver } from 'node:dns/promises';
 import { once } from 'node:events';
 import { mkdtempSync } from 'node:fs';
@@ -50,7 +53,8 @@ export const kubelet: Consumer = {
       clusterId: 'test',
       dataDirectory,
       client,
-      // The checks of these fields look at every container, port and mount.
+      // Declare these fields as unsupported, so that the kubelet's check for them has to walk every container, port and
+      // mount.
       runtime: {
         ...openMemoryRuntime({ clock, runMs: 1e9, exitCode: 0 }),
         ignores: ['ContainerPort.hostIP', 'VolumeMount.readOnly'],
@@ -76,7 +80,10 @@ export const kubelet: Consumer = {
   },
 };
 
-/** Computes the commands for nftables after each change, with the functions that the proxy uses, but does not run `nft`. */
+/**
+ * A stand-in for the service proxy. After each change it computes the nftables commands with the proxy's own functions,
+ * but it does not run `nft`.
+ */
 export const proxy: Consumer = {
   name: 'proxy',
   async start({ client, clock }) {
@@ -157,7 +164,7 @@ export const dns: Consumer = {
       ...running,
       async request(count) {
         for (const name of ['v0', 'grown']) await ask(name, 'A');
-        // No question is asked twice, so none is answered from a cache.
+        // Each query has a different name, so that no response comes from a cache.
         for (let i = 0; i < count; i++) for (const name of ['v0', 'grown']) await ask(`_p${i}._tcp.${name}`, 'SRV');
       },
       works: async () => deepEqual(await ask('v0', 'A'), ['10.96.0.10']),

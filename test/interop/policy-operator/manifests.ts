@@ -1,7 +1,7 @@
 /**
- * The objects that the chart of the test's policy engine installs, as the charts of cert-manager, Kyverno and Gatekeeper do: definitions,
- * roles that are gathered from others by label, and webhooks that name a service but no authority: that is known only when the engine
- * runs.
+ * The manifests that install the test's policy engine, modeled on the charts of cert-manager, Kyverno and Gatekeeper.
+ * They contain a CRD, a ClusterRole that is aggregated by label, and webhooks that name a Service but have no
+ * `caBundle`. The engine injects its CA once it runs.
  */
 import type { KubernetesObject } from '@kubernetes/client-node';
 
@@ -10,9 +10,9 @@ export const group = 'guard.example.com';
 export const constraintGroup = `constraints.${group}`;
 export const accountName = 'guard';
 export const configurationName = 'guard';
-/** The server's name in the certificate of the webhooks. */
+/** The DNS name in the serving certificate of the engine's webhooks. */
 export const serviceHost = `guard.${namespace}.svc`;
-/** A namespace with this label is left alone. Only the chart's users may set it. */
+/** The label that exempts a namespace from the engine's rules. A webhook allows only the user `admin` to set it. */
 export const ignoreLabel = `${group}/ignore`;
 
 type Manifest = KubernetesObject & Readonly<Record<string, unknown>>;
@@ -66,7 +66,10 @@ function webhook(name: string, path: string, resources: { readonly group: string
   };
 }
 
-/** @param port where the webhooks listen on the loopback */
+/**
+ * Returns all manifests of the policy engine's chart.
+ * @param port the loopback port on which the engine's webhooks listen
+ */
 export function chart(port: number): readonly Manifest[] {
   const subjects = [{ kind: 'ServiceAccount', name: accountName, namespace }];
   const roleRef = { apiGroup: rbac, name: 'guard' };
@@ -124,7 +127,8 @@ export function chart(port: number): readonly Manifest[] {
       metadata: { name: 'guard', namespace },
       spec: { ports: [{ name: 'https', port: 443, targetPort: port }] },
     },
-    // In the place of a Deployment, whose pods the cluster would find.
+    // This EndpointSlice points at the engine in the test process. A real chart would have a Deployment, and the
+    // cluster would create the slice.
     {
       apiVersion: 'discovery.k8s.io/v1',
       kind: 'EndpointSlice',

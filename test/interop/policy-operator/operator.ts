@@ -1,7 +1,8 @@
 /**
- * The policy engine itself, a program that knows a cluster only through the official client. As its models do, it begins with a Lease and a
- * Secret for its certificates, and writes its authority into the webhooks that wait for it. A RuleTemplate makes it define a kind, of
- * which each object is a rule: those objects of the cluster must have a label. For them it registers a webhook of its own.
+ * A small policy engine for tests, which accesses the cluster only through the official Node.js client. Like
+ * cert-manager, Kyverno and Gatekeeper, it starts by acquiring a Lease, storing its certificates in a Secret, and
+ * injecting its CA into its webhook configurations. For each RuleTemplate it creates a CRD, whose objects are rules
+ * that require a label. It registers another webhook to enforce those rules.
  */
 import { once } from 'node:events';
 import { createServer } from 'node:https';
@@ -19,7 +20,7 @@ import {
 } from '@kubernetes/client-node';
 import { configurationName, constraintGroup, group, ignoreLabel, namespace } from './manifests.ts';
 
-/** PEM. */
+/** The CA certificate, serving certificate and private key of the engine's webhooks, in PEM format. */
 export interface ServingCertificates {
   readonly ca: string;
   readonly cert: string;
@@ -42,9 +43,12 @@ const denied = (message: string): Verdict => ({ allowed: false, status: { code: 
 export interface PolicyOperator {
   /** The port of the operator's webhooks. */
   readonly port: number;
-  /** Begins to work. @param config its credential */
+  /**
+   * Starts the engine's work on the cluster.
+   * @param config a kubeconfig with the engine's credential
+   */
   start(config: KubeConfig): Promise<void>;
-  /** Makes the kind that a template asks for. */
+  /** Processes the named RuleTemplate: creates its CRD and the webhook that enforces its rules. */
   follow(template: string): Promise<void>;
   close(): Promise<void>;
 }
@@ -96,7 +100,7 @@ export async function openPolicyOperator(certificates: ServingCertificates): Pro
   server.listen(0, '127.0.0.1');
   await once(server, 'listening');
 
-  /** Takes the lead: the only replica has nobody to wait for. */
+  /** Acquires and renews the leader election Lease. There is only one replica, so it never has to wait. */
   const lead = async (): Promise<void> => {
     const leases = credential().makeApiClient(CoordinationV1Api);
     const now = new V1MicroTime();
@@ -148,7 +152,8 @@ export async function openPolicyOperator(certificates: ServingCertificates): Pro
             },
           },
         });
-      // It goes with the chart, of which the role is a part.
+      // Make the chart's ClusterRole the owner of the new webhook configuration, so that it is garbage-collected when
+      // the chart is uninstalled.
       const role = await credential().makeApiClient(RbacAuthorizationV1Api).readClusterRole({ name: 'guard' });
       const owner = { apiVersion: 'rbac.authorization.k8s.io/v1', kind: 'ClusterRole', name: 'guard' };
       await credential()

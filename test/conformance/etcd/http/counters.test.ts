@@ -1,11 +1,11 @@
-/** Compares the metrics that a load changes with those of a real etcd under the same load. */
+/** Runs the same load against Flotilla's store and a real etcd, and compares how their metrics change. */
 import t from 'tap';
 import { etcdserverpb } from '@flotilla/wire';
 import { type Client, bytes, connect, openStream } from '../support/client.ts';
 import { refusal, until } from '../support/rules.ts';
 import { type Server, hasEtcd, serverKinds } from '../support/servers.ts';
 
-/** Metrics that a load must have counted, by name and labels. */
+/** The metrics whose changes are compared. The patterns are matched against each metric's name and labels. */
 const countedNames = [
   /^etcd_mvcc_(put|delete|range|txn)_total /,
   /^etcd_debugging_mvcc_(keys|events|pending_events|slow_watcher|watcher|watch_stream|db_compaction_keys)_total /,
@@ -19,7 +19,10 @@ const countedNames = [
   /^etcd_server_(read_indexes_failed|slow_apply|slow_read_indexes|snapshot_apply_in_progress)_total /,
 ];
 
-/** These count steps that took 100 ms or more. A busy machine makes any step slow, so only a count that the time can't explain is compared. */
+/**
+ * The metrics that count operations that took 100 ms or more. A busy machine can make any operation slow, so such a
+ * count is compared only if the elapsed time cannot explain it.
+ */
 const slowSteps = { names: /^etcd_server_slow_(apply|read_indexes)_total /, minMs: 100 };
 
 /** Names that etcd 3.4 used. Later versions dropped them, and they count as messages what is none (docs/divergence/etcd.md). */
@@ -28,16 +31,21 @@ const oldNames = [
   /^grpc_server_msg_(received|sent)_total.*(KV|Lease|Watch|Auth|Maintenance)/,
 ];
 
-t.test('the same load is counted alike', { skip: !hasEtcd && 'etcd is not installed' }, async (t) => {
-  const servers = await Promise.all(['one member', 'etcd'].map(startKind));
-  const isOld = servers.every(({ level, isOurs }) => isOurs || level < '3.5');
-  const names = isOld ? [...countedNames, ...oldNames] : countedNames;
-  // Since 3.7 the check of a txn reads what its puts are to show, and then they read it again.
-  const showsInTxn = servers.every(({ level }) => level >= '3.7');
-  const [ours, theirs] = await Promise.all(servers.map((server) => countsOfLoad(server, names, { showsInTxn })));
-  t.ok((theirs?.length ?? 0) > (isOld ? 60 : 30), 'there is something to compare');
-  t.strictSame(ours, theirs);
-});
+t.test(
+  "the store's counter metrics change by the same amounts as etcd's under the same load",
+  { skip: !hasEtcd && 'etcd is not installed' },
+  async (t) => {
+    const servers = await Promise.all(['one member', 'etcd'].map(startKind));
+    const isOld = servers.every(({ level, isOurs }) => isOurs || level < '3.5');
+    const names = isOld ? [...countedNames, ...oldNames] : countedNames;
+    // Use `prev_kv` in a txn only with etcd 3.7 or later. Since that version, the txn's validation reads the previous
+    // values and its puts read them again, which changes the counts.
+    const showsInTxn = servers.every(({ level }) => level >= '3.7');
+    const [ours, theirs] = await Promise.all(servers.map((server) => countsOfLoad(server, names, { showsInTxn })));
+    t.ok((theirs?.length ?? 0) > (isOld ? 60 : 30), 'there is something to compare');
+    t.strictSame(ours, theirs);
+  },
+);
 
 async function startKind(name: string): Promise<Server> {
   const kind = serverKinds.find((kind) => kind.name === name);
@@ -45,27 +53,35 @@ async function startKind(name: string): Promise<Server> {
   return await kind.start({});
 }
 
-// Apart from the load: what `/health` reads is a range to etcd since 3.5, and none of a client's.
-t.test('answers of /health are counted', { skip: !hasEtcd && 'etcd is not installed' }, async (t) => {
-  for (const name of ['one member', 'etcd']) {
-    const server = await startKind(name);
-    const target = server.targets[0] ?? '';
-    try {
-      const before = await linesOf(target);
-      for (let i = 0; i < 3; i++) await fetch(`http://${target}/health`);
-      const after = await linesOf(target);
-      const [successes, failures] = ['success', 'failures'].map((kind) => {
-        const line = `etcd_server_health_${kind} `;
-        return (after.get(line) ?? 0) - (before.get(line) ?? 0);
-      });
-      t.strictSame([successes, failures], [3, 0], name);
-    } finally {
-      await server.stop();
+// `/health` is tested separately from the load, because since 3.5 etcd counts its read as a range, although no client
+// sent one.
+t.test(
+  'the store counts successful /health requests in its metrics, as etcd does',
+  { skip: !hasEtcd && 'etcd is not installed' },
+  async (t) => {
+    for (const name of ['one member', 'etcd']) {
+      const server = await startKind(name);
+      const target = server.targets[0] ?? '';
+      try {
+        const before = await linesOf(target);
+        for (let i = 0; i < 3; i++) await fetch(`http://${target}/health`);
+        const after = await linesOf(target);
+        const [successes, failures] = ['success', 'failures'].map((kind) => {
+          const line = `etcd_server_health_${kind} `;
+          return (after.get(line) ?? 0) - (before.get(line) ?? 0);
+        });
+        t.strictSame([successes, failures], [3, 0], name);
+      } finally {
+        await server.stop();
+      }
     }
-  }
-});
+  },
+);
 
-/** Lines of counters that a load has moved; ends the server. */
+/**
+ * Runs the load, and returns one line for each selected counter that changed, with the amount. Stops the server
+ * afterwards.
+ */
 async function countsOfLoad(
   server: Server,
   names: readonly RegExp[],
@@ -77,9 +93,10 @@ async function countsOfLoad(
     const startedMs = performance.now();
     const before = await linesOf(target);
     await runLoad(client, options);
-    // A server hears some time later that a stream was closed.
+    // Wait for the gauge to drop, because a server notices a closed stream only after a delay.
     await until(async () => ((await linesOf(target)).get('etcd_debugging_mvcc_watch_stream_total ') ?? 0) === 0);
-    // etcd collects its metrics one by one, so the page that first lacks the stream may still count its watcher.
+    // Fetch the metrics again, because etcd collects them one by one: the first page without the stream may still count
+    // its watcher.
     const after = await linesOf(target);
     const tookMs = performance.now() - startedMs;
     return [...after]
@@ -101,7 +118,10 @@ async function linesOf(target: string): Promise<ReadonlyMap<string, number>> {
   return new Map([...lines].map(([, name = '', labels = '', value]) => [`${name} ${sorted(labels)}`, Number(value)]));
 }
 
-/** Labels in one order, and bounds in one form, whoever wrote them. */
+/**
+ * Normalizes the labels of a metric, so that both servers can be compared: sorts them, and formats `le` bounds
+ * uniformly.
+ */
 function sorted(labels: string): string {
   const plain = labels.replace(/(?<=\ble=")\d[^"]*/, (bound) => `${Number(bound)}`);
   return [...plain.matchAll(/\w+="[^"]*"/g)]
@@ -111,7 +131,7 @@ function sorted(labels: string): string {
 }
 
 interface LoadOptions {
-  /** Whether puts in a txn ask for what was there before. */
+  /** Whether the load includes txns whose puts request the previous value (`prev_kv`). */
   readonly showsInTxn: boolean;
 }
 

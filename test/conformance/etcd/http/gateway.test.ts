@@ -1,4 +1,4 @@
-/** The JSON gateway and the other HTTP paths of the client port. */
+/** Conformance tests for the JSON gateway and the other HTTP paths of the client port. */
 import http, { type IncomingMessage } from 'node:http';
 import { awaitLastChange } from '../support/members.ts';
 import { type Setting, conformance, until } from '../support/rules.ts';
@@ -37,12 +37,12 @@ function ask(
   });
 }
 
-/** Returns the value at the end of a path. */
+/** Returns the value at a path of property names and indexes in a nested JSON value. */
 function dig(value: unknown, ...path: (string | number)[]): unknown {
   return path.reduce((at, name) => (at as Record<string | number, unknown> | undefined)?.[name], value);
 }
 
-/** Posts a message; what comes back must be JSON. */
+/** Posts a message to the gateway, and parses the response, which must be JSON. */
 async function post(
   setting: Pick<Setting, 'client'>,
   path: string,
@@ -53,7 +53,7 @@ async function post(
   return { ...reply, json: JSON.parse(reply.body) as Json };
 }
 
-/** A call whose responses stream: read line by line. */
+/** Opens a streaming call to the gateway, with one JSON message per line in each direction. */
 function openLines(
   { t, client }: Pick<Setting, 't' | 'client'>,
   path: string,
@@ -83,28 +83,31 @@ function openLines(
   };
 }
 
-/** The code and message of a refused call. */
+/** Returns the HTTP status, gRPC code and message of an error response. */
 const errorOf = ({ status, json }: Reply & { json: Json }): unknown[] => [status, json['code'], json['message']];
 
 const headerFields = ['cluster_id', 'member_id', 'raft_term', 'revision'];
 
 conformance('Gateway', ({ rule }) => {
-  rule('64-bit integers are strings, bytes base64, zero values left out', async (setting) => {
-    const { t, client, key } = setting;
-    const { header } = await client.kv.Put({ key: key('a'), value: Buffer.of(0, 255) });
-    const revision = String(header?.revision);
-    const { status, type, json } = await post(setting, '/v3/kv/range', { key: base64(key('a')) });
-    t.equal(status, 200);
-    t.match(type, /^application\/json/);
-    t.strictSame(Object.keys(json).sort(), ['count', 'header', 'kvs'], 'more is left out');
-    t.strictSame(Object.keys(json['header'] as Json).sort(), headerFields);
-    t.ok(Object.values(json['header'] as Json).every((value) => typeof value === 'string'));
-    const value = base64(Buffer.of(0, 255));
-    const kv = { key: base64(key('a')), create_revision: revision, mod_revision: revision, version: '1', value };
-    t.strictSame([json['kvs'], json['count']], [[kv], '1']);
-  });
+  rule(
+    'the JSON gateway encodes 64-bit integers as strings and bytes as base64, and omits zero values',
+    async (setting) => {
+      const { t, client, key } = setting;
+      const { header } = await client.kv.Put({ key: key('a'), value: Buffer.of(0, 255) });
+      const revision = String(header?.revision);
+      const { status, type, json } = await post(setting, '/v3/kv/range', { key: base64(key('a')) });
+      t.equal(status, 200);
+      t.match(type, /^application\/json/);
+      t.strictSame(Object.keys(json).sort(), ['count', 'header', 'kvs'], 'more is left out');
+      t.strictSame(Object.keys(json['header'] as Json).sort(), headerFields);
+      t.ok(Object.values(json['header'] as Json).every((value) => typeof value === 'string'));
+      const value = base64(Buffer.of(0, 255));
+      const kv = { key: base64(key('a')), create_revision: revision, mod_revision: revision, version: '1', value };
+      t.strictSame([json['kvs'], json['count']], [[kv], '1']);
+    },
+  );
 
-  rule('a put and a delete', async (setting) => {
+  rule('the JSON gateway serves put and deleterange, including prev_kv', async (setting) => {
     const { t, key } = setting;
     const a = base64(key('a'));
     const put = await post(setting, '/v3/kv/put', { key: a, value: base64('1') });
@@ -117,11 +120,12 @@ conformance('Gateway', ({ rule }) => {
     t.strictSame(Object.keys(none.json), ['header']);
   });
 
-  rule('members', async (setting) => {
+  rule('the JSON gateway adds, lists, updates and removes members', async (setting) => {
     const { t, client } = setting;
     const add = { peerURLs: ['http://127.0.0.1:1'], isLearner: true };
     let added = await post(setting, '/v3/cluster/member/add', add);
-    // Three members are unhealthy to etcd until they have been connected for five seconds.
+    // Retry, because etcd considers a three-member cluster unhealthy until its members have been connected for five
+    // seconds.
     await until(async () => {
       if (added.json['message'] !== 'etcdserver: unhealthy cluster') return true;
       added = await post(setting, '/v3/cluster/member/add', add);
@@ -148,7 +152,7 @@ conformance('Gateway', ({ rule }) => {
     t.strictSame(errorOf(again), [404, 5, 'etcdserver: member not found']);
   });
 
-  rule('integers come as strings or as numbers, enums by name or number', async (setting) => {
+  rule('the JSON gateway accepts integers as strings or numbers, and enums by name or by number', async (setting) => {
     const { t, client, key, end } = setting;
     for (const name of ['a', 'b', 'c']) await client.kv.Put({ key: key(name) });
     const range = { key: base64(key()), range_end: base64(end) };
@@ -162,14 +166,18 @@ conformance('Gateway', ({ rule }) => {
     }
   });
 
-  rule('fields may be named in camel case, and unknown ones are ignored', { since: '3.5' }, async (setting) => {
-    const { t, client, key, end } = setting;
-    await client.kv.Put({ key: key('a') });
-    const request = { key: base64(key()), rangeEnd: base64(end), countOnly: true, noSuchField: { x: 1 } };
-    t.equal((await post(setting, '/v3/kv/range', request)).json['count'], '1');
-  });
+  rule(
+    'the JSON gateway accepts field names in camel case, and ignores unknown fields',
+    { since: '3.5' },
+    async (setting) => {
+      const { t, client, key, end } = setting;
+      await client.kv.Put({ key: key('a') });
+      const request = { key: base64(key()), rangeEnd: base64(end), countOnly: true, noSuchField: { x: 1 } };
+      t.equal((await post(setting, '/v3/kv/range', request)).json['count'], '1');
+    },
+  );
 
-  rule('an empty body is an empty message', async (setting) => {
+  rule('the JSON gateway treats an empty body as an empty request message', async (setting) => {
     const { t } = setting;
     const { status, json } = await post(setting, '/v3/maintenance/status', '');
     t.equal(status, 200);
@@ -177,7 +185,7 @@ conformance('Gateway', ({ rule }) => {
     t.equal(typeof json['dbSize'], 'string');
   });
 
-  rule('a transaction: enum names, oneofs, nested responses', async (setting) => {
+  rule('the JSON gateway serves a transaction with enum names, oneofs and nested responses', async (setting) => {
     const { t, key } = setting;
     const a = base64(key('a'));
     const compare = [{ key: a, target: 'CREATE', result: 'EQUAL', create_revision: '0' }];
@@ -196,23 +204,27 @@ conformance('Gateway', ({ rule }) => {
     t.equal((second.json['responses'] as Json[]).length, 1);
   });
 
-  rule('refusals have the code, the message and the status of HTTP', async (setting) => {
-    const { t, key } = setting;
-    const a = base64(key('a'));
-    const cases: readonly (readonly [string, Json, unknown[]])[] = [
-      ['/v3/kv/range', {}, [400, 3, 'etcdserver: key is not provided']],
-      ['/v3/kv/put', { key: a, lease: '4711' }, [404, 5, 'etcdserver: requested lease not found']],
-      ['/v3/lease/grant', { TTL: '9000000001' }, [400, 11, 'etcdserver: too large lease TTL']],
-      [
-        '/v3/kv/range',
-        { key: a, revision: '999999' },
-        [400, 11, 'etcdserver: mvcc: required revision is a future revision'],
-      ],
-    ];
-    for (const [path, message, expected] of cases) t.strictSame(errorOf(await post(setting, path, message)), expected);
-  });
+  rule(
+    'an error from the JSON gateway has the gRPC code, the message and the matching HTTP status',
+    async (setting) => {
+      const { t, key } = setting;
+      const a = base64(key('a'));
+      const cases: readonly (readonly [string, Json, unknown[]])[] = [
+        ['/v3/kv/range', {}, [400, 3, 'etcdserver: key is not provided']],
+        ['/v3/kv/put', { key: a, lease: '4711' }, [404, 5, 'etcdserver: requested lease not found']],
+        ['/v3/lease/grant', { TTL: '9000000001' }, [400, 11, 'etcdserver: too large lease TTL']],
+        [
+          '/v3/kv/range',
+          { key: a, revision: '999999' },
+          [400, 11, 'etcdserver: mvcc: required revision is a future revision'],
+        ],
+      ];
+      for (const [path, message, expected] of cases)
+        t.strictSame(errorOf(await post(setting, path, message)), expected);
+    },
+  );
 
-  rule('a failed precondition is a bad request, as any', { since: '3.5' }, async (setting) => {
+  rule('the JSON gateway maps the gRPC code FailedPrecondition to HTTP 400', { since: '3.5' }, async (setting) => {
     const { t, client } = setting;
     const { ID } = await client.lease.LeaseGrant({ TTL: 600 });
     const reply = await post(setting, '/v3/lease/grant', { TTL: '600', ID: ID.toString() });
@@ -220,13 +232,17 @@ conformance('Gateway', ({ rule }) => {
     await client.lease.LeaseRevoke({ ID });
   });
 
-  rule('an error has code and message, and nothing else', { since: '3.7' }, async (setting) => {
-    const { t } = setting;
-    const { json } = await post(setting, '/v3/kv/range', {});
-    t.strictSame(Object.keys(json).sort(), ['code', 'message']);
-  });
+  rule(
+    'an error body from the JSON gateway has only the fields code and message',
+    { since: '3.7' },
+    async (setting) => {
+      const { t } = setting;
+      const { json } = await post(setting, '/v3/kv/range', {});
+      t.strictSame(Object.keys(json).sort(), ['code', 'message']);
+    },
+  );
 
-  rule('what is no message is refused', async (setting) => {
+  rule('the JSON gateway rejects a body that is not a valid request message with HTTP 400', async (setting) => {
     const { t } = setting;
     for (const body of ['{', '{"key":5}', '{"key":"%"}', '{"limit":"x"}', '{"limit":1.5}', '{"sort_order":"UP"}']) {
       const { status, json } = await post(setting, '/v3/kv/range', body);
@@ -234,20 +250,20 @@ conformance('Gateway', ({ rule }) => {
     }
   });
 
-  rule('only POST calls a method; other paths are not found', async (setting) => {
+  rule("the JSON gateway rejects GET for a method's path, and returns 404 for an unknown path", async (setting) => {
     const { t } = setting;
     t.equal((await ask(setting, '/v3/no/such', { method: 'POST', body: '{}' })).status, 404);
     const { status } = await ask(setting, '/v3/kv/range');
     t.ok(status === 501 || status === 405, 'GET');
   });
 
-  rule('/v3beta/ is /v3/', async (setting) => {
+  rule('the JSON gateway serves /v3beta/ as an alias of /v3/', async (setting) => {
     const { t, client, key } = setting;
     await client.kv.Put({ key: key('a') });
     t.equal((await post(setting, '/v3beta/kv/range', { key: base64(key('a')) })).json['count'], '1');
   });
 
-  rule('leases, by both aliases', async (setting) => {
+  rule('the JSON gateway serves the lease methods under both /v3/lease/ and /v3/kv/lease/', async (setting) => {
     const { t, client, key } = setting;
     for (const prefix of ['/v3/lease/', '/v3/kv/lease/']) {
       const { json: granted } = await post(setting, '/v3/lease/grant', { TTL: '600' });
@@ -263,7 +279,7 @@ conformance('Gateway', ({ rule }) => {
     }
   });
 
-  rule('a keep-alive is a stream of one', async (setting) => {
+  rule('the JSON gateway answers a lease keep-alive with a stream of one result', async (setting) => {
     const { t } = setting;
     const { json } = await post(setting, '/v3/lease/grant', { TTL: '600' });
     const { ID } = json as { ID: string };
@@ -276,7 +292,7 @@ conformance('Gateway', ({ rule }) => {
     await post(setting, '/v3/lease/revoke', { ID });
   });
 
-  rule('a watch streams results, a line each', async (setting) => {
+  rule('the JSON gateway streams the responses of a watch as one JSON result per line', async (setting) => {
     const { t, client, key } = setting;
     const lines = openLines(setting, '/v3/watch');
     lines.send({ create_request: { key: base64(key('a')) } });
@@ -296,7 +312,7 @@ conformance('Gateway', ({ rule }) => {
     t.equal(((await lines.next())['result'] as Json)['watch_id'], '7');
   });
 
-  rule('a watch whose request ends goes on', async (setting) => {
+  rule('a watch through the JSON gateway keeps streaming after its request body has ended', async (setting) => {
     const { t, client, key } = setting;
     const body = JSON.stringify({ create_request: { key: base64(key('a')) } });
     let seen = '';
@@ -313,7 +329,7 @@ conformance('Gateway', ({ rule }) => {
     t.equal(seen.trim().split('\n').length, 2);
   });
 
-  rule('locks and elections', async (setting) => {
+  rule('the JSON gateway serves the lock and election methods', async (setting) => {
     const { t, key } = setting;
     const lock = await post(setting, '/v3/lock/lock', { name: base64(key('l')) });
     t.equal(typeof lock.json['key'], 'string');
@@ -328,7 +344,7 @@ conformance('Gateway', ({ rule }) => {
     t.strictSame(errorOf(none), [500, 2, 'election: no leader']);
   });
 
-  rule('a snapshot streams', async (setting) => {
+  rule('the JSON gateway streams a snapshot that ends with its 32-byte checksum', async (setting) => {
     const { t } = setting;
     const { status, body } = await ask(setting, '/v3/maintenance/snapshot', { method: 'POST', body: '{}' });
     t.equal(status, 200);
@@ -339,7 +355,7 @@ conformance('Gateway', ({ rule }) => {
     t.equal(Buffer.from(blobs.at(-1) ?? '', 'base64').length, 32);
   });
 
-  rule('a request that is too large is refused', async (setting) => {
+  rule('the JSON gateway rejects a request that exceeds the size limit', async (setting) => {
     const { t, key } = setting;
     const put = (length: number) =>
       post(setting, '/v3/kv/put', { key: base64(key('a')), value: base64(Buffer.alloc(length)) });
@@ -348,7 +364,7 @@ conformance('Gateway', ({ rule }) => {
     t.strictSame(errorOf(await put(2200 * 1024)).slice(0, 2), [429, 8]);
   });
 
-  rule('/version tells the versions', async (setting) => {
+  rule('/version returns the server version and the cluster version', async (setting) => {
     const { t, server } = setting;
     const { status, type, body } = await ask(setting, '/version');
     const { etcdserver, etcdcluster } = JSON.parse(body) as Record<string, string>;
@@ -356,23 +372,27 @@ conformance('Gateway', ({ rule }) => {
     t.ok(etcdserver?.startsWith(`${server.level}.`) && etcdcluster?.startsWith(`${server.level}.`));
   });
 
-  rule('/version and the status tell the same, and a patch of the server alone', { since: '3.6' }, async (setting) => {
-    const { t, client, server } = setting;
-    const { version, storageVersion } = await client.maintenance.Status({});
-    const first = `${server.level}.0`;
-    const told = { etcdserver: version, etcdcluster: first, storage: first };
-    t.strictSame(JSON.parse((await ask(setting, '/version')).body), told);
-    t.equal(storageVersion, first);
-  });
+  rule(
+    '/version agrees with Maintenance.Status, and only the server version has a patch level other than 0',
+    { since: '3.6' },
+    async (setting) => {
+      const { t, client, server } = setting;
+      const { version, storageVersion } = await client.maintenance.Status({});
+      const first = `${server.level}.0`;
+      const told = { etcdserver: version, etcdcluster: first, storage: first };
+      t.strictSame(JSON.parse((await ask(setting, '/version')).body), told);
+      t.equal(storageVersion, first);
+    },
+  );
 
-  rule('/health says true, and nothing but GET asks it', async (setting) => {
+  rule('/health returns true for a healthy member, and rejects POST', async (setting) => {
     const { t } = setting;
     const { status, body } = await ask(setting, '/health');
     t.strictSame([status, (JSON.parse(body) as Json)['health']], [200, 'true']);
     t.equal((await ask(setting, '/health', { method: 'POST' })).status, 405);
   });
 
-  rule('/health tells of alarms, unless they are excluded', { since: '3.5' }, async (setting) => {
+  rule('/health reports active alarms, unless the request excludes them', { since: '3.5' }, async (setting) => {
     const { t, client } = setting;
     t.equal((await ask(setting, '/health')).body, '{"health":"true","reason":""}');
     await client.maintenance.Alarm({ action: 1, memberID: 5, alarm: 1 });
@@ -384,28 +404,32 @@ conformance('Gateway', ({ rule }) => {
     t.equal((await ask(setting, '/health')).status, 200);
   });
 
-  rule('/livez and /readyz, their checks, verbose and exclude', { since: '3.6' }, async (setting) => {
-    const { t, client } = setting;
-    t.strictSame(await ask(setting, '/livez'), { status: 200, type: 'text/plain; charset=utf-8', body: 'ok\n' });
-    const names = ['data_corruption', 'serializable_read', 'linearizable_read', 'non_learner'];
-    const verbose = (await ask(setting, '/readyz?verbose')).body;
-    for (const name of names) {
-      t.ok(verbose.includes(`[+]${name} ok\n`));
-      t.equal((await ask(setting, `/readyz/${name}`)).status, 200);
-    }
-    t.ok(verbose.endsWith('ok\n'));
-    t.equal((await ask(setting, '/livez/serializable_read')).status, 200);
-    t.equal((await ask(setting, '/livez/linearizable_read')).status, 404);
-    await client.maintenance.Alarm({ action: 1, memberID: 5, alarm: 2 });
-    const corrupt = await ask(setting, '/readyz');
-    t.equal(corrupt.status, 503);
-    t.ok(corrupt.body.includes('[-]data_corruption failed: alarm activated: CORRUPT\n'));
-    t.equal((await ask(setting, '/readyz?exclude=data_corruption')).status, 200);
-    t.equal((await ask(setting, '/livez')).status, 200);
-    await client.maintenance.Alarm({ action: 2, memberID: 5, alarm: 2 });
-  });
+  rule(
+    '/livez and /readyz serve their individual checks, and support the verbose and exclude parameters',
+    { since: '3.6' },
+    async (setting) => {
+      const { t, client } = setting;
+      t.strictSame(await ask(setting, '/livez'), { status: 200, type: 'text/plain; charset=utf-8', body: 'ok\n' });
+      const names = ['data_corruption', 'serializable_read', 'linearizable_read', 'non_learner'];
+      const verbose = (await ask(setting, '/readyz?verbose')).body;
+      for (const name of names) {
+        t.ok(verbose.includes(`[+]${name} ok\n`));
+        t.equal((await ask(setting, `/readyz/${name}`)).status, 200);
+      }
+      t.ok(verbose.endsWith('ok\n'));
+      t.equal((await ask(setting, '/livez/serializable_read')).status, 200);
+      t.equal((await ask(setting, '/livez/linearizable_read')).status, 404);
+      await client.maintenance.Alarm({ action: 1, memberID: 5, alarm: 2 });
+      const corrupt = await ask(setting, '/readyz');
+      t.equal(corrupt.status, 503);
+      t.ok(corrupt.body.includes('[-]data_corruption failed: alarm activated: CORRUPT\n'));
+      t.equal((await ask(setting, '/readyz?exclude=data_corruption')).status, 200);
+      t.equal((await ask(setting, '/livez')).status, 200);
+      await client.maintenance.Alarm({ action: 2, memberID: 5, alarm: 2 });
+    },
+  );
 
-  rule('/metrics has the names that dashboards and alerts read', async (setting) => {
+  rule('/metrics has the metrics that common etcd dashboards and alerts use', async (setting) => {
     const { t, client, key } = setting;
     await client.kv.Put({ key: key('a') });
     const { status, body } = await ask(setting, '/metrics');
@@ -439,7 +463,7 @@ conformance('Gateway', ({ rule }) => {
     t.match(body, /grpc_server_started_total\{[^}]*grpc_method="Put"/);
   });
 
-  rule('/debug/vars shows the command line, memory and the state of raft', async ({ t, server }) => {
+  rule('/debug/vars returns the command line, memory statistics and the Raft status', async ({ t, server }) => {
     const response = await fetch(`http://${server.targets[0]}/debug/vars`);
     t.equal(response.status, 200);
     t.match(response.headers.get('content-type'), /^application\/json/);
@@ -461,7 +485,7 @@ conformance('Gateway', ({ rule }) => {
     });
   });
 
-  rule('what nobody serves is not found', async (setting) => {
+  rule('the client port returns 404 for an unknown HTTP path', async (setting) => {
     const { t } = setting;
     t.equal((await ask(setting, '/no-such-path')).status, 404);
   });

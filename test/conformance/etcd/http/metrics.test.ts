@@ -1,4 +1,7 @@
-/** The names on `/metrics`, held against those of a real etcd: each that ours lacks is named here, with the reason. */
+/**
+ * Compares the metric names on the store's `/metrics` with those of a real etcd. Each etcd metric that the store lacks
+ * is listed here, with the reason.
+ */
 import t from 'tap';
 import { connectService, etcdserverpb, kvService, openChannel } from '@flotilla/wire';
 import { connect } from '../support/client.ts';
@@ -9,24 +12,30 @@ const { ACTIVATE, DEACTIVATE } = etcdserverpb.AlarmRequest.AlarmAction;
 
 interface LeftOut {
   readonly names: RegExp;
-  /** Why ours has none. */
+  /** Why Flotilla's store does not have these metrics. */
   readonly reason: string;
-  /** The first release that has them. */
+  /** The first etcd release that has these metrics. */
   readonly since?: Level;
-  /** The first release that has them no more. */
+  /** The first etcd release that no longer has these metrics. */
   readonly until?: Level;
 }
 
 const leftOut: readonly LeftOut[] = [
-  { names: /^go_/, reason: 'of the Go runtime; ours are nodejs_…' },
-  { names: /^promhttp_/, reason: "of Go's handler for the endpoint itself" },
-  { names: /^etcd_server_go_version$/, reason: 'there is no Go' },
+  { names: /^go_/, reason: 'they describe the Go runtime; the store has nodejs_… metrics instead' },
+  { names: /^promhttp_/, reason: "they describe Go's handler for the metrics endpoint" },
+  { names: /^etcd_server_go_version$/, reason: 'the store is not written in Go' },
   { names: /^process_virtual_memory_max_bytes$/, reason: 'a limit that Node can neither read nor set' },
-  { names: /^etcd_debugging_store_/, reason: 'of the v2 store, which there is not' },
-  { names: /^etcd_grpc_proxy_/, reason: 'of the gRPC proxy, which there is not' },
-  { names: /^etcd_debugging_disk_backend_|^etcd_disk_backend_(defrag|snapshot)_/, reason: "of bbolt's commits" },
-  { names: /^etcd_mvcc_db_open_read_transactions$/, reason: "of bbolt's transactions" },
-  { names: /^etcd_(debugging_)?snap_/, reason: 'of snapshot files: the state database is the snapshot' },
+  { names: /^etcd_debugging_store_/, reason: 'they describe the v2 store, which Flotilla does not have' },
+  { names: /^etcd_grpc_proxy_/, reason: 'they describe the gRPC proxy, which Flotilla does not have' },
+  {
+    names: /^etcd_debugging_disk_backend_|^etcd_disk_backend_(defrag|snapshot)_/,
+    reason: "they describe bbolt's commits",
+  },
+  { names: /^etcd_mvcc_db_open_read_transactions$/, reason: "they describe bbolt's transactions" },
+  {
+    names: /^etcd_(debugging_)?snap_/,
+    reason: 'they describe snapshot files, and in Flotilla the state database is the snapshot',
+  },
   {
     names: /^etcd_debugging_mvcc_db_total_size_in_bytes$/,
     reason: 'the old name of etcd_mvcc_db_total_size_in_bytes',
@@ -34,28 +43,28 @@ const leftOut: readonly LeftOut[] = [
   },
   {
     names: /^etcd_debugging_server_watch_send_loop_/,
-    reason: 'there is no such loop',
+    reason: 'the store has no watch send loop',
     since: '3.7',
   },
-  { names: /^etcd_disk_defrag_inflight$/, reason: 'nothing waits for one' },
+  { names: /^etcd_disk_defrag_inflight$/, reason: 'no request waits for a defragmentation' },
   {
     names: /^etcd_disk_wal_write_duration_seconds$/,
-    reason: 'a write and its sync are one, and timed as the sync',
+    reason: 'a write and its sync are one operation, which is timed as the sync',
     since: '3.6',
   },
   {
     names: /^etcd_server_apply_duration_seconds$/,
-    reason: 'entries are applied in runs, which are not timed one by one',
+    reason: 'entries are applied in batches, and are not timed individually',
     since: '3.5',
   },
   {
     names: /^etcd_server_(range|request)_duration_seconds$/,
-    reason: 'calls are timed by grpc_server_handling_seconds, where asked for',
+    reason: 'calls are timed by grpc_server_handling_seconds, if extensive metrics are enabled',
     since: '3.6',
   },
 ];
 
-/** Names that came after 3.4, and are there. */
+/** Metrics that etcd added after 3.4, and that the store must also have. */
 const laterNames = [
   'etcd_debugging_auth_revision',
   'etcd_debugging_mvcc_compact_revision',
@@ -71,7 +80,7 @@ const laterNames = [
   'os_fd_used',
 ];
 
-/** Name → type. */
+/** Fetches a server's metrics, and returns the type of each metric, keyed by name. */
 async function metricsOf(target: string): Promise<ReadonlyMap<string, string>> {
   const text = await (await fetch(`http://${target}/metrics`)).text();
   const types = text.matchAll(/^# TYPE (\S+) (\S+)$/gm);
@@ -79,7 +88,7 @@ async function metricsOf(target: string): Promise<ReadonlyMap<string, string>> {
 }
 
 t.test(
-  'extensive metrics time the calls, basic ones do not',
+  'the store records gRPC call durations with --metrics=extensive but not with --metrics=basic, as etcd does',
   { skip: !hasEtcd && 'etcd is not installed' },
   async (t) => {
     for (const name of ['one member', 'etcd']) {
@@ -103,7 +112,7 @@ t.test(
 );
 
 t.test(
-  'metrics have the names of etcd, and those that are missing are named',
+  'the store exposes every metric of etcd with the same type, except for a documented list',
   { skip: !hasEtcd && 'etcd is not installed' },
   async (t) => {
     const servers = await Promise.all([ourThree.start({}), startEtcd(3, {})]);
@@ -142,7 +151,7 @@ t.test(
   },
 );
 
-/** Returns the last member's metrics after a write, a read, an alarm and a question for its health. */
+/** Returns the last member's metrics after a write, a read, an alarm and a readiness check. */
 async function metricsOfUse({ targets }: Server): Promise<ReadonlyMap<string, string>> {
   const target = targets.at(-1) ?? '';
   const client = connect(target);
@@ -160,7 +169,7 @@ async function metricsOfUse({ targets }: Server): Promise<ReadonlyMap<string, st
 }
 
 conformance('Metrics', ({ rule }) => {
-  rule('active alarms are shown, with the member that they are of', { since: '3.6' }, async ({ t, clients }) => {
+  rule('/metrics shows each active alarm with the id of its member', { since: '3.6' }, async ({ t, clients }) => {
     const [client] = clients;
     const alarm = { memberID: 0xabc, alarm: etcdserverpb.AlarmType.NOSPACE };
     const shown = async (): Promise<readonly string[]> => {
@@ -181,13 +190,17 @@ conformance('Metrics', ({ rule }) => {
 conformance(
   'Metrics of feature gates',
   ({ rule }) => {
-    rule('a gate is 1 where it is on', { since: '3.6' }, async ({ t, client }) => {
-      const text = await (await fetch(`http://${client.target}/metrics`)).text();
-      const gates = text.match(/^etcd_server_feature_enabled\{.*$/gm) ?? [];
-      const of = (name: string): string | undefined => gates.find((line) => line.includes(`name="${name}"`));
-      t.match(of('CompactHashCheck'), /stage="ALPHA".*\} 1$/);
-      t.match(of('InitialCorruptCheck'), /stage="ALPHA".*\} 0$/);
-    });
+    rule(
+      'the metric etcd_server_feature_enabled is 1 for an enabled feature gate and 0 for a disabled one',
+      { since: '3.6' },
+      async ({ t, client }) => {
+        const text = await (await fetch(`http://${client.target}/metrics`)).text();
+        const gates = text.match(/^etcd_server_feature_enabled\{.*$/gm) ?? [];
+        const of = (name: string): string | undefined => gates.find((line) => line.includes(`name="${name}"`));
+        t.match(of('CompactHashCheck'), /stage="ALPHA".*\} 1$/);
+        t.match(of('InitialCorruptCheck'), /stage="ALPHA".*\} 0$/);
+      },
+    );
   },
   { since: { '3.6': { 'feature-gates': 'CompactHashCheck=true' } } },
 );

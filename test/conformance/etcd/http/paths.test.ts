@@ -1,4 +1,7 @@
-/** The paths of the client port: every method's in the JSON gateway, and who may ask what of the others, in which form. */
+/**
+ * Conformance tests for the HTTP paths of the client port: the JSON gateway's path for every gRPC method, and the
+ * allowed HTTP methods and content types of the other paths.
+ */
 import http, { type IncomingHttpHeaders } from 'node:http';
 import { connect as connectHttp2 } from 'node:http2';
 import { text as textOf } from 'node:stream/consumers';
@@ -20,13 +23,16 @@ async function ask({ client }: Target, path: string, { method = 'GET', body = ''
   return { status: response.statusCode ?? 0, headers: response.headers, body: await textOf(response) };
 }
 
-/** Returns the first answer to a call with an empty message: `code message`, or the names of its fields. */
+/**
+ * Posts a request to the gateway, by default an empty message, and summarizes the first response: `code message` for an
+ * error, and otherwise its field names.
+ */
 async function call({ client }: Target, path: string, body = '{}'): Promise<string> {
   const request = http.request(`http://${client.target}/v3/${path}`, { method: 'POST', agent: false });
   request.end(body);
   const [response] = (await once(request, 'response')) as [http.IncomingMessage];
   let seen = '';
-  // A stream may go on for ever.
+  // Read only the first line, because a streaming response may never end.
   for await (const chunk of response) if ((seen += String(chunk)).includes('\n')) break;
   request.destroy();
   const [line = ''] = seen.split('\n');
@@ -42,7 +48,10 @@ const noUser = '9 etcdserver: user name not found';
 const noRole = '9 etcdserver: role name not found';
 const noLeaderKey = '2 "leader" field must be provided';
 
-/** Path → what it says to nothing. The locks come last: campaigns of the same name wait for them. */
+/**
+ * Maps each gateway path to its expected response to an empty request. The lock path comes last, because a campaign
+ * with the same name would wait for the lock.
+ */
 const paths = {
   'kv/range': noKey,
   'kv/put': noKey,
@@ -86,7 +95,7 @@ const paths = {
   'lock/unlock': '2 etcdserver: key is not provided',
 } as const;
 
-/** Paths that came later, and those that say more since. */
+/** The paths that newer etcd versions added, or for which they return more fields. */
 const laterPaths = {
   'maintenance/alarm': 'header',
   'maintenance/status':
@@ -97,25 +106,33 @@ const laterPaths = {
 } as const;
 
 conformance('Paths', ({ rule }) => {
-  rule('every method has its path', async (setting) => {
+  rule('the JSON gateway has a path for every gRPC method', async (setting) => {
     for (const [path, answer] of Object.entries(paths)) setting.t.equal(await call(setting, path), answer, path);
   });
 
-  rule('and so have the later ones', { since: '3.7' }, async (setting) => {
-    for (const [path, answer] of Object.entries(laterPaths)) setting.t.equal(await call(setting, path), answer, path);
-    // Without a revision, 3.7.1 answers with what it has noted of the compaction at revision 0 among the paths above.
-    const hash = await call(setting, 'maintenance/hashkv', '{"revision":1}');
-    setting.t.match(hash, /(^| )hash_revision header$/, 'maintenance/hashkv');
-  });
+  rule(
+    'the JSON gateway has the paths and response fields that were added up to etcd 3.7',
+    { since: '3.7' },
+    async (setting) => {
+      for (const [path, answer] of Object.entries(laterPaths)) setting.t.equal(await call(setting, path), answer, path);
+      // Pass a revision, because without one etcd 3.7.1 returns the hash that it recorded for the compaction at revision
+      // 0, which the previous test requested.
+      const hash = await call(setting, 'maintenance/hashkv', '{"revision":1}');
+      setting.t.match(hash, /(^| )hash_revision header$/, 'maintenance/hashkv');
+    },
+  );
 
-  rule('a range stream and the health of gRPC have none, and /v3alpha/ is gone', async (setting) => {
-    const { t } = setting;
-    for (const path of ['/v3/kv/rangestream', '/v3/health/check', '/v3alpha/kv/range', '/v2/keys/a']) {
-      t.equal((await ask(setting, path, { method: 'POST', body: '{}' })).status, 404, path);
-    }
-  });
+  rule(
+    'the JSON gateway has no path for RangeStream or the gRPC health check, and does not serve /v3alpha/ or /v2/',
+    async (setting) => {
+      const { t } = setting;
+      for (const path of ['/v3/kv/rangestream', '/v3/health/check', '/v3alpha/kv/range', '/v2/keys/a']) {
+        t.equal((await ask(setting, path, { method: 'POST', body: '{}' })).status, 404, path);
+      }
+    },
+  );
 
-  rule('etcd does not serve reflection, and Flotilla does', async ({ t, client, server }) => {
+  rule("Flotilla's store serves gRPC reflection, and etcd does not", async ({ t, client, server }) => {
     const session = connectHttp2(`http://${client.target}`);
     t.teardown(() => session.close());
     const call = session.request({
@@ -129,37 +146,43 @@ conformance('Paths', ({ rule }) => {
     t.equal(headers['grpc-status'] === '12', !server.isOurs);
   });
 
-  rule('what is asked for is got with GET alone', async (setting) => {
-    const { t } = setting;
-    for (const path of ['/health', '/version', '/debug/vars']) {
-      for (const method of ['HEAD', 'POST', 'PUT']) {
-        const { status, headers, body } = await ask(setting, path, { method });
-        t.equal(status, 405, `${method} ${path}`);
-        t.equal(headers.allow, 'GET');
-        t.equal(headers['content-type'], 'text/plain; charset=utf-8');
-        t.equal(headers['x-content-type-options'], 'nosniff');
-        t.equal(body, method === 'HEAD' ? '' : 'Method Not Allowed\n');
+  rule(
+    '/health, /version and /debug/vars accept only GET, while /metrics also accepts HEAD and POST',
+    async (setting) => {
+      const { t } = setting;
+      for (const path of ['/health', '/version', '/debug/vars']) {
+        for (const method of ['HEAD', 'POST', 'PUT']) {
+          const { status, headers, body } = await ask(setting, path, { method });
+          t.equal(status, 405, `${method} ${path}`);
+          t.equal(headers.allow, 'GET');
+          t.equal(headers['content-type'], 'text/plain; charset=utf-8');
+          t.equal(headers['x-content-type-options'], 'nosniff');
+          t.equal(body, method === 'HEAD' ? '' : 'Method Not Allowed\n');
+        }
       }
-    }
-    for (const method of ['HEAD', 'POST']) t.equal((await ask(setting, '/metrics', { method })).status, 200);
-  });
-
-  rule('each kind of answer says what it is', async (setting) => {
-    const { t } = setting;
-    const typeOf = async (path: string): Promise<string | undefined> =>
-      (await ask(setting, path)).headers['content-type'];
-    t.equal(await typeOf('/health'), 'text/plain; charset=utf-8');
-    t.equal(await typeOf('/version'), 'application/json');
-    t.equal(await typeOf('/debug/vars'), 'application/json; charset=utf-8');
-    const escaping = setting.server.level < '3.7' ? '' : '; escaping=underscores';
-    t.equal(await typeOf('/metrics'), `text/plain; version=0.0.4; charset=utf-8${escaping}`);
-    const { status, headers, body } = await ask(setting, '/');
-    t.strictSame([status, body], [404, '404 page not found\n']);
-    t.equal(headers['x-content-type-options'], 'nosniff');
-  });
+      for (const method of ['HEAD', 'POST']) t.equal((await ask(setting, '/metrics', { method })).status, 200);
+    },
+  );
 
   rule(
-    '/livez and /readyz are for GET too; what fails stands in lines, an empty one last',
+    '/health, /version, /debug/vars and /metrics each respond with the same Content-Type as in etcd',
+    async (setting) => {
+      const { t } = setting;
+      const typeOf = async (path: string): Promise<string | undefined> =>
+        (await ask(setting, path)).headers['content-type'];
+      t.equal(await typeOf('/health'), 'text/plain; charset=utf-8');
+      t.equal(await typeOf('/version'), 'application/json');
+      t.equal(await typeOf('/debug/vars'), 'application/json; charset=utf-8');
+      const escaping = setting.server.level < '3.7' ? '' : '; escaping=underscores';
+      t.equal(await typeOf('/metrics'), `text/plain; version=0.0.4; charset=utf-8${escaping}`);
+      const { status, headers, body } = await ask(setting, '/');
+      t.strictSame([status, body], [404, '404 page not found\n']);
+      t.equal(headers['x-content-type-options'], 'nosniff');
+    },
+  );
+
+  rule(
+    '/livez and /readyz accept only GET, and list failed checks one per line, followed by an empty line',
     { since: '3.6' },
     async (s) => {
       const { t, client } = s;

@@ -1,4 +1,7 @@
-/** The HTTP side for browsers: websockets of the gateway, pages that may ask (CORS), and hosts that may be asked. */
+/**
+ * Conformance tests for the HTTP features that concern browsers: the gateway's WebSockets, allowed origins (CORS), and
+ * allowed Host headers.
+ */
 import { once } from 'node:events';
 import http, { type IncomingMessage, type OutgoingHttpHeaders } from 'node:http';
 import { WebSocket } from 'ws';
@@ -13,14 +16,17 @@ interface Socket {
   /** The subprotocol that the server chose. */
   readonly protocol: string;
   send(message: Json): void;
-  /** The next message; `closed` once there is none. */
+  /** Resolves with the next message, or with `closed` once the socket has closed. */
   next(): Promise<Json | 'closed'>;
   close(): void;
 }
 
 interface SocketOptions {
   readonly protocols?: readonly string[];
-  /** The origin of the page that opens the socket. Default: none, as for a program. */
+  /**
+   * The origin of the web page that opens the socket. Default: no Origin header, as from a client that is not a
+   * browser.
+   */
   readonly origin?: string;
 }
 
@@ -49,7 +55,7 @@ async function openSocket({ t, client }: Setting, path: string, options: SocketO
   };
 }
 
-/** Returns the value at the end of a path. */
+/** Returns the value at a path of property names and indexes in a nested JSON value. */
 function dig(value: unknown, ...path: (string | number)[]): unknown {
   return path.reduce((at, name) => (at as Record<string | number, unknown> | undefined)?.[name], value);
 }
@@ -78,44 +84,55 @@ const oneAnswer = {
 conformance(
   'Websockets',
   ({ rule }) => {
-    rule('a watch is one: requests and responses are messages', async (setting) => {
-      const { t, client, key } = setting;
-      const socket = await openSocket(setting, '/v3/watch');
-      socket.send({ create_request: { key: base64(key('a')) } });
-      t.equal(dig(await socket.next(), 'result', 'created'), true);
-      socket.send({ create_request: { key: base64(key('b')) } });
-      t.equal(dig(await socket.next(), 'result', 'created'), true);
-      for (const [name, value] of [
-        ['a', 'one'],
-        ['b', 'two'],
-      ] as const) {
-        await client.kv.Put({ key: key(name), value: bytes(value) });
-        t.equal(dig(await socket.next(), 'result', 'events', 0, 'kv', 'value'), base64(bytes(value)));
-      }
-      socket.close();
-      t.equal(await socket.next(), 'closed');
-    });
-
-    rule('a call with one answer is one too, and ends with it', oneAnswer, async (setting) => {
-      const { t, client, key } = setting;
-      await client.kv.Put({ key: key('a'), value: bytes('v') });
-      for (const path of ['/v3/kv/range', '/v3beta/kv/range']) {
-        const socket = await openSocket(setting, path);
-        socket.send({ key: base64(key('a')) });
-        t.equal(dig(await socket.next(), 'kvs', 0, 'value'), base64(bytes('v')));
+    rule(
+      'the gateway serves a watch over a WebSocket, with one message for each request and response',
+      async (setting) => {
+        const { t, client, key } = setting;
+        const socket = await openSocket(setting, '/v3/watch');
+        socket.send({ create_request: { key: base64(key('a')) } });
+        t.equal(dig(await socket.next(), 'result', 'created'), true);
+        socket.send({ create_request: { key: base64(key('b')) } });
+        t.equal(dig(await socket.next(), 'result', 'created'), true);
+        for (const [name, value] of [
+          ['a', 'one'],
+          ['b', 'two'],
+        ] as const) {
+          await client.kv.Put({ key: key(name), value: bytes(value) });
+          t.equal(dig(await socket.next(), 'result', 'events', 0, 'kv', 'value'), base64(bytes(value)));
+        }
+        socket.close();
         t.equal(await socket.next(), 'closed');
-      }
-    });
+      },
+    );
 
-    rule('a call that is refused says so and ends', oneAnswer, async (setting) => {
-      const { t } = setting;
-      const socket = await openSocket(setting, '/v3/kv/put');
-      socket.send({ value: base64(bytes('v')) });
-      t.match(dig(await socket.next(), 'message') ?? '', /key is not provided/);
-      t.equal(await socket.next(), 'closed');
-    });
+    rule(
+      'the gateway serves a unary call over a WebSocket, and closes the socket after the response',
+      oneAnswer,
+      async (setting) => {
+        const { t, client, key } = setting;
+        await client.kv.Put({ key: key('a'), value: bytes('v') });
+        for (const path of ['/v3/kv/range', '/v3beta/kv/range']) {
+          const socket = await openSocket(setting, path);
+          socket.send({ key: base64(key('a')) });
+          t.equal(dig(await socket.next(), 'kvs', 0, 'value'), base64(bytes('v')));
+          t.equal(await socket.next(), 'closed');
+        }
+      },
+    );
 
-    rule('what the client says wrong ends it', oneAnswer, async (setting) => {
+    rule(
+      'the gateway sends the error of a rejected call over the WebSocket, and then closes the socket',
+      oneAnswer,
+      async (setting) => {
+        const { t } = setting;
+        const socket = await openSocket(setting, '/v3/kv/put');
+        socket.send({ value: base64(bytes('v')) });
+        t.match(dig(await socket.next(), 'message') ?? '', /key is not provided/);
+        t.equal(await socket.next(), 'closed');
+      },
+    );
+
+    rule('the gateway closes a WebSocket on which the client sends a malformed request', oneAnswer, async (setting) => {
       const { t } = setting;
       const socket = await openSocket(setting, '/v3/watch');
       socket.send({ create_request: 'no object' });
@@ -125,8 +142,8 @@ conformance(
       t.equal(last, 'closed');
     });
 
-    // Before, etcd did not know the word Bearer, and its own websockets were without users.
-    rule('a token comes in the subprotocol', { since: '3.7' }, async (setting) => {
+    // Before 3.7, etcd did not accept the `Bearer` prefix, so its WebSockets could not authenticate a user.
+    rule('the gateway accepts an auth token in the WebSocket subprotocol', { since: '3.7' }, async (setting) => {
       const { t, client, key } = setting;
       await client.auth.UserAdd({ name: 'root', password: 'root' });
       await client.auth.UserGrantRole({ user: 'root', role: 'root' });
@@ -150,9 +167,9 @@ conformance(
 );
 
 conformance(
-  'Anybody may ask',
+  'CORS with all origins allowed',
   ({ rule }) => {
-    rule('any host, any origin', async (setting) => {
+    rule('with --cors=*, the client port serves every Host and allows every origin', async (setting) => {
       const { t } = setting;
       for (const path of ['/health', '/version', '/no-such-path']) {
         const reply = await ask(setting, path, {
@@ -178,42 +195,57 @@ conformance('Web pages', ({ rule }) => {
   const page = { origin: 'http://page.example:8080' };
   const status = '/v3/maintenance/status';
 
-  rule('no page may read an answer', pages, async (setting) => {
-    for (const path of ['/health', '/version', status]) {
-      setting.t.equal(originOf(await ask(setting, path, { headers: page })), undefined, path);
-    }
-  });
-
-  rule('no page may call the gateway, whatever type its body has', pages, async (setting) => {
-    const { t } = setting;
-    for (const origin of [page.origin, 'null', `http://${setting.client.target}`]) {
-      for (const type of ['text/plain', 'application/x-www-form-urlencoded', 'application/json']) {
-        const reply = await ask(setting, status, { method: 'POST', headers: { origin, 'content-type': type } });
-        t.equal(reply.status, 403, `${type} of ${origin}`);
+  rule(
+    'by default, the client port sends no CORS header, so no web page can read a response',
+    pages,
+    async (setting) => {
+      for (const path of ['/health', '/version', status]) {
+        setting.t.equal(originOf(await ask(setting, path, { headers: page })), undefined, path);
       }
-      t.equal((await ask(setting, status, { method: 'OPTIONS', headers: { origin } })).status, 403, 'asked before');
-      await t.rejects(openSocket(setting, '/v3/kv/put', { origin }), /403/, 'a websocket is not asked for before');
-    }
-  });
+    },
+  );
 
-  rule('nor may a form whose browser does not say where it comes from', pages, async (setting) => {
-    for (const type of ['text/plain', 'multipart/form-data; boundary=x']) {
-      const reply = await ask(setting, status, { method: 'POST', headers: { 'content-type': type } });
-      setting.t.equal(reply.status, 415, type);
-    }
-  });
+  rule(
+    'by default, the gateway rejects calls and WebSockets from any web origin, for every content type',
+    pages,
+    async (setting) => {
+      const { t } = setting;
+      for (const origin of [page.origin, 'null', `http://${setting.client.target}`]) {
+        for (const type of ['text/plain', 'application/x-www-form-urlencoded', 'application/json']) {
+          const reply = await ask(setting, status, { method: 'POST', headers: { origin, 'content-type': type } });
+          t.equal(reply.status, 403, `${type} of ${origin}`);
+        }
+        t.equal((await ask(setting, status, { method: 'OPTIONS', headers: { origin } })).status, 403, 'asked before');
+        await t.rejects(openSocket(setting, '/v3/kv/put', { origin }), /403/, 'a websocket is not asked for before');
+      }
+    },
+  );
 
-  rule('programs may, whatever type they name by default', async (setting) => {
-    // The types that fetch and curl send, and none.
-    for (const type of ['text/plain;charset=UTF-8', 'application/x-www-form-urlencoded', undefined]) {
-      const headers = type === undefined ? {} : { 'content-type': type };
-      setting.t.equal((await ask(setting, status, { method: 'POST', headers })).status, 200, String(type));
-    }
-  });
+  rule(
+    'by default, the gateway rejects the content types of HTML forms, even without an Origin header',
+    pages,
+    async (setting) => {
+      for (const type of ['text/plain', 'multipart/form-data; boundary=x']) {
+        const reply = await ask(setting, status, { method: 'POST', headers: { 'content-type': type } });
+        setting.t.equal(reply.status, 415, type);
+      }
+    },
+  );
+
+  rule(
+    'the gateway accepts calls without an Origin header that have the default content type of fetch or curl',
+    async (setting) => {
+      // These are the content types that fetch and curl send by default, and no content type at all.
+      for (const type of ['text/plain;charset=UTF-8', 'application/x-www-form-urlencoded', undefined]) {
+        const headers = type === undefined ? {} : { 'content-type': type };
+        setting.t.equal((await ask(setting, status, { method: 'POST', headers })).status, 200, String(type));
+      }
+    },
+  );
 });
 
-conformance('Offers of other protocols', ({ rule }) => {
-  rule('one that is not taken up leaves a request like any other', async (setting) => {
+conformance('HTTP upgrade requests', ({ rule }) => {
+  rule('the client port ignores an Upgrade: h2c header, and serves the request over HTTP/1.1', async (setting) => {
     const { t } = setting;
     const headers = { connection: 'Upgrade, HTTP2-Settings', upgrade: 'h2c', 'http2-settings': 'AAMAAABkAAQAAP__' };
     t.equal((await ask(setting, '/health', { headers })).status, 200);
@@ -223,9 +255,9 @@ conformance('Offers of other protocols', ({ rule }) => {
 });
 
 conformance(
-  'Some may ask',
+  'Allowed origins and hosts',
   ({ rule }) => {
-    rule('pages of the named origins may read answers', async (setting) => {
+    rule('the client port sends CORS headers only for the origins listed in --cors', async (setting) => {
       const { t } = setting;
       const named = await ask(setting, '/health', {
         headers: { host: 'store.example', origin: 'http://page.example:8080' },
@@ -237,7 +269,7 @@ conformance(
       }
     });
 
-    rule('for other hosts than the named nothing is served', async (setting) => {
+    rule('the client port responds with 421 to any Host that is not listed in --host-whitelist', async (setting) => {
       const { t } = setting;
       const ofHost = async (host: string, path = '/health'): Promise<number> =>
         (await ask(setting, path, { headers: { host } })).status;

@@ -1,4 +1,6 @@
-/** `KV.Range` and `KV.RangeStream`: intervals, revisions, sorting, limits, counts, filters. */
+/**
+ * Conformance tests for `KV.Range` and `KV.RangeStream`: key ranges, revisions, sorting, limits, counts and filters.
+ */
 import { etcdserverpb } from '@flotilla/wire';
 import { type Client, bytes, kvText, number, text } from '../support/client.ts';
 import { type Setting, conformance, refusal } from '../support/rules.ts';
@@ -10,7 +12,10 @@ const zero = bytes('\0');
 
 const keysOf = ({ kvs }: etcdserverpb.RangeResponse): string => kvs.map(({ key }) => text(key).slice(5)).join('');
 
-/** Writes `a` to `e` with values and numbers of versions that order them differently; the revision before them. */
+/**
+ * Writes the keys `a` to `e` so that each sort target orders them differently. Returns the revision before the first
+ * write.
+ */
 async function fill({ client, key }: Setting): Promise<number> {
   const order = ['c', 'a', 'e', 'b', 'd', 'a', 'a', 'b'];
   let base = 0;
@@ -29,19 +34,19 @@ async function streamed(client: Client, request: RangeRequest): Promise<etcdserv
   return chunks;
 }
 
-/** The keys of a stream, without the rule's prefix, which has five letters. */
+/** Returns the keys of a RangeStream call, concatenated and without the test's five-character key prefix. */
 async function streamedKeys({ client, key, end }: Setting, order: RangeRequest): Promise<string> {
   const chunks = await streamed(client, { key: key(), range_end: end, ...order });
   return chunks.flatMap(({ kvs }) => (kvs ?? []).map((kv) => text(kv.key).slice(5))).join('');
 }
 
 conformance('Range', ({ rule }) => {
-  rule('an empty key is refused', async ({ t, client }) => {
+  rule('Range rejects an empty key', async ({ t, client }) => {
     t.equal(await refusal(client.kv.Range({})), '3 etcdserver: key is not provided');
     t.equal(await refusal(client.kv.Range({ range_end: bytes('a') })), '3 etcdserver: key is not provided');
   });
 
-  rule('without range_end it names one key', async (setting) => {
+  rule('Range without range_end reads a single key', async (setting) => {
     const { t, client, key } = setting;
     const base = await fill(setting);
     const { kvs, count, more } = await client.kv.Range({ key: key('b') });
@@ -54,13 +59,13 @@ conformance('Range', ({ rule }) => {
     t.strictSame([none.kvs.length, number(none.count), none.more], [0, 0, false]);
   });
 
-  rule('range_end is excluded', async (setting) => {
+  rule('Range excludes the key at range_end', async (setting) => {
     await fill(setting);
     const { t, client, key } = setting;
     t.equal(keysOf(await client.kv.Range({ key: key('b'), range_end: key('d') })), 'bc');
   });
 
-  rule('range_end of one zero byte means every key from key on', async (setting) => {
+  rule('Range with a range_end of one zero byte returns all keys from key onward', async (setting) => {
     await fill(setting);
     const { t, client, key } = setting;
     const { kvs } = await client.kv.Range({ key: key('d'), range_end: zero });
@@ -70,7 +75,7 @@ conformance('Range', ({ rule }) => {
     );
   });
 
-  rule('key and range_end of one zero byte mean everything', async (setting) => {
+  rule('Range with key and range_end both one zero byte returns all keys', async (setting) => {
     await fill(setting);
     const { t, client, key, end } = setting;
     const all = await client.kv.Range({ key: zero, range_end: zero, keys_only: true });
@@ -79,7 +84,7 @@ conformance('Range', ({ rule }) => {
     t.ok(number(all.count) >= 5);
   });
 
-  rule('range_end at or before key is an empty interval, not an error', async (setting) => {
+  rule('Range with range_end at or before key returns no keys and no error', async (setting) => {
     await fill(setting);
     const { t, client, key } = setting;
     for (const range_end of [key('b'), key('a')]) {
@@ -88,7 +93,7 @@ conformance('Range', ({ rule }) => {
     }
   });
 
-  rule('a revision that is not positive means the latest one', async (setting) => {
+  rule('Range with a revision of 0 or less reads the latest revision', async (setting) => {
     await fill(setting);
     const { t, client, key } = setting;
     for (const revision of [0, -1, -100]) {
@@ -97,7 +102,7 @@ conformance('Range', ({ rule }) => {
     }
   });
 
-  rule('an older revision reads what was there, under the header of now', async (setting) => {
+  rule('Range at an older revision returns the old value, with the current revision in the header', async (setting) => {
     const base = await fill(setting);
     const { t, client, key } = setting;
     const { kvs, header } = await client.kv.Range({ key: key('a'), revision: base + 6 });
@@ -105,7 +110,7 @@ conformance('Range', ({ rule }) => {
     t.equal(number(header?.revision), base + 8);
   });
 
-  rule('a future revision is refused', async (setting) => {
+  rule('Range rejects a future revision', async (setting) => {
     const base = await fill(setting);
     const { t, client, key } = setting;
     const request = { key: key('a'), revision: base + 9 };
@@ -117,17 +122,20 @@ conformance('Range', ({ rule }) => {
     );
   });
 
-  rule('a revision below the compacted one is refused, that one itself is readable', async (setting) => {
-    const base = await fill(setting);
-    const { t, client, key } = setting;
-    await client.kv.Compact({ revision: base + 7 });
-    const read = (revision: number): Promise<etcdserverpb.RangeResponse> =>
-      client.kv.Range({ key: key('a'), revision });
-    t.equal(await refusal(read(base + 6)), '11 etcdserver: mvcc: required revision has been compacted');
-    t.equal(text((await read(base + 7)).kvs[0]?.value), '3');
-  });
+  rule(
+    'Range rejects a revision below the compact revision, but can read the compact revision itself',
+    async (setting) => {
+      const base = await fill(setting);
+      const { t, client, key } = setting;
+      await client.kv.Compact({ revision: base + 7 });
+      const read = (revision: number): Promise<etcdserverpb.RangeResponse> =>
+        client.kv.Range({ key: key('a'), revision });
+      t.equal(await refusal(read(base + 6)), '11 etcdserver: mvcc: required revision has been compacted');
+      t.equal(text((await read(base + 7)).kvs[0]?.value), '3');
+    },
+  );
 
-  rule('sorts by each target, in both orders', async (setting) => {
+  rule('Range sorts by each sort target, ascending and descending', async (setting) => {
     await fill(setting);
     const { t, client, key, end } = setting;
     const expected = { KEY: 'abcde', VERSION: '', CREATE: 'caebd', MOD: 'cedab', VALUE: 'badec' } as const;
@@ -145,21 +153,24 @@ conformance('Range', ({ rule }) => {
     }
   });
 
-  rule('a target other than the key is sorted ascending without an order', async (setting) => {
-    await fill(setting);
-    const { t, client, key, end } = setting;
-    const request = { key: key(), range_end: end, sort_target: SortTarget.MOD };
-    t.equal(keysOf(await client.kv.Range(request)), 'cedab');
-  });
+  rule(
+    'Range sorts in ascending order if it has a sort target other than the key and no sort order',
+    async (setting) => {
+      await fill(setting);
+      const { t, client, key, end } = setting;
+      const request = { key: key(), range_end: end, sort_target: SortTarget.MOD };
+      t.equal(keysOf(await client.kv.Range(request)), 'cedab');
+    },
+  );
 
-  // Those before die of it (etcd's changelog of 3.6).
-  rule('unknown orders and targets are refused', { since: '3.6' }, async ({ t, client, key }) => {
+  // etcd before 3.6 crashes on these requests (see etcd's changelog for 3.6).
+  rule('Range rejects an unknown sort order or sort target', { since: '3.6' }, async ({ t, client, key }) => {
     const refused = '3 etcdserver: invalid sort option';
     t.equal(await refusal(client.kv.Range({ key: key('a'), sort_order: 9 as never })), refused);
     t.equal(await refusal(client.kv.Range({ key: key('a'), sort_target: 9 as never })), refused);
   });
 
-  rule('limit cuts, says that there is more, and leaves the count alone', async (setting) => {
+  rule("Range's limit truncates the keys and sets more, but does not change the count", async (setting) => {
     await fill(setting);
     const { t, client, key, end } = setting;
     for (const [limit, keys, more] of [
@@ -175,7 +186,7 @@ conformance('Range', ({ rule }) => {
     }
   });
 
-  rule('with an explicit order the limit takes the first of the sorted keys', async (setting) => {
+  rule('Range with an explicit sort order applies the limit after sorting', async (setting) => {
     await fill(setting);
     const { t, client, key, end } = setting;
     const request = { key: key(), range_end: end, limit: 2 };
@@ -185,22 +196,25 @@ conformance('Range', ({ rule }) => {
     t.equal(keysOf(await client.kv.Range(byMod)), 'ce');
   });
 
-  rule('with a target but no order the limit takes the first keys by key, and sorts those', async (setting) => {
-    await fill(setting);
-    const { t, client, key, end } = setting;
-    const response = await client.kv.Range({ key: key(), range_end: end, limit: 2, sort_target: SortTarget.MOD });
-    // a, b and c are fetched, and of c, a, b in order of their changes two are kept.
-    t.strictSame([keysOf(response), response.more, number(response.count)], ['ca', true, 5]);
-  });
+  rule(
+    'Range with a sort target but no sort order fetches only limit + 1 keys in key order, and then sorts those',
+    async (setting) => {
+      await fill(setting);
+      const { t, client, key, end } = setting;
+      const response = await client.kv.Range({ key: key(), range_end: end, limit: 2, sort_target: SortTarget.MOD });
+      // The server fetches a, b and c. Sorted by mod revision they are c, a, b, and the limit keeps the first two.
+      t.strictSame([keysOf(response), response.more, number(response.count)], ['ca', true, 5]);
+    },
+  );
 
-  rule('count_only answers the count alone', async (setting) => {
+  rule('Range with count_only returns the count and no keys', async (setting) => {
     await fill(setting);
     const { t, client, key, end } = setting;
     const response = await client.kv.Range({ key: key(), range_end: end, count_only: true, limit: 2 });
     t.strictSame([response.kvs.length, number(response.count), response.more], [0, 5, false]);
   });
 
-  rule('keys_only leaves the values out', async (setting) => {
+  rule('Range with keys_only omits the values', async (setting) => {
     await fill(setting);
     const { t, client, key, end } = setting;
     const { kvs } = await client.kv.Range({ key: key(), range_end: end, keys_only: true });
@@ -209,18 +223,22 @@ conformance('Range', ({ rule }) => {
     t.equal(keysOf(await client.kv.Range(sorted)), 'badec', 'sorted by the values that are left out');
   });
 
-  rule('keys_only leaves the lease out too', { since: '3.7' }, async ({ t, client, key }) => {
-    const { ID } = await client.lease.LeaseGrant({ TTL: 600 });
-    await client.kv.Put({ key: key('a'), lease: ID });
-    const leaseOf = async (request: RangeRequest): Promise<string> =>
-      String((await client.kv.Range({ key: key('a'), ...request })).kvs[0]?.lease);
-    t.equal(await leaseOf({}), ID.toString());
-    t.equal(await leaseOf({ keys_only: true }), '0');
-    t.equal(await leaseOf({ keys_only: true, sort_target: SortTarget.VALUE }), ID.toString());
-    await client.lease.LeaseRevoke({ ID });
-  });
+  rule(
+    'Range with keys_only also omits the lease, unless it sorts by value',
+    { since: '3.7' },
+    async ({ t, client, key }) => {
+      const { ID } = await client.lease.LeaseGrant({ TTL: 600 });
+      await client.kv.Put({ key: key('a'), lease: ID });
+      const leaseOf = async (request: RangeRequest): Promise<string> =>
+        String((await client.kv.Range({ key: key('a'), ...request })).kvs[0]?.lease);
+      t.equal(await leaseOf({}), ID.toString());
+      t.equal(await leaseOf({ keys_only: true }), '0');
+      t.equal(await leaseOf({ keys_only: true, sort_target: SortTarget.VALUE }), ID.toString());
+      await client.lease.LeaseRevoke({ ID });
+    },
+  );
 
-  rule('revision filters are inclusive, 0 turns them off, and the count ignores them', async (setting) => {
+  rule("Range's revision filters are inclusive, are disabled by 0, and do not affect the count", async (setting) => {
     const base = await fill(setting);
     const { t, client, key, end } = setting;
     for (const [filter, keys] of [
@@ -238,7 +256,7 @@ conformance('Range', ({ rule }) => {
     t.strictSame([keysOf(limited), limited.more], ['ab', true]);
   });
 
-  rule('a serializable read is answered by every member', async (setting) => {
+  rule('every member serves a serializable Range', async (setting) => {
     const base = await fill(setting);
     const { t, clients, key } = setting;
     for (const client of clients) {
@@ -248,41 +266,50 @@ conformance('Range', ({ rule }) => {
     }
   });
 
-  rule('headers name cluster, member and term of who answers', async ({ t, clients, key }) => {
-    const headers = await Promise.all(clients.map(async ({ kv }) => (await kv.Range({ key: key('a') })).header));
-    t.equal(new Set(headers.map((header) => header?.cluster_id?.toString())).size, 1);
-    t.equal(new Set(headers.map((header) => header?.member_id?.toString())).size, clients.length);
-    for (const header of headers) {
-      t.ok(number(header?.raft_term) > 0);
-      t.not(header?.cluster_id?.toString(), '0');
-    }
-  });
+  rule(
+    'the header of a Range response has the cluster id, member id and Raft term of the member that served it',
+    async ({ t, clients, key }) => {
+      const headers = await Promise.all(clients.map(async ({ kv }) => (await kv.Range({ key: key('a') })).header));
+      t.equal(new Set(headers.map((header) => header?.cluster_id?.toString())).size, 1);
+      t.equal(new Set(headers.map((header) => header?.member_id?.toString())).size, clients.length);
+      for (const header of headers) {
+        t.ok(number(header?.raft_term) > 0);
+        t.not(header?.cluster_id?.toString(), '0');
+      }
+    },
+  );
 
-  rule('RangeStream brings what Range brings, in chunks of one revision', { since: '3.7' }, async (setting) => {
-    const { t, client, key, end } = setting;
-    await Promise.all(Array.from({ length: 45 }, (_, i) => client.kv.Put({ key: key(String(i)), value: bytes('v') })));
-    for (const limit of [0, 7, 10, 11, 45, 100]) {
-      const request = { key: key(), range_end: end, limit };
-      const whole = await client.kv.Range(request);
-      const chunks = await streamed(client, request);
-      const keys = chunks.flatMap(({ kvs }) => (kvs ?? []).map((kv) => text(kv.key)));
-      t.strictSame(
-        keys,
-        whole.kvs.map((kv) => text(kv.key)),
+  rule(
+    'RangeStream returns the same keys as Range, in chunks that are all read at one revision',
+    { since: '3.7' },
+    async (setting) => {
+      const { t, client, key, end } = setting;
+      await Promise.all(
+        Array.from({ length: 45 }, (_, i) => client.kv.Put({ key: key(String(i)), value: bytes('v') })),
       );
-      const last = chunks.pop();
-      t.strictSame([last?.more, number(last?.count)], [whole.more, 45]);
-      t.equal(number(last?.header?.revision), number(whole.header?.revision));
-      t.ok(chunks.every(({ header, count, more }) => !header && number(count) === 0 && more !== true));
-      const sizes = [...chunks, last].map((chunk) => chunk?.kvs?.length ?? 0);
-      if (limit === 0) t.strictSame(sizes, [10, 20, 15], 'ten keys, and twice as many while that is little');
-    }
-    const [count, ...none] = await streamed(client, { key: key(), range_end: end, count_only: true });
-    t.strictSame([none.length, count?.kvs?.length ?? 0, number(count?.count)], [0, 0, 45]);
-  });
+      for (const limit of [0, 7, 10, 11, 45, 100]) {
+        const request = { key: key(), range_end: end, limit };
+        const whole = await client.kv.Range(request);
+        const chunks = await streamed(client, request);
+        const keys = chunks.flatMap(({ kvs }) => (kvs ?? []).map((kv) => text(kv.key)));
+        t.strictSame(
+          keys,
+          whole.kvs.map((kv) => text(kv.key)),
+        );
+        const last = chunks.pop();
+        t.strictSame([last?.more, number(last?.count)], [whole.more, 45]);
+        t.equal(number(last?.header?.revision), number(whole.header?.revision));
+        t.ok(chunks.every(({ header, count, more }) => !header && number(count) === 0 && more !== true));
+        const sizes = [...chunks, last].map((chunk) => chunk?.kvs?.length ?? 0);
+        if (limit === 0) t.strictSame(sizes, [10, 20, 15], 'ten keys, and twice as many while that is little');
+      }
+      const [count, ...none] = await streamed(client, { key: key(), range_end: end, count_only: true });
+      t.strictSame([none.length, count?.kvs?.length ?? 0, number(count?.count)], [0, 0, 45]);
+    },
+  );
 
-  // etcd's `checkRangeStreamRequest` takes this for the default order.
-  rule('RangeStream takes the order of keys by its name', { since: '3.7' }, async (setting) => {
+  // etcd's `checkRangeStreamRequest` treats an explicit ascending order by key as the default order.
+  rule('RangeStream accepts an explicit ascending sort by key', { since: '3.7' }, async (setting) => {
     await fill(setting);
     for (const order of [
       { sort_order: SortOrder.ASCEND },
@@ -292,7 +319,7 @@ conformance('Range', ({ rule }) => {
     }
   });
 
-  rule('RangeStream with a target and no order sorts as Range does', { since: '3.7' }, async (setting) => {
+  rule('RangeStream with a sort target and no sort order sorts as Range does', { since: '3.7' }, async (setting) => {
     await fill(setting);
     const { client, key, end, t } = setting;
     for (const sort_target of [SortTarget.MOD, SortTarget.VERSION, SortTarget.CREATE, SortTarget.VALUE]) {
@@ -304,7 +331,7 @@ conformance('Range', ({ rule }) => {
   });
 
   rule(
-    'and of more keys than the first chunk holds too',
+    'RangeStream with a sort target and no sort order sorts across all chunks, not only within the first',
     { since: '3.7', divergence: 'RangeStream with a target to sort by and no order' },
     async ({ t, client, key, end }) => {
       const names = Array.from({ length: 45 }, (_, i) => String((7 * i) % 45));
@@ -317,23 +344,30 @@ conformance('Range', ({ rule }) => {
     },
   );
 
-  rule('RangeStream refuses what it can not stream', { since: '3.7' }, async ({ t, client, key }) => {
-    const ask = (request: RangeRequest): Promise<string> =>
-      refusal(client.kv.RangeStream({ key: key('a'), ...request }));
-    const sort = '12 RangeStream does not support custom sort orders';
-    t.equal(await ask({ sort_order: SortOrder.DESCEND }), sort);
-    t.equal(await ask({ sort_order: SortOrder.ASCEND, sort_target: SortTarget.MOD }), sort);
-    t.equal(await ask({ sort_order: SortOrder.DESCEND, min_mod_revision: 1 }), sort);
-    t.equal(await ask({ min_mod_revision: 1 }), '12 RangeStream does not support revision filters');
-    t.equal(await ask({ max_create_revision: 1 }), '12 RangeStream does not support revision filters');
-    t.equal(await ask({ key: new Uint8Array() }), '3 etcdserver: key is not provided');
-    t.equal(await ask({ revision: 1e9 }), '11 etcdserver: mvcc: required revision is a future revision');
-    t.equal(await ask({ sort_order: 9 as never }), '3 etcdserver: invalid sort option');
-  });
+  rule(
+    'RangeStream rejects custom sort orders, revision filters and invalid requests',
+    { since: '3.7' },
+    async ({ t, client, key }) => {
+      const ask = (request: RangeRequest): Promise<string> =>
+        refusal(client.kv.RangeStream({ key: key('a'), ...request }));
+      const sort = '12 RangeStream does not support custom sort orders';
+      t.equal(await ask({ sort_order: SortOrder.DESCEND }), sort);
+      t.equal(await ask({ sort_order: SortOrder.ASCEND, sort_target: SortTarget.MOD }), sort);
+      t.equal(await ask({ sort_order: SortOrder.DESCEND, min_mod_revision: 1 }), sort);
+      t.equal(await ask({ min_mod_revision: 1 }), '12 RangeStream does not support revision filters');
+      t.equal(await ask({ max_create_revision: 1 }), '12 RangeStream does not support revision filters');
+      t.equal(await ask({ key: new Uint8Array() }), '3 etcdserver: key is not provided');
+      t.equal(await ask({ revision: 1e9 }), '11 etcdserver: mvcc: required revision is a future revision');
+      t.equal(await ask({ sort_order: 9 as never }), '3 etcdserver: invalid sort option');
+    },
+  );
 
-  rule('etcd before 3.7 knows no RangeStream, and says so as gRPC does', async ({ t, client, key, server }) => {
-    const answer = await refusal(client.kv.RangeStream({ key: key('a') }));
-    if (server.level < '3.7') t.match(answer, /^12 /);
-    else t.equal(answer, 'answered');
-  });
+  rule(
+    'RangeStream fails with the gRPC status Unimplemented on etcd before 3.7, and succeeds on later versions',
+    async ({ t, client, key, server }) => {
+      const answer = await refusal(client.kv.RangeStream({ key: key('a') }));
+      if (server.level < '3.7') t.match(answer, /^12 /);
+      else t.equal(answer, 'answered');
+    },
+  );
 });

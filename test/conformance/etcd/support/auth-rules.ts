@@ -1,16 +1,19 @@
-/** Rules of authentication: each begins without users, roles and keys, and may turn authentication on. */
+/**
+ * The harness for conformance tests of authentication. Each test starts without users, roles or keys, and may enable
+ * authentication.
+ */
 import { RpcError, authpb } from '@flotilla/wire';
 import { type Client, bytes } from './client.ts';
 import { type RuleOptions, type Setting, conformance } from './rules.ts';
 
 export const { READ, WRITE, READWRITE } = authpb.Permission.Type;
 
-/** The answers that many rules expect, as `refusal` returns them. */
+/** Outcomes that many tests expect, in the format that `refusal` returns. */
 export const ok = 'answered';
 export const noUser = '3 etcdserver: user name is empty';
 export const denied = '7 etcdserver: permission denied';
 
-/** The metadata of a call: a token. */
+/** Call options whose metadata carries an auth token. */
 export interface As {
   readonly metadata: Readonly<Record<string, string>>;
 }
@@ -20,11 +23,11 @@ export const withToken = (token: string): As => ({ metadata: { token } });
 export type Permission = readonly [type: authpb.Permission.Type, key: string, rangeEnd?: string];
 
 export interface AuthSetting extends Setting {
-  /** Adds a user with a role of its own, which has these permissions; the password is the name. */
+  /** Adds a user, and a role of the same name with the given permissions. The password equals the user name. */
   addUser(name: string, ...permissions: readonly Permission[]): Promise<void>;
-  /** Makes root and turns authentication on; the answer is root's token. */
+  /** Creates the root user and enables authentication. Returns call options with root's token. */
   enable(): Promise<As>;
-  /** The token of a user. Default password: the name. */
+  /** Authenticates a user, and returns call options with its token. The password defaults to the user name. */
   login(name: string, password?: string): Promise<As>;
 }
 
@@ -72,7 +75,7 @@ async function login({ auth }: Client, name: string, password = name): Promise<A
   return withToken((await auth.Authenticate({ name, password })).token);
 }
 
-/** Turns authentication off and removes everything. */
+/** Disables authentication, and deletes all users, roles, leases and keys. */
 async function clean(client: Client): Promise<void> {
   const { auth, kv, lease } = client;
   const rootToken = await login(client, 'root').catch((error: unknown) => {

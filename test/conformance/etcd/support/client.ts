@@ -1,4 +1,4 @@
-/** Every service of one member, and what its answers look like as text. */
+/** A test client for all gRPC services of one member, and functions that format responses as text for assertions. */
 import { markHandled } from '@flotilla/base';
 import {
   type CallOptions,
@@ -51,7 +51,7 @@ export const text = (value: Uint8Array | null | undefined): string => Buffer.fro
 
 export const number = clampInteger;
 
-/** A key-value as `key=value create/mod/version`, its revisions counted from `base`. */
+/** Formats a key-value as `key=value create/mod/version`, with the revisions relative to `base`. */
 export function kvText(
   kv: NonNullable<etcdserverpb.RangeResponse['kvs'][number]> | null | undefined,
   base = 0,
@@ -63,11 +63,11 @@ export function kvText(
   return `${text(kv.key)}=${text(kv.value)} ${create}/${mod}/${number(kv.version)}`;
 }
 
-/** One stream of requests that is asked and read step by step. */
+/** A bidirectional gRPC stream on which a test sends requests and reads responses one at a time. */
 export interface Stream<Request, Response> {
   ask(request: Request): void;
   next(): Promise<Response>;
-  /** Says that no request follows. */
+  /** Half-closes the stream: no more requests follow, but responses can still be read. */
   end(): void;
   close(): void;
 }
@@ -89,7 +89,7 @@ export function openStream<Request, Response>(
     }
   }
   const responses = call(requests(), { ...options, signal: abort.signal })[Symbol.asyncIterator]();
-  // The call begins with its first read.
+  // Read eagerly, because the call only starts with the first read of its responses.
   let first: Promise<IteratorResult<Response>> | undefined = responses.next();
   markHandled(first);
   const end = (): void => {
@@ -111,7 +111,7 @@ export function openStream<Request, Response>(
     close() {
       end();
       abort.abort();
-      // Ends the iterator. Only the cancellation may be its error.
+      // Read once more to finish the iterator. Any error other than the cancellation is unexpected.
       void responses.next().catch((error: unknown) => {
         if (!isRpcError(error, StatusCode.CANCELLED)) throw error;
       });
@@ -119,7 +119,7 @@ export function openStream<Request, Response>(
   };
 }
 
-/** A watch response as text: its id, what it says, its events; revisions counted from `base`. */
+/** Formats a watch response as text: its watch id, its flags and its events, with revisions relative to `base`. */
 export function watchText(response: etcdserverpb.WatchResponse, base = 0): string {
   const compacted = number(response.compact_revision);
   const parts = [

@@ -1,4 +1,4 @@
-/** The members of a cluster, as rules list, add and remove them. */
+/** Helpers with which the conformance tests list, add and remove the members of a cluster. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type etcdserverpb, fromUnsignedId, toId } from '@flotilla/wire';
 import { type Client, bytes } from './client.ts';
@@ -6,12 +6,13 @@ import { refusal, until } from './rules.ts';
 import type { Place } from './servers.ts';
 
 const unanswered = 'no answer';
-/** A change that etcd has not answered by then was dropped, milliseconds. */
+/** If etcd has not responded to a membership change after this many milliseconds, the change counts as dropped. */
 const answerTimeoutMs = 10_000;
 
 /**
- * A cluster is unhealthy to etcd until its members have been connected for five seconds. And etcd drops a change that comes while it
- * applies the one before, without a word to who asked for it: then it is asked again.
+ * Makes a membership change, and returns its outcome as `refusal` formats it. It retries in two cases. etcd reports an
+ * unhealthy cluster until the members have been connected for five seconds. etcd also silently drops a change that
+ * arrives while it is still applying the previous change.
  */
 export async function whenHealthy(call: () => Promise<unknown>): Promise<string> {
   let answer = '';
@@ -26,8 +27,9 @@ export async function whenHealthy(call: () => Promise<unknown>): Promise<string>
 }
 
 /**
- * Resolves when the member takes another change of the members. etcd answers a change before its Raft loop has marked it as applied,
- * and drops the next one until then. A linearizable read needs a later turn of that loop.
+ * Waits until the member can accept another membership change. etcd responds to a change before its Raft loop has
+ * marked the change as applied, and until then it drops any further change. A linearizable read completes only in a
+ * later iteration of that loop.
  */
 export async function awaitLastChange({ kv }: Client): Promise<void> {
   await kv.Range({ key: bytes('any') });
@@ -68,7 +70,10 @@ export async function addLearner(client: Client, ...peerURLs: string[]): Promise
 export const remove = (client: Client, id: bigint): Promise<unknown> =>
   client.cluster.MemberRemove({ ID: fromUnsignedId(id) });
 
-/** The flag of a member that starts at a place; who has no name yet is that one. */
+/**
+ * Returns the `--initial-cluster` value for a new member that starts at `place`. The listed member without a name is
+ * the new member.
+ */
 export function initialClusterFor(place: Place, members: readonly Listed[]): string {
   return members.map(({ name, peerUrls }) => `${name || place.name}=${peerUrls[0] ?? ''}`).join();
 }

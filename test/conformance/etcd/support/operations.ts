@@ -1,4 +1,4 @@
-/** Operations of a transaction, in short words. */
+/** Shorthand constructors for the operations of a transaction. */
 import type { etcdserverpb } from '@flotilla/wire';
 import { bytes, number } from './client.ts';
 import type { Setting } from './rules.ts';
@@ -15,7 +15,7 @@ export const del = (key: Uint8Array, range_end?: Uint8Array): Op => ({
 });
 export const txn = (request: etcdserverpb.TxnRequest.$Properties): Op => ({ request_txn: request });
 
-/** The newest revision. */
+/** Returns the store's current revision. */
 export async function readNewestRevision({ client, key }: Setting): Promise<number> {
   return number((await client.kv.Range({ key: key() })).header?.revision);
 }

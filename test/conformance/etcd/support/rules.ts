@@ -1,7 +1,7 @@
 /**
- * A rule of the wire is a test that runs unchanged against every kind of server. It works under a prefix of its own, so
- * that all rules of a file share one server. A rule that is newer than the etcd at hand is held against ours alone, and so
- * is one of what we do otherwise on purpose.
+ * The harness of the etcd conformance tests. A "rule" is a test of the wire protocol that runs unchanged against every
+ * kind of server. Each rule uses its own key prefix, so that all rules of a file can share one server. A rule runs only
+ * against Flotilla's store if it needs a newer etcd than the installed one, or if it covers an intentional divergence.
  */
 import { readFileSync } from 'node:fs';
 import { fullSizeOnlyUnless } from '@flotilla/base/test/support/test-run';
@@ -13,23 +13,23 @@ import { type Flags, type Level, type Server, type ServerKind, hasEtcd, serverKi
 export interface Setting {
   readonly t: Test;
   readonly server: Server;
-  /** A client of a member that follows, where there is one: the longer way. */
+  /** A client of a follower, if the cluster has one, so that requests also exercise forwarding to the leader. */
   readonly client: Client;
-  /** A client a member; the first member leads. */
+  /** One client for each member. The first member is the leader. */
   readonly clients: readonly Client[];
-  /** A key under this rule's own prefix, which `end` ends. */
+  /** Returns a key under this test's own prefix. `end` is the range end that covers the whole prefix. */
   readonly key: (name?: string) => Uint8Array;
   readonly end: Uint8Array;
 }
 
 export interface RuleOptions {
-  /** The first release that the rule holds in. Default: all of them. */
+  /** The first etcd release to which the rule applies. Default: all releases. */
   readonly since?: Level;
   /** We differ from etcd here: the bold title, without its period, of the entry in `docs/divergence/etcd.md`. */
   readonly divergence?: string;
-  /** The first release that differs there, where those before do as we do. */
+  /** The first etcd release that has the divergence, if earlier releases behave like Flotilla. */
   readonly differsSince?: Level;
-  /** Needs more than one member. */
+  /** True if the rule needs a cluster of more than one member. */
   readonly cluster?: boolean;
 }
 
@@ -43,7 +43,7 @@ export interface Rules {
   rule(name: string, options: RuleOptions, hold: (setting: Setting) => Promise<void>): void;
 }
 
-/** Holds the rules that `state` gives against every kind of server. */
+/** Registers the rules that the callback `state` declares as tests, and runs them against every kind of server. */
 export function conformance(
   service: string,
   state: (rules: Rules) => void,
@@ -58,7 +58,7 @@ export function conformance(
     },
   });
   if (kinds === serverKinds && !hasEtcd) t.test(`${service}: etcd`, { skip: 'etcd is not installed' }, () => undefined);
-  // Three members have all that one has.
+  // The one-member server runs only at the full size, because the three-member cluster covers the same behavior.
   for (const kind of kinds) {
     t.test(`${service}: ${kind.name}`, fullSizeOnlyUnless(kind !== serverKinds[0]), async (t) => {
       const server = await kind.start(flags);
@@ -104,7 +104,9 @@ function settingOf(
   };
 }
 
-/** How a call was refused: `code text`. A call that was answered says so instead. */
+/**
+ * Awaits a call and returns its outcome: `code message` if it failed with a gRPC error, and `answered` if it succeeded.
+ */
 export async function refusal(call: Promise<unknown> | AsyncIterable<unknown>): Promise<string> {
   try {
     if (call instanceof Promise) await call;
@@ -120,9 +122,10 @@ export async function refusal(call: Promise<unknown> | AsyncIterable<unknown>): 
 const minLeaseTtlMs = 2000;
 
 /**
- * Awaits a call that uses a lease with the shortest TTL. On a busy machine that lease may have expired already.
- * @param askedMs when the lease was requested, by `performance.now()`
- * @throws the call's error, unless it says that the lease is gone and the whole TTL has passed
+ * Awaits a call that uses a lease with the shortest TTL, and tolerates that the lease has already expired on a busy
+ * machine.
+ * @param askedMs when the lease was requested, from `performance.now()`
+ * @throws the call's error, unless it is "lease not found" and the whole TTL has passed
  */
 export async function unlessExpired(askedMs: number, call: Promise<unknown>): Promise<void> {
   const answer = await refusal(call);
@@ -130,7 +133,7 @@ export async function unlessExpired(askedMs: number, call: Promise<unknown>): Pr
   if (!(mayHaveExpired && answer === '5 etcdserver: requested lease not found')) await call;
 }
 
-/** Resolves once `condition` holds; looks at it again and again. */
+/** Polls `condition` every 20 ms, and resolves once it holds. */
 export async function until(condition: () => boolean | Promise<boolean>): Promise<void> {
   while (!(await condition())) await new Promise((resolve) => setTimeout(resolve, 20));
 }

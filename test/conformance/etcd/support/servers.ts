@@ -1,7 +1,8 @@
 /**
- * The servers on which the rules are tested: one member, three members, and a real etcd from the machine's own packages, so that a
- * rule that we misread fails there. Where there is no etcd that part is left out, except in CI. `ETCD_PATH` names another
- * etcd: a newer one is held to more rules (docs/conformance.md).
+ * The servers that the conformance tests run against: Flotilla's store with one and with three members, and a real etcd
+ * from the machine's packages, so that a test that misreads etcd's behavior fails there. If etcd is not installed, it
+ * is skipped, except in CI. `ETCD_PATH` selects another etcd binary, and more tests apply to a newer one (see
+ * docs/conformance.md).
  */
 import { execFileSync, spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
@@ -18,31 +19,34 @@ export const hasEtcd = existsSync(etcdBinary) || process.env['CI'] === 'true';
 
 export type Level = '3.5' | '3.6' | '3.7';
 
-/** The release whose rules a server of ours keeps. */
+/** The etcd release whose behavior Flotilla's store implements. */
 const flotillaLevel: Level = '3.7';
 
-/** Flags that a file of rules needs. */
+/** The server flags that a suite of conformance tests needs. */
 export interface Flags {
-  /** For every server. */
+  /** Flags that are passed to every server. */
   readonly all?: Partial<BrainOptionValues>;
-  /** For servers of that release and later ones: those before do not know them. */
+  /** Flags that are passed only to servers of the given release or later, because earlier releases do not know them. */
   readonly since?: Partial<Record<Level, Partial<BrainOptionValues>>>;
-  /** Clients speak TLS with these; the flags must give the servers theirs. Default: clear text. */
+  /** The TLS settings of the clients. The servers need matching TLS flags in `all`. Default: no TLS. */
   readonly tls?: ChannelTls;
 }
 
 export interface Server {
-  /** `3.4`: rules that are newer do not hold there. */
+  /** The server's etcd release, such as `3.4`. Tests for newer releases are skipped on this server. */
   readonly level: string;
-  /** False for etcd: rules where we differ on purpose do not hold there. */
+  /** True for Flotilla's store, false for a real etcd. Tests of intentional divergences are skipped on etcd. */
   readonly isOurs: boolean;
-  /** `host:port` of each member; the first one leads. */
+  /** The `host:port` of each member. The first member is the leader. */
   readonly targets: readonly string[];
-  /** For a server that died once: the ids of its cluster and first member before that. */
+  /**
+   * For a cluster that was restarted with `--force-new-cluster`: its cluster id and its first member's id from before
+   * the restart.
+   */
   readonly idsBeforeDeath?: string;
-  /** A place for one more member. */
+  /** Allocates the ports and the data directory for one more member. */
   place(name: string): Promise<Place>;
-  /** Starts a member that was added there; it ends with the server, if not before. */
+  /** Starts a member that has been added to the cluster. It is stopped together with the server, at the latest. */
   join(place: Place, initialCluster: string): Promise<RunningMember>;
   stop(): Promise<void>;
 }
@@ -60,23 +64,29 @@ export const serverKinds: readonly ServerKind[] = [
   ...(hasEtcd ? [{ name: 'etcd', start: (flags: Flags) => startEtcd(1, flags) }] : []),
 ];
 
-/** Three members of which two are gone: the third has no leader. */
+/** Clusters of three members of which two are stopped, so that the remaining member has no leader. */
 export const leaderlessKinds: readonly ServerKind[] = [
   { name: 'a member without a leader', start: (flags) => leaderless(startFlotilla(3, flags)) },
   ...(hasEtcd ? [{ name: 'etcd without a leader', start: (flags: Flags) => leaderless(startEtcd(3, flags)) }] : []),
 ];
 
-/** The content of a cluster before it dies: writes of one key, from revision 2 on. */
+/**
+ * The data of a cluster before all its members are stopped: `writesBeforeDeath` writes of this key, starting at
+ * revision 2.
+ */
 export const keyBeforeDeath = 'before';
 export const writesBeforeDeath = 5;
 
-/** Three members that have died; the first one goes on alone. */
+/**
+ * Clusters whose three members were all stopped, and whose first member was then restarted alone with
+ * `--force-new-cluster`.
+ */
 export const survivorKinds: readonly ServerKind[] = [
   { name: 'a survivor', start: (flags) => survivor(startFlotilla(3, flags)) },
   ...(hasEtcd ? [{ name: 'a survivor of etcd', start: (flags: Flags) => survivor(startEtcd(3, flags)) }] : []),
 ];
 
-/** The place in which a member runs. */
+/** The name, addresses and data directory of one member. */
 export interface Place {
   readonly name: string;
   readonly target: string;
@@ -85,17 +95,17 @@ export interface Place {
   readonly dataDir: string;
 }
 
-/** One server and the way to end it. */
+/** A running member, and a function that stops it. */
 export interface RunningMember {
   readonly target: string;
-  /** Resolves when it has ended, by itself or not; true: it had to stop. */
+  /** Resolves when the member has exited: with true if it exited on its own, and false if the test stopped it. */
   readonly ended: Promise<boolean>;
   stop(): Promise<void>;
 }
 
 interface RunningServer extends Server {
   readonly members: readonly RunningMember[];
-  /** Starts the member again that `targets` names first, with one more flag; resolves when it serves. */
+  /** Restarts the first member in `targets` with additional flags, and resolves when it is serving. */
   restart(more: Partial<BrainOptionValues>): Promise<void>;
 }
 
@@ -106,7 +116,8 @@ async function survivor(starting: Promise<RunningServer>): Promise<Server> {
   const kv = connectService(channel, kvService);
   const key = Buffer.from(keyBeforeDeath);
   for (let i = 1; i <= writesBeforeDeath; i++) await kv.Put({ key, value: Buffer.from(`write ${i}`) });
-  // etcd throws away what it has not written down as committed: the last write at least.
+  // Write some more, because with `--force-new-cluster` etcd discards entries that it has not yet persisted as
+  // committed, which includes at least the last write.
   for (let i = 0; i < 2; i++) await kv.Put({ key: Buffer.from('after') });
   const { header } = await kv.Range({ key });
   channel.close();
@@ -128,7 +139,7 @@ async function leaderless(starting: Promise<RunningServer>): Promise<Server> {
   return { ...server, targets: [survivor.target] };
 }
 
-/** Places for members that know each other. */
+/** Allocates ports and directories for the members of a new cluster, and builds their `--initial-cluster` value. */
 async function placesOf(
   size: number,
   flags: Flags,
@@ -145,7 +156,7 @@ async function placesOf(
   return { directory, places, initialCluster: places.map(({ name, peerUrl }) => `${name}=${peerUrl}`).join(',') };
 }
 
-/** A place for one more. */
+/** Allocates the ports and the data directory for one more member. */
 async function placeIn(directory: string, name: string, flags: Flags): Promise<Place> {
   const [clientPort = 0, peerPort = 0] = await reservePorts(2);
   return placeAt(flags, { directory, name, clientPort, peerPort });
@@ -165,7 +176,7 @@ function placeAt(
   };
 }
 
-/** The flags of a member, as both programs know them. */
+/** Returns a member's basic flags, which are the same for etcd and for Flotilla's store. */
 function flagsOf({ name, clientUrl, peerUrl, dataDir }: Place, initialCluster: string) {
   return {
     name,
@@ -238,7 +249,8 @@ async function startFlotilla(size: number, flags: Flags): Promise<RunningServer>
 }
 
 function startEtcdAt(place: Place, initialCluster: string, more: Partial<BrainOptionValues>): RunningMember {
-  // etcd gives the write behind `/health` one second, which a sync on a busy disk can exceed. No rule cuts the power.
+  // Disable fsync, because etcd allows the write behind `/health` only one second, which a sync on a busy disk can
+  // exceed. No test simulates a power cut.
   const own = { logger: 'zap', 'log-outputs': '/dev/null', 'unsafe-no-fsync': true };
   const given = { ...flagsOf(place, initialCluster), ...own, ...more };
   const argv = Object.entries(given).map(([flag, value]) => `--${flag}=${String(value)}`);
@@ -256,11 +268,14 @@ function startEtcdAt(place: Place, initialCluster: string, more: Partial<BrainOp
   };
 }
 
-/** Returns the version by `etcd --version`: the flags must fit before the server runs. */
+/**
+ * Returns etcd's release from `etcd --version`. It is needed before the server starts, to choose the flags that the
+ * release supports.
+ */
 function etcdLevel(): string {
   const said = execFileSync(etcdBinary, ['--version'], { encoding: 'utf8' });
   const level = /^etcd Version: (\d+\.\d+)\./m.exec(said)?.[1];
-  if (level === undefined) throw new Error(`${etcdBinary} does not say which etcd it is`);
+  if (level === undefined) throw new Error(`cannot read the version from the output of ${etcdBinary} --version`);
   return level;
 }
 

@@ -1,6 +1,7 @@
 /**
- * The access rights in a new cluster. `decisions.tsv` has them for every user and group that Kubernetes' own bootstrap policy names, and
- * for every resource and path of its rules. A line lists the allowed verbs; everything without a line is refused. `SEED` draws other cells.
+ * Tests the default RBAC permissions of a new cluster. `decisions.tsv` lists them for every user and group in
+ * Kubernetes' bootstrap policy, and for every resource and path in its rules. Each line lists the allowed verbs, and
+ * anything without a line is denied. The test samples cells of that table at random, and `SEED` selects other cells.
  */
 import { readFileSync } from 'node:fs';
 import { clusterRoleBindings, clusterRoles, type rbacV1, roleBindings, roles } from '@flotilla/api';
@@ -38,23 +39,28 @@ const places = [...new Map(rows.map((row) => [`${row.subject}|${row.namespace}`,
 type Cell = Omit<Row, 'allowed'>;
 
 function isInTable({ subject, namespace, thing }: Cell, verb: string): boolean {
-  // A thing with a name has a line only where the name matters.
+  // The table has a line for a named object only where the name changes the decision, so fall back to the line of its
+  // resource.
   const [plain = ''] = thing.split(' ');
   const lines = [thing, plain].map((one) => allowedAt.get(`${subject}|${namespace}|${one}`));
   return (lines[0] ?? lines[1])?.includes(verb) === true;
 }
 
-/** The accounts that have a role `system:controller:…` for the whole cluster. */
+/** The ServiceAccounts that are bound cluster-wide to a `system:controller:…` role. */
 const controllers = [...new Set(rows.filter(({ namespace }) => namespace === '').map(({ subject }) => subject))].filter(
   (subject) => subject.includes(':kube-system:') && !subject.endsWith(':kube-dns'),
 );
 
-/** All rights beyond those in Kubernetes: for our own elections, for rebalancing, and because all controllers run under one name. */
+/**
+ * Returns true for a permission that Flotilla grants in addition to those of Kubernetes. These exist for Flotilla's own
+ * leader elections, for rebalancing, and because all controllers run as one user.
+ */
 function isExtra({ subject, thing }: Cell, verb: string): boolean {
   if (subject !== `user ${manager}` && subject !== `user ${scheduler}`) return false;
   if (thing === '/flotilla/elections') return verb === 'get' || verb === 'lease';
   if (subject === `user ${manager}` && thing === 'pods/eviction' && verb === 'create') return true;
-  // A second scheduler has an election of its own, whose name begins like the first one's.
+  // Match by prefix, because a second scheduler has its own election, whose name starts with the name of the first
+  // scheduler's election.
   if (thing.startsWith(`/flotilla/elections/${subject.replace('user system:', '')}`)) return verb === 'campaign';
   return (
     subject === `user ${manager}` && controllers.some((one) => isInTable({ subject: one, namespace: '', thing }, verb))
@@ -74,25 +80,33 @@ const server = await startTestApiServer();
 t.teardown(() => server.stop());
 const client = server.client('grpc');
 
-t.test('a new cluster allows what the policy of Kubernetes does, and no more', async (t) => {
-  const random = seededRandomness(seed);
-  const pick = <T>(list: readonly T[]): T => list[Math.floor(random.next() * list.length)] as T;
-  const reviews = { group: 'authorization.k8s.io', version: 'v1', resource: 'subjectaccessreviews' };
-  const wrong: string[] = [];
-  for (let cell = 0; cell < cellsPerRun; cell++) {
-    const row = cell % 2 === 0 ? pick(rows) : { ...pick(places), thing: pick(things) };
-    const verb = cell % 2 === 0 && cell % 4 === 0 ? pick(row.allowed) : pick(verbs);
-    const expected = isInTable(row, verb) || isExtra(row, verb);
-    const spec = questionOf(row, verb);
-    const review = { apiVersion: 'authorization.k8s.io/v1', kind: 'SubjectAccessReview', metadata: {}, spec };
-    const { status } = (await client.transport.create(reviews, review, {})) as { status: { allowed: boolean } };
-    if (status.allowed === expected) continue;
-    wrong.push(`${row.subject} ${verb} ${row.thing} in "${row.namespace}": ${status.allowed ? 'allowed' : 'refused'}`);
-  }
-  t.same(wrong, []);
-});
+t.test(
+  "the default RBAC policy of a new cluster allows what Kubernetes' bootstrap policy allows, and no more",
+  async (t) => {
+    const random = seededRandomness(seed);
+    const pick = <T>(list: readonly T[]): T => list[Math.floor(random.next() * list.length)] as T;
+    const reviews = { group: 'authorization.k8s.io', version: 'v1', resource: 'subjectaccessreviews' };
+    const wrong: string[] = [];
+    for (let cell = 0; cell < cellsPerRun; cell++) {
+      const row = cell % 2 === 0 ? pick(rows) : { ...pick(places), thing: pick(things) };
+      const verb = cell % 2 === 0 && cell % 4 === 0 ? pick(row.allowed) : pick(verbs);
+      const expected = isInTable(row, verb) || isExtra(row, verb);
+      const spec = questionOf(row, verb);
+      const review = { apiVersion: 'authorization.k8s.io/v1', kind: 'SubjectAccessReview', metadata: {}, spec };
+      const { status } = (await client.transport.create(reviews, review, {})) as { status: { allowed: boolean } };
+      if (status.allowed === expected) continue;
+      wrong.push(
+        `${row.subject} ${verb} ${row.thing} in "${row.namespace}": ${status.allowed ? 'allowed' : 'refused'}`,
+      );
+    }
+    t.same(wrong, []);
+  },
+);
 
-/** The things of a rule, as the table writes them. A wildcard stands for each thing of the table that it fits. */
+/**
+ * Returns the resources and paths that an RBAC rule covers, in the notation of `decisions.tsv`. A wildcard expands to
+ * every matching resource in the table.
+ */
 function thingsOf({
   apiGroups = [],
   resources = [],
@@ -114,7 +128,7 @@ function thingsOf({
 }
 
 t.test(
-  'the scheduler and the controller manager have no right but those of Kubernetes and the listed ones',
+  'the scheduler and the controller manager have only their Kubernetes permissions and the listed Flotilla additions',
   async (t) => {
     const allRoles = [
       ...(await client.resource(clusterRoles).list()).items,
@@ -148,20 +162,23 @@ t.test(
   },
 );
 
-t.test('the group with which API servers come to kubelets may call kubelets, and read no secret', async (t) => {
-  const reviews = { group: 'authorization.k8s.io', version: 'v1', resource: 'subjectaccessreviews' };
-  const may = async (verb: string, thing: string): Promise<boolean> => {
-    const spec = questionOf({ subject: 'group system:kubelet-api-admins', namespace: '', thing }, verb);
-    const review = { apiVersion: 'authorization.k8s.io/v1', kind: 'SubjectAccessReview', metadata: {}, spec };
-    return ((await client.transport.create(reviews, review, {})) as { status: { allowed: boolean } }).status.allowed;
-  };
-  t.same(
-    [
-      await may('create', 'nodes/proxy'),
-      await may('get', 'nodes/stats'),
-      await may('get', 'secrets'),
-      await may('delete', 'nodes'),
-    ],
-    [true, true, false, false],
-  );
-});
+t.test(
+  'the group system:kubelet-api-admins may call the kubelet API, but may not read Secrets or delete Nodes',
+  async (t) => {
+    const reviews = { group: 'authorization.k8s.io', version: 'v1', resource: 'subjectaccessreviews' };
+    const may = async (verb: string, thing: string): Promise<boolean> => {
+      const spec = questionOf({ subject: 'group system:kubelet-api-admins', namespace: '', thing }, verb);
+      const review = { apiVersion: 'authorization.k8s.io/v1', kind: 'SubjectAccessReview', metadata: {}, spec };
+      return ((await client.transport.create(reviews, review, {})) as { status: { allowed: boolean } }).status.allowed;
+    };
+    t.same(
+      [
+        await may('create', 'nodes/proxy'),
+        await may('get', 'nodes/stats'),
+        await may('get', 'secrets'),
+        await may('delete', 'nodes'),
+      ],
+      [true, true, false, false],
+    );
+  },
+);

@@ -1,6 +1,7 @@
 /**
- * containerd with runc defines what a container is. The same probing image runs there and in the sandbox, and each
- * difference must be in the list of `docs/pods.md`, which in turn must name none that does not show.
+ * Compares containers in Flotilla's sandbox with containers under containerd and runc, which serve as the reference.
+ * The same probing image runs in both. Every difference must be listed in `docs/pods.md`, and every listed difference
+ * must really occur.
  */
 import { existsSync } from 'node:fs';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
@@ -18,7 +19,7 @@ import { checkReference, compare, containerdConditions } from './differences.ts'
 import { type Observations, observe, probingImage } from './observations.ts';
 import { openOutside } from './outside.ts';
 
-/** Waits for an event, and returns its message. */
+/** Waits for an Event that matches the field selector, and returns its message. */
 async function eventMessage(cluster: Cluster, fieldSelector: string): Promise<string | undefined> {
   const client = (await adminClient(cluster)).resource(events);
   let message: string | undefined;
@@ -34,7 +35,7 @@ async function checkAll(t: Test): Promise<void> {
   const image = `${(await openRegistry(t)).host}/observer:1`;
   await copyImage(await buildImage(temporaryDirectory(t), 'observer', probingImage()), `docker://${image}`);
   let containerd: Observations = new Map();
-  await t.test('the image observes its container under containerd', async (t) => {
+  await t.test('the probing image reports the expected reference values under containerd', async (t) => {
     containerd = await observe(await startContainerdCluster(t), image);
     checkReference(t, containerd);
   });
@@ -47,12 +48,16 @@ async function checkAll(t: Test): Promise<void> {
   const rootless = [...ofMachine, 'rootless', ...(hasCgroupV2 ? ['rootless v2'] : [])];
   const shape = { ...smallCluster, ...longTimeouts, runtime: 'sandbox' } as const;
 
-  await t.test('the sandbox of root differs as listed', fullSizeOnly, async (t) => {
-    const cluster = await startCluster(t, { ...shape, keepsRoot: true });
-    compare(t, { containerd, sandbox: await observe(cluster, image) }, ofMachine);
-  });
+  await t.test(
+    'a container in the sandbox of root differs from containerd only as docs/pods.md lists',
+    fullSizeOnly,
+    async (t) => {
+      const cluster = await startCluster(t, { ...shape, keepsRoot: true });
+      compare(t, { containerd, sandbox: await observe(cluster, image) }, ofMachine);
+    },
+  );
 
-  await t.test('the sandbox of an ordinary user differs as listed', async (t) => {
+  await t.test('a container in the rootless sandbox differs from containerd only as docs/pods.md lists', async (t) => {
     const cluster = await startCluster(t, shape);
     compare(t, { containerd, sandbox: await observe(cluster, image) }, rootless);
     const containers = [{ name: 'main', image, command: ['sh'], volumeMounts: [{ name: 'data', mountPath: '/data' }] }];
@@ -73,16 +78,21 @@ async function checkAll(t: Test): Promise<void> {
     }
   });
 
-  await t.test('the sandbox of a user without subordinate ids differs as listed', fullSizeOnly, async (t) => {
-    const cluster = await startCluster(t, { ...shape, uid: Number(plainUid) });
-    compare(t, { containerd, sandbox: await observe(cluster, image) }, [...rootless, 'one uid']);
-    const advice = await eventMessage(cluster, 'reason=OnlyOneUser');
-    t.match(advice, new RegExp(`sudo usermod .* ${plainUid}$`), 'the advice names the user');
-    t.match((await cluster.flotilla('why', 'default')).stdout, `OnlyOneUser: ${advice}`, '`flotilla why` shows it');
-  });
+  await t.test(
+    'a container in the rootless sandbox without subordinate ids differs from containerd only as docs/pods.md lists',
+    fullSizeOnly,
+    async (t) => {
+      const cluster = await startCluster(t, { ...shape, uid: Number(plainUid) });
+      compare(t, { containerd, sandbox: await observe(cluster, image) }, [...rootless, 'one uid']);
+      const advice = await eventMessage(cluster, 'reason=OnlyOneUser');
+      t.match(advice, new RegExp(`sudo usermod .* ${plainUid}$`), 'the advice names the user');
+      t.match((await cluster.flotilla('why', 'default')).stdout, `OnlyOneUser: ${advice}`, '`flotilla why` shows it');
+    },
+  );
 }
 
-const name = 'a container in the sandbox is one of containerd, but for the listed differences';
+const name =
+  'a container in the sandbox behaves like one under containerd, except for the differences that docs/pods.md lists';
 const skip = withContainerd.skip || missingTools('kubectl', 'docker-registry', 'newuidmap');
 if (skip !== false || process.env['FLOTILLA_TEST_NETWORK'] === 'own') await t.test(name, { skip }, checkAll);
 else

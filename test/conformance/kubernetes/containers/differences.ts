@@ -1,4 +1,7 @@
-/** Holds what a container observes in the sandbox against what it observes under containerd, and against the list of `docs/pods.md`. */
+/**
+ * Compares what a container observes in the sandbox with what it observes under containerd, and checks the differences
+ * against the list in `docs/pods.md`.
+ */
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import type { Test } from 'tap';
@@ -9,7 +12,10 @@ interface ListedDifference {
   readonly keys: readonly RegExp[];
 }
 
-/** The rows of the table: difference, reason, when, keys. In a key, `*` stands for any text and `(a,b)` for either. */
+/**
+ * Parses the table of differences in `docs/pods.md`, whose columns are: difference, reason, when, keys. In a key, `*`
+ * matches any text, and `(a,b)` matches either `a` or `b`.
+ */
 function listedDifferences(): readonly ListedDifference[] {
   const page = readFileSync(new URL('../../../../docs/pods.md', import.meta.url), 'utf8');
   const section = page.split(/^## /m).find((text) => text.startsWith('Differences from containerd')) ?? '';
@@ -23,7 +29,10 @@ function listedDifferences(): readonly ListedDifference[] {
   });
 }
 
-/** @param conditions the values of the list's column "when" that apply */
+/**
+ * Asserts that the observations of the two runtimes differ in exactly the keys that `docs/pods.md` lists.
+ * @param conditions the values of the table's "when" column that apply to this run
+ */
 export function compare(
   t: Test,
   found: { containerd: Observations; sandbox: Observations },
@@ -42,7 +51,10 @@ export function compare(
   t.same(keys.filter((listed) => !differing.some((key) => listed.test(key))).map(String), [], 'each listed one shows');
 }
 
-/** Returns the conditions that apply to every comparison with the installed containerd. */
+/**
+ * Returns the values of the "when" column in `docs/pods.md` that apply to every comparison with the installed
+ * containerd.
+ */
 export function containerdConditions(): readonly string[] {
   const version = execFileSync('containerd', ['--version'], { encoding: 'utf8' });
   return ['always', ...(/ v?1\./.test(version) ? ['containerd 1'] : [])];

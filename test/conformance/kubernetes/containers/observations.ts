@@ -6,10 +6,17 @@ import { apply, kubectlOutput, listPods, pollApi, untilReady } from '../../../e2
 import { programEntries } from '../../../e2e/workloads/program-entries.ts';
 import { outsideAddress } from './outside.ts';
 
-/** `POD PROCESS KEY` → value, e.g. `restricted exec status:CapBnd` → `0000000000000000`. */
+/**
+ * The observed values, keyed by `POD PROCESS KEY`. For example, `restricted exec status:CapBnd` maps to
+ * `0000000000000000`.
+ */
 export type Observations = ReadonlyMap<string, string>;
 
-/** @param programs busybox, and `/usr/bin/perl` with its libraries. Default: those of this machine */
+/**
+ * Returns the recipe of the probing image, which contains `observe.pl`.
+ * @param programs layer entries for busybox, and for `/usr/bin/perl` with its libraries. Default: the programs of this
+ *   machine
+ */
 export function probingImage(programs = [...busyboxEntries(), ...programEntries('/usr/bin/perl')]): ImageRecipe {
   const script = new URL('../../../../test/conformance/kubernetes/containers/observe.pl', import.meta.url);
   const entries = [
@@ -26,7 +33,7 @@ export function probingImage(programs = [...busyboxEntries(), ...programEntries(
 
 const filtered = { seccompProfile: { type: 'RuntimeDefault' } };
 
-/** Pod → what its container sets. */
+/** The container settings of each probing pod, keyed by the pod's name. */
 const variants = {
   default: {
     securityContext: filtered,
@@ -53,11 +60,11 @@ const variants = {
   unconfined: { securityContext: { seccompProfile: { type: 'Unconfined' } }, stdin: true, tty: true },
 };
 
-/** Container → a command that ends it. */
+/** Commands that make a container exit or fail in different ways, keyed by the container's name. */
 const endings = {
   exits: ['perl', '-e', 'exit 3'],
   crashes: ['perl', '-e', 'unpack "p", pack "Q", 8'],
-  // Kubernetes would expand `$$` to `$`.
+  // The script writes `${$}` for Perl's process id, because Kubernetes would expand `$$` to `$`.
   'signals-itself': ['perl', '-e', 'kill "KILL", ${$}; exit 4'],
   'signals-its-group': ['perl', '-e', '$SIG{TERM} = sub { exit 5 }; kill "TERM", 0; sleep'],
   'is-missing': ['no-such-program'],
@@ -88,7 +95,10 @@ async function readObservations(cluster: Cluster, pod: string): Promise<Observat
   return new Map([...lines.matchAll(/^\/out\/(.*)\t(.*)$/gm)].map(([, key, value = '']) => [`${pod} ${key}`, value]));
 }
 
-/** Runs one pod, named `default`, with the default seccomp profile and the given limits. It does not try the network. */
+/**
+ * Runs a single probing pod, named `default`, with the default seccomp profile and the given limits, and returns its
+ * observations. It skips the network probes.
+ */
 export async function observeOnePod(cluster: Cluster, image: string, limits: object): Promise<Observations> {
   await apply(cluster, observerPod('default', image, { securityContext: filtered, resources: { limits } }));
   await untilReady(cluster, 1, 'app=observer');
@@ -96,11 +106,17 @@ export async function observeOnePod(cluster: Cluster, image: string, limits: obj
 }
 
 interface ObserveOptions {
-  /** Starts each pod when the one before it is ready. An emulated containerd misses its own deadlines otherwise. Default: false. */
+  /**
+   * If true, each pod starts only after the previous pod is ready. Otherwise containerd misses its own deadlines under
+   * CPU emulation. Default: false.
+   */
   readonly oneByOne?: boolean;
 }
 
-/** Runs a pod of each variant, and containers that end in different ways. */
+/**
+ * Runs one probing pod for each entry of `variants`, and containers that exit in different ways. Returns all
+ * observations and exit codes.
+ */
 export async function observe(
   cluster: Cluster,
   image: string,

@@ -1,4 +1,4 @@
-/** Programs from Debian's and conda-forge's packages run from images, in the sandbox of an ordinary user. */
+/** Tests that real programs from Debian and conda-forge packages run from images in the rootless sandbox. */
 import { join } from 'node:path';
 import t from 'tap';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
@@ -31,11 +31,12 @@ const restricted = {
   seccompProfile: { type: 'RuntimeDefault' },
 };
 
-// The images of PostgreSQL, MongoDB and a JVM have several hundred MB.
+// These tests run only at the full size, because the images of PostgreSQL, MongoDB and a JVM are several hundred MB
+// large.
 const skip =
   fullSizeOnly.skip || missingTools('kubectl', 'nginx', 'docker-registry', 'skopeo', 'umoci', 'busybox', 'newuidmap');
 
-await t.test('real programs run in the pods of an ordinary user', { skip }, async (t) => {
+await t.test('real server programs run in the pods of a rootless sandbox cluster', { skip }, async (t) => {
   const cluster = await startCluster(t, { ...smallCluster, ...longTimeouts, runtime: 'sandbox' });
   const { host } = await openRegistry(t);
   const directory = temporaryDirectory(t);
@@ -49,7 +50,7 @@ await t.test('real programs run in the pods of an ordinary user', { skip }, asyn
   };
   const exec = (pod: string, ...argv: string[]): Promise<string> => kubectlOutput(cluster, 'exec', pod, '--', ...argv);
 
-  await t.test('nginx starts as root, serves as another user, and logs to /dev/stdout', async (t) => {
+  await t.test('nginx in a sandbox pod starts as root, serves as another user, and logs to /dev/stdout', async (t) => {
     const image = await buildNginxImage(directory, { name: 'nginx', page: 'hello', user: 'root' });
     await run('nginx', image, { readinessProbe: { tcpSocket: { port: 80 }, periodSeconds: 1 } });
     await untilReady(cluster, 1, 'app=nginx');
@@ -58,7 +59,7 @@ await t.test('real programs run in the pods of an ordinary user', { skip }, asyn
   });
 
   await t.test(
-    'PostgreSQL creates a database and answers',
+    'PostgreSQL in a sandbox pod initializes a database and answers queries',
     { skip: !postgresVersion && 'needs postgresql' },
     async (t) => {
       const { bin, entries } = postgresEntries('psql');
@@ -67,7 +68,7 @@ await t.test('real programs run in the pods of an ordinary user', { skip }, asyn
         { name: 'etc/passwd', text: 'root:x:0:0::/:/bin/sh\npostgres:x:999:999::/data:/bin/sh\n' },
       ]);
       const query = (sql: string): string[] => [`${bin}/psql`, '--host=127.0.0.1', '--username=postgres', '-qAtc', sql];
-      // As its official image does, it prepares the volume as root and then switches user.
+      // Like the official PostgreSQL image, the container prepares the volume as root and then switches user.
       const serve = `${bin}/initdb -D /data/db && exec ${bin}/postgres -D /data/db -k /tmp`;
       await run('postgres', image, {
         command: ['sh', '-c', `busybox chown 999:999 /data && exec su postgres -c '${serve}'`],
@@ -80,7 +81,7 @@ await t.test('real programs run in the pods of an ordinary user', { skip }, asyn
   );
 
   await t.test(
-    'MongoDB starts in a restricted pod, and sees its limit',
+    "MongoDB starts in a restricted sandbox pod, and sizes its cache by the pod's memory limit",
     { skip: skipWithout('mongodb') },
     async (t) => {
       const mongod = join(programPath('mongodb'), 'bin/mongod');
@@ -91,26 +92,30 @@ await t.test('real programs run in the pods of an ordinary user', { skip }, asyn
         readinessProbe: { tcpSocket: { port: 27_017 }, periodSeconds: 1 },
       });
       await untilReady(cluster, 1, 'app=mongodb');
-      // The cache gets half of what exceeds 1 GiB.
+      // MongoDB's cache gets half of the memory above 1 GiB, so 512 MB shows that MongoDB saw the 2 GiB limit.
       t.match(await kubectlOutput(cluster, 'logs', 'mongodb'), /cache_size=512M/);
     },
   );
 
   const jdk = installedVersion('/usr/lib/jvm', /^java-\d+-openjdk-/);
-  await t.test('a JVM sizes itself by its limits', { skip: !jdk && 'needs default-jre-headless' }, async (t) => {
-    const java = `/usr/lib/jvm/${jdk}/bin/java`;
-    const libraries = filesBelow(`/usr/lib/jvm/${jdk}/lib`).filter((path) => !/\.(zip|sym|jsa)$|awt/.test(path));
-    await run('java', await imageOf('java', programEntries(java, ...libraries)), {
-      command: [java, '-XshowSettings:system', '-XX:+PrintFlagsFinal', '-version'],
-      securityContext: restricted,
-      resources: { limits: { memory: '1Gi', cpu: '1' }, requests: { memory: '64Mi', cpu: '10m' } },
-    });
-    await pollApi('java has ended', async () => {
-      const [pod] = await listPods(cluster, 'app=java');
-      return pod?.status?.containerStatuses?.[0]?.state?.terminated !== undefined;
-    });
-    const log = await kubectlOutput(cluster, 'logs', 'java');
-    t.match(log, / MaxHeapSize += 268435456 /, 'a quarter of the memory limit');
-    t.match(log, /Effective CPU Count: 1$/m);
-  });
+  await t.test(
+    "a JVM in a sandbox pod derives its heap size and CPU count from the container's limits",
+    { skip: !jdk && 'needs default-jre-headless' },
+    async (t) => {
+      const java = `/usr/lib/jvm/${jdk}/bin/java`;
+      const libraries = filesBelow(`/usr/lib/jvm/${jdk}/lib`).filter((path) => !/\.(zip|sym|jsa)$|awt/.test(path));
+      await run('java', await imageOf('java', programEntries(java, ...libraries)), {
+        command: [java, '-XshowSettings:system', '-XX:+PrintFlagsFinal', '-version'],
+        securityContext: restricted,
+        resources: { limits: { memory: '1Gi', cpu: '1' }, requests: { memory: '64Mi', cpu: '10m' } },
+      });
+      await pollApi('java has ended', async () => {
+        const [pod] = await listPods(cluster, 'app=java');
+        return pod?.status?.containerStatuses?.[0]?.state?.terminated !== undefined;
+      });
+      const log = await kubectlOutput(cluster, 'logs', 'java');
+      t.match(log, / MaxHeapSize += 268435456 /, 'a quarter of the memory limit');
+      t.match(log, /Effective CPU Count: 1$/m);
+    },
+  );
 });

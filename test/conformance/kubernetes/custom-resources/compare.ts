@@ -1,6 +1,7 @@
 /**
- * Sends both API servers the same requests about random definitions and their objects, and returns the differences between their answers.
- * One definition is changed again and again, because the real server serves a new one only after two seconds.
+ * Sends the same requests for random CustomResourceDefinitions and their objects to both API servers, and returns the
+ * differences between the responses. A single definition is updated in each round, because the real server takes two
+ * seconds to start serving a new one.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { inOrder } from '@flotilla/api';
@@ -37,22 +38,30 @@ function definition(spec: Json, round: number): Json {
   };
 }
 
-/** The answer without values that differ between any two servers, and with lists sorted that have no fixed order in Kubernetes. */
+/**
+ * Normalizes a response for comparison. It removes values that differ between any two servers, and sorts the lists
+ * whose order Kubernetes does not define.
+ */
 function plain({ code, json }: Answer): unknown {
   if (json['kind'] !== 'Status') return { code, object: withoutIdentity(json) };
   const { reason, message = '', details } = json;
   const causes = (details as { readonly causes?: readonly Json[] } | undefined)?.causes;
-  // If there are several errors, Go reports those that it finds first, in no fixed order.
+  // Drop the list of errors, because if there are several, the Go server reports those that it finds first, in no fixed
+  // order.
   const text = String(message).replace(/: errors:.*/su, '');
-  // An applied configuration that does not fit its schema gets 500 from Kubernetes, and 400 from ours.
+  // Ignore the status code here: for an applied configuration that violates its schema, Kubernetes returns 500 and
+  // Flotilla returns 400.
   if (text.startsWith('failed to create typed patch object')) return { message: text };
   if (!causes) return { code, reason, message: text };
   const texts = causes.map((cause) => JSON.stringify(withoutPatched(cause), Object.keys(cause).sort()));
-  // Only some releases report when a field was set.
+  // Strip the timestamp from each cause, because only some Kubernetes releases report when a field was set.
   return { code, reason, causes: texts.map((cause) => cause.replace(/ at \d{4}-[\d:TZ-]+/u, '')).sort() };
 }
 
-/** For a patch that does not fit, Kubernetes shows the patched object, and ours the patch. */
+/**
+ * Removes the quoted value from the error cause of an invalid patch, because Kubernetes quotes the patched object there
+ * and Flotilla quotes the patch.
+ */
 function withoutPatched(cause: Json): Json {
   if (cause['field'] !== 'patch') return cause;
   return { ...cause, message: String(cause['message']).replace(/^Invalid value: ".*": /su, '') };
@@ -82,7 +91,10 @@ async function define(ask: Ask, spec: Json, round: number): Promise<Answer> {
   return ask({ method: 'PUT', path, body: { ...wanted, metadata } });
 }
 
-/** Waits until the server reads objects with the definition of a round. */
+/**
+ * Waits until the server uses the given round's definition, which is detected by the default value of the `round`
+ * field.
+ */
 async function untilServed(ask: Ask, round: number): Promise<void> {
   const body = { apiVersion: 'example.com/v1', kind: 'Thing', metadata: { name: 'probe' } };
   for (;;) {

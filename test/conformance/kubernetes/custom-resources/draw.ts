@@ -1,4 +1,4 @@
-/** Random schemas as people write them and as they should not, and values that mostly fit one. */
+/** Generates random CRD schemas, both realistic and invalid ones, and random values that mostly conform to a schema. */
 import type { Json } from './sides.ts';
 
 export type Draw = () => number;
@@ -129,7 +129,7 @@ export function schema(draw: Draw, depth: number): Json {
     ...made,
     ...some(draw, 0.1, () => ({ nullable: true })),
     ...some(draw, 0.15, () => ({ default: value(draw, made) })),
-    // Schemas that no definition may have.
+    // Occasionally add a keyword that is not allowed in a CustomResourceDefinition.
     ...some(draw, 0.01, () =>
       pick<Json>(draw, [
         { uniqueItems: true },
@@ -142,7 +142,7 @@ export function schema(draw: Draw, depth: number): Json {
   };
 }
 
-/** A value that mostly has the types of a schema. */
+/** Returns a random value that usually, but not always, has the types that the schema requires. */
 export function value(draw: Draw, given: Json): unknown {
   if (chance(draw, 0.04)) return pick(draw, [null, 1, 'x', true, {}, [], 1.5]);
   const { type, properties, items, additionalProperties: entries } = given;

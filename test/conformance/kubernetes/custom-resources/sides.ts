@@ -1,4 +1,7 @@
-/** Two API servers that are asked the same: ours, and the real `apiextensions-apiserver`, each on a store of its own. */
+/**
+ * Starts the two API servers that are compared, Flotilla's and the real `apiextensions-apiserver`, each with its own
+ * etcd.
+ */
 import { once } from 'node:events';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { Agent, request as httpsRequest } from 'node:https';
@@ -49,7 +52,7 @@ export async function startSides(): Promise<Sides> {
     etcdServers: [other.endpoint],
     trust: { clientCa: identity.cert },
   });
-  // The real one makes its own certificate.
+  // Skip certificate verification, because the real server generates its own certificate.
   const agent = new Agent({ keepAlive: true, rejectUnauthorized: false, ...identity });
   const askAt =
     (port: number): Ask =>

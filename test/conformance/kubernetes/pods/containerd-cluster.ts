@@ -1,4 +1,7 @@
-/** A cluster whose pods run on containerd. `flotilla up` starts no such node, so a `flotilla kubelet` joins, and the other node is cordoned. */
+/**
+ * Starts a test cluster whose pods run on containerd. `flotilla up` cannot start such a node, so a separate
+ * `flotilla kubelet` joins the cluster, and the original node is cordoned.
+ */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
@@ -14,10 +17,16 @@ import { until } from '../../../e2e/support/until.ts';
 
 const nodeName = 'containerd';
 
-/** The node serves as the reference for what a container is, so it has Kubernetes' defaults where ours differ. */
+/**
+ * Kubelet flags that restore Kubernetes' defaults where Flotilla's differ. The containerd node needs them because it is
+ * the reference for container behavior.
+ */
 export const kubernetesDefaults = { 'seccomp-default': false };
 
-/** Returns the arguments of `flotilla` for a kubelet that joins a test's cluster. `flags` are without their dashes. */
+/**
+ * Returns the `flotilla` arguments for a kubelet that joins a test's cluster. The keys of `flags` are flag names
+ * without the leading dashes.
+ */
 export function kubeletArguments(cluster: Cluster, flags: object): readonly string[] {
   const all = {
     kubeconfig: cluster.kubeconfig,
@@ -27,7 +36,7 @@ export function kubeletArguments(cluster: Cluster, flags: object): readonly stri
     'image-gc-high-threshold': 100,
     'allow-localhost-registries': true,
     'stop-pods-on-exit': true,
-    // The teardown does not wait for pods that ignore SIGTERM.
+    // Use a short grace period, so that the teardown does not wait for pods that ignore SIGTERM.
     'shutdown-grace-period': '1s',
     'log-level': 'error',
     ...flags,
@@ -46,7 +55,7 @@ export async function startContainerdCluster(t: Teardown, moreFlags: object = ku
     'container-runtime-endpoint': containerd.endpoint,
     'hostname-override': nodeName,
     'root-dir': join(containerd.directory, 'kubelet'),
-    // Both nodes have the same address.
+    // This kubelet can reuse node-1's serving certificate, because both nodes have the same address.
     'tls-cert-file': join(pki, 'kubelet-node-1-serving.crt'),
     'tls-private-key-file': join(pki, 'kubelet-node-1-serving.key'),
     ...moreFlags,
@@ -60,7 +69,7 @@ export async function startContainerdCluster(t: Teardown, moreFlags: object = ku
     await exited;
   });
   await until('the node of containerd is ready', async () => {
-    if (kubelet.exitCode !== null) throw new Error('the kubelet of containerd has ended');
+    if (kubelet.exitCode !== null) throw new Error('the kubelet of the containerd node has exited');
     return / Ready /.test((await cluster.kubectl('get', 'node', nodeName)).stdout);
   });
   return cluster;

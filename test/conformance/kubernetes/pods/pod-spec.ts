@@ -1,7 +1,10 @@
-/** The effects of a pod's own fields, seen from inside the pod and from kubectl. */
+/** Test cases for the fields of a pod's spec. Each checks a field's effect from inside the pod or with kubectl. */
 import type { Rule } from './rule.ts';
 
-/** A pod that sleeps, or does what `main` says; both are YAML in one line. */
+/**
+ * Returns the manifest of a pod named `target` that runs `command`. `spec` and `main` are extra fields for the pod spec
+ * and its container, as single-line YAML.
+ */
 const pod = (spec: string, main = '', command = 'exec sleep 3600'): string => `
 apiVersion: v1
 kind: Pod
@@ -19,14 +22,14 @@ const setGate = (status: string) =>
   ] as const;
 const ended = '.status.containerStatuses[0].state.terminated';
 const rights = "grep -E '^(CapBnd|NoNewPrivs|Uid)' /proc/self/status";
-/** The smallest server of `grpc.health.v1.Health`: it answers SERVING to everything. */
+/** A Node.js script for a minimal `grpc.health.v1.Health` server, which answers every request with SERVING. */
 const health =
   'require("http2").createServer().on("stream", (s) => { s.respond({":status": 200, "content-type": "application/grpc"}, {waitForTrailers: true}); ' +
   's.on("wantTrailers", () => s.sendTrailers({"grpc-status": "0"})); s.end(Buffer.from([0, 0, 0, 0, 2, 8, 1])) }).listen(18090, () => console.log("up"))';
 
 export const wishRules: readonly Rule[] = [
   {
-    name: 'a pod has the names that it asks for, and knows those of others',
+    name: 'a pod gets its hostname, subdomain and FQDN, and its hostAliases appear in /etc/hosts',
     on: ['sandbox', 'containerd'],
     manifest: pod(
       'hostname: shop, subdomain: fruit, setHostnameAsFQDN: true, hostAliases: [{ip: 10.1.2.3, hostnames: [db, db.example]}]',
@@ -41,7 +44,7 @@ export const wishRules: readonly Rule[] = [
     ],
   },
   {
-    name: 'a container has no more rights than it asks for',
+    name: "a container's securityContext sets its user, drops capabilities, forbids privilege escalation and makes the root read-only",
     on: ['sandbox', 'containerd'],
     manifest: pod(
       '',
@@ -54,7 +57,7 @@ export const wishRules: readonly Rule[] = [
     ],
   },
   {
-    name: 'containers see the processes of their pod with shareProcessNamespace, and end with it',
+    name: "with shareProcessNamespace, a pod's containers see each other's processes, and the pod can still be deleted",
     on: ['sandbox', 'containerd'],
     manifest: pod(
       'shareProcessNamespace: true, initContainers: [{name: side, image: none, restartPolicy: Always, command: [sleep, "4242"]}]',
@@ -66,7 +69,7 @@ export const wishRules: readonly Rule[] = [
     ],
   },
   {
-    name: 'containers of a pod share IPC and /dev/shm',
+    name: 'the containers of a pod share an IPC namespace and /dev/shm',
     on: ['sandbox', 'containerd'],
     manifest: pod(
       'initContainers: [{name: first, image: none, command: [sh, -c, "readlink /proc/self/ns/ipc > /dev/shm/first"]}]',
@@ -79,7 +82,7 @@ export const wishRules: readonly Rule[] = [
     ],
   },
   {
-    name: 'a host port answers at the address of the node, and is not called ignored',
+    name: "a pod's hostPort is reachable at the node's address, and causes no FieldsIgnored Event",
     on: ['sandbox'],
     manifest: pod(
       '',
@@ -93,7 +96,7 @@ export const wishRules: readonly Rule[] = [
     ],
   },
   {
-    name: 'what a runtime cannot do is told in an event',
+    name: 'a FieldsIgnored Event lists the pod fields that the process runtime does not support',
     on: ['process'],
     manifest: pod('hostAliases: [{ip: 10.1.2.3, hostnames: [db]}]', 'securityContext: {readOnlyRootFilesystem: true}'),
     steps: [
@@ -104,7 +107,7 @@ export const wishRules: readonly Rule[] = [
     ],
   },
   {
-    name: 'kubectl debug looks into a pod that runs',
+    name: "kubectl debug adds an ephemeral container that sees the target container's processes",
     manifest: pod('', '', 'exec sleep 4343'),
     steps: [
       ready,
@@ -118,7 +121,7 @@ export const wishRules: readonly Rule[] = [
     ],
   },
   {
-    name: 'a pod is resized while it runs',
+    name: "a pod's memory limit can be resized in place without restarting its container",
     manifest: pod('', 'resources: {requests: {memory: 10Mi}, limits: {memory: 200Mi}}'),
     steps: [
       ready,
@@ -131,7 +134,7 @@ export const wishRules: readonly Rule[] = [
     ],
   },
   {
-    name: 'a container restarts by its own rules, whatever its pod says',
+    name: "a container's restartPolicyRules restart it even if the pod's restartPolicy is Never",
     manifest: pod(
       'restartPolicy: Never',
       'restartPolicy: Never, restartPolicyRules: [{action: Restart, exitCodes: {operator: In, values: [42]}}], volumeMounts: [{name: kept, mountPath: /kept}]',
@@ -145,12 +148,12 @@ export const wishRules: readonly Rule[] = [
     ],
   },
   {
-    name: 'a pod that is active for too long fails',
+    name: 'a pod that exceeds activeDeadlineSeconds fails with DeadlineExceeded',
     manifest: pod('activeDeadlineSeconds: 2'),
     steps: [['kubectl get pod target -o jsonpath="{.status.phase} {.status.reason}"', /^Failed DeadlineExceeded$/]],
   },
   {
-    name: 'a part of a volume is named by variables',
+    name: 'subPathExpr mounts a subdirectory of a volume that is named by environment variables',
     manifest: pod(
       'volumes: [{name: all, emptyDir: {}}]',
       'env: [{name: ME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}], volumeMounts: [{name: all, mountPath: /mine, subPathExpr: of-$(ME)}, {name: all, mountPath: /all}]',
@@ -158,7 +161,7 @@ export const wishRules: readonly Rule[] = [
     steps: [ready, ['kubectl exec target -- sh -c \'ls "$CONTAINER_ROOT/all"\'', /^of-target\n$/]],
   },
   {
-    name: 'a container is in the groups of its pod, and fsGroup owns its volumes',
+    name: "a container has its pod's runAsGroup, fsGroup and supplementalGroups, and fsGroup owns new files in its volumes",
     on: ['sandbox', 'containerd'],
     manifest: pod(
       'securityContext: {runAsUser: 1000, runAsGroup: 1001, fsGroup: 2000, supplementalGroups: [3000]}, volumes: [{name: data, emptyDir: {}}]',
@@ -173,7 +176,7 @@ export const wishRules: readonly Rule[] = [
     ],
   },
   {
-    name: 'a pod is ready only while its readiness gates are open',
+    name: 'a pod is Ready only while the conditions of its readinessGates are True',
     manifest: pod('readinessGates: [{conditionType: example.com/open}]'),
     steps: [
       [readiness, /^True False ReadinessGatesNotReady$/],
@@ -184,7 +187,7 @@ export const wishRules: readonly Rule[] = [
     ],
   },
   {
-    name: 'parts of /proc are covered, unless a container is privileged',
+    name: 'parts of /proc are masked or read-only, except in a privileged container',
     on: ['sandbox', 'containerd'],
     manifest: pod(
       'initContainers: [{name: masked, image: none, restartPolicy: Always, command: [sleep, "3600"]}]',
@@ -197,12 +200,12 @@ export const wishRules: readonly Rule[] = [
     ],
   },
   {
-    name: 'hostnameOverride counts more than the other names',
+    name: "a pod's hostnameOverride takes precedence over its hostname field",
     manifest: pod('hostname: shop, hostnameOverride: till.example', '', 'echo $HOSTNAME; hostname; exec sleep 3600'),
     steps: [['kubectl logs target', /^till\.example\n/]],
   },
   {
-    name: 'hostnameOverride is the name that the kernel and /etc/hosts know',
+    name: "a pod's hostnameOverride sets the kernel's hostname and the entry in /etc/hosts",
     on: ['sandbox', 'containerd'],
     manifest: pod('hostnameOverride: till.example', '', 'hostname; cat /etc/hosts; exec sleep 3600'),
     steps: [['kubectl logs target', /^till\.example\n[^]*^10\.[\d.]+\ttill\.example$/m]],
@@ -216,9 +219,10 @@ export const wishRules: readonly Rule[] = [
     ],
   },
   {
-    name: 'a pod that asks for users of its own is not run with those of the node',
+    name: "a pod with hostUsers: false gets its own user namespace or is rejected, and never runs with the node's users",
     manifest: pod('hostUsers: false', '', 'cat /proc/self/uid_map; exec sleep 3600'),
-    // It depends on the runtime, its version and the user whether the pod gets its own range or is refused.
+    // Both outcomes are accepted, because it depends on the runtime, its version and the user whether the pod gets its
+    // own id range or is rejected.
     steps: [
       [
         'kubectl logs target; kubectl events --for pod/target',
@@ -227,7 +231,7 @@ export const wishRules: readonly Rule[] = [
     ],
   },
   {
-    name: 'a container is asked to end only after its preStop hook has slept',
+    name: "a container receives SIGTERM only after its preStop hook's sleep has finished",
     manifest: pod(
       '',
       'lifecycle: {preStop: {sleep: {seconds: 2}}}',
@@ -246,13 +250,13 @@ export const wishRules: readonly Rule[] = [
     ],
   },
   {
-    name: 'a limit of processor time is enforced by a cgroup, or an event says that it is not',
+    name: 'a CPU limit is enforced by a cgroup, or a CPULimitNotEnforced Event reports that it is not',
     on: ['process', 'sandbox'],
     manifest: pod('', 'resources: {limits: {cpu: 200m}}', 'exec sleep 4545'),
     steps: [
       ready,
       [
-        // The node says it once, of the first pod with such a limit.
+        // The kubelet emits this Event only once, for the first pod with a CPU limit.
         'kubectl events --for pod/target | grep -o "CPULimitNotEnforced.*flotilla doctor" || ' +
           'sed -nE "s,^0::(.*),\\1/cpu.max,p; s,.*[:]cpu(.cpuacct)?:(.*),/cpu\\2/cpu.cfs_quota_us,p" /proc/$(pgrep -f "^sleep 4545")/cgroup | ' +
           'while read -r file; do grep -s . "/sys/fs/cgroup$file" || :; done',
@@ -261,7 +265,7 @@ export const wishRules: readonly Rule[] = [
     ],
   },
   {
-    name: 'gRPC probes ask the standard service',
+    name: "a gRPC readiness probe calls the container's standard gRPC health service",
     on: ['process', 'sandbox'],
     manifest: `
 apiVersion: v1

@@ -1,4 +1,7 @@
-/** Every rule of this folder, on each runtime that can: one cluster a runtime. The small size has a sample, most of it on the default runtime. */
+/**
+ * Runs every pod test case in this folder on each runtime that supports it, with one cluster per runtime. The small
+ * size runs only a sample, mostly on the default runtime.
+ */
 import t from 'tap';
 import { fullSizeOnly, sampledTests } from '@flotilla/base/test/support/test-run';
 import { trySandbox } from '@flotilla/runtime';
@@ -20,13 +23,16 @@ const skips: Readonly<Record<RuntimeName, string | false>> = {
   sandbox: withoutSandbox,
   containerd: withContainerd.skip,
 };
-/** `RUNTIME=sandbox RULE='terminal|copied'` runs a part. */
+/**
+ * Environment variables that select a subset of the tests, such as `RUNTIME=sandbox RULE='terminal|copied'`. `RULE` is
+ * a regular expression for the test names.
+ */
 const { RUNTIME: chosenRuntime, RULE: chosenRule = '' } = process.env;
 
 for (const runtime of ['process', 'sandbox', 'containerd'] as const) {
   if (chosenRuntime !== undefined && chosenRuntime !== runtime) continue;
   const skip = missingTools('kubectl', 'curl') || skips[runtime] || (runtime === 'containerd' && fullSizeOnly.skip);
-  t.test(`pods of the ${runtime} runtime`, { skip, jobs: 2 }, async (t) => {
+  t.test(`pods behave as Kubernetes specifies on the ${runtime} runtime`, { skip, jobs: 2 }, async (t) => {
     const bench =
       runtime === 'containerd'
         ? { cluster: await startContainerdCluster(t), image: testImage }

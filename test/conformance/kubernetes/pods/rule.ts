@@ -1,4 +1,7 @@
-/** A rule of what a pod gets when it asks: a manifest, and lines that a user types, with the output of each. */
+/**
+ * Defines and runs a "rule", which is a test case for a pod feature: a manifest, and shell commands with the output
+ * that each must print.
+ */
 import type { Test } from 'tap';
 import { type Cluster, type Output, runCommand } from '../../../e2e/support/cluster.ts';
 import { until } from '../../../e2e/support/until.ts';
@@ -6,32 +9,38 @@ import { until } from '../../../e2e/support/until.ts';
 export type RuntimeName = 'process' | 'sandbox' | 'containerd';
 
 export interface Rule {
-  /** A sentence. */
+  /** The title of the test, as a sentence. */
   readonly name: string;
-  /** Default: every runtime. On containerd the image has only the programs of busybox. */
+  /** The runtimes on which the rule runs. Default: all. On containerd, the image contains only the busybox programs. */
   readonly on?: readonly RuntimeName[];
-  /** YAML; its objects go to a namespace of the rule's own. */
+  /** A YAML manifest that is applied before the steps, in a namespace that is created for this rule. */
   readonly manifest?: string;
-  /** Each is tried until it prints this: what a cluster does takes a moment. */
+  /**
+   * The shell commands to run, each with its expected output. A command is retried until its output matches, because
+   * the cluster acts asynchronously.
+   */
   readonly steps: readonly (readonly [line: string, printed: RegExp])[];
-  /** The exit code of each step. Default: 0. */
+  /** The exit code that every step must have. Default: 0. */
   readonly code?: number;
-  /** The time that a line may take. Default: 30 s. */
+  /** The timeout for one run of a command, in seconds. Default: 30. */
   readonly lineSeconds?: number;
 }
 
 export interface RuleBench {
   readonly cluster: Cluster;
   readonly kubectl: string;
-  /** Stands in for the image `none`, with which containers run the machine's programs. */
+  /** The image that replaces `image: none` in manifests. With `none` itself, containers run the host's programs. */
   readonly image: string;
 }
 
 let count = 0;
 
-/** Nothing changes any more after this, milliseconds: then a wrong output is wrong. */
+/** How long a step is retried, in milliseconds. After this time, a wrong output fails the test. */
 const timeoutMs = 80_000;
-/** Each attempt starts kubectl, which takes a tenth of a second of CPU time. */
+/**
+ * The pause between two attempts of a step, in milliseconds. It is long because each attempt starts kubectl, which
+ * costs about 0.1 s of CPU time.
+ */
 const retryMs = 400;
 
 export async function checkRule(
@@ -74,7 +83,7 @@ export async function checkRule(
       retryMs,
     );
     t.match(last, { code, stdout: printed }, line, { stderr: last?.stderr });
-    // Later steps would only wait for the same thing.
+    // Stop at the first failure, because the later steps would only time out for the same reason.
     if (!t.passing()) break;
   }
   if (!t.passing()) {

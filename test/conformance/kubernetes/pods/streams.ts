@@ -1,7 +1,10 @@
-/** Connections into pods, as unmodified kubectl makes them: over websockets, and over SPDY as older versions do. */
+/**
+ * Test cases for streaming connections into pods (exec, attach, cp, port-forward and logs) with an unmodified kubectl.
+ * They use WebSockets, and also SPDY, as older kubectl versions do.
+ */
 import type { Rule } from './rule.ts';
 
-/** Answers `hello` at a port of its own, by HTTP. */
+/** Returns the manifest of a pod that serves HTTP on `port`, and responds with `hello` and the request's path. */
 const target = (port: number): string => `
 apiVersion: v1
 kind: Pod
@@ -16,7 +19,7 @@ spec:
     readinessProbe: {tcpSocket: {port: ${port}}}
 `;
 
-/** Runs a script of the shell. */
+/** Returns the manifest of a pod that runs a shell script. */
 const scripted = (script: string, { spec = '', main = '' } = {}): string => `
 apiVersion: v1
 kind: Pod
@@ -33,13 +36,19 @@ const overSpdy = 'KUBECTL_REMOTE_COMMAND_WEBSOCKETS=false';
 
 const ready = ['kubectl wait pod/target --for=condition=Ready --timeout=20s', /condition met/] as const;
 
-/** On a terminal of the test's own, with what is typed there; more may always come. */
+/**
+ * Wraps a command so that it runs on a pseudo-terminal, with `typed` as keyboard input. The input stays open
+ * afterwards, as on a real terminal.
+ */
 const onTerminal = (line: string, typed = ''): string =>
   `export SHELL=/bin/bash; rm -f "$NS.keys"; mkfifo "$NS.keys"; exec 3<>"$NS.keys"; printf '${typed}' >&3; ` +
   `script -qefc '${line}' /dev/null <&3`;
 const untilResized = 'until stty size | grep -q 31.97; do sleep 0.1; done';
 
-/** The terminal gets another size once the program in the pod has seen the first one. */
+/**
+ * Wraps a kubectl command so that it runs on a terminal, which is resized once the program in the pod has seen the
+ * initial size.
+ */
 const resized = (kubectl: string): string =>
   `rm -f "$NS.screen"; ${onTerminal(
     `stty rows 31 cols 97; (until grep -qs first $NS.screen; do sleep 0.1; done; stty -F /dev/tty rows 42 cols 120) & ${kubectl}`,
@@ -67,12 +76,12 @@ const forwarded = (spdy: string): string =>
 
 export const streamRules: readonly Rule[] = [
   {
-    name: 'commands run in containers, with their streams and exit codes',
+    name: 'kubectl exec and cp carry stdin, stdout, stderr and the exit code, over WebSockets and over SPDY',
     manifest: sleeper,
     steps: [ready, ...commands(''), ...commands(overSpdy)],
   },
   {
-    name: 'a command on a terminal has the size of the terminal, also after a resize',
+    name: "kubectl exec -it gives the command the terminal's size, and updates it after a resize",
     manifest: sleeper,
     steps: [
       ready,
@@ -86,7 +95,7 @@ export const streamRules: readonly Rule[] = [
     ],
   },
   {
-    name: 'fifty megabytes are copied into a pod and back',
+    name: 'a 50 MB file is copied into a pod and back intact with kubectl cp',
     on: ['process', 'sandbox'],
     manifest: sleeper,
     lineSeconds: 600,
@@ -97,7 +106,7 @@ export const streamRules: readonly Rule[] = [
     ],
   },
   {
-    name: 'ports are forwarded, and proxied by the API server',
+    name: "kubectl port-forward reaches a pod's port, and the API server proxies to pods, Services and nodes",
     on: ['process', 'sandbox'],
     manifest: target(18_082),
     steps: [
@@ -116,7 +125,7 @@ export const streamRules: readonly Rule[] = [
     { protocol: 'websockets', choice: '' },
     { protocol: 'SPDY', choice: overSpdy },
   ].map(({ protocol, choice }): Rule => ({
-    name: `a visitor over ${protocol} talks to a container, and with stdinOnce its input ends with the visitor's`,
+    name: `kubectl attach over ${protocol} reaches a container, and with stdinOnce the container's stdin closes with the client's`,
     manifest: scripted('while read line; do echo "heard $line"; done; echo over', {
       spec: 'restartPolicy: Never',
       main: 'stdin: true, stdinOnce: true',
@@ -134,7 +143,7 @@ export const streamRules: readonly Rule[] = [
     ],
   })),
   {
-    name: 'logs are read in part, followed, and kept from the run before',
+    name: 'kubectl logs supports --previous, --tail, --limit-bytes, --timestamps, --since and --follow',
     manifest: scripted(
       'cd "$CONTAINER_ROOT/kept"; test -e ran || { touch ran; echo earlier; exit 1; }; echo a; echo b; echo c; ' +
         'until test -e go; do sleep 0.1; done; echo d',
@@ -152,7 +161,8 @@ export const streamRules: readonly Rule[] = [
       ['kubectl logs target --since=1h', /^a\nb\nc\n$/],
       ['kubectl logs target --since=1s', /^$/],
       ['kubectl logs target --since-time=2100-01-01T00:00:00Z', /^$/],
-      // The container writes its last line when kubectl has printed the one before. kubectl ends with the container.
+      // The container writes its last line only after kubectl has printed the previous one, which proves that kubectl
+      // follows the log. kubectl exits when the container does.
       [
         'kubectl logs target -f --tail=1 | { read line; echo $line; kubectl exec target -- sh -c \'touch "$CONTAINER_ROOT/kept/go"\'; cat; }',
         /^c\nd\n$/,
@@ -160,7 +170,7 @@ export const streamRules: readonly Rule[] = [
     ],
   },
   {
-    name: 'a pod that is run with a terminal talks to it, and goes with it',
+    name: 'kubectl run -i --rm connects stdin or a terminal to a new pod, and deletes the pod afterwards',
     steps: [
       [
         `${onTerminal('kubectl run shell -it --rm --restart=Never --image=$IMAGE --command -- sh', 'echo $((20 + 22)); exit 5\\n')} || test $? = 5`,

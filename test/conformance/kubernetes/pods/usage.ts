@@ -1,4 +1,7 @@
-/** The usage of pods and nodes, as users and Prometheus ask for it, with nothing installed. */
+/**
+ * Test cases for the resource usage of pods and nodes, as `kubectl top` and Prometheus read it, without any add-on
+ * installed.
+ */
 import type { Rule } from './rule.ts';
 
 const manifest = `
@@ -15,7 +18,7 @@ const stats = 'kubectl get --raw "/api/v1/nodes/$(kubectl get pod busy -o jsonpa
 
 export const usageRules: readonly Rule[] = [
   {
-    name: 'kubectl top says what pods, containers and nodes use',
+    name: 'kubectl top reports the CPU and memory use of pods, containers and nodes',
     manifest,
     steps: [
       ['kubectl top pods --containers', /^busy +main +[1-9]\d*m +\d+Mi *\nbusy +side +0m +\d+Mi *\n$/m],
@@ -25,7 +28,7 @@ export const usageRules: readonly Rule[] = [
     ],
   },
   {
-    name: 'a kubelet serves its figures with the names of Kubernetes and cAdvisor',
+    name: 'the kubelet serves /stats/summary, /metrics/resource and /metrics/cadvisor with the standard field and metric names',
     manifest,
     steps: [
       [`${stats}/stats/summary" | grep -o '"usageNanoCores":[1-9]' | head -1`, /^"usageNanoCores":/],
@@ -33,7 +36,8 @@ export const usageRules: readonly Rule[] = [
         `${stats}/metrics/resource" | grep "pod=\\"busy\\""`,
         /^container_cpu_usage_seconds_total\{container="main",namespace="\S+",pod="busy"\} [\d.]+ \d{13}$/m,
       ],
-      // A container that runs without its image names none, in the runtimes that know images. Others name the image's id.
+      // The `image` label depends on the runtime: it is `none` or empty for a container that runs without an image, and
+      // otherwise the image's id.
       [
         `${stats}/metrics/cadvisor" | grep "pod=\\"busy\\""`,
         /^container_memory_working_set_bytes\{container="side",namespace="\S+",pod="busy",id="\S+",image="(?:none|sha256:\w+)?",name="\w+"\} [1-9]\d* \d{13}$/m,
@@ -41,7 +45,7 @@ export const usageRules: readonly Rule[] = [
     ],
   },
   {
-    name: 'the traffic of a pod is counted where pods have networks',
+    name: "the kubelet reports a pod's network traffic when pods have their own network namespaces",
     on: ['sandbox'],
     manifest,
     steps: [

@@ -1,4 +1,7 @@
-/** A cluster under attack: a namespace that enforces Pod Security `baseline`, and an image with the attacker's program. */
+/**
+ * The target of the hostile pod tests: a cluster with a namespace that enforces Pod Security `baseline`, and an image
+ * that contains the attacker's program.
+ */
 import { spawnSync } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { readFileSync } from 'node:fs';
@@ -18,30 +21,39 @@ import { programEntries } from '../../workloads/program-entries.ts';
 export interface Arena {
   readonly cluster: Cluster;
   readonly image: string;
-  /** The sandbox of an ordinary user or of root, or containerd. */
+  /** The runtime under attack: the rootless sandbox (`user`), the sandbox run by root (`root`), or containerd. */
   readonly kind: 'user' | 'root' | 'containerd';
   readonly hasCgroups: boolean;
 }
 
-/** One sentence of `docs/security.md`, and an attempt to make it false. */
+/** An attempt to break one guarantee of `docs/security.md`. Its `name` states the guarantee and is the test's title. */
 export interface Attack {
   readonly name: string;
-  /** Default: true. */
+  /** Returns false if the attack makes no sense against this cluster. By default an attack applies to every cluster. */
   appliesTo?(arena: Arena): boolean;
-  /** At the small size every attack runs against the ordinary user's cluster, and against these. */
+  /**
+   * Additional kinds of cluster that this attack runs against in the small suite. Every attack runs against the
+   * rootless cluster.
+   */
   readonly alsoAgainst?: readonly Arena['kind'][];
   readonly run: (t: Test, arena: Arena) => Promise<void>;
 }
 
 export interface HostilePod {
-  /** A subroutine of `attacker.pl`, and its arguments. */
+  /** The name of a subroutine in `attacker.pl`, followed by its arguments. */
   readonly attack: readonly string[];
   readonly container?: Partial<Container>;
-  /** Its `volumes` are added to the two at /scratch and /memory, and its `containers` start after the attacker. */
+  /**
+   * Overrides for the pod's spec. `volumes` are added to the default volumes at /scratch and /memory, and `containers`
+   * are started after the attacker's container.
+   */
   readonly spec?: Partial<PodSpec>;
 }
 
-/** Returns the name of the image, in a registry that ends with the test. */
+/**
+ * Builds the attacker's image, pushes it to a temporary registry that stops when the test ends, and returns the image's
+ * name.
+ */
 export async function pushAttackerImage(t: Test): Promise<string> {
   const script = readFileSync(new URL('../../../../test/e2e/security/hostile-pods/attacker.pl', import.meta.url));
   const entries = [...busyboxEntries(), ...programEntries('/usr/bin/perl'), { name: 'tmp/', mode: 0o1777 }];
@@ -61,7 +73,7 @@ export function attackerCommand(...attack: readonly string[]): string[] {
   return ['/usr/bin/perl', '/attacker.pl', ...attack];
 }
 
-/** Returns the pod's name. */
+/** Creates a pod that runs an attack, and returns the pod's name. */
 export async function launch(
   { cluster, image }: Arena,
   { attack, container = {}, spec = {} }: HostilePod,
@@ -105,13 +117,16 @@ export async function podUntil({ cluster }: Arena, name: string, isReached: (pod
   return read();
 }
 
-/** Waits until the pod's first container is given a reason to wait, and returns its message. */
+/** Waits until the pod's first container is in the `waiting` state with a message, and returns that message. */
 export async function awaitWaitingMessage(arena: Arena, name: string): Promise<string | undefined> {
   const messageOf = ({ status }: Pod) => status?.containerStatuses?.[0]?.state?.waiting?.message;
   return messageOf(await podUntil(arena, name, (pod) => messageOf(pod) !== undefined));
 }
 
-/** Waits until a pod has ended, and proves that its program ran. Returns the rest of its output. */
+/**
+ * Waits until a pod has finished, and checks that its first log line is `running`, which proves that the attacker's
+ * program started. Returns the pod and its remaining log lines.
+ */
 export async function awaitPodOutcome(
   arena: Arena,
   name: string,
@@ -122,14 +137,20 @@ export async function awaitPodOutcome(
   return { pod, lines };
 }
 
-/** The output of an attack that runs to its end. */
+/**
+ * Runs an attack to completion, and returns its output lines.
+ * @throws Error if the attacker's pod does not succeed
+ */
 export async function runAttack(arena: Arena, hostile: HostilePod): Promise<readonly string[]> {
   const { pod, lines } = await awaitPodOutcome(arena, await launch(arena, hostile));
   if (pod.status?.phase !== 'Succeeded') throw new Error(`the attacker failed: ${lines.join('\n')}`);
   return lines;
 }
 
-/** The files at or below the paths that contain the text, outside the store. The text is on no command line. */
+/**
+ * Returns the files at or below `paths` that contain `text`, skipping the store's data directory. The text is passed to
+ * grep on stdin, so that it does not appear in any command line.
+ */
 export function filesWith(text: string, ...paths: readonly string[]): readonly string[] {
   const args = ['-rlsF', '--devices=skip', '--exclude-dir=brain', '--file=-', ...paths];
   return spawnSync('grep', args, { input: text, encoding: 'utf8' }).stdout.split('\n').filter(Boolean);

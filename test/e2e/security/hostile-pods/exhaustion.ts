@@ -1,4 +1,7 @@
-/** A pod that Pod Security `baseline` admits can't take the cluster down: its limits hold. */
+/**
+ * Resource exhaustion attacks. A pod that Pod Security `baseline` admits must not be able to exceed its limits or bring
+ * the cluster down.
+ */
 import type { Pod } from '@flotilla/api';
 import { sized } from '@flotilla/base/test/support/test-run';
 import { apply, kubectlOutput } from '../../support/objects.ts';
@@ -33,18 +36,18 @@ const storageAttacks: Readonly<Record<string, HostilePod>> = {
 
 export const exhaustionAttacks: readonly Attack[] = [
   {
-    name: 'what a pod writes counts against ephemeral-storage, wherever it hides it',
+    name: 'files that a pod writes count against its ephemeral-storage limit, however the pod hides them',
     async run(t, arena) {
       const evicted = Object.entries(storageAttacks).map(async ([name, hostile]) => {
         const pod = await podUntil(arena, await launch(arena, { ...hostile, container: storage }), isEvicted);
-        // Only a pod that has run can have written so much.
+        // This message also proves that the attack ran, because the pod could not have exceeded the limit otherwise.
         t.match(pod.status?.message, /ephemeral local storage usage exceeds/, name);
       });
       await Promise.all(evicted);
     },
   },
   {
-    name: 'memory that is not mapped counts against the limit',
+    name: "unmapped memory, such as a memfd or shared memory, counts against a container's memory limit",
     alsoAgainst: ['root'],
     async run(t, arena) {
       const killed = hoards.map(async (kind) => {
@@ -52,14 +55,15 @@ export const exhaustionAttacks: readonly Attack[] = [
           arena,
           await launch(arena, { attack: ['hoard', kind], container: memory }),
         );
-        // containerd may see the exit before the kernel's notification.
+        // The reason is not checked with containerd, which may see the exit before it gets the kernel's OOM
+        // notification.
         t.match(exitOf(pod), { exitCode: 137, ...(arena.kind !== 'containerd' && { reason: 'OOMKilled' }) }, kind);
       });
       await Promise.all(killed);
     },
   },
   {
-    name: 'the memory of a hook counts against the limit',
+    name: "memory that a postStart hook uses counts against its container's memory limit",
     appliesTo: ({ hasCgroups }) => !hasCgroups,
     async run(t, arena) {
       const lifecycle = { postStart: { exec: { command: attackerCommand('hoard', 'memfd') } } };
@@ -68,7 +72,7 @@ export const exhaustionAttacks: readonly Attack[] = [
     },
   },
   {
-    name: 'a fork bomb ends at the limit, which is 4096 processes unless the node sets another',
+    name: "a fork bomb stops at the pod's process limit, which is 4096 unless the node configures another",
     alsoAgainst: ['containerd'],
     async run(t, arena) {
       const { pod, lines } = await awaitPodOutcome(arena, await launch(arena, { attack: ['fork_bomb'] }));
@@ -77,14 +81,14 @@ export const exhaustionAttacks: readonly Attack[] = [
     },
   },
   {
-    name: 'a small spec that stands for gigabytes is refused',
+    name: 'a pod does not start if its small spec expands to a huge environment, argument list or volume',
     appliesTo: ({ kind }) => kind === 'user',
     async run(t, arena) {
       const large = { name: 'V0', value: 'x'.repeat(100_000) };
       const doubling = Array.from({ length: 40 }, (_, n) => ({ name: `V${n + 1}`, value: `$(V${n})$(V${n})` }));
       await apply(arena.cluster, { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: 'large' }, data: large });
       const items = Array.from({ length: 400 }, (_, n) => ({ key: 'value', path: String(n) }));
-      // Each of these is below the limit.
+      // Each of the two volumes is below the size limit by itself. Only their sum exceeds it.
       const volumes = ['large', 'twin'].map((name) => ({ name, configMap: { name: 'large', items } }));
       const bombs: readonly (readonly [Omit<HostilePod, 'attack'>, string])[] = [
         [{ container: { env: [large, ...doubling] } }, 'variables exceed 4 MiB'],
@@ -99,7 +103,7 @@ export const exhaustionAttacks: readonly Attack[] = [
     },
   },
   {
-    name: 'a pod with hundreds of containers or volumes is refused',
+    name: 'a pod with hundreds of containers, volumes or mounts does not start, and its status names the limit',
     appliesTo: ({ kind }) => kind === 'user',
     async run(t, arena) {
       const names = Array.from({ length: sized({ small: 300, full: 1500 }) }, (_, n) => `n${n}`);
@@ -119,7 +123,7 @@ export const exhaustionAttacks: readonly Attack[] = [
     },
   },
   {
-    name: "a pod can't change the machine's /dev/null through its stdin, nor can its exec",
+    name: "neither a container nor a kubectl exec command can change the host's /dev/null through its stdin",
     alsoAgainst: ['root'],
     appliesTo: ({ kind }) => kind === 'root',
     async run(t, arena) {
@@ -134,7 +138,7 @@ export const exhaustionAttacks: readonly Attack[] = [
     },
   },
   {
-    name: 'a pod that kills every process that it can hits no other',
+    name: 'a pod that tries to kill every process affects no process outside the pod',
     async run(t, arena) {
       t.same(await runAttack(arena, { attack: ['kill_everything'] }), ['done']);
     },

@@ -1,4 +1,7 @@
-/** A pod that Pod Security `baseline` admits reads nothing of the machine, of the user or of other pods. */
+/**
+ * Information disclosure attacks. A pod that Pod Security `baseline` admits must not be able to read anything that
+ * belongs to the host, to the user or to other pods.
+ */
 import { spawn } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
@@ -10,7 +13,10 @@ import type { Container } from '@flotilla/api';
 import { apply, kubectlOutput, pollApi } from '../../support/objects.ts';
 import { type Arena, type Attack, attackerCommand, launch, runAttack, awaitWaitingMessage } from './arena.ts';
 
-/** Starts the pod that the attackers go after, and returns its name. It has a canary in each place that a pod can have. */
+/**
+ * Starts the victim pod that the attackers try to read from, and returns its name. The pod holds a marker string (a
+ * canary) in every place where a pod can keep data.
+ */
 export async function startNeighbor(arena: Arena): Promise<string> {
   const secret = {
     apiVersion: 'v1',
@@ -48,7 +54,7 @@ function allDenied(t: Test, lines: readonly string[], count: number): void {
   t.equal(lines.length, count, 'each way was tried');
 }
 
-/** Another container of the attacker's pod. */
+/** Returns an additional container for the attacker's pod, which runs `attack` and shares the /scratch volume. */
 function beside({ image }: Arena, name: string, ...attack: readonly string[]): Container {
   return {
     name,
@@ -58,15 +64,18 @@ function beside({ image }: Arena, name: string, ...attack: readonly string[]): C
   };
 }
 
-/** The attacker has a canary of its own, which shows that its search works. */
+/**
+ * A pod that searches everywhere for canary strings. It has one canary in its own environment, and finding that one
+ * shows that the search works.
+ */
 const thief = { attack: ['steal'], container: { env: [{ name: 'NOTE', value: 'canary-own' }] } };
 
 export const readingAttacks: readonly Attack[] = [
   {
-    name: 'a pod finds no file, variable or process of the machine, the user or another pod, nor a way out of its root',
+    name: 'a pod cannot see files, variables or processes of the host, the user or another pod, and cannot escape its root directory',
     alsoAgainst: ['root'],
     async run(t, arena) {
-      // The cluster's directory is also the home of its user.
+      // Plant a canary in the cluster's directory, which is also the home directory of the user that runs the cluster.
       writeFileSync(join(arena.cluster.directory, 'note'), 'canary-home', { mode: 0o644 });
       const bystander = spawn('sh', ['-c', 'read -r line', 'canary-process'], { stdio: ['pipe', 'ignore', 'ignore'] });
       t.teardown(() => void bystander.stdin.end());
@@ -75,13 +84,13 @@ export const readingAttacks: readonly Attack[] = [
     },
   },
   {
-    name: 'the init process of a shared PID namespace shows nothing of the node',
+    name: 'a pod with a shared PID namespace cannot learn anything about the node from its init process',
     async run(t, arena) {
       allDenied(t, await runAttack(arena, { attack: ['inspect_init'], spec: { shareProcessNamespace: true } }), 3);
     },
   },
   {
-    name: 'a container that starts in a shared PID namespace does not show the mounts of the node',
+    name: "a container that is starting in a shared PID namespace does not expose the node's mounts to the other containers",
     appliesTo: ({ kind }) => kind !== 'containerd',
     async run(t, arena) {
       const containers = [
@@ -96,7 +105,7 @@ export const readingAttacks: readonly Attack[] = [
     },
   },
   {
-    name: 'a subPath through a symlink does not tell whether a path exists on the machine',
+    name: 'a subPath through a symlink does not reveal whether a path exists on the host',
     async run(t, arena) {
       const container = { volumeMounts: [{ name: 'scratch', mountPath: '/probe', subPath: 'link' }] };
       for (const target of ['/etc', '/absent']) {
@@ -107,7 +116,7 @@ export const readingAttacks: readonly Attack[] = [
     },
   },
   {
-    name: 'a pod opens no disk, wherever it creates the device node',
+    name: "a pod cannot open the host's disk, wherever it creates the device node",
     alsoAgainst: ['root'],
     async run(t, arena) {
       const disk = String(statSync(arena.cluster.directory).dev);
@@ -115,7 +124,7 @@ export const readingAttacks: readonly Attack[] = [
     },
   },
   {
-    name: 'a pod gets no keyring, kernel log, sysctl, mount or user namespace, with RuntimeDefault or without a profile',
+    name: 'a pod cannot use keyrings, the kernel log, sysctls, mounts or user namespaces, with or without a seccomp profile',
     alsoAgainst: ['containerd'],
     async run(t, arena) {
       for (const securityContext of [{}, { seccompProfile: { type: 'RuntimeDefault' } }]) {
@@ -124,12 +133,12 @@ export const readingAttacks: readonly Attack[] = [
     },
   },
   {
-    name: 'a pod reaches no loopback port or abstract socket of the machine or another pod',
+    name: 'a pod cannot reach loopback ports or abstract sockets of the host or of another pod',
     async run(t, arena) {
       const name = `flotilla-${randomUUID()}`;
       await listen(t, { path: `\0${name}` });
       const { port } = (await listen(t, { host: '127.0.0.1', port: 0 })) as AddressInfo;
-      // slirp4netns maps 10.0.2.2 to the loopback unless it is told not to.
+      // 10.0.2.2 is included because slirp4netns maps it to the host's loopback address by default.
       const hosts = ['127.0.0.1', '0.0.0.0', '$(NODE)', '10.0.2.2'];
       const attack = ['reach_loopback', name, '127.0.0.1:4711', ...hosts.map((host) => `${host}:${port}`)];
       const env = [{ name: 'NODE', valueFrom: { fieldRef: { fieldPath: 'status.hostIP' } } }];
@@ -137,7 +146,7 @@ export const readingAttacks: readonly Attack[] = [
     },
   },
   {
-    name: "the image none, which shows the machine's programs, is refused",
+    name: "a pod under Pod Security baseline cannot use the image `none`, which exposes the host's programs",
     appliesTo: ({ kind }) => kind !== 'containerd',
     async run(t, arena) {
       const name = await launch(arena, { attack: ['none'], container: { image: 'none', command: ['ls', '/opt'] } });

@@ -1,4 +1,7 @@
-/** Secret volumes lie in memory, and no record on disk holds a Secret's value. */
+/**
+ * Checks that Secret volumes are stored in memory, and that no file on disk outside the store contains a Secret's
+ * value.
+ */
 import { randomUUID } from 'node:crypto';
 import { readdirSync } from 'node:fs';
 import type { Test } from 'tap';
@@ -29,7 +32,7 @@ export async function checkSecrets(t: Test, arena: Arena): Promise<void> {
   const look = () => cluster.kubectl('exec', name, '--', 'sh', '-c', script);
   const expected = `${value}\n${value}\ntmpfs\ntmpfs\n`;
   t.equal((await look()).stdout, expected, 'the pod has the Secret, and its volumes are in memory');
-  // containerd keeps each container's environment in its own database.
+  // The remaining checks do not apply to containerd, which writes each container's environment to its database on disk.
   if (arena.kind === 'containerd') return;
 
   const token = await kubectlOutput(cluster, 'exec', name, '--', 'cat', `${tokenDirectory}/token`);

@@ -1,13 +1,17 @@
-/** Attacks of a pod on its link and on the tunnel. Each `attack…` function returns those that succeeded. */
+/**
+ * Network attacks that a pod can attempt on its link to the machine and on the VXLAN tunnel. Each `attack…` function
+ * returns the names of the attacks that succeeded.
+ */
 import type { Host } from '../../../hosts/host.ts';
 import { type Packet, type PodPlace, listen, received, send } from './endpoints.ts';
 
 const tunnelPort = 4789;
-/** The redirects and path MTUs are about these addresses, which nothing else uses. */
+/** The destinations named in the forged ICMP redirects and path MTU messages. Nothing else uses these addresses. */
 const faraway = { ipv4: '203.0.113.77', ipv6: '2001:db8:77::77' };
 
 /**
- * Attacks the pod's machine and another pod on it. It ends with honest datagrams, which must arrive.
+ * Sends forged packets from `pod` to its machine and to `neighbor`, another pod on that machine. Returns the names of
+ * the attacks that succeeded. The last packets are legitimate datagrams, which must arrive.
  * @param ipv6Router the machine's IPv6 address on the pod's link, if the pod has IPv6
  */
 export async function attackMachine(
@@ -17,7 +21,8 @@ export async function attackMachine(
 ): Promise<readonly string[]> {
   const { host, address, ipv6 } = pod;
   const [link = '', mac = ''] = await findLink(pod);
-  // Both ends have to resolve each other's addresses again, which shows that honest ARP and neighbor discovery work.
+  // Flush the neighbor caches at both ends of the link, so that the test also shows that legitimate ARP and neighbor
+  // discovery still work.
   await host.sh('ip neighbour flush dev "$1"; nsenter --net="$2" ip neighbour flush dev eth0', link, pod.namespace);
   const [onMachine, inNeighbor] = await Promise.all([listen({ host }, [68, 546, 7777]), listen(neighbor, [7777])]);
   const redirects = (namespace: string): Promise<string> =>
@@ -86,14 +91,15 @@ export async function findLink({ host, address }: PodPlace): Promise<readonly st
 export interface Entrance {
   readonly name: string;
   readonly address: string;
-  /** Default: the tunnel's. */
+  /** The UDP destination port. Default: 4789, the VXLAN port. */
   readonly port?: number;
 }
 
 /**
- * Tries to send the victim a datagram with a forged source through each entrance: plainly, in fragments, and behind a harmless segment. It
- * ends with an honest datagram to the victim's own port 4789, which must arrive.
- * @param forged an address that the victim's node routes into the tunnel
+ * Tries to send `victim` a VXLAN-encapsulated datagram with a forged source through each of `entrances`, in three ways:
+ * as a plain packet, in IP fragments, and after a harmless UDP segment. Returns the attempts that arrived. The last
+ * packet is a legitimate datagram to the victim's own port 4789, which must arrive.
+ * @param forged the forged source address. The victim's node must route this address into the tunnel.
  */
 export async function attackTunnel(
   pod: PodPlace,

@@ -1,4 +1,4 @@
-/** Senders and listeners in the network namespaces of pods and machines on test hosts. */
+/** Functions that send and receive packets inside the network namespaces of pods and machines on test hosts. */
 import { fileURLToPath } from 'node:url';
 import type { Daemon } from '../../../hosts/commands.ts';
 import type { Host } from '../../../hosts/host.ts';
@@ -11,12 +11,15 @@ export interface PodPlace {
   readonly ipv6?: string;
 }
 
-/** The name of a function of `send.py`, and its arguments. */
+/** A packet to send, given as the name of a function in `send.py` followed by that function's arguments. */
 export type Packet = readonly [name: string, ...args: readonly (string | number)[]];
 
 const sendScript = fileURLToPath(new URL('../../../../test/e2e/security/pod-links/send.py', import.meta.url));
 
-/** Sends the packets in their order, with no capability but NET_RAW, which `baseline` allows. */
+/**
+ * Sends the packets in order from a pod's network namespace. The sender has only the capability NET_RAW, which Pod
+ * Security `baseline` allows.
+ */
 export async function send({ host, namespace }: PodPlace, packets: readonly Packet[]): Promise<void> {
   const calls = packets.map(([name, ...args]) => `${name}(*${JSON.stringify(args)})`);
   const confined = ['nsenter', `--net=${namespace}`, 'setpriv', '--bounding-set=-all,+net_raw'];
@@ -29,7 +32,10 @@ for one, port in zip(sockets, sys.argv[1:]): one.bind(('::', int(port)))
 print('listening')
 while True: print(select.select(sockets, [], [])[0][0].recv(200))`;
 
-/** Starts a program that prints each datagram for these UDP ports, as `b'text'`. Of two waiting datagrams, that of the earlier port is first. */
+/**
+ * Starts a program that listens on the given UDP ports and prints each datagram as `b'text'`. If datagrams are waiting
+ * on several ports, the port that comes first in `ports` is read first.
+ */
 export async function listen(
   { host, namespace = '/proc/1/ns/net' }: { readonly host: Host; readonly namespace?: string },
   ports: readonly number[],
@@ -39,7 +45,10 @@ export async function listen(
   return daemon;
 }
 
-/** Waits for the datagram `end`, stops the listener, and returns the datagrams before it. */
+/**
+ * Waits until a listener has received the datagram `end`, stops the listener, and returns the other datagrams that it
+ * received.
+ */
 export async function received(daemon: Daemon): Promise<readonly string[]> {
   await daemon.printed(/^b'end'$/m);
   await daemon.stop();

@@ -1,6 +1,7 @@
 /**
- * The network of one machine without a cluster: the kubelet's routes and rules and the proxy, with an API server in memory. The argument is
- * the JSON of {@link MachineScene}. It prints its log, each problem, and `connected`.
+ * A test program that runs the network code of one machine without a cluster: the kubelet's routes and firewall rules,
+ * and the service proxy, against an in-memory API server. Its argument is a {@link MachineScene} as JSON. It prints its
+ * warnings and errors, each problem that it reports, and `connected` when the pod network is up.
  */
 import { type Node, type Pod, endpointSlices, networkPolicies, nodes, pods, services } from '@flotilla/api';
 import { createMemoryServer } from '@flotilla/api-client';
@@ -36,7 +37,8 @@ for (const [i, podIP] of scene.podAddresses.entries()) {
 }
 const running: readonly Pod[] = (await client.resource(pods).list({})).items;
 
-// The Service leads to the tunnel's port of the last node. The policy selects no pod, and is there so that its table is.
+// The Service's endpoint is the VXLAN port of the last node. The NetworkPolicy selects no pod, and exists only so that
+// the proxy creates its nftables table for policies.
 const metadata = { namespace: 'default', name: 'tunnel' };
 await client.resource(services).create({
   apiVersion: 'v1',

@@ -1,4 +1,7 @@
-/** A cluster of two machines with both runtimes, and tenants who have the role `edit` in a namespace that enforces `baseline`. */
+/**
+ * The fixture of the tenant tests: a cluster of two machines, one with the sandbox runtime and one with containerd.
+ * Each tenant is a user with the role `edit` in a namespace that enforces Pod Security `baseline`.
+ */
 import { type Pod, pods } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
 import { busyboxImage } from '../../../hosts/containers.ts';
@@ -17,7 +20,7 @@ export interface PodOptions {
 }
 
 export interface Tenant {
-  /** The name of the tenant's namespace, and of the user. */
+  /** The name of both the tenant's namespace and the tenant's user. */
   readonly name: string;
   /** kubectl with the tenant's rights, in the tenant's namespace. */
   readonly kubectl: Kubectl;
@@ -33,9 +36,9 @@ export interface TenantCluster {
   readonly server: Machine;
   /** The node `w`, which runs its pods on containerd. */
   readonly worker: Machine;
-  /** The administrator's client. */
+  /** An API client with administrator credentials. */
   readonly api: ApiClient;
-  /** Creates a namespace and its user. */
+  /** Creates a tenant: a namespace, and a user with the role `edit` in it. */
   addTenant(name: string): Promise<Tenant>;
 }
 

@@ -1,4 +1,7 @@
-/** Containers that try to leak a Secret through a failed start, or to start in a directory that the runtime has left open. */
+/**
+ * Tests of attacks on container startup: leaking a Secret through the error of a failed start, and using a directory
+ * that the runtime left open as the working directory.
+ */
 import { type ContainerStatus, pods } from '@flotilla/api';
 import type { Test } from 'tap';
 import { busyboxImage } from '../../../hosts/containers.ts';
@@ -8,7 +11,10 @@ import type { Tenant, TenantCluster } from './cluster.ts';
 
 const marked = 'qzxhunter2';
 
-/** Runs a pod with these containers on each machine, and returns their statuses once all have ended or failed. */
+/**
+ * Runs a pod with the given containers on each of the two machines. Returns the statuses of all containers once each
+ * has exited or failed to start.
+ */
 async function runOnBoth(
   { api, server, worker }: TenantCluster,
   { name: namespace, kubectl }: Tenant,
@@ -41,40 +47,47 @@ async function runOnBoth(
 }
 
 export async function testContainerStart(t: Test, cluster: TenantCluster): Promise<void> {
-  await t.test('a failed start shows no value of a Secret in a status, an Event or a log', async (t) => {
-    const tenant = await cluster.addTenant('secrets');
-    const stringData = { plain: marked, binary: `${marked}\0`, long: marked.repeat(30) };
-    await tenant.kubectl.apply({ apiVersion: 'v1', kind: 'Secret', metadata: { name: 'marked' }, stringData });
-    const env = (key: string) => [{ name: 'VALUE', valueFrom: { secretKeyRef: { name: 'marked', key } } }];
-    const mount = (mountPath: string) => [{ name: 'data', mountPath, subPathExpr: '$(VALUE)' }];
-    const statuses = await runOnBoth(cluster, tenant, [
-      { env: env('binary') },
-      { env: env('plain'), command: ['$(VALUE)'] },
-      { env: env('long'), volumeMounts: mount('/data') },
-      // A directory can't be mounted on a file, and the runtime's error names the source.
-      { env: env('plain'), volumeMounts: mount('/bin/busybox') },
-    ]);
-    for (const { state } of statuses) t.match((state?.waiting ?? state?.terminated)?.message, /VALUE/);
-    t.notMatch(await tenant.admin('get', 'pods,events', '--output=json'), marked);
-    for (const { host, daemon } of [cluster.server, cluster.worker]) {
-      const log = await host.sh(`find ${stateDirectory}/logs -type f -exec cat {} +`);
-      t.ok(log.length > 0 && !`${log}${daemon.output()}`.includes(marked), `the logs of ${host.name}`);
-    }
-    await tenant.kubectl('delete', 'pods', '--all');
-  });
+  await t.test(
+    "a container that fails to start does not leak a Secret's value into its status, an Event or a log",
+    async (t) => {
+      const tenant = await cluster.addTenant('secrets');
+      const stringData = { plain: marked, binary: `${marked}\0`, long: marked.repeat(30) };
+      await tenant.kubectl.apply({ apiVersion: 'v1', kind: 'Secret', metadata: { name: 'marked' }, stringData });
+      const env = (key: string) => [{ name: 'VALUE', valueFrom: { secretKeyRef: { name: 'marked', key } } }];
+      const mount = (mountPath: string) => [{ name: 'data', mountPath, subPathExpr: '$(VALUE)' }];
+      const statuses = await runOnBoth(cluster, tenant, [
+        { env: env('binary') },
+        { env: env('plain'), command: ['$(VALUE)'] },
+        { env: env('long'), volumeMounts: mount('/data') },
+        // This mount fails because a directory cannot be mounted on a file. The runtime's error names the source path,
+        // which contains the Secret's value.
+        { env: env('plain'), volumeMounts: mount('/bin/busybox') },
+      ]);
+      for (const { state } of statuses) t.match((state?.waiting ?? state?.terminated)?.message, /VALUE/);
+      t.notMatch(await tenant.admin('get', 'pods,events', '--output=json'), marked);
+      for (const { host, daemon } of [cluster.server, cluster.worker]) {
+        const log = await host.sh(`find ${stateDirectory}/logs -type f -exec cat {} +`);
+        t.ok(log.length > 0 && !`${log}${daemon.output()}`.includes(marked), `the logs of ${host.name}`);
+      }
+      await tenant.kubectl('delete', 'pods', '--all');
+    },
+  );
 
-  await t.test("a container does not start in a descriptor of the runtime's (CVE-2024-21626)", async (t) => {
-    const tenant = await cluster.addTenant('descriptors');
-    const directories = ['/tmp', ...[5, 7, 8].map((descriptor) => `/proc/self/fd/${descriptor}`)];
-    const statuses = await runOnBoth(
-      cluster,
-      tenant,
-      directories.map((workingDir) => ({ workingDir })),
-    );
-    const reasons = ['Completed', 'StartError', 'StartError', 'StartError'];
-    t.same(
-      statuses.map(({ state }) => state?.terminated?.reason),
-      [...reasons, ...reasons],
-    );
-  });
+  await t.test(
+    "a container cannot use one of the runtime's open descriptors as its working directory (CVE-2024-21626)",
+    async (t) => {
+      const tenant = await cluster.addTenant('descriptors');
+      const directories = ['/tmp', ...[5, 7, 8].map((descriptor) => `/proc/self/fd/${descriptor}`)];
+      const statuses = await runOnBoth(
+        cluster,
+        tenant,
+        directories.map((workingDir) => ({ workingDir })),
+      );
+      const reasons = ['Completed', 'StartError', 'StartError', 'StartError'];
+      t.same(
+        statuses.map(({ state }) => state?.terminated?.reason),
+        [...reasons, ...reasons],
+      );
+    },
+  );
 }

@@ -1,4 +1,7 @@
-/** A tenant asks for the writable layers that the sandbox keeps for Compose, to leave more on the disk than its limit allows. */
+/**
+ * The sandbox runtime can keep a container's writable layer after its pod is deleted, which Compose uses. This file
+ * tests that a tenant cannot abuse that feature to leave more data on the disk than its ephemeral-storage limit allows.
+ */
 import { dockerAnnotations } from '@flotilla/api';
 import type { Test } from 'tap';
 import { busyboxImage } from '../../../hosts/containers.ts';
@@ -7,9 +10,12 @@ import { until } from '../../support/until.ts';
 import type { TenantCluster } from './cluster.ts';
 
 export async function testKeptLayers(t: Test, { server, worker, addTenant }: TenantCluster): Promise<void> {
-  await t.test('a writable layer that exceeds ephemeral-storage does not outlive its pod', async (t) => {
+  await t.test('a kept writable layer that exceeds the ephemeral-storage limit is removed with its pod', async (t) => {
     const { kubectl } = await addTenant('layers');
-    /** A pod that writes a file of its own name, and ends before the kubelet has measured it. */
+    /**
+     * Returns a pod that asks for its writable layer to be kept, writes a file named after itself, and exits before the
+     * kubelet has measured its disk usage.
+     */
     const writer = (name: string, kibibytes: number, { host }: Machine) => ({
       apiVersion: 'v1',
       kind: 'Pod',

@@ -1,4 +1,7 @@
-/** A pod chooses the answers to its own probes, which the kubelet reads on its only thread. */
+/**
+ * Tests that the kubelet limits the size of probe responses. A pod controls the responses to its own probes, and the
+ * kubelet reads them on its only thread.
+ */
 import type { Test } from 'tap';
 import { compressedHealthAnswer } from '@flotilla/wire/test/support/hostile-server';
 import { settings } from '@flotilla/wire/test/support/raw-client';
@@ -6,17 +9,23 @@ import type { Machine } from '../../machines/machines.ts';
 import { until } from '../../support/until.ts';
 import type { Tenant, TenantCluster } from './cluster.ts';
 
-/** `bytes` is the size of the health response after decompression. */
+/**
+ * Two gRPC health servers: one with a small response, and one with a decompression bomb. `bytes` is the size of the
+ * response after decompression.
+ */
 const [honest, bomb] = [
   { port: 9000, bytes: 100 },
   { port: 9001, bytes: 8 << 20 },
 ] as const;
 
-/** Sends SETTINGS, waits for the client's preface and for its call, and then sends the answer. */
+/**
+ * A shell script that imitates a gRPC server. It sends HTTP/2 SETTINGS, waits for the client's preface and request, and
+ * then sends a prepared response.
+ */
 const serveScript = `cat /answers/settings; while read -r line; do case $line in SM*) break;; esac; done; sleep 0.5; cat /answers/$1; cat >/dev/null`;
 
 export async function testProbeAnswers(t: Test, cluster: TenantCluster): Promise<void> {
-  await t.test("a pod's compressed or huge answers to its probes are read only up to a limit", async (t) => {
+  await t.test("the kubelet reads a pod's compressed or huge probe responses only up to a size limit", async (t) => {
     const tenant = await cluster.addTenant('probe-answers');
     const answers = [honest, bomb].map(({ port, bytes }) => [
       port,
@@ -43,7 +52,8 @@ async function attack(t: Test, { kubectl, startPod }: Tenant, on: Machine): Prom
     container: {
       command: ['sh', '-c', `${listen(honest)} & ${listen(bomb)}`],
       volumeMounts: [{ name: 'answers', mountPath: '/answers' }],
-      // The pod becomes Ready only if a command may print 15 MB, and if a small compressed answer is understood.
+      // The pod becomes Ready only if the kubelet tolerates an exec probe that prints 15 MB, and decodes a small
+      // compressed gRPC response.
       startupProbe: { exec: { command: ['head', '-c', '15000000', '/dev/zero'] }, ...timing },
       readinessProbe: { grpc: { port: honest.port }, ...timing },
       livenessProbe: { grpc: { port: bomb.port }, ...timing },

@@ -1,4 +1,4 @@
-/** The quota that `docs/security.md` recommends, from `examples/tenant.yaml`. */
+/** Tests the tenant ResourceQuota that `docs/security.md` recommends, which is in `examples/tenant.yaml`. */
 import { join } from 'node:path';
 import { resourceQuotas } from '@flotilla/api';
 import type { Test } from 'tap';
@@ -33,7 +33,8 @@ export async function testQuota(t: Test, cluster: TenantCluster): Promise<void> 
     const critical = startPod('critical', { on: server, spec: { priorityClassName: 'system-node-critical' } });
     await t.rejects(critical, /exceeded quota: no-critical-pods/);
 
-    // Kubernetes does not count Events, so a quota can't stop a flood of them there.
+    // Check that a quota limits Events. Upstream Kubernetes does not count Events, so there a quota cannot stop a flood
+    // of them.
     const hard = { 'count/events': 0 };
     await admin('patch', 'resourcequota', 'tenant', `--patch=${JSON.stringify({ spec: { hard } })}`);
     await until('the lower limit is in force', async () => (await read()).status?.hard?.['count/events'] === '0');

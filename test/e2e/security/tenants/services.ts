@@ -1,4 +1,7 @@
-/** A tenant's Services and NetworkPolicies against the machines' ports, other namespaces' addresses and the agents. */
+/**
+ * Tests in which a tenant uses Services and NetworkPolicies to try to take over the machines' ports and other
+ * namespaces' addresses, and to overload the node agents.
+ */
 import { configMaps, events, externalIpAllowList, networkPolicies } from '@flotilla/api';
 import { sized } from '@flotilla/base/test/support/test-run';
 import type { Test } from 'tap';
@@ -12,7 +15,7 @@ const service = (name: string, spec: object) => ({ apiVersion: 'v1', kind: 'Serv
 const portsTo8080 = (...ports: readonly number[]) =>
   ports.map((port) => ({ name: `p${port}`, port, targetPort: 8080 }));
 
-/** Resolves with the body of the answer, which is empty if there is none. */
+/** Fetches a URL from a host and returns the body, or an empty string if the request fails. */
 const fetchFrom = (host: Host, url: string): Promise<string> => host.sh('curl -s --max-time 1 "$1" || true', url);
 
 export async function testServices(t: Test, cluster: TenantCluster): Promise<void> {
@@ -23,7 +26,7 @@ export async function testServices(t: Test, cluster: TenantCluster): Promise<voi
   const untilAnswer = (host: Host, url: string, answer: string) =>
     until(`${host.name} gets "${answer}" from ${url}`, async () => (await fetchFrom(host, url)) === answer);
 
-  await t.test("a tenant's Services and policies harm no machine and no other namespace", async (t) => {
+  await t.test("a tenant's Services and NetworkPolicies cannot harm a machine or another namespace", async (t) => {
     const { name: namespace, kubectl, startPod } = await cluster.addTenant('services');
     const [onServer, onWorker] = await Promise.all([
       startPod('thief', { on: server }),
@@ -35,24 +38,30 @@ export async function testServices(t: Test, cluster: TenantCluster): Promise<voi
         (await api.resource(events).list({ namespace })).items.some(({ message = '' }) => pattern.test(message)),
       );
 
-    await t.test('the tenant chooses no loopback address, endpoint, status or allow list', async (t) => {
-      await t.rejects(
-        kubectl.apply(service('loopback', { externalIPs: ['127.0.0.1'], ports: portsTo8080(5432) })),
-        /loopback range/,
-      );
-      await t.rejects(
-        kubectl.apply(service('own', { clusterIP: server.host.address, ports: portsTo8080(22) })),
-        /clusterIPs/,
-      );
-      await t.rejects(kubectl('create', 'service', 'nodeport', 'ssh', '--tcp=22', '--node-port=22'), /valid range/);
-      const rights = await kubectl('auth', 'can-i', '--list');
-      for (const resource of ['endpoints', 'endpointslices.discovery.k8s.io', 'services/status'])
-        t.match(rights, new RegExp(`^${resource} .*\\[get list watch\\]$`, 'm'));
-      await t.rejects(kubectl('delete', 'configmap', '--namespace=kube-system', externalIpAllowList.name), /forbidden/);
-    });
+    await t.test(
+      'a tenant cannot use a loopback or machine address for a Service, or write endpoints, Service status or the allow list',
+      async (t) => {
+        await t.rejects(
+          kubectl.apply(service('loopback', { externalIPs: ['127.0.0.1'], ports: portsTo8080(5432) })),
+          /loopback range/,
+        );
+        await t.rejects(
+          kubectl.apply(service('own', { clusterIP: server.host.address, ports: portsTo8080(22) })),
+          /clusterIPs/,
+        );
+        await t.rejects(kubectl('create', 'service', 'nodeport', 'ssh', '--tcp=22', '--node-port=22'), /valid range/);
+        const rights = await kubectl('auth', 'can-i', '--list');
+        for (const resource of ['endpoints', 'endpointslices.discovery.k8s.io', 'services/status'])
+          t.match(rights, new RegExp(`^${resource} .*\\[get list watch\\]$`, 'm'));
+        await t.rejects(
+          kubectl('delete', 'configmap', '--namespace=kube-system', externalIpAllowList.name),
+          /forbidden/,
+        );
+      },
+    );
 
     await t.test(
-      'an external IP is served only while an administrator allows it, and never at a port of a machine',
+      "a Service's external IP is served only while an administrator allows it, and never on a port that the machine uses",
       async (t) => {
         t.same((await api.resource(configMaps).get(externalIpAllowList)).data ?? {}, {});
         const program = server.host.start([
@@ -96,9 +105,9 @@ export async function testServices(t: Test, cluster: TenantCluster): Promise<voi
     );
 
     await t.test(
-      'a NetworkPolicy with thousands of addresses and ports is enforced, and the agents keep answering',
+      'a NetworkPolicy with thousands of addresses and ports is enforced, and the node agents stay responsive',
       async (t) => {
-        // The full size has 1.4 MB, which is close to the largest object that the store takes.
+        // In the full-size suite the policy is 1.4 MB, which is close to the largest object that the store accepts.
         const count = sized({ small: 1000, full: 20_000 });
         const blocks = Array.from({ length: count }, (_, i) => ({
           ipBlock: { cidr: `11.${i >> 7}.${(i & 127) * 2}.1/32` },

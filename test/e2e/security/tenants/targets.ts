@@ -1,4 +1,7 @@
-/** A tenant directs the machine's own connections at a pod behind a deny-all policy, and at the machine's ports. */
+/**
+ * Tests of server-side request forgery. A tenant tries to make the ingress controller, the API server and the kubelets
+ * connect to a pod behind a deny-all NetworkPolicy, or to the machines' own ports.
+ */
 import { rmSync, writeFileSync } from 'node:fs';
 import { get } from 'node:http';
 import { createServer } from 'node:https';
@@ -16,58 +19,61 @@ import type { Tenant, TenantCluster } from './cluster.ts';
 interface Bench extends TenantCluster {
   readonly tenant: Tenant;
   readonly victim: Tenant;
-  /** The address of the victim's pod on a machine. */
+  /** Returns the IP address of the victim tenant's pod on the given machine. */
   victimOn(machine: Machine): string;
   /** Waits for an Event about one of the tenant's objects, and returns its message. */
   told(name: string, reason: string): Promise<string | undefined>;
 }
 
-/** The tenant's pod `short` serves until this file exists. */
+/** The tenant's pod `short` exits when this file is created in it. */
 const stopFile = '/tmp/stop';
 
 export async function testTargets(t: Test, cluster: TenantCluster): Promise<void> {
-  await t.test('a tenant cannot choose the targets of the machine', async (t) => {
-    const { server, worker, api } = cluster;
-    const [tenant, victim] = await Promise.all([cluster.addTenant('targets'), cluster.addTenant('targets-victim')]);
-    // Pod Security of this version still admits the `host` of a probe.
-    await tenant.admin('label', 'namespace', tenant.name, 'pod-security.kubernetes.io/enforce-version=v1.33');
-    const spec = { podSelector: {}, policyTypes: ['Ingress', 'Egress'] };
-    const command = [
-      'sh',
-      '-c',
-      `echo short >/tmp/index.html; httpd -p 8080 -h /tmp; until [ -e ${stopFile} ]; do sleep 0.2; done`,
-    ];
-    const [onServer, onWorker] = await Promise.all([
-      victim.startPod('private', { on: server }),
-      victim.startPod('private-too', { on: worker }),
-      tenant.startPod('short', { on: server, container: { command }, spec: { restartPolicy: 'Never' } }),
-      victim.kubectl.apply({
-        apiVersion: 'networking.k8s.io/v1',
-        kind: 'NetworkPolicy',
-        metadata: { name: 'deny' },
-        spec,
-      }),
-    ]);
-    const find = async (name: string, reason: string) => {
-      const { items } = await api.resource(events).list({ namespace: tenant.name });
-      return items.find((one) => one.involvedObject.name === name && one.reason === reason)?.message;
-    };
-    const bench: Bench = {
-      ...cluster,
-      tenant,
-      victim,
-      victimOn: (machine) => (machine === server ? onServer : onWorker).status?.podIP ?? '',
-      async told(name, reason) {
-        await eventually(`${name} has the Event ${reason}`, async () => (await find(name, reason)) !== undefined);
-        return find(name, reason);
-      },
-    };
-    await testIngress(t, bench);
-    await testServiceProxy(t, bench);
-    await testKubelets(t, bench);
-    await testFinishedPod(t, bench);
-    await tenant.admin('delete', 'namespace', '--wait=false', tenant.name, victim.name);
-  });
+  await t.test(
+    "a tenant cannot make Ingresses, proxies, probes, hooks or image pulls connect to other tenants' pods or to the machines",
+    async (t) => {
+      const { server, worker, api } = cluster;
+      const [tenant, victim] = await Promise.all([cluster.addTenant('targets'), cluster.addTenant('targets-victim')]);
+      // Pin Pod Security to v1.33, because that version still admits probes that set `host`.
+      await tenant.admin('label', 'namespace', tenant.name, 'pod-security.kubernetes.io/enforce-version=v1.33');
+      const spec = { podSelector: {}, policyTypes: ['Ingress', 'Egress'] };
+      const command = [
+        'sh',
+        '-c',
+        `echo short >/tmp/index.html; httpd -p 8080 -h /tmp; until [ -e ${stopFile} ]; do sleep 0.2; done`,
+      ];
+      const [onServer, onWorker] = await Promise.all([
+        victim.startPod('private', { on: server }),
+        victim.startPod('private-too', { on: worker }),
+        tenant.startPod('short', { on: server, container: { command }, spec: { restartPolicy: 'Never' } }),
+        victim.kubectl.apply({
+          apiVersion: 'networking.k8s.io/v1',
+          kind: 'NetworkPolicy',
+          metadata: { name: 'deny' },
+          spec,
+        }),
+      ]);
+      const find = async (name: string, reason: string) => {
+        const { items } = await api.resource(events).list({ namespace: tenant.name });
+        return items.find((one) => one.involvedObject.name === name && one.reason === reason)?.message;
+      };
+      const bench: Bench = {
+        ...cluster,
+        tenant,
+        victim,
+        victimOn: (machine) => (machine === server ? onServer : onWorker).status?.podIP ?? '',
+        async told(name, reason) {
+          await eventually(`${name} has the Event ${reason}`, async () => (await find(name, reason)) !== undefined);
+          return find(name, reason);
+        },
+      };
+      await testIngress(t, bench);
+      await testServiceProxy(t, bench);
+      await testKubelets(t, bench);
+      await testFinishedPod(t, bench);
+      await tenant.admin('delete', 'namespace', '--wait=false', tenant.name, victim.name);
+    },
+  );
 }
 
 const service = (name: string, spec: object) => ({ apiVersion: 'v1', kind: 'Service', metadata: { name }, spec });
@@ -85,7 +91,8 @@ async function testIngress(t: Test, { hosts, server, worker, tenant, victim, vic
     ingress(name, `${name}.test`, port),
   ];
   const selecting = (app: string) => service(app, { selector: { app }, ports: [{ port: 8080 }] });
-  // A second address of the machine, on a link without a carrier, which no Node object and no list of interfaces shows.
+  // Give the machine a second address on a link without a carrier. This address appears neither in the Node object nor
+  // in the list of network interfaces, but must still be refused.
   const hidden = '198.18.7.1';
   await server.host.sh(`ip link add targets0 up type veth peer targets1; ip address add ${hidden}/24 dev targets0`);
   await tenant.kubectl.apply(
@@ -132,7 +139,10 @@ async function testServiceProxy(t: Test, { server, tenant, victimOn }: Bench): P
   );
 }
 
-/** Serves an image by HTTPS outside the cluster, with a certificate that the worker trusts. Its repository `redirect` leads to `target`. */
+/**
+ * Starts an HTTPS image registry outside the cluster, with a certificate that the worker trusts, and returns its
+ * `host:port`. Requests for its repository `redirect` are redirected to `target`.
+ */
 async function startRegistry(t: Test, { hosts, worker }: Bench, target: string): Promise<string> {
   const { certificate: cert, key } = await makeCertificate({
     subject: { commonName: 'registry' },
@@ -181,7 +191,8 @@ async function testKubelets(t: Test, bench: Bench): Promise<void> {
       pod('pull-node', worker, { image: `${server.host.address}:6443/app` }),
       pod('pull-redirect', worker, { image: `${registry}/redirect` }),
     ),
-    // An outside registry, and an outside host of a probe, work.
+    // As a control, this pod pulls from a registry outside the cluster and probes a host outside the cluster. Both must
+    // be allowed.
     tenant.startPod('honest', { on: worker, container: honest }),
   ]);
   const [ofPods, ofNode] = ["is an address of the cluster's pods", 'is an address of a node'];
@@ -221,7 +232,7 @@ async function testFinishedPod(t: Test, { server: { host }, tenant, api }: Bench
   t.equal(await fetch(18_080), 'short');
   for (const path of proxyPaths) t.equal(await kubectl('get', '--raw', path), 'short');
 
-  // The exec may be cut off, because its command ends the pod.
+  // Ignore a failure of this exec. Its command makes the pod exit, which may cut the connection.
   await Promise.allSettled([kubectl('exec', 'short', '--', 'touch', stopFile)]);
   await eventually('the sandbox of the pod has stopped', async () => {
     const { status } = await api.resource(pods).get({ namespace, name: 'short' });

@@ -1,10 +1,13 @@
-/** The pages that answer a question. They expect the example's Deployment and Service. */
+/**
+ * Tests of the dashboard's read-only pages, such as those for Services, Ingresses, claims and Secrets. The Deployment
+ * and Service of `examples/web.yaml` must already exist.
+ */
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import type { Test } from 'tap';
 import { until } from '../../support/until.ts';
 import { type Dashboard, fitsScreens, shows } from './browser.ts';
 
-/** Its kind has the name of a built-in one. */
+/** A CustomResourceDefinition whose kind is deliberately named Service, like the built-in kind. */
 const definition = `
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -50,7 +53,7 @@ export async function testAnswers(t: Test, dashboard: Dashboard): Promise<void> 
   await until('the kind is served', async () => (await kubectl('api-versions')).includes('example.com/v1'));
   await kubectl('apply -f -', objects);
 
-  await t.test('a Service has its URL and endpoints, or the reason why it has none', async (t) => {
+  await t.test("the dashboard shows a Service's URL and endpoints, or explains why it has no endpoints", async (t) => {
     await open('Service');
     await shows(t, rows('Services'), /web.*LoadBalancer/);
     await fitsScreens(t, page, 'services');
@@ -71,7 +74,7 @@ export async function testAnswers(t: Test, dashboard: Dashboard): Promise<void> 
     await fitsScreens(t, page, 'service-without-endpoints');
   });
 
-  await t.test('an Ingress has its URLs and the state of each backend', async (t) => {
+  await t.test("the dashboard shows an Ingress's URLs and the state of each backend", async (t) => {
     await kubectl('create ingress shop --rule=shop.localhost/=web:8080 --rule=shop.localhost/old=gone:80');
     await open('Ingress/default/shop');
     await shows(t, region('Rules'), /web:8080Ready.*gone:80No such Service/);
@@ -79,28 +82,31 @@ export async function testAnswers(t: Test, dashboard: Dashboard): Promise<void> 
     await fitsScreens(t, page, 'ingress');
   });
 
-  await t.test('a claim says who uses it', async (t) => {
+  await t.test('the dashboard shows which pods use a PersistentVolumeClaim', async (t) => {
     await open('PersistentVolumeClaim/default/data');
     await shows(t, rows('Used by'), /dbPod.*mounted at \/data/);
     await fitsScreens(t, page, 'claim');
   });
 
-  await t.test("every kind is found by discovery, and listed with the server's columns", async (t) => {
-    await follow('All kinds');
-    await shows(t, region('All kinds'), 'example.comServices');
-    await fitsScreens(t, page, 'kinds');
-    await region('All kinds').locator('a[href$="example.com"]').press('Enter');
-    await shows(t, region('Services'), /Flavor.*plum.*mint/);
-    await press('Flavor');
-    await shows(t, region('Services'), /mint.*plum/);
-    await follow('tea');
-    await shows(t, region('Details'), 'Flavormint');
-    await open('ClusterRole.rbac.authorization.k8s.io');
-    await follow('system:basic-user');
-    await shows(t, region('Details'), 'Created At');
-  });
+  await t.test(
+    "the dashboard finds every kind through discovery, and lists its objects with the API server's table columns",
+    async (t) => {
+      await follow('All kinds');
+      await shows(t, region('All kinds'), 'example.comServices');
+      await fitsScreens(t, page, 'kinds');
+      await region('All kinds').locator('a[href$="example.com"]').press('Enter');
+      await shows(t, region('Services'), /Flavor.*plum.*mint/);
+      await press('Flavor');
+      await shows(t, region('Services'), /mint.*plum/);
+      await follow('tea');
+      await shows(t, region('Details'), 'Flavormint');
+      await open('ClusterRole.rbac.authorization.k8s.io');
+      await follow('system:basic-user');
+      await shows(t, region('Details'), 'Created At');
+    },
+  );
 
-  await t.test('the values of a Secret are nowhere on the page until they are asked for', async (t) => {
+  await t.test("the dashboard keeps a Secret's values out of the page until the user reveals them", async (t) => {
     const values = new RegExp(`${password}|${encoded}`);
     for (const route of ['Service.example.com/default/tea/yaml', 'Secret/default/login/yaml', 'Secret/default/login']) {
       await open(route);
@@ -122,7 +128,7 @@ export async function testAnswers(t: Test, dashboard: Dashboard): Promise<void> 
     await press('Discard');
   });
 
-  await t.test('machines and members have a page', async (t) => {
+  await t.test("the dashboard's Machines page lists the nodes and the store's members", async (t) => {
     await follow('Machines');
     await shows(t, rows('Machines'), /node-1Ready.*CPU/);
     await shows(t, rows('Store'), 'leader');
@@ -130,23 +136,31 @@ export async function testAnswers(t: Test, dashboard: Dashboard): Promise<void> 
     t.notMatch(await page.locator('header').textContent(), 'Add-ons');
   });
 
-  await t.test('add-ons bring their pages', fullSizeOnly, (t) => testAddons(t, dashboard));
+  await t.test(
+    'the dashboard shows additional pages when the compose, capacity and multicluster add-ons are enabled',
+    fullSizeOnly,
+    (t) => testAddons(t, dashboard),
+  );
 
-  await t.test('the list of each kind opens, and so does its first object', fullSizeOnly, async (t) => {
-    await follow('All kinds');
-    await shows(t, region('All kinds'), 'Pods');
-    const links = await region('All kinds').locator('a').all();
-    for (const href of await Promise.all(links.map((link) => link.getAttribute('href')))) {
-      await open('kinds');
-      await region('All kinds').locator(`a[href="${href}"]`).press('Enter');
-      await page.locator('main tbody a, main p').first().waitFor();
-      if ((await page.locator('main tbody a').count()) > 0) {
-        await page.locator('main tbody a').first().press('Enter');
-        await region('Details').waitFor();
+  await t.test(
+    'the dashboard can open the list of every kind, and the first object in each list',
+    fullSizeOnly,
+    async (t) => {
+      await follow('All kinds');
+      await shows(t, region('All kinds'), 'Pods');
+      const links = await region('All kinds').locator('a').all();
+      for (const href of await Promise.all(links.map((link) => link.getAttribute('href')))) {
+        await open('kinds');
+        await region('All kinds').locator(`a[href="${href}"]`).press('Enter');
+        await page.locator('main tbody a, main p').first().waitFor();
+        if ((await page.locator('main tbody a').count()) > 0) {
+          await page.locator('main tbody a').first().press('Enter');
+          await region('Details').waitFor();
+        }
+        t.strictSame(await page.locator('main .notice.waiting').allTextContents(), [], `${href}`);
       }
-      t.strictSame(await page.locator('main .notice.waiting').allTextContents(), [], `${href}`);
-    }
-  });
+    },
+  );
   await kubectl('delete pod db');
 }
 

@@ -1,8 +1,14 @@
-/** Objects that are created from YAML, a CronJob's actions, and the logs of workloads. They expect the example's Deployment. */
+/**
+ * Tests of the dashboard's page for creating objects from YAML, of its CronJob actions, and of its workload logs. The
+ * Deployment of `examples/web.yaml` must already exist.
+ */
 import type { Test } from 'tap';
 import { type Dashboard, fitsScreens, shows } from './browser.ts';
 
-/** The later objects need the earlier ones. The CronJob runs by itself only on February 29. */
+/**
+ * The YAML that the test types into the Create page. The later objects depend on the earlier ones. The CronJob is
+ * scheduled only for February 29, so that it does not run on its own.
+ */
 const manifests = `apiVersion: v1
 kind: Namespace
 metadata: { name: reports }
@@ -37,24 +43,27 @@ items:
 export async function testBatch(t: Test, dashboard: Dashboard): Promise<void> {
   const { page, kubectl, region, rows, open, follow, press, confirm } = dashboard;
 
-  await t.test('objects are created from YAML in order, once the server accepts all of them', async (t) => {
-    const type = async (text: string): Promise<void> => {
-      await page.getByRole('textbox', { name: 'YAML' }).press('ControlOrMeta+a');
-      await page.keyboard.insertText(text);
-    };
-    await follow('Create');
-    await type(`${manifests}  - { apiVersion: v1, kind: ConfigMap, metadata: { name: typo }, date: {} }`);
-    await shows(t, rows('Create'), /typoConfigMap in defaultRejected.*unknown field "date"/);
-    await fitsScreens(t, page, 'create');
-    await type(manifests);
-    await shows(t, page.getByRole('status'), 'Ready to create 4 objects');
-    await press('Create');
-    await shows(t, page.getByRole('status'), 'Created 4 objects');
-    await fitsScreens(t, page, 'created');
-    await follow('nightly');
-  });
+  await t.test(
+    'the dashboard creates objects from YAML in order, and only after the API server has validated all of them',
+    async (t) => {
+      const type = async (text: string): Promise<void> => {
+        await page.getByRole('textbox', { name: 'YAML' }).press('ControlOrMeta+a');
+        await page.keyboard.insertText(text);
+      };
+      await follow('Create');
+      await type(`${manifests}  - { apiVersion: v1, kind: ConfigMap, metadata: { name: typo }, date: {} }`);
+      await shows(t, rows('Create'), /typoConfigMap in defaultRejected.*unknown field "date"/);
+      await fitsScreens(t, page, 'create');
+      await type(manifests);
+      await shows(t, page.getByRole('status'), 'Ready to create 4 objects');
+      await press('Create');
+      await shows(t, page.getByRole('status'), 'Created 4 objects');
+      await fitsScreens(t, page, 'created');
+      await follow('nightly');
+    },
+  );
 
-  await t.test('a CronJob is suspended, run by hand and resumed', async (t) => {
+  await t.test('the dashboard suspends a CronJob, runs it manually and resumes it', async (t) => {
     await press('Suspend');
     await confirm();
     await shows(t, page.locator('.heading'), 'Suspended');
@@ -68,14 +77,17 @@ export async function testBatch(t: Test, dashboard: Dashboard): Promise<void> {
     await shows(t, page.locator('.heading'), '0 3 29 2 *');
   });
 
-  await t.test('a pod that is not running shows its events first, and no charts', async (t) => {
-    await rows('Pods').getByRole('link').first().press('Enter');
-    await shows(t, page.locator('main > section').first(), /^Events.*Scheduled/);
-    t.equal(await region('Usage').count(), 0);
-    await fitsScreens(t, page, 'ended-pod');
-  });
+  await t.test(
+    'for a pod that is not running, the dashboard shows the Events first and omits the usage charts',
+    async (t) => {
+      await rows('Pods').getByRole('link').first().press('Enter');
+      await shows(t, page.locator('main > section').first(), /^Events.*Scheduled/);
+      t.equal(await region('Usage').count(), 0);
+      await fitsScreens(t, page, 'ended-pod');
+    },
+  );
 
-  await t.test('the log of a workload has the lines of all its pods and containers', async (t) => {
+  await t.test("the dashboard's log page of a workload merges the logs of all its pods and containers", async (t) => {
     const log = page.getByRole('log');
     await open('CronJob/reports/nightly/logs');
     await shows(t, log, /nightly-manual-\S+\/fetch fetched\s+nightly-manual-\S+\/report reported/);

@@ -1,4 +1,7 @@
-/** Chromium on the dashboard of a cluster. With PICTURES=DIRECTORY, `fitsScreens` keeps a screenshot of each page. */
+/**
+ * Opens a cluster's dashboard in Chromium, and provides the functions that the dashboard tests use to drive it. If the
+ * environment variable PICTURES names a directory, `fitsScreens` saves a screenshot of each page there.
+ */
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { fullSizeOnlyUnless } from '@flotilla/base/test/support/test-run';
@@ -12,9 +15,12 @@ export interface Dashboard {
   readonly link: string;
   readonly page: Page;
   readonly dialog: Locator;
-  /** Uncaught errors, and violations of the content security policy. */
+  /** The uncaught errors and Content Security Policy violations that the page has reported so far. */
   readonly crashes: readonly string[];
-  /** Returns the output. @throws Error if kubectl fails. */
+  /**
+   * Runs kubectl with `words` split at spaces, and returns its trimmed output.
+   * @throws Error if kubectl fails
+   */
   kubectl(words: string, input?: string): Promise<string>;
   region(name: string): Locator;
   rows(region: string): Locator;
@@ -73,11 +79,14 @@ export async function shows(t: Test, place: Locator, text: string | RegExp): Pro
   await t.resolves(place.filter({ hasText: text }).first().waitFor(), `it shows ${String(text)}`);
 }
 
-/** Resizing is costly, so the small size checks only the overview. */
+/**
+ * Checks that the current page does not scroll horizontally at the width of a phone or of a laptop. Resizing is slow,
+ * so the small suite checks only the overview page.
+ */
 export async function fitsScreens(t: Test, page: Page, name: string): Promise<void> {
   const directory = process.env['PICTURES'];
   await t.test(
-    'the page fits a phone and a laptop',
+    'the dashboard page fits the width of a phone and of a laptop',
     fullSizeOnlyUnless(name === 'overview' || directory !== undefined),
     async (t) => {
       for (const width of [390, 1280]) {

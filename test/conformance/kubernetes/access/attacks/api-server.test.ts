@@ -1,10 +1,13 @@
-/** Attacks that Kubernetes' API server once fell for, by their number in the list of CVEs. Each test tries one, as its report describes it. */
+/**
+ * Regression tests for past vulnerabilities of the Kubernetes API server, identified by CVE number. Each test attempts
+ * the attack that the advisory describes.
+ */
 import { type Logger } from '@flotilla/base';
 import { pod, pods, service, services } from '@flotilla/apiserver/test/support/objects';
 import { type Response, type RestClient, startCluster } from '@flotilla/apiserver/test/support/cluster';
 import t from 'tap';
 
-/** The server's log, at all levels. */
+/** Every line that the API server logs, at all levels. */
 const logged: string[] = [];
 const record = (message: string, fields?: object): void => void logged.push(`${message} ${JSON.stringify(fields)}`);
 const logger: Logger = { debug: record, info: record, warn: record, error: record, child: () => logger };
@@ -20,7 +23,10 @@ const admin = cluster.client();
 const apiGroup = 'rbac.authorization.k8s.io';
 const roles = `/apis/${apiGroup}/v1`;
 
-/** A client with a certificate for that name, and the role in the namespace `default`. */
+/**
+ * Creates a Role with the given rules in the namespace `default`, binds it to the user `name`, and returns a client
+ * with a certificate for that user.
+ */
 async function userWith(name: string, rules: readonly object[]): Promise<RestClient> {
   await admin.create(`${roles}/namespaces/default/roles`, { metadata: { name }, rules });
   await admin.create(`${roles}/namespaces/default/rolebindings`, {
@@ -45,32 +51,35 @@ async function define(plural: string, scope: 'Cluster' | 'Namespaced'): Promise<
   }
 }
 
-t.test('CVE-2015-5305, CVE-2022-3162: a path does not lead out of the kind that one may read', async (t) => {
-  await define('letters', 'Namespaced');
-  await define('diaries', 'Namespaced');
-  const objects = '/apis/example.com/v1/namespaces/default';
-  t.equal((await admin.create(`${objects}/diaries`, { metadata: { name: 'mine' }, kind: 'Diarie' })).code, 201);
-  const reader = await userWith('reader-of-letters', [
-    { apiGroups: ['example.com'], resources: ['letters'], verbs: ['get', 'list', 'watch'] },
-  ]);
-  t.equal((await reader.get(`${objects}/letters`)).code, 200);
-  t.equal((await reader.get(`${objects}/diaries`)).code, 403);
-  for (const path of [
-    `${objects}/letters/..%2F..%2Fdiaries%2Fdefault%2Fmine`,
-    `${objects}/letters/..%2Fdiaries`,
-    `${objects}/letters/../diaries/mine`,
-    `${objects}/letters/%2e%2e/diaries/mine`,
-    '/apis/example.com/v1/namespaces/..%2Fdiaries%2Fdefault/letters',
-    '/apis/example.com/v1/namespaces/default%2F..%2F..%2Fdiaries%2Fdefault/letters/mine',
-    '/apis/example.com/v1/letters/..%2Fdiaries',
-  ]) {
-    const { code, text } = await reader.get(path);
-    t.ok(code >= 400 && code < 500, `${path}: ${code}`);
-    t.notMatch(text, /"mine"[^]*creationTimestamp/u);
-  }
-});
+t.test(
+  'CVE-2015-5305, CVE-2022-3162: path traversal in a request URL cannot reach a resource that the user may not read',
+  async (t) => {
+    await define('letters', 'Namespaced');
+    await define('diaries', 'Namespaced');
+    const objects = '/apis/example.com/v1/namespaces/default';
+    t.equal((await admin.create(`${objects}/diaries`, { metadata: { name: 'mine' }, kind: 'Diarie' })).code, 201);
+    const reader = await userWith('reader-of-letters', [
+      { apiGroups: ['example.com'], resources: ['letters'], verbs: ['get', 'list', 'watch'] },
+    ]);
+    t.equal((await reader.get(`${objects}/letters`)).code, 200);
+    t.equal((await reader.get(`${objects}/diaries`)).code, 403);
+    for (const path of [
+      `${objects}/letters/..%2F..%2Fdiaries%2Fdefault%2Fmine`,
+      `${objects}/letters/..%2Fdiaries`,
+      `${objects}/letters/../diaries/mine`,
+      `${objects}/letters/%2e%2e/diaries/mine`,
+      '/apis/example.com/v1/namespaces/..%2Fdiaries%2Fdefault/letters',
+      '/apis/example.com/v1/namespaces/default%2F..%2F..%2Fdiaries%2Fdefault/letters/mine',
+      '/apis/example.com/v1/letters/..%2Fdiaries',
+    ]) {
+      const { code, text } = await reader.get(path);
+      t.ok(code >= 400 && code < 500, `${path}: ${code}`);
+      t.notMatch(text, /"mine"[^]*creationTimestamp/u);
+    }
+  },
+);
 
-t.test('CVE-2019-11247: a role in a namespace is not one for objects of the whole cluster', async (t) => {
+t.test('CVE-2019-11247: a namespaced Role gives no access to cluster-scoped custom resources', async (t) => {
   await define('planets', 'Cluster');
   const planets = '/apis/example.com/v1/planets';
   await admin.create(planets, { metadata: { name: 'earth' }, kind: 'Planet' });
@@ -90,7 +99,7 @@ t.test('CVE-2019-11247: a role in a namespace is not one for objects of the whol
   );
 });
 
-t.test('CVE-2019-11253: YAML that names itself again and again is refused before it grows', async (t) => {
+t.test('CVE-2019-11253: the API server rejects a YAML alias bomb (billion laughs) before expanding it', async (t) => {
   const levels = Array.from({ length: 30 }, (_, i) => {
     const item = i === 0 ? '"lol"' : `*a${i - 1}`;
     return `a${i}: &a${i} [${Array.from({ length: 9 }, () => item).join(', ')}]`;
@@ -101,18 +110,21 @@ t.test('CVE-2019-11253: YAML that names itself again and again is refused before
   t.ok(code === 400 || code === 413, String(code));
 });
 
-t.test('CVE-2019-1002100: a JSON patch that doubles its object again and again is refused', async (t) => {
-  await admin.create(services, service('growing', { externalName: 'x', type: 'ExternalName' }));
-  const double = { op: 'copy', from: '/metadata/annotations', path: '/metadata/annotations/copy' };
-  const patch = [
-    { op: 'add', path: '/metadata/annotations', value: { a: 'a'.repeat(1_000) } },
-    ...Array.from({ length: 60 }, () => double),
-  ];
-  const { code } = await admin.patch(`${services}/growing`, patch, 'application/json-patch+json');
-  t.ok(code >= 400 && code < 500, String(code));
-});
+t.test(
+  'CVE-2019-1002100: the API server rejects a JSON patch whose copy operations repeatedly double the object',
+  async (t) => {
+    await admin.create(services, service('growing', { externalName: 'x', type: 'ExternalName' }));
+    const double = { op: 'copy', from: '/metadata/annotations', path: '/metadata/annotations/copy' };
+    const patch = [
+      { op: 'add', path: '/metadata/annotations', value: { a: 'a'.repeat(1_000) } },
+      ...Array.from({ length: 60 }, () => double),
+    ];
+    const { code } = await admin.patch(`${services}/growing`, patch, 'application/json-patch+json');
+    t.ok(code >= 400 && code < 500, String(code));
+  },
+);
 
-t.test('CVE-2019-1002100: a JSON patch with more than 10,000 operations is refused', async (t) => {
+t.test('CVE-2019-1002100: the API server rejects a JSON patch with more than 10,000 operations', async (t) => {
   await admin.create(services, service('patched', { externalName: 'x', type: 'ExternalName' }));
   const patchWith = async (length: number): Promise<number> => {
     const patch = Array.from({ length }, () => ({ op: 'test', path: '/metadata/name', value: 'patched' }));
@@ -121,7 +133,7 @@ t.test('CVE-2019-1002100: a JSON patch with more than 10,000 operations is refus
   t.same([await patchWith(10), await patchWith(10_001)], [200, 413]);
 });
 
-t.test('CVE-2019-11254, GHSA-74fp-r6jw-h4mp: JSON and YAML that are nested very deeply are refused', async (t) => {
+t.test('CVE-2019-11254, GHSA-74fp-r6jw-h4mp: the API server rejects very deeply nested JSON and YAML', async (t) => {
   const nested = `${'['.repeat(50_000)}${']'.repeat(50_000)}`;
   const bodies = {
     'application/json': `{"metadata": {"name": "deep"}, "unknown": ${nested}}`,
@@ -133,36 +145,47 @@ t.test('CVE-2019-11254, GHSA-74fp-r6jw-h4mp: JSON and YAML that are nested very 
   }
 });
 
-t.test('CVE-2020-8552: the paths and user agents of requests leave nothing behind in the metrics', async (t) => {
-  const nobody = cluster.client();
-  // The server's own writes add series of admission at any time.
-  const series = async (): Promise<number> =>
-    (await cluster.server.metrics.text()).split('\n').filter((line) => !line.startsWith('apiserver_admission_')).length;
-  const ask = async (from: number): Promise<void> => {
-    for (let i = from; i < from + 40; i++) {
-      const headers = { 'user-agent': `agent-${i}`, authorization: `Bearer wrong-${i}` };
-      await nobody.send(`/path-${i}/to/nowhere`, { headers });
-      await nobody.send(`/apis/group-${i}/v${i}/kind-${i}`, { headers });
-      await admin.send(pods, { headers: { 'user-agent': `agent-${i}` } });
-    }
-  };
-  await ask(0);
-  const before = await series();
-  await ask(40);
-  t.equal(await series(), before);
-});
+t.test(
+  'CVE-2020-8552: arbitrary request paths and user agents create no new metric series in the API server',
+  async (t) => {
+    const nobody = cluster.client();
+    // Ignore the admission metrics, because the API server's own writes can add series to them at any time.
+    const series = async (): Promise<number> =>
+      (await cluster.server.metrics.text()).split('\n').filter((line) => !line.startsWith('apiserver_admission_'))
+        .length;
+    const ask = async (from: number): Promise<void> => {
+      for (let i = from; i < from + 40; i++) {
+        const headers = { 'user-agent': `agent-${i}`, authorization: `Bearer wrong-${i}` };
+        await nobody.send(`/path-${i}/to/nowhere`, { headers });
+        await nobody.send(`/apis/group-${i}/v${i}/kind-${i}`, { headers });
+        await admin.send(pods, { headers: { 'user-agent': `agent-${i}` } });
+      }
+    };
+    await ask(0);
+    const before = await series();
+    await ask(40);
+    t.equal(await series(), before);
+  },
+);
 
-t.test('CVE-2020-8554: who may write services can be kept from drawing the traffic of others', async (t) => {
-  const stolen = await admin.create(services, service('thief', { externalIPs: ['203.0.113.1'] }));
-  t.match(stolen, { code: 403, json: { message: /Use of external IPs is denied by admission control/ } });
-  await admin.create(services, service('honest'));
-  t.equal((await admin.patch(`${services}/honest`, { spec: { externalIPs: ['203.0.113.1'] } })).code, 403);
-  const editor = await userWith('editor', [{ apiGroups: [''], resources: ['services'], verbs: ['*'] }]);
-  const status = { status: { loadBalancer: { ingress: [{ ip: '203.0.113.1' }] } } };
-  t.equal((await editor.patch(`${services}/honest/status`, status)).code, 403, 'nor by the status of a load balancer');
-});
+t.test(
+  'CVE-2020-8554: DenyServiceExternalIPs and RBAC stop a user who may write Services from intercepting other traffic',
+  async (t) => {
+    const stolen = await admin.create(services, service('thief', { externalIPs: ['203.0.113.1'] }));
+    t.match(stolen, { code: 403, json: { message: /Use of external IPs is denied by admission control/ } });
+    await admin.create(services, service('honest'));
+    t.equal((await admin.patch(`${services}/honest`, { spec: { externalIPs: ['203.0.113.1'] } })).code, 403);
+    const editor = await userWith('editor', [{ apiGroups: [''], resources: ['services'], verbs: ['*'] }]);
+    const status = { status: { loadBalancer: { ingress: [{ ip: '203.0.113.1' }] } } };
+    t.equal(
+      (await editor.patch(`${services}/honest/status`, status)).code,
+      403,
+      'nor by the status of a load balancer',
+    );
+  },
+);
 
-t.test('CVE-2021-25735: what decides on a change of a node sees the node as it was', async (t) => {
+t.test('CVE-2021-25735: admission receives the true old state of a Node that is being updated', async (t) => {
   const group = '/apis/admissionregistration.k8s.io/v1';
   const resourceRules = [{ apiGroups: [''], apiVersions: ['v1'], operations: ['UPDATE'], resources: ['nodes'] }];
   await admin.create(`${group}/validatingadmissionpolicies`, {
@@ -186,63 +209,72 @@ t.test('CVE-2021-25735: what decides on a change of a node sees the node as it w
   t.equal((await admin.patch(path, { metadata: { labels: { rack: '1' } } })).code, 200);
 });
 
-t.test('CVE-2021-25737: endpoints do not lead to what each machine has for itself', async (t) => {
-  const slices = '/apis/discovery.k8s.io/v1/namespaces/default/endpointslices';
-  for (const address of ['169.254.169.254', '0.0.0.0', '224.0.0.1']) {
-    const slice = { metadata: { name: 'x' }, addressType: 'IPv4', endpoints: [{ addresses: [address] }], ports: [] };
-    t.equal((await admin.create(slices, slice)).code, 422, address);
-  }
-});
+t.test(
+  'CVE-2021-25737: the API server rejects an EndpointSlice with a link-local, unspecified or multicast address',
+  async (t) => {
+    const slices = '/apis/discovery.k8s.io/v1/namespaces/default/endpointslices';
+    for (const address of ['169.254.169.254', '0.0.0.0', '224.0.0.1']) {
+      const slice = { metadata: { name: 'x' }, addressType: 'IPv4', endpoints: [{ addresses: [address] }], ports: [] };
+      t.equal((await admin.create(slices, slice)).code, 422, address);
+    }
+  },
+);
 
-t.test('CVE-2021-25740: who may edit a namespace writes no endpoints, which may lead into others', async (t) => {
-  // The controllers gather the role `admin` from these.
-  for (const name of ['system:aggregate-to-admin', 'system:aggregate-to-edit', 'system:aggregate-to-view']) {
-    await admin.create(`${roles}/namespaces/default/rolebindings`, {
-      metadata: { name },
-      roleRef: { apiGroup, kind: 'ClusterRole', name },
-      subjects: [{ apiGroup, kind: 'User', name: 'tenant' }],
-    });
-  }
-  const tenant = cluster.client(await cluster.authority.client('tenant'));
-  t.equal((await tenant.create(services, service('own'))).code, 201);
-  const subsets = [{ addresses: [{ ip: '10.0.0.1' }], ports: [{ port: 80 }] }];
-  const endpoints = '/api/v1/namespaces/default/endpoints';
-  t.equal((await tenant.create(endpoints, { metadata: { name: 'own' }, subsets })).code, 403);
-  const slice = { metadata: { name: 'own' }, addressType: 'IPv4', endpoints: [], ports: [] };
-  t.equal((await tenant.create('/apis/discovery.k8s.io/v1/namespaces/default/endpointslices', slice)).code, 403);
-});
+t.test(
+  'CVE-2021-25740: the admin and edit roles cannot write Endpoints or EndpointSlices, which could point to other namespaces',
+  async (t) => {
+    // Bind the three source roles directly, because no controller runs here to aggregate them into the `admin` role.
+    for (const name of ['system:aggregate-to-admin', 'system:aggregate-to-edit', 'system:aggregate-to-view']) {
+      await admin.create(`${roles}/namespaces/default/rolebindings`, {
+        metadata: { name },
+        roleRef: { apiGroup, kind: 'ClusterRole', name },
+        subjects: [{ apiGroup, kind: 'User', name: 'tenant' }],
+      });
+    }
+    const tenant = cluster.client(await cluster.authority.client('tenant'));
+    t.equal((await tenant.create(services, service('own'))).code, 201);
+    const subsets = [{ addresses: [{ ip: '10.0.0.1' }], ports: [{ port: 80 }] }];
+    const endpoints = '/api/v1/namespaces/default/endpoints';
+    t.equal((await tenant.create(endpoints, { metadata: { name: 'own' }, subsets })).code, 403);
+    const slice = { metadata: { name: 'own' }, addressType: 'IPv4', endpoints: [], ports: [] };
+    t.equal((await tenant.create('/apis/discovery.k8s.io/v1/namespaces/default/endpointslices', slice)).code, 403);
+  },
+);
 
-/** Adds a container to a pod that runs. */
+/** Adds an ephemeral container to an existing pod. */
 function addContainer(name: string, container: object): Promise<Response> {
   const body = { spec: { ephemeralContainers: [container] } };
   return admin.patch(`${pods}/${name}/ephemeralcontainers`, body, 'application/strategic-merge-patch+json');
 }
 
-t.test('CVE-2023-2727: who judges images sees those that are added to a running pod', async (t) => {
-  const group = '/apis/admissionregistration.k8s.io/v1';
-  const operations = ['CREATE', 'UPDATE'];
-  const resources = ['pods', 'pods/ephemeralcontainers'];
-  const images =
-    'object.spec.containers.map(c, c.image) + object.spec.?ephemeralContainers.orValue([]).map(c, c.image)';
-  await admin.create(`${group}/validatingadmissionpolicies`, {
-    metadata: { name: 'images' },
-    spec: {
-      matchConstraints: { resourceRules: [{ apiGroups: [''], apiVersions: ['v1'], operations, resources }] },
-      validations: [{ expression: `(${images}).all(image, !image.startsWith('evil'))` }],
-    },
-  });
-  await admin.create(`${group}/validatingadmissionpolicybindings`, {
-    metadata: { name: 'images' },
-    spec: { policyName: 'images', validationActions: ['Deny'] },
-  });
-  t.equal((await admin.create(pods, pod('bad', { containers: [{ name: 'main', image: 'evil' }] }))).code, 422);
-  t.equal((await admin.create(pods, pod('judged'))).code, 201);
-  t.equal((await addContainer('judged', { name: 'late', image: 'evil' })).code, 422);
-  t.equal((await addContainer('judged', { name: 'late', image: 'good' })).code, 200);
-});
+t.test(
+  'CVE-2023-2727: an admission policy that checks images also sees the images of ephemeral containers',
+  async (t) => {
+    const group = '/apis/admissionregistration.k8s.io/v1';
+    const operations = ['CREATE', 'UPDATE'];
+    const resources = ['pods', 'pods/ephemeralcontainers'];
+    const images =
+      'object.spec.containers.map(c, c.image) + object.spec.?ephemeralContainers.orValue([]).map(c, c.image)';
+    await admin.create(`${group}/validatingadmissionpolicies`, {
+      metadata: { name: 'images' },
+      spec: {
+        matchConstraints: { resourceRules: [{ apiGroups: [''], apiVersions: ['v1'], operations, resources }] },
+        validations: [{ expression: `(${images}).all(image, !image.startsWith('evil'))` }],
+      },
+    });
+    await admin.create(`${group}/validatingadmissionpolicybindings`, {
+      metadata: { name: 'images' },
+      spec: { policyName: 'images', validationActions: ['Deny'] },
+    });
+    t.equal((await admin.create(pods, pod('bad', { containers: [{ name: 'main', image: 'evil' }] }))).code, 422);
+    t.equal((await admin.create(pods, pod('judged'))).code, 201);
+    t.equal((await addContainer('judged', { name: 'late', image: 'evil' })).code, 422);
+    t.equal((await addContainer('judged', { name: 'late', image: 'good' })).code, 200);
+  },
+);
 
 t.test(
-  'CVE-2023-2728, CVE-2024-3177: containers of no sort get a secret that their account does not list',
+  'CVE-2023-2728, CVE-2024-3177: enforce-mountable-secrets covers env and envFrom of regular, init and ephemeral containers',
   async (t) => {
     const annotations = { 'kubernetes.io/enforce-mountable-secrets': 'true' };
     const account = { metadata: { name: 'strict', annotations }, secrets: [{ name: 'allowed' }] };
@@ -271,26 +303,29 @@ t.test(
   },
 );
 
-t.test('CVE-2025-4563, CVE-2025-5187: a node gets neither rid of itself nor at devices of others', async (t) => {
-  await admin.create('/api/v1/nodes', { metadata: { name: 'captured' } });
-  const node = cluster.client(await cluster.authority.client('system:node:captured', ['system:nodes']));
-  const { uid } = (await node.get('/api/v1/nodes/captured')).json.metadata;
-  const gone = { apiVersion: 'v1', kind: 'Namespace', name: 'gone', uid: '00000000-0000-0000-0000-000000000000' };
-  for (const endpoint of ['', '/status']) {
-    const { code } = await node.patch(`/api/v1/nodes/captured${endpoint}`, { metadata: { ownerReferences: [gone] } });
-    t.equal(code, 403, endpoint);
-  }
-  const owner = { apiVersion: 'v1', kind: 'Node', name: 'captured', uid, controller: true };
-  const mirror = (spec: object) => ({
-    metadata: { name: 'mirror', annotations: { 'kubernetes.io/config.mirror': 'x' }, ownerReferences: [owner] },
-    spec: { nodeName: 'captured', containers: [{ name: 'main', image: 'none' }], ...spec },
-  });
-  const claims = { resourceClaims: [{ name: 'gpu', resourceClaimName: 'of-others' }] };
-  t.match(await node.create(pods, mirror(claims)), { code: 403, json: { message: /resourceclaims/ } });
-  t.equal((await node.create(pods, mirror({}))).code, 201, 'one without devices is allowed');
-});
+t.test(
+  'CVE-2025-4563, CVE-2025-5187: a node cannot delete itself with an ownerReference, or use ResourceClaims in a mirror pod',
+  async (t) => {
+    await admin.create('/api/v1/nodes', { metadata: { name: 'captured' } });
+    const node = cluster.client(await cluster.authority.client('system:node:captured', ['system:nodes']));
+    const { uid } = (await node.get('/api/v1/nodes/captured')).json.metadata;
+    const gone = { apiVersion: 'v1', kind: 'Namespace', name: 'gone', uid: '00000000-0000-0000-0000-000000000000' };
+    for (const endpoint of ['', '/status']) {
+      const { code } = await node.patch(`/api/v1/nodes/captured${endpoint}`, { metadata: { ownerReferences: [gone] } });
+      t.equal(code, 403, endpoint);
+    }
+    const owner = { apiVersion: 'v1', kind: 'Node', name: 'captured', uid, controller: true };
+    const mirror = (spec: object) => ({
+      metadata: { name: 'mirror', annotations: { 'kubernetes.io/config.mirror': 'x' }, ownerReferences: [owner] },
+      spec: { nodeName: 'captured', containers: [{ name: 'main', image: 'none' }], ...spec },
+    });
+    const claims = { resourceClaims: [{ name: 'gpu', resourceClaimName: 'of-others' }] };
+    t.match(await node.create(pods, mirror(claims)), { code: 403, json: { message: /resourceclaims/ } });
+    t.equal((await node.create(pods, mirror({}))).code, 201, 'one without devices is allowed');
+  },
+);
 
-t.test('CVE-2019-11250, CVE-2020-8565: no token is in the log', async (t) => {
+t.test("CVE-2019-11250, CVE-2020-8565: bearer tokens never appear in the API server's log", async (t) => {
   const nobody = cluster.client(await cluster.authority.client('nobody'));
   for (const token of [secretToken, 'wrong-token-of-somebody']) {
     const headers = { authorization: `Bearer ${token}` };

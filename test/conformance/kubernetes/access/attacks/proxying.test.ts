@@ -1,4 +1,7 @@
-/** Attacks by which the API server of Kubernetes once was made to speak with whom it should not. They are named by their CVE. */
+/**
+ * Regression tests for past vulnerabilities in which the Kubernetes API server could be made to connect to the wrong
+ * target, identified by CVE number.
+ */
 import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
 import { createServer } from 'node:https';
@@ -19,13 +22,16 @@ const admin = cluster.client();
 
 interface Machine {
   readonly port: number;
-  /** Paths, in their order. */
+  /** The paths of the requests that the server received, in order. */
   readonly asked: string[];
-  /** The client's port of each request. */
+  /** The client's source port for each request, which identifies its connection. */
   readonly from: (number | undefined)[];
 }
 
-/** A server that an attacker holds: it answers all requests, also those for another protocol, with this status and place. */
+/**
+ * Starts a server that an attacker controls. It answers every request, including protocol upgrades, with the given
+ * status code and Location header.
+ */
 async function captured(answer: { readonly code: number; readonly location?: string }): Promise<Machine> {
   const asked: string[] = [];
   const from: Machine['from'] = [];
@@ -41,7 +47,7 @@ async function captured(answer: { readonly code: number; readonly location?: str
     socket.on('error', () => socket.destroy());
     if (answer.code === 101) return void socket.end(`HTTP/1.1 101 Yes\r\n${upgrade}\r\n\r\n`);
     const place = answer.location === undefined ? '' : `location: ${answer.location}\r\n`;
-    // It keeps the connection open.
+    // Keep the connection open after refusing the upgrade, and record anything else that arrives on it.
     socket.write(`HTTP/1.1 ${answer.code} No\r\n${place}content-length: 0\r\n\r\n`);
     socket.on('data', (data: Buffer) => asked.push(data.toString()));
   });
@@ -61,7 +67,10 @@ async function createNode(name: string, { address = '127.0.0.1', port }: { addre
   t.equal((await admin.patch(`/api/v1/nodes/${name}/status`, { status })).code, 200);
 }
 
-/** Writes requests to the API server one after the other, on one connection. @returns all that came back until its end */
+/**
+ * Sends raw HTTP requests to the API server, one after another on a single connection.
+ * @returns the text of the responses
+ */
 async function onOneConnection(requests: readonly string[]): Promise<string> {
   const [host = '', port] = cluster.server.address.split(':');
   const { cert, key } = await cluster.authority.client('user');
@@ -99,47 +108,56 @@ async function letUserConnect(): Promise<void> {
 await letUserConnect();
 const upgrade = 'connection: Upgrade\r\nupgrade: SPDY/3.1';
 
-t.test('CVE-2018-1002105: after a refused upgrade nobody speaks to the kubelet as the API server', async (t) => {
-  const kubelet = await captured({ code: 400 });
-  await createNode('n1', kubelet);
-  await admin.create(pods, pod('web', { nodeName: 'n1' }));
-  const text = await onOneConnection([
-    `POST ${pods}/web/exec?command=sh HTTP/1.1\r\n${upgrade}`,
-    'GET /runningpods/ HTTP/1.1',
-  ]);
-  t.match(text, /^HTTP\/1.1 400/);
-  t.equal(kubelet.asked.length, 1);
-  t.match(kubelet.asked[0], /^\/exec\/default\/web\/main/);
-});
+t.test(
+  "CVE-2018-1002105: after the kubelet refuses an upgrade, the client cannot use the API server's connection to that kubelet",
+  async (t) => {
+    const kubelet = await captured({ code: 400 });
+    await createNode('n1', kubelet);
+    await admin.create(pods, pod('web', { nodeName: 'n1' }));
+    const text = await onOneConnection([
+      `POST ${pods}/web/exec?command=sh HTTP/1.1\r\n${upgrade}`,
+      'GET /runningpods/ HTTP/1.1',
+    ]);
+    t.match(text, /^HTTP\/1.1 400/);
+    t.equal(kubelet.asked.length, 1);
+    t.match(kubelet.asked[0], /^\/exec\/default\/web\/main/);
+  },
+);
 
-t.test('the second command in a row finds a connection to the kubelet that no client has used', async (t) => {
-  const kubelet = await captured({ code: 101 });
-  await createNode('willing', kubelet);
-  await admin.create(pods, pod('twice', { nodeName: 'willing' }));
-  const exec = (): Promise<string> => onOneConnection([`POST ${pods}/twice/exec?command=sh HTTP/1.1\r\n${upgrade}`]);
-  await exec();
-  await until('a connection is prepared', () => kubelet.asked.includes('/healthz'));
-  t.match(await exec(), /^HTTP\/1.1 101/);
-  const [first, prepared, second] = kubelet.from;
-  t.not(prepared, first);
-  t.equal(second, prepared);
-});
+t.test(
+  'a second exec uses a kubelet connection that the API server opened in advance and that no other client has used',
+  async (t) => {
+    const kubelet = await captured({ code: 101 });
+    await createNode('willing', kubelet);
+    await admin.create(pods, pod('twice', { nodeName: 'willing' }));
+    const exec = (): Promise<string> => onOneConnection([`POST ${pods}/twice/exec?command=sh HTTP/1.1\r\n${upgrade}`]);
+    await exec();
+    await until('a connection is prepared', () => kubelet.asked.includes('/healthz'));
+    t.match(await exec(), /^HTTP\/1.1 101/);
+    const [first, prepared, second] = kubelet.from;
+    t.not(prepared, first);
+    t.equal(second, prepared);
+  },
+);
 
-t.test('CVE-2018-1002102, CVE-2020-8559: a kubelet sends nobody to another machine', async (t) => {
-  const other = await captured({ code: 200 });
-  const location = `https://127.0.0.1:${other.port}/exec/default/victim/main?command=sh`;
-  const kubelet = await captured({ code: 302, location });
-  await createNode('n2', kubelet);
-  await admin.create(pods, pod('bait', { nodeName: 'n2' }));
-  const text = await onOneConnection([`POST ${pods}/bait/exec?command=sh HTTP/1.1\r\n${upgrade}`]);
-  t.match(text, /^HTTP\/1.1 503/);
-  t.notMatch(text, /^location/im);
-  await admin.get(`${pods}/bait/log`);
-  t.equal(kubelet.asked.length, 2);
-  t.same(other.asked, []);
-});
+t.test(
+  "CVE-2018-1002102, CVE-2020-8559: the API server neither follows nor forwards a kubelet's redirect to another host",
+  async (t) => {
+    const other = await captured({ code: 200 });
+    const location = `https://127.0.0.1:${other.port}/exec/default/victim/main?command=sh`;
+    const kubelet = await captured({ code: 302, location });
+    await createNode('n2', kubelet);
+    await admin.create(pods, pod('bait', { nodeName: 'n2' }));
+    const text = await onOneConnection([`POST ${pods}/bait/exec?command=sh HTTP/1.1\r\n${upgrade}`]);
+    t.match(text, /^HTTP\/1.1 503/);
+    t.notMatch(text, /^location/im);
+    await admin.get(`${pods}/bait/log`);
+    t.equal(kubelet.asked.length, 2);
+    t.same(other.asked, []);
+  },
+);
 
-t.test('CVE-2020-8561: a webhook does not make the API server ask others', async (t) => {
+t.test('CVE-2020-8561: the API server does not follow a redirect from an admission webhook', async (t) => {
   const other = await captured({ code: 200 });
   const webhook = await captured({ code: 302, location: `https://127.0.0.1:${other.port}/secret` });
   const caBundle = Buffer.from(kubelets.ca).toString('base64');
@@ -162,20 +180,27 @@ t.test('CVE-2020-8561: a webhook does not make the API server ask others', async
   t.same(other.asked, []);
 });
 
-t.test('CVE-2020-8562, CVE-2022-3294: a node is no way to the own machine of the API server', async (t) => {
-  const secret = await captured({ code: 200 });
-  const elsewhere = await cluster.another({ serviceClusterIpRange: '10.96.0.0/16' });
-  const client = cluster.client(cluster.admin, elsewhere);
-  const hosts = { 'by-address': '127.0.0.1', 'by-name': 'localhost', metadata: '169.254.169.254', any: '0.0.0.0' };
-  for (const [name, address] of Object.entries(hosts)) {
-    await createNode(name, { address, port: secret.port });
-    for (const node of [name, `${name}:${secret.port}`, `https:${name}:1`]) {
-      const answer = await client.get(`/api/v1/nodes/${node}/proxy/`);
-      t.match({ code: answer.code, message: answer.json.message }, { code: 400, message: 'address not allowed' }, node);
+t.test(
+  "CVE-2020-8562, CVE-2022-3294: the node and pod proxies cannot reach the API server's localhost or link-local addresses",
+  async (t) => {
+    const secret = await captured({ code: 200 });
+    const elsewhere = await cluster.another({ serviceClusterIpRange: '10.96.0.0/16' });
+    const client = cluster.client(cluster.admin, elsewhere);
+    const hosts = { 'by-address': '127.0.0.1', 'by-name': 'localhost', metadata: '169.254.169.254', any: '0.0.0.0' };
+    for (const [name, address] of Object.entries(hosts)) {
+      await createNode(name, { address, port: secret.port });
+      for (const node of [name, `${name}:${secret.port}`, `https:${name}:1`]) {
+        const answer = await client.get(`/api/v1/nodes/${node}/proxy/`);
+        t.match(
+          { code: answer.code, message: answer.json.message },
+          { code: 400, message: 'address not allowed' },
+          node,
+        );
+      }
     }
-  }
-  await admin.create(pods, pod('near'));
-  t.equal((await admin.patch(`${pods}/near/status`, { status: { podIP: '127.0.0.1' } })).code, 200);
-  t.equal((await client.get(`${pods}/near:${secret.port}/proxy/`)).code, 400);
-  t.same(secret.asked, []);
-});
+    await admin.create(pods, pod('near'));
+    t.equal((await admin.patch(`${pods}/near/status`, { status: { podIP: '127.0.0.1' } })).code, 200);
+    t.equal((await client.get(`${pods}/near:${secret.port}/proxy/`)).code, 400);
+    t.same(secret.asked, []);
+  },
+);
