@@ -30,7 +30,7 @@ const cheaperOnNode24 = [
   /^packages\/state-store\/(brain|raft|simulator|store)\//,
   /^packages\/control-plane\/(api|apiserver|cel|controllers|dashboard|scheduler)\//,
   /^packages\/addons\//,
-  /^test\/(chaos|components|conformance|corruption|csi|differential|e2e|guests|interop|swap)\//,
+  /^test\/(chaos|components|conformance|corruption|csi|differential|e2e|guests|interop|soak|swap)\//,
 ];
 
 /**
