@@ -1,5 +1,5 @@
 /**
- * Defines the schema of `/etc/flotilla/config.yaml`. docs/machine-config.md documents each key. Keys that also exist in
+ * Defines the schema of `/etc/flotilla/config.yaml`. docs/reference/ lists each key. Keys that also exist in
  * a local cluster's config have the same names as there, and the keys under `kubelet` are named as in a
  * KubeletConfiguration.
  */
