@@ -9,7 +9,7 @@ export interface Observation {
   readonly kind: string;
   /** The field or message that differs, and how it differs. */
   readonly difference: string;
-  /** Where the difference was seen: the title of the request, or for a history the name of the object. */
+  /** The source of the difference: the title of the request, or for a history the name of the object. */
   readonly on: string;
 }
 

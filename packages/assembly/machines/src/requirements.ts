@@ -10,7 +10,7 @@ export const dataPlanePorts = { vxlan: 4789, dns: 10053, ingressHttp: 10080, ing
 export interface NodePort {
   readonly protocol: 'tcp' | 'udp';
   readonly port: number;
-  /** What the port is used for, as a noun phrase for messages, such as "cluster DNS". */
+  /** The purpose of the port, as a noun phrase for messages, such as "cluster DNS". */
   readonly purpose: string;
 }
 

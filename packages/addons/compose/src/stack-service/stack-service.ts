@@ -362,7 +362,7 @@ export interface UpdatePolicy {
   readonly monitorSeconds?: number | undefined;
   /** The fraction of the replicas that may fail before the update counts as failed. Default: 0. */
   readonly maxFailureRatio?: number | undefined;
-  /** What happens when the update fails. Default: `pause`. A failed rollback is never itself rolled back. */
+  /** The action to take when the update fails. Default: `pause`. A failed rollback is never itself rolled back. */
   readonly failureAction?: 'pause' | 'continue' | 'rollback' | undefined;
 }
 

@@ -51,7 +51,7 @@ import { type Progress, type StatusFile, createStatusFile } from './status-file.
 export interface LocalClusterOptions
   extends Omit<AssemblyOptions, 'onEvent' | 'onProblem' | 'logger'>, Pick<ClusterSpec, 'grpcEngine'> {
   readonly config: ClusterConfig;
-  /** Where the config came from, such as a file path. Used in messages. */
+  /** The origin of the config, such as a file path. Used in messages. */
   readonly configFile: string;
   /** The directory that holds the state directories of all clusters. */
   readonly stateBase: string;

@@ -18,7 +18,7 @@ import { pinMembers } from '../state/store-members.ts';
 
 export interface Preparation {
   readonly config: ClusterConfig;
-  /** Where the config came from, such as a file path. Used in messages. */
+  /** The origin of the config, such as a file path. Used in messages. */
   readonly configFile: string;
   readonly clock: Clock;
   readonly randomness: Randomness;

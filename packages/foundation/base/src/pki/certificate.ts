@@ -14,7 +14,7 @@ export interface Subject {
   readonly organization?: string;
 }
 
-/** What a certificate is used for. The purpose determines its key usages and basic constraints. */
+/** The purpose of a certificate, which determines its key usages and basic constraints. */
 export type Purpose =
   | { readonly type: 'authority' }
   | { readonly type: 'client' }

@@ -12,7 +12,7 @@ const WireType = { varint: 0, fixed64: 1, bytes: 2, fixed32: 5 } as const;
 export class FieldTruncator {
   readonly #maxFieldBytes: number;
   readonly #kept = new ByteCollector();
-  /** What the varint that is currently being read represents. `#varint` holds the bytes of it that were read so far. */
+  /** The meaning of the varint that is currently being read. `#varint` holds the bytes of it that were read so far. */
   #expected: 'tag' | 'value' | 'length' = 'tag';
   #varint: number[] = [];
   /**

@@ -3,7 +3,7 @@ import { lstat, unlink } from 'node:fs/promises';
 import net from 'node:net';
 import { OperatingError, errorCodeOf, errorMessageOf } from '@flotilla/base';
 
-/** Where to listen: a host and port, or the path of a Unix socket (absolute, or relative to the working directory). */
+/** An address to listen on: a host and port, or the path of a Unix socket (absolute, or relative to the working directory). */
 export type ListenPlace = { readonly host: string; readonly port: number } | { readonly path: string };
 
 export interface ListenOptions {

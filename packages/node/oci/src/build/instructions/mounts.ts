@@ -15,7 +15,7 @@ import { type Build, type Scope, parseBoolean, parseCount, parseMode } from './s
 import type { StepMount } from './step-runner.ts';
 
 export interface PlannedMount {
-  /** What the mount adds to the step's cache key, besides the text of the flag. A secret's value is never included. */
+  /** The mount's part of the step's cache key, besides the text of the flag. A secret's value is never included. */
   readonly input?: string;
   readonly environment?: readonly (readonly [string, string])[];
   /** A directory that the step must lock for exclusive use while it runs. */
