@@ -19,7 +19,7 @@ import {
   writeJson,
 } from '@flotilla/linux';
 import { commitDraft, draftPath, draftPollMs, isBeingMade } from '../store/drafts.ts';
-import { spaceGuard, freeBytes, NoSpaceError } from '../store/free-space.ts';
+import { checkSpace, spaceGuard, freeBytes, NoSpaceError } from '../store/free-space.ts';
 import { type ImageStore, type LayerSummary, type StoredImage, isSummary, layerSummary } from '../store/image-store.ts';
 import { unusableImageError } from '../format/manifest.ts';
 import { type LayerEntries, type Replacements, translateLayer } from './entries.ts';
@@ -231,6 +231,8 @@ async function unpackInto(draft: string, layer: LayerOnDisk, skipped: Replacemen
     const { archive, directories, whiteouts, replacements } = translateLayer(readTar(chunks), options);
     const { canOverlay, failure } = await untar(archive, { target, users });
     if (failure !== undefined) {
+      // `tar` lags behind the space checks by many files, so it may have filled a small disk after the last check.
+      checkSpace(draft, 0);
       if (skipped.size > 0 || replacements.size === 0)
         throw unusableImageError(`a layer can't be unpacked: ${failure}`);
       await removeTree(target);
