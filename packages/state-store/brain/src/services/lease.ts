@@ -49,6 +49,15 @@ export function leaseHandlers(
     }
   }
 
+  async function keepAlive(id: bigint, context: CallContext): Promise<Encoded> {
+    // Take the header before the renewal, so that its revision is never later than the renewal.
+    const before = encodedHeader(member.machine.store.revision);
+    if (member.authentication.state.enabled) await checkKeys([id], 'write', context);
+    const { ttlSeconds } = await member.leases.renew(id, context);
+    const rest = etcdserverpb.LeaseKeepAliveResponse.encode({ ID: fromId(id), TTL: ttlSeconds }).finish();
+    return new Encoded(withHeader(before, rest));
+  }
+
   return {
     async LeaseGrant(request, context) {
       requireLeader(member, context);
@@ -70,15 +79,8 @@ export function leaseHandlers(
       requireLeader(member, context);
       const stopWaiting = endWithoutLeader({ member, clock }, context, () => sink.end(toRpcError('noLeader')));
       try {
-        for await (const { ID } of requests) {
-          const id = toId(ID);
-          // Take the header before the renewal, so that its revision is never later than the renewal.
-          const before = encodedHeader(member.machine.store.revision);
-          if (member.authentication.state.enabled) await checkKeys([id], 'write', context);
-          const { ttlSeconds: TTL } = await member.leases.renew(id, context);
-          const answer = new Encoded(
-            withHeader(before, etcdserverpb.LeaseKeepAliveResponse.encode({ ID, TTL }).finish()),
-          );
+        for await (const request of requests) {
+          const answer = await keepAlive(toId(request.ID), context);
           // Apply backpressure: process no more renewals while the client is not reading the responses.
           if (!sink.write(answer)) await sink.drained();
         }
