@@ -119,8 +119,14 @@ function replayCache<T extends KubeObject>(
   if (qualifiedResourceName(type) === qualifiedResourceName(pods)) return visitLazily();
   // All new work has the same rank, so it keeps the order of the cache.
   const rankOf = (object: T): number => (isNewWork?.(object) ? Number.MAX_SAFE_INTEGER : caches.lastActivityOf(object));
-  const visited = cache.list().map((object) => ({ keys: concerns(object, change), rank: rankOf(object) }));
+  // Each key is stored once, with its highest rank, because thousands of objects may each concern the same thousands of keys.
+  const ranks = new Map<string, number>();
+  for (const object of cache.list()) {
+    const rank = rankOf(object);
+    for (const key of concerns(object, change)) ranks.set(key, Math.max(rank, ranks.get(key) ?? 0));
+  }
+  const ranked = [...ranks];
   // The order only matters for keys that are not queued in the same turn.
-  if (visited.length > turnLimits.keys) visited.sort((a, b) => b.rank - a.rank);
-  return visited.map(({ keys }) => keys);
+  if (ranked.length > turnLimits.keys) ranked.sort(([, a], [, b]) => b - a);
+  return ranked.map(([key]) => [key]);
 }
