@@ -227,7 +227,7 @@ void t.test('the host-side components of a local cluster are planned with the ad
       'sandbox',
       'ingress',
       {
-        kubeconfig: '/s/kubeconfig',
+        kubeconfig: '/s/kubeconfigs/ingress',
         address: '127.12.255.254',
         'localhost-http-port': 18_012,
         'localhost-https-port': 443,

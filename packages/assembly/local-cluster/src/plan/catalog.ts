@@ -82,7 +82,7 @@ export const localCatalog: Catalog<LocalSpec> = {
       load: async () => (await import('../components/host-access.ts')).hostProxy,
       plan: localhost.planHostProxy,
     }),
-    { ...standard.ingress, plan: localhost.planIngress },
+    { ...standard.ingress, identities: () => [localhost.ingressIdentity], plan: localhost.planIngress },
     standard.addonWatch,
     ...addonEntries<LocalSpec>({
       compose: extendEntry(addonControllers.compose, localhost.extendCompose),

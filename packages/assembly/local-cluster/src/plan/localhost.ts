@@ -127,19 +127,25 @@ export const planHostIngress = withAdminClient<IngressAddresses>(({ spec: { loca
   ingressPorts: localhost.ingressPorts,
 }));
 
+/**
+ * The ingress controller does not use the administrator's kubeconfig. Its process may start at any time, and the user
+ * may by then have switched that file's current context to another user or cluster.
+ */
+export const ingressIdentity: Identity = { id: 'ingress', user: 'flotilla-ingress', group: 'system:masters' };
+
 /** The ingress controller stays on the machine, where its ports are, and reaches pods through the network between the nodes. */
-export const planIngress = onLocalhost<PlannedIngressOptions>(
-  ({ spec: { localhost }, state, outputs: { namespaces } }) => {
-    const options = {
-      kubeconfig: state.kubeconfig,
-      address: localhost.ingressAddress,
-      'localhost-http-port': localhost.ingressPorts.http,
-      'localhost-https-port': localhost.ingressPorts.https,
-      ...(namespaces && { 'pod-network': namespaces.enterGateway, 'pod-network-address': localhost.podIngressAddress }),
-    };
-    return [{ ...apiClient, waitsFor: [...apiClient.waitsFor, 'namespaces'], options }];
-  },
-);
+export const planIngress = onLocalhost<PlannedIngressOptions>((input) => {
+  const { localhost } = input.spec;
+  const { namespaces } = input.outputs;
+  const options = {
+    kubeconfig: componentKubeconfigPath(input, ingressIdentity),
+    address: localhost.ingressAddress,
+    'localhost-http-port': localhost.ingressPorts.http,
+    'localhost-https-port': localhost.ingressPorts.https,
+    ...(namespaces && { 'pod-network': namespaces.enterGateway, 'pod-network-address': localhost.podIngressAddress }),
+  };
+  return [{ ...apiClient, waitsFor: [...apiClient.waitsFor, 'namespaces'], options }];
+});
 
 export const planDefaultObjects = withAdminClient<DefaultObjectsOptions>(({ spec }) => ({ dns: spec.sandbox?.dns }));
 
