@@ -102,7 +102,7 @@ export function planVirtualAddress({ spec, state, machine }: MachineInput): read
     agentReadiness: `https://${machine.address}:${metricsPorts.proxy}/readyz`,
   };
   // `uses` makes this component stop first, so that the virtual address moves away before this server stops serving.
-  return [{ waitsFor: ['kubeconfigs'], uses: ['control-plane', 'agent'], options }];
+  return [{ waitsFor: ['kubeconfigs'], uses: ['control-plane', 'agent', 'ingress'], options }];
 }
 
 export function planMemberUpkeep(input: MachineInput): readonly Planned<MemberUpkeepOptions>[] {
