@@ -1,5 +1,6 @@
-# Every command that a developer or a user types. `make up` and `make test` set themselves up on a fresh machine. `make help` prints the
-# line that follows `##` behind each.
+# This file defines the commands for building, running, testing and measuring Flotilla. `make up` and `make test`
+# install their own dependencies on a fresh machine. `make help` prints the text that follows `##` on each target's
+# line.
 
 FLOTILLA := node_modules/.bin/flotilla
 CONFIG ?= cluster-configs/local.yaml
@@ -8,12 +9,13 @@ TSC := node_modules/.bin/tsc -b
 .DEFAULT_GOAL := help
 .PHONY: help up down runnable build bundle command generated check chosen-tests test watch coverage mutation test-long release test-times other-nodes tools docs references bench bench-kubernetes bench-api bench-turn bench-scheduler bench-capacity bench-grpc bench-report profile scaling turns sim mutants chaos chaos-cluster soak differential proto clean
 
-help: ## print this list; the values in parentheses are examples, and not always the defaults
+help: ## print this list; the values in parentheses are example settings, and not always the defaults
 	@sed -nE 's/^([a-z-]+):.* ## (.*)/\1\t\2/p' Makefile | expand -t 18
 
 PACKAGES := $(patsubst %/src,%,$(wildcard packages/*/src packages/*/*/src))
 MANIFESTS := package.json package-lock.json $(PACKAGES:=/package.json)
-# The packages that generated files wait for. `make up` in a fresh clone installs fewer.
+# The marker file of the npm installation that code generation depends on. In a fresh clone, `make up` overrides it with
+# the marker of a smaller installation.
 INSTALLED := node_modules/.installed
 
 node_modules/.installed: $(MANIFESTS)
@@ -21,7 +23,8 @@ node_modules/.installed: $(MANIFESTS)
 	node_modules/.bin/tap build
 	@touch $@
 
-# The workspaces' dependencies, without the tools of the root: the test runner, the linters and the tests' clients.
+# Installs only the dependencies of the workspaces. It skips the root package's development tools: the test runner, the
+# linters and the client libraries that tests use.
 node_modules/.installed-for-up: $(MANIFESTS)
 	@echo 'make: installing the libraries (the tools for tests are left out)'
 	@npm ci --workspaces --prefer-offline --no-audit --no-fund --loglevel=error
@@ -35,17 +38,21 @@ proto: $(WIRE)/gen/wire.js $(WIRE)/gen/openapi.js $(WIRE)/gen/cri.js $(WIRE)/gen
 $(WIRE)/gen/wire.js $(WIRE)/gen/openapi.js $(WIRE)/gen/cri.js $(WIRE)/gen/csi.js $(WIRE)/gen/device-plugin.js $(WIRE)/gen/descriptor.js $(WIRE)/gen/reflection.js $(WIRE)/gen/file-descriptors.js &: $(INSTALLED) $(wildcard $(WIRE)/scripts/*) $(shell find proto -name '*.proto')
 	$(WIRE)/scripts/generate.sh
 
-# The facts about Kubernetes' objects, as the code loads them, and their types.
+# Generates the tables that describe the fields of Kubernetes' kinds, and their TypeScript types, from the files in
+# facts/.
 $(API)/gen/fields.js: $(INSTALLED) $(wildcard $(API)/scripts/*.js $(API)/facts/*)
 	node $(API)/scripts/generate.js
 
 BUNDLE := packages/cli/dist/bundle
-# The simulator is not bundled, and the dashboard is bundled from its sources.
+# The inputs of the bundle. The simulator is not bundled, and the dashboard is bundled from its sources instead of
+# dist/.
 BUNDLED := $(filter-out %/simulator/dist %/dashboard/dist,$(PACKAGES:=/dist)) $(WIRE)/gen $(API)/gen $(PACKAGES:=/src) packages/cli/scripts $(MANIFESTS)
-# Prints the first file that is newer than a file of the bundle. Without that file it prints a complaint, which counts too.
+# Prints the first input that is newer than the given file of the bundle, or an error if that file is missing. Any
+# output means that the bundle must be rebuilt.
 newer = find $(BUNDLED) -path $(BUNDLE) -prune -o -type f -newer $(BUNDLE)/$(1) -print -quit 2>&1
 
-# Programs outside of `packages/` import `flotilla/brain` as a user does: the bundle has its types.
+# The build depends on the bundle because programs outside of `packages/` import `flotilla/brain` as a user does, and
+# the type declarations of that module are in the bundle.
 build: bundle ## compile everything
 	$(TSC)
 	@touch dist-test/run.js
@@ -54,14 +61,15 @@ bundle: generated
 	$(TSC) packages/cli
 	@[ -z "$$($(call newer,LICENSES.txt))" ] || { set -x; node packages/cli/scripts/bundle.js; }
 
-# The smaller bundle of `make up`: one script for all daemons, and no type declarations.
+# Builds the smaller bundle that `make up` uses, which has one script for all daemons and no type declarations.
 command: generated
 	$(TSC) packages/cli
 	@[ -z "$$($(call newer,start.cjs))" ] || { set -x; node packages/cli/scripts/bundle.js --for-up; }
 
 generated: node_modules/.installed proto $(API)/gen/fields.js
 
-# Only what a cluster runs: no tests, no benchmarks and no type check. A full installation is kept, if there is one.
+# Builds only what is needed to run a cluster, without tests, benchmarks or a type check. If the full set of npm
+# packages is already installed, it is used instead of the smaller set.
 runnable: $(or $(wildcard node_modules/.installed),node_modules/.installed-for-up)
 	@[ -z "$$($(call newer,start.cjs))$$(find proto $(API)/facts -newer $(BUNDLE)/start.cjs 2>&1)" ] || { set -e; \
 	echo 'make: generating code from proto/ and from the Kubernetes API'; \
@@ -71,13 +79,13 @@ runnable: $(or $(wildcard node_modules/.installed),node_modules/.installed-for-u
 	echo 'make: bundling the flotilla command'; \
 	node packages/cli/scripts/bundle.js --for-up; }
 
-up: runnable ## start three nodes on this machine, or the cluster of another config; Ctrl-C stops it (CONFIG=cluster-configs/single.yaml)
+up: runnable ## start a three-node cluster on this machine, or the cluster in CONFIG; Ctrl-C stops it (CONFIG=cluster-configs/single.yaml)
 	$(FLOTILLA) up --config $(CONFIG) --apply examples/web.yaml
 
 down: runnable ## stop a cluster that runs in the background
 	$(FLOTILLA) down --config $(CONFIG)
 
-check: build ## types, lint, format, import rules, unused code
+check: build ## check types, lint rules, formatting and import rules, and look for unused code
 	node_modules/.bin/oxlint -c .oxlintrc.json
 	node_modules/.bin/oxfmt --check
 	node_modules/.bin/knip
@@ -85,136 +93,147 @@ check: build ## types, lint, format, import rules, unused code
 	@! grep -rnE --include='*.ts' --include='*.tsx' '/\*\* (Of|What|Who|Whom|Whose|Told|By|Where) ' $(PACKAGES:=/src) $(wildcard $(PACKAGES:=/test)) test || \
 	{ echo 'make: begin these comments with their subject'; exit 1; }
 
-# test/runner/suites.ts says which files each target runs. CI is `make test ALL=1`: every file, at its small size.
+# test/runner/suites.ts defines which test files each target runs. CI runs `make test ALL=1`, which runs every file at
+# its small size.
 RUN := node dist-test/run.js
 
-# The runner is compiled again only when its own sources have changed.
+# The test runner is recompiled only when its own sources have changed.
 dist-test/run.js: test/run.ts test/workspaces.ts $(wildcard test/runner/*.ts test/mutation/*.ts) | generated
 	@$(MAKE) --no-print-directory build
 
-# With ONLY, an edit should reach its tests in seconds, so only what the chosen files need is built.
+# When ONLY selects test files, this target builds only what those files need, so that the tests start within seconds of
+# an edit.
 chosen-tests: dist-test/run.js
 	@node dist-test/runner/build-for-tests.js $(if $(ALL),all,short)
 
-test: $(if $(ONLY),chosen-tests,build) ## run the tests of each package; ALL=1 adds all other files, at a small size (ONLY=raft)
+test: $(if $(ONLY),chosen-tests,build) ## run the tests of each package; ALL=1 also runs all other test files, at a small size (ONLY=raft)
 	@$(MAKE) --silent $(if $(ALL),other-nodes,$(NODE24)) || echo 'make: the tests on other releases of Node are left out'
 	@$(RUN) $(if $(ALL),all,short)
 
 watch: build ## run the tests of a package whenever one of its files is saved (ONLY=raft)
 	@node dist-test/runner/watch.js
 
-coverage: build ## show the lines that no test of make test runs (PACKAGE=compose)
+coverage: build ## show the source lines that the tests of make test never execute (PACKAGE=compose)
 	@node dist-test/mutation/coverage.js
 
-mutation: build ## plant random bugs in a package, and count those that its tests find (PACKAGE=compose SEED=1 MUTANTS=40)
+mutation: build ## insert random bugs into a package, and count how many its tests detect (PACKAGE=compose SEED=1 MUTANTS=40)
 	@node dist-test/mutation/main.js
 
-# The runner first builds the Go and Java programs that the chosen files need.
-test-long: build other-nodes ## run all tests at full size with a fresh seed; takes hours, and resumes (BUDGET=2h, or ONLY=test/chaos SEED=42)
+# The test runner first builds the Go and Java programs that the selected test files need.
+test-long: build other-nodes ## run all tests at full size with a fresh seed; takes hours, and resumes an interrupted run (BUDGET=2h, or ONLY=test/chaos SEED=42)
 	@$(RUN) full
 
-test-times: build ## record the times of the latest test runs, which order the queue and set the timeouts
+test-times: build ## record how long each test file last took; the runner uses the times to order the files and set timeouts
 	node dist-test/runner/record-times.js
 
 tools: build ## install kubectl, helm, docker-compose, the real Kubernetes (with micromamba) and client libraries for tests
 	node dist-test/tools/build.js
 
-docs: build ## generate the reference of flotilla/client, flotilla/cluster and flotilla/brain, in reference/
+docs: build ## generate the API reference of flotilla/client, flotilla/cluster and flotilla/brain, in reference/
 	node dist-test/tools/build.js package-tools
 	node dist-test/tools/reference.js reference
 
 references: build ## generate docs/reference/, which lists every command, flag and config key
 	node dist-test/reference/main.js
 
-# Runs seeds of simulated clusters; a failing one prints its trace and how to replay it.
-sim: build ## simulate clusters of the store from seeds (SEEDS=100 FROM=1)
+# Simulates one cluster for each random seed. If a simulation fails, it prints its trace and the command that replays
+# it.
+sim: build ## run deterministic simulations of the store, one for each random seed (SEEDS=100 FROM=1)
 	SEEDS=$(or $(SEEDS),100) FROM=$(or $(FROM),1) node packages/state-store/simulator/dist/main.js
 
-# Puts known bugs into the compiled code, one at a time, and records a seed that catches each.
+# Inserts known bugs into the compiled code, one at a time, and records for each bug a seed whose simulation detects it.
 mutants: build ## check that the simulator finds a fixed list of bugs in the store (SEEDS=40)
 	SEEDS=$(or $(SEEDS),40) FROM=$(or $(FROM),1) node packages/state-store/simulator/dist/mutants/main.js $(ONLY)
 
-# Real members, whatever can befall them, and clients that remember everything; a failing round prints how to see it again.
-chaos: build ## kill, pause and cut off real members under load (MINUTES=2)
+# Injects faults into real store members while clients record every request and response. If a round fails, it prints
+# how to reproduce the failure.
+chaos: build ## kill, pause and partition real store members under load (MINUTES=2)
 	MINUTES=$(or $(MINUTES),2) node dist-test/chaos/main.js
 
-# Three servers and two workers on test hosts, as root; a failing round prints how to replay it, and keeps the machines' logs.
-chaos-cluster: build ## put a cluster of five machines through faults (ROUNDS=19 SEED=1 RUNTIME=containerd)
+# Runs three servers and two workers on test hosts, and needs root. If a round fails, it prints how to replay the round,
+# and keeps the machines' logs.
+chaos-cluster: build ## inject faults into a cluster of five machines (ROUNDS=19 SEED=1 RUNTIME=containerd)
 	node dist-test/chaos/cluster/main.js
 
-# As root. docs/soak.md has the other variables.
-soak: build ## churn a laptop cluster and three servers for two hours, and fail if anything keeps growing (MINUTES=10)
+# The soak test needs root. docs/soak.md describes its other variables.
+soak: build ## load a laptop cluster and a three-server cluster for two hours, and fail if resource use keeps growing (MINUTES=10)
 	node dist-test/soak/main.js
 
-# As root, after `make tools`. docs/developing.md has the other variables.
-differential: build ## compare answers and histories with the real Kubernetes (REQUESTS=10000 HISTORIES=110 SEED=1)
+# The differential tests need root, and the programs that `make tools` installs. docs/developing.md describes their
+# other variables.
+differential: build ## send the same requests to Flotilla and the real Kubernetes, and compare the results (REQUESTS=10000 HISTORIES=110 SEED=1)
 	node dist-test/differential/requests/main.js
 	SEED=$(or $(SEED),$$(shuf -i 2-999999 -n 1)) SIZE=full TAP_TIMEOUT=0 node dist-test/differential/histories/histories.long.test.js
 
-# Other releases of Node than the one at hand: npm has the binaries.
+# Tests and benchmarks also use Node releases other than the installed one. This npm package contains their binaries.
 NODE_PACKAGE := node-linux-$(if $(filter aarch64,$(shell uname -m)),arm64,x64)
 node = .node/$(1)/bin/node
-# The store is judged on Node 24, whatever Node builds it.
+# The benchmarks of the store use Node 24 as their reference, regardless of which Node release runs the build.
 NODE24 := $(call node,24)
-# The oldest one that README.md names: what differs there has a test.
+# The oldest Node release that README.md says is supported. Tests cover the behavior that differs on that release.
 OLDEST_NODE := $(call node,$(shell sed -nE 's/.*Node ([0-9.]+) or newer.*/\1.0/p' README.md))
 NEWEST_NODE := $(call node,26)
 other-nodes: $(OLDEST_NODE) $(call node,22) $(NODE24) $(NEWEST_NODE)
 
-# docs/releasing.md describes the steps.
+# docs/releasing.md describes the steps of a release.
 release: tools $(OLDEST_NODE) $(NEWEST_NODE) ## build the package twice, run the README's examples on it, and write release/; publishes nothing
 	@node dist-test/release/main.js $(OLDEST_NODE) $(NEWEST_NODE)
 
-# `npm install` would take a minute to write the thousands of headers beside the binary.
+# Downloads a Node release and extracts only its binary. `npm install` would take a minute, because it also writes
+# thousands of header files.
 .node/%/bin/node:
 	@mkdir -p .node/$*
 	cd .node/$* && archive=$$(npm pack --prefer-offline --loglevel=error $(NODE_PACKAGE)@$*) && \
 	tar -xzf $$archive --strip-components=1 package/bin/node && rm $$archive || \
 	{ echo 'make: npm could not bring Node $*; make bench takes one of your own: NODE24=PATH'; exit 1; }
 
-# The main line first, then the store beside etcd: a pass with Node 24, and one with the Node at hand.
-bench: build $(NODE24) ## measure a whole cluster, and the store beside etcd
+# Runs the benchmarks of a whole cluster first. Then compares the store with etcd twice: once with Node 24, and once
+# with the installed Node.
+bench: build $(NODE24) ## measure a whole cluster, and compare the store with etcd
 	node dist-test/tools/build.js etcd add-ons
 	node bench/dist/main.js
 	node bench/dist/store/main.js --node $(NODE24) --node node
 
-# bench/README.md has the rows and the variables.
-bench-kubernetes: build $(NODE24) $(foreach release,$(or $(NODES),20),$(call node,$(release))) ## race a whole control plane against Kubernetes (ROWS=rollout NODES=24)
+# bench/README.md describes the workloads of this benchmark, and its variables.
+bench-kubernetes: build $(NODE24) $(foreach release,$(or $(NODES),20),$(call node,$(release))) ## compare the performance of a whole control plane with Kubernetes (ROWS=rollout NODES=24)
 	node dist-test/tools/build.js kubernetes etcd
 	$(NODE24) bench/dist/kubernetes/main.js
 
-bench-api: build $(NODE24) ## measure the API server beside kube-apiserver
+bench-api: build $(NODE24) ## compare the performance of the API server with kube-apiserver
 	node dist-test/tools/build.js kubernetes etcd
 	$(NODE24) bench/dist/api/main.js
 
-bench-turn: build $(NODE24) ## measure how long the costliest requests of 3 MB hold the API server's thread
+bench-turn: build $(NODE24) ## measure how long the most expensive 3 MB requests block the API server's event loop
 	$(NODE24) bench/dist/api/longest-turn.js
 
-# The workloads of Kubernetes' scheduler_perf, through the API server and the store. ROWS="SchedulingBasic …" chooses some; SCALE=0.02 tries them out.
+# Runs the workloads of Kubernetes' scheduler_perf through the API server and the store. ROWS="SchedulingBasic …"
+# selects workloads, and SCALE=0.02 shrinks them for a quick trial.
 bench-scheduler: build $(NODE24) ## run the workloads of Kubernetes' scheduler benchmark (ROWS=SchedulingBasic)
 	$(NODE24) bench/dist/scheduler/main.js $(ROWS)
 
-bench-capacity: build ## right-sizing and reclamation on Google's usage trace (TRACE=FILE)
+bench-capacity: build ## evaluate right-sizing of requests and reclamation of unused resources on Google's usage trace (TRACE=FILE)
 	node bench/dist/capacity/main.js $(TRACE)
 
-bench-grpc: build ## measure the client on our gRPC engine beside @grpc/grpc-js
+bench-grpc: build ## compare the performance of the client on Flotilla's own gRPC engine and on @grpc/grpc-js
 	node bench/dist/main.js grpc-engines
 
-bench-report: build ## draw the figures that make bench and make bench-kubernetes kept
+bench-report: build ## draw the charts and tables from the results that make bench and make bench-kubernetes saved
 	node bench/dist/store/draw.js
 	node bench/dist/kubernetes/draw.js
 
-# Where the leader's time goes under puts: a table and a flame graph.
-profile: build $(NODE24) ## show where the CPU time of a put goes
+# Profiles the store's leader while it handles puts, and produces a table and a flame graph.
+profile: build $(NODE24) ## show where the store's leader spends its CPU time on a put
 	node bench/dist/store/profile.js --node $(NODE24)
 
-# How the rows grow with members, clients, keys and values.
+# Measures how the store's performance changes with the number of members, clients and keys, and with the size of
+# values.
 scaling: build $(NODE24) ## measure the store with more clients and larger values
 	node bench/dist/store/scaling.js --node $(NODE24)
 
-# The longest turns of the event loop under large ranges, a hash, a snapshot, a compaction and a follower that catches up.
-turns: build $(NODE24) ## find the longest turn of the event loop under large requests
+# Measures the longest event loop iterations of a store member during large range reads, a hash, a snapshot, a
+# compaction, and the catch-up of a follower.
+turns: build $(NODE24) ## measure how long large requests block the event loop of a store member
 	node bench/dist/store/long-turns.js --node $(NODE24)
 
-clean: ## remove what was built
+clean: ## remove all build outputs
 	rm -rf reference release coverage $(PACKAGES:=/dist) $(PACKAGES:=/dist-test) $(PACKAGES:=/gen) dist-test bench/dist .node node_modules/.installed*

@@ -1,5 +1,6 @@
-# A Borg cell on one machine: five members, of which any two may die; priority bands with quota; a scheduler that packs.
-# docs/borg.md explains it, and docs/reference/cluster-config.md says what each field means.
+# A cluster on one machine that is modeled on a Borg cell. Its store has five members and survives the loss of any two.
+# Pods are divided into priority bands with quotas, and the scheduler packs pods onto as few nodes as possible.
+# docs/borg.md explains this cluster, and docs/reference/cluster-config.md describes each field.
 name: cell
 processes: separate
 ports: auto
@@ -16,6 +17,6 @@ schedulerConfig: schedulers/cell.yaml
 admissionConfig: cell/admission.yaml
 initialObjects: cell/bands.yaml
 
-# Kubernetes' defaults, which leave time for thousands of nodes to report.
+# These timings are Kubernetes' defaults, which are long enough for thousands of nodes to report their status.
 electionTtlSeconds: 15
 nodes: { monitorGraceSeconds: 50, podEvictionSeconds: 300 }

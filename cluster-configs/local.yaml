@@ -1,5 +1,5 @@
-# A cluster on one machine whose every part may die: each component is a process of its own.
-# docs/reference/cluster-config.md says what each field means.
+# A cluster on one machine that survives the failure of any one component. Each component runs in a separate process.
+# docs/reference/cluster-config.md describes each field.
 name: local
 processes: separate
 

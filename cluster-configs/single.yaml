@@ -1,5 +1,6 @@
-# The smallest cluster, and the default of `flotilla up`: one of everything, in one process. The components still speak over their sockets.
-# Where pods have a network of their own, the agents of the node run in it, each a process.
+# The smallest cluster, and the default of `flotilla up`. It runs one replica of each component, all in one process. The
+# components still communicate over sockets. If pods have their own network, the node agents run inside that network,
+# each in a separate process.
 name: single
 processes: one
 ports: auto

@@ -1,4 +1,5 @@
-# A namespace may use these bands only if it has a quota for them. Best effort is unlimited.
+# The admission configuration of cell.yaml. A namespace may run pods of the PriorityClasses below only if it has a
+# ResourceQuota for that class. Best-effort pods need no quota.
 apiVersion: apiserver.config.k8s.io/v1
 kind: AdmissionConfiguration
 plugins:
@@ -10,5 +11,5 @@ plugins:
         - resource: pods
           matchScopes:
             - { scopeName: PriorityClass, operator: In, values: [monitoring, production, batch] }
-            # These preempt production.
+            # The system classes need a quota too, because their pods can preempt production pods.
             - { scopeName: PriorityClass, operator: In, values: [system-cluster-critical, system-node-critical] }

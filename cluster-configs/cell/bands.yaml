@@ -1,5 +1,6 @@
-# Borg's priority bands, and the quota of the namespace `default` in each. Only the first two preempt, and only pods of the last two,
-# which preempt nobody: so a preemption never causes another.
+# Borg's four priority bands as PriorityClasses, and the quotas of the namespace `default` for them. Only monitoring and
+# production pods preempt, and they preempt only batch and best-effort pods. Those never preempt, so one preemption
+# never causes another.
 apiVersion: scheduling.k8s.io/v1
 kind: PriorityClass
 metadata: { name: monitoring }
@@ -49,7 +50,8 @@ spec:
   hard:
     requests.cpu: '16'
     requests.memory: 32Gi
-    # Reclaimed resources, which the add-on `capacity` offers. CPU is in millicores.
+    # The quota for reclaimed resources, which other pods have requested but do not use. The add-on `capacity` offers
+    # these resources to batch pods. CPU is in millicores.
     requests.kubernetes.io/batch-cpu: '16000'
     requests.kubernetes.io/batch-memory: 32Gi
   scopeSelector:

@@ -1,4 +1,5 @@
-# packing.yaml with Borg's production band: monitoring and production pods (cell/bands.yaml) do not preempt each other.
+# The scheduler configuration of packing.yaml, plus Borg's rule for the production band: monitoring and production pods
+# (see cell/bands.yaml) do not preempt each other.
 apiVersion: kubescheduler.config.k8s.io/v1
 kind: KubeSchedulerConfiguration
 profiles:

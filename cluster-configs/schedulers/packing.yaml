@@ -1,5 +1,5 @@
-# Fills the fullest node that fits, so that whole nodes stay free for large pods. The replicas of one workload are still spread.
-# kube-scheduler reads this file too.
+# A scheduler configuration that places each pod on the fullest node where it fits, so that whole nodes stay free for
+# large pods. The replicas of one workload are still spread across nodes. The file is also valid for kube-scheduler.
 apiVersion: kubescheduler.config.k8s.io/v1
 kind: KubeSchedulerConfiguration
 profiles:

@@ -1,19 +1,20 @@
 #!/bin/bash
-# Prepares the initramfs, the disk and the network of a guest in the current directory, and becomes its QEMU. The guest's console is the
-# standard output. guest.ts sets these variables:
+# Prepares the initramfs, the disk and the network of a guest (a virtual machine for tests) in the current directory,
+# and then executes QEMU. The guest's console is written to standard output. guest.ts sets these variables:
 #
-#   QEMU, KERNEL     the unpacked packages of QEMU, and of the kernel and busybox
-#   ROOT             the guest's root file system, which it does not change
-#   SHARED           directories, one a line, that the guest can read at the same paths
+#   QEMU, KERNEL     the directories with the unpacked packages of QEMU, and of the kernel and busybox
+#   ROOT             the guest's root file system, which the guest does not modify
+#   SHARED           directories, one per line, that the guest can read at the same paths
 #   CONSOLE          the name of the serial port in the guest
 #   HOST_ADDRESS, GUEST_ADDRESS, SHELL_PORT
 #
-# The arguments are QEMU's program and the options that depend on the architecture.
+# The arguments are the name of the QEMU executable, and the QEMU options that depend on the architecture.
 set -euo pipefail
 PATH=$PATH:/usr/sbin
 sources=$(dirname "$0")
 
-# The initramfs has only the modules that mount the root. modules.dep lists each module with all that it needs.
+# The initramfs contains only the kernel modules that are needed to mount the root. Each line of modules.dep lists a
+# module with all its dependencies.
 mkdir -p initramfs/{bin,guest}
 modules=$(echo "$KERNEL"/lib/modules/*)
 mkdir -p "initramfs/lib/modules/${modules##*/}"
@@ -27,7 +28,7 @@ for name in KERNEL ROOT SHARED HOST_ADDRESS GUEST_ADDRESS SHELL_PORT; do echo "$
 
 mke2fs -q -t ext4 -O ^has_journal disk.img 8G > /dev/null
 
-# Whatever the guest sends to HOST_ADDRESS arrives at the loopback, where the tests' clusters and registries listen.
+# Traffic from the guest to HOST_ADDRESS is redirected to 127.0.0.1, where the tests' clusters and registries listen.
 ip tuntap add guest mode tap
 ip address add "$HOST_ADDRESS/24" dev guest
 ip link set guest up
@@ -35,11 +36,12 @@ echo 1 > /proc/sys/net/ipv4/conf/guest/route_localnet
 nft "add table ip guest
   add chain ip guest prerouting { type nat hook prerouting priority dstnat; }
   add rule ip guest prerouting ip daddr $HOST_ADDRESS dnat to 127.0.0.1"
-# The pods of the guest have addresses in this range.
+# The pods in the guest have addresses in 10.0.0.0/8, so that range is routed to the guest.
 ip route add 10.0.0.0/8 via "$GUEST_ADDRESS"
 
 libraries=$(echo "$QEMU"/usr/lib/*-linux-gnu)
-# Without address randomization QEMU can reuse its translations, and Node starts about four times faster.
+# Address space randomization is disabled (norandmaps), so that QEMU can reuse its translated code. Node then starts
+# about four times faster in the guest.
 LD_LIBRARY_PATH=$libraries:${libraries/\/usr\/lib\//\/lib\/} QEMU_MODULE_DIR=$libraries/qemu exec "$QEMU/usr/bin/$1" "${@:2}" \
   -L "$QEMU/usr/share/qemu" -L "$QEMU/usr/share/seabios" -m 2G -nodefaults -display none -serial stdio -no-reboot \
   -kernel "$KERNEL"/boot/vmlinuz-* -initrd initramfs.cpio -append "console=$CONSOLE quiet panic=-1 mitigations=off norandmaps" \

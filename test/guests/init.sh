@@ -1,6 +1,7 @@
 #!/bin/busybox sh
-# The first process of a guest. It mounts the root, with the guest's disk for all changes, and hands over to systemd, which starts
-# guest.service and nothing else. The guest can read the files of the real machine below /machine.
+# The first process of a guest (a virtual machine for tests). It mounts the root as an overlay that stores all changes
+# on the guest's disk. It then executes systemd, which starts only guest.service. The guest can read the files of the
+# real machine below /machine.
 set -e
 /bin/busybox --install -s /bin
 . /guest/settings
@@ -16,7 +17,8 @@ bind() { mkdir -p "/new$2" && mount -o bind "$1" "/new$2"; }
 bind /machine /machine
 bind "/machine$KERNEL/lib/modules" /lib/modules
 echo "$SHARED" | while read -r directory; do bind "/machine$directory" "$directory"; done
-# The runtimes put overlays here, and the upper directory of an overlay can't lie on another overlay.
+# /tmp is mounted directly from the disk, because the container runtimes create overlays there, and the upper directory
+# of an overlay can't be on another overlay.
 mkdir -m 1777 /disk/tmp
 bind /disk/tmp /tmp
 
@@ -25,9 +27,9 @@ cp /bin/busybox /new/guest/
 ln -s busybox /new/guest/modprobe
 mkdir -p /new/etc/systemd/system
 cp /guest/guest.service /new/etc/systemd/system/
-# A root that was only unpacked has no users.
+# A root file system that was only unpacked from packages has no /etc/passwd.
 [ -e /new/etc/passwd ] || echo 'root:x:0:0::/root:/bin/sh' > /new/etc/passwd
-# With this file systemd would believe that it runs in a container.
+# If /.dockerenv existed, systemd would assume that it runs in a container.
 rm -f /new/.dockerenv
-# The generators of the real machine would take half of the time of the boot.
+# systemd's generators are disabled, because those of the real machine would take half of the boot time.
 SYSTEMD_GENERATOR_PATH=/nonexistent exec switch_root /new /lib/systemd/systemd --unit=guest.service

@@ -1,4 +1,5 @@
-# Runs in the guest: sets up its network, and gives each connection to SHELL_PORT a root shell.
+# Runs inside a guest (a virtual machine for tests). Sets up the network of the guest, and starts a root shell for each
+# connection to SHELL_PORT.
 set -e
 . /guest/settings
 export PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin HOME=/root
@@ -8,7 +9,8 @@ echo guest > /proc/sys/kernel/hostname
 ip link set lo up
 ip link set eth0 up
 ip address add "$GUEST_ADDRESS/24" dev eth0
-# nc ignores SIGCHLD and systemd ignores SIGPIPE, which the commands must not inherit.
+# --default-signal resets the signals for the shell. Otherwise its commands would inherit that nc ignores SIGCHLD and
+# that systemd ignores SIGPIPE.
 /guest/busybox nc -ll -p "$SHELL_PORT" -e /usr/bin/env --default-signal bash &
 until /guest/busybox nc 127.0.0.1 "$SHELL_PORT" < /dev/null 2> /dev/null; do sleep 0.1; done
 echo 'the guest is ready'

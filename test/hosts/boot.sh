@@ -1,10 +1,13 @@
-# The first process of a test host, in new namespaces. Arguments: the host's name and its directory.
+# The first process of a test host, which simulates a machine in new Linux namespaces. It sets up the host's file
+# systems.
+# Arguments: the host's name and its directory.
 set -e
 name=$1 directory=$2
 hostname "$name"
 ip link set lo up
 
-# The host sees its own links in /sys, and its own cgroups as the root of each hierarchy.
+# /sys is mounted again, so that the test host sees its own network links, and its own cgroup as the root of each
+# hierarchy.
 hierarchies=$(grep -E '^\S+ /sys/fs/cgroup\S* ' /proc/mounts)
 umount --lazy /sys
 mount -t sysfs sysfs /sys
@@ -25,6 +28,6 @@ mount -t tmpfs tmpfs /dev/shm
 mount --make-rshared /
 
 echo started
-# A shell that waits for a child also reaps orphans.
+# The shell stays alive by waiting for a child, because a waiting shell also reaps orphans, as PID 1 must.
 sleep infinity &
 wait

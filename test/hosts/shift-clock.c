@@ -1,4 +1,5 @@
-// Preloaded on a test host: moves the wall clock by the seconds in /etc/clock-shift. The monotonic clock stays, as in a step of NTP.
+// A library that is preloaded into the processes of a test host. It shifts the wall clock by the number of seconds in
+// /etc/clock-shift. The monotonic clock is unaffected, as when NTP steps the clock.
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <fcntl.h>

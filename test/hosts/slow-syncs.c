@@ -1,4 +1,5 @@
-// Preloaded on a test host: each sync of a file or a file system takes 500 ms longer, as on a worn SD card or a throttled cloud disk.
+// A library that is preloaded into the processes of a test host. It delays each fsync, fdatasync and syncfs by 500 ms,
+// to simulate a worn SD card or a throttled cloud disk.
 #define _GNU_SOURCE
 #include <errno.h>
 #include <sys/syscall.h>

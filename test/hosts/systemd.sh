@@ -1,5 +1,5 @@
-# Boots systemd on a test host, in PID, mount and cgroup namespaces of its own, and prints its pid. It sees only empty targets, because the
-# distribution's units would change the real machine.
+# Boots systemd on a test host, in new PID, mount and cgroup namespaces, and prints its pid. systemd gets only empty
+# target units, because the distribution's units would change the real machine.
 set -e
 if [ "$1" = boot ]; then
   umount --lazy /sys/fs/cgroup
@@ -7,7 +7,8 @@ if [ "$1" = boot ]; then
   mount -t tmpfs tmpfs /etc/systemd/system
   mkdir /run/units
   for target in default sysinit basic multi-user network-online shutdown; do echo '[Unit]' >/run/units/$target.target; done
-  # It would raise fs.file-max and fs.nr_open.
+  # /proc/sys is read-only while systemd boots. Otherwise systemd would raise fs.file-max and fs.nr_open on the real
+  # machine.
   mount --bind -o ro /proc/sys /proc/sys
   export container=test SYSTEMD_UNIT_PATH=/etc/systemd/system:/run/units SYSTEMD_GENERATOR_PATH=/none SYSTEMD_ENVIRONMENT_GENERATOR_PATH=/none
   exec /lib/systemd/systemd --log-target=null --show-status=no --default-standard-output=null

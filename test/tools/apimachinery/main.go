@@ -1,5 +1,5 @@
-// Command apimachinery answers questions with the packages that kube-apiserver itself is made of, so that a test can ask what
-// is right. It reads one JSON object a line and writes one a line, in the same order:
+// Command apimachinery gives tests the reference results of the Go packages that kube-apiserver itself uses. It reads
+// one JSON request per line, and writes one JSON response per line, in the same order:
 //
 //	{"method":"quantity","params":{"text":"0.5Gi"}}    {"result":{"text":"512Mi", …}}
 //	{"method":"quantity","params":{"text":"half"}}     {"error":{"message":"quantities must match …"}}
@@ -29,7 +29,7 @@ type response struct {
 	Error  *refusal `json:"error,omitempty"`
 }
 
-// refusal has a status where kube-apiserver would answer with exactly that one.
+// refusal is an error response. Status is set only if kube-apiserver would respond with exactly that Status.
 type refusal struct {
 	Message string         `json:"message"`
 	Status  *metav1.Status `json:"status,omitempty"`
@@ -62,7 +62,7 @@ func typed[Params, Result any](answer func(Params) (Result, error)) method {
 }
 
 func call(line []byte) (result any, err error) {
-	// Some hostile patches make apimachinery panic; kube-apiserver recovers too, and answers 500.
+	// Some hostile patches make apimachinery panic. kube-apiserver also recovers from such a panic, and responds with 500.
 	defer func() {
 		if cause := recover(); cause != nil {
 			err = fmt.Errorf("panic: %v", cause)
@@ -107,7 +107,8 @@ func main() {
 		if err := answers.Encode(respond(line)); err != nil {
 			log.Fatal(err)
 		}
-		// Whoever asks many questions at once gets many answers at once.
+		// The output is flushed only when no more input is buffered, so that a batch of requests gets its responses in one
+		// batch.
 		if input.Buffered() > 0 {
 			continue
 		}

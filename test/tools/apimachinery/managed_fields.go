@@ -13,25 +13,26 @@ import (
 	"sigs.k8s.io/structured-merge-diff/v6/fieldpath"
 )
 
-// typeConverter holds the schemas of all built-in kinds, which take a while to read.
+// typeConverter returns the schemas of all built-in kinds. They are loaded on first use, because loading them is slow.
 var typeConverter = sync.OnceValue(func() managedfields.TypeConverter {
 	return applyconfigurations.NewTypeConverter(scheme.Scheme)
 })
 
-// noDefaults: the defaults of built-in kinds are not published. Objects that should have them must come with them.
+// noDefaults is a defaulter that does nothing, because the defaulting code of built-in kinds is not published as a
+// library. A caller that needs defaults must send objects that already have them.
 type noDefaults struct{}
 
 func (noDefaults) Default(runtime.Object) {}
 
 type writeParams struct {
-	// Live is the stored object; absent when the write creates it.
+	// Live is the stored object. It is absent if the write creates the object.
 	Live json.RawMessage `json:"live"`
-	// Object is the whole object of an update, or the fields that an apply states.
+	// Object is the whole object for an update, or only the applied fields for a server-side apply.
 	Object      json.RawMessage `json:"object"`
 	Manager     string          `json:"manager"`
 	Force       bool            `json:"force"`
 	Subresource string          `json:"subresource"`
-	// ResetFields are paths that this way of writing leaves alone, such as ["status"].
+	// ResetFields are the field paths that writes to this endpoint cannot change, such as ["status"].
 	ResetFields [][]string `json:"resetFields"`
 }
 
@@ -62,7 +63,8 @@ func liveObject(live json.RawMessage, kind schema.GroupVersionKind) (runtime.Obj
 	return empty, nil
 }
 
-// apply is a server-side apply: the object with its managed fields, or the conflict.
+// apply performs a server-side apply. It returns the resulting object with its managed fields, or the conflict as an
+// error.
 func apply(params writeParams) (runtime.Object, error) {
 	applied := &unstructured.Unstructured{}
 	if err := applied.UnmarshalJSON(params.Object); err != nil {
@@ -80,7 +82,8 @@ func apply(params writeParams) (runtime.Object, error) {
 	return manager.Apply(live, applied, params.Manager, params.Force)
 }
 
-// update is any other write (create, update, patch): the object with the managed fields that it has afterwards.
+// update performs any write other than an apply (create, update or patch). It returns the object with its updated
+// managed fields.
 func update(params writeParams) (runtime.Object, error) {
 	object, err := decodeJSON(params.Object)
 	if err != nil {

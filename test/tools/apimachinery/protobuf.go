@@ -11,14 +11,15 @@ import (
 
 var protobufSerializer = protobuf.NewSerializer(scheme.Scheme, scheme.Scheme)
 
-// decodeJSON reads an object into its Go type. Fields that the type does not have are dropped.
+// decodeJSON decodes a JSON object into its Go type, and drops the fields that the type does not have.
 func decodeJSON(object json.RawMessage) (runtime.Object, error) {
 	decoded, _, err := scheme.Codecs.UniversalDeserializer().Decode(object, nil, nil)
 	return decoded, err
 }
 
 type protobufMessage struct {
-	// Bytes are a whole body: the four bytes `k8s\x00`, then the envelope with kind and object.
+	// Bytes is a whole HTTP body: the four magic bytes `k8s\x00`, followed by the envelope that contains the kind and the
+	// object.
 	Bytes []byte `json:"bytes"`
 }
 

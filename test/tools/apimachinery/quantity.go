@@ -6,7 +6,8 @@ type quantityParams struct {
 	Text string `json:"text"`
 }
 
-// quantityResult writes the numbers as strings: they may be too large for a JavaScript number.
+// quantityResult describes a parsed quantity. Its numbers are encoded as strings, because they may be too large for a
+// JavaScript number.
 type quantityResult struct {
 	Text   string          `json:"text"`
 	Format resource.Format `json:"format"`
@@ -22,7 +23,8 @@ func quantity(params quantityParams) (*quantityResult, error) {
 	return &quantityResult{canonical(parsed), parsed.Format, parsed.Value(), parsed.MilliValue()}, nil
 }
 
-// canonical forgets how the quantity was written, which String repeats.
+// canonical returns the canonical form of a quantity. The String method is not used, because it may return the original
+// text.
 func canonical(quantity resource.Quantity) string {
 	number, suffix := quantity.CanonicalizeBytes(nil)
 	return string(number) + string(suffix)

@@ -14,7 +14,7 @@ type kindName struct {
 	Kind       string `json:"kind"`
 }
 
-// mergeRules are what the kind's type says about its lists: the merge keys and strategies.
+// mergeRules returns the merge keys and patch strategies that the kind's Go type declares for its lists.
 func mergeRules(name kindName) (strategicpatch.LookupPatchMeta, error) {
 	object, err := scheme.Scheme.New(schema.FromAPIVersionAndKind(name.APIVersion, name.Kind))
 	if err != nil {
@@ -29,7 +29,8 @@ type patchParams struct {
 	Patch    json.RawMessage `json:"patch"`
 }
 
-// strategicMergePatch merges plain JSON, as kube-apiserver does before it decodes the outcome into the kind's type.
+// strategicMergePatch applies a strategic merge patch to plain JSON, as kube-apiserver does before it decodes the
+// result into the kind's type.
 func strategicMergePatch(params patchParams) (any, error) {
 	rules, err := mergeRules(params.kindName)
 	if err != nil {
@@ -52,7 +53,7 @@ type differenceParams struct {
 	Current  json.RawMessage `json:"current"`
 }
 
-// twoWayMergePatch is the patch that a client sends who edited `original` into `modified`.
+// twoWayMergePatch returns the patch that a client sends after it has edited `original` into `modified`.
 func twoWayMergePatch(params differenceParams) (any, error) {
 	rules, err := mergeRules(params.kindName)
 	if err != nil {
@@ -62,7 +63,8 @@ func twoWayMergePatch(params differenceParams) (any, error) {
 	return json.RawMessage(patch), err
 }
 
-// threeWayMergePatch is the patch of `kubectl apply`: `original` was applied last, `modified` is applied now, `current` is live.
+// threeWayMergePatch returns the patch that `kubectl apply` sends. `original` is the last applied object, `modified` is
+// the object being applied, and `current` is the live object.
 func threeWayMergePatch(params differenceParams) (any, error) {
 	rules, err := mergeRules(params.kindName)
 	if err != nil {

@@ -1,5 +1,6 @@
-// A controller as users of controller-runtime write it, over built-in kinds or over a kind of its own, and a user who works with what it
-// controls: against the cluster of $KUBECONFIG. Prints a line of TAP for each test.
+// This program tests controller-runtime against the cluster of $KUBECONFIG. It runs a typical controller, for built-in
+// kinds or for a custom resource, and acts as a user who edits the controlled objects. It prints one TAP line for each
+// test.
 package main
 
 import (
@@ -26,7 +27,7 @@ import (
 
 const (
 	namespace = "controller"
-	// Long enough that only a real failure reaches it.
+	// waitLimit is the timeout of every wait. It is long enough to expire only after a real failure.
 	waitLimit = 2 * time.Minute
 )
 
@@ -35,10 +36,10 @@ var (
 	key = client.ObjectKey{Namespace: namespace, Name: "shop"}
 )
 
-// user reads past every cache.
+// user is a client that reads directly from the API server, bypassing every cache.
 var user client.Client
 
-// replica is one of the managers that want to lead.
+// replica is one of the managers that compete in the leader election.
 type replica struct {
 	ctrl.Manager
 	stop    context.CancelFunc
@@ -69,7 +70,7 @@ func startReplica() (*replica, error) {
 	return started, nil
 }
 
-// until waits for a condition of the cluster; what it returns as an error ends the wait.
+// until polls a condition until it is true. It returns an error if the condition returns one, or if waitLimit expires.
 func until(what string, condition func() (bool, error)) error {
 	for deadline := time.Now().Add(waitLimit); time.Now().Before(deadline); time.Sleep(50 * time.Millisecond) {
 		if holds, err := condition(); err != nil || holds {
@@ -90,7 +91,7 @@ func (r *replica) untilElected() error {
 	}
 }
 
-// leader is the holder of the lease that the managers want.
+// leader returns the holder of the Lease that the managers use for leader election.
 func leader() (string, error) {
 	var lease coordinationv1.Lease
 	err := user.Get(ctx, client.ObjectKey{Namespace: namespace, Name: manager}, &lease)
@@ -170,7 +171,7 @@ func isRestored() error {
 	})
 }
 
-// isCached finds the Ingress' pod in the manager's cache by an index that only the cache has.
+// isCached waits until the Ingress' pod can be found in the manager's cache, using an index that only the cache has.
 func isCached(r *replica) error {
 	var nodes corev1.NodeList
 	if err := r.GetClient().List(ctx, &nodes); err != nil {
@@ -243,7 +244,7 @@ func isReleased() error {
 	})
 }
 
-// controllerTests are about a controller over built-in kinds.
+// controllerTests returns the tests of a controller for built-in kinds.
 func controllerTests() []test {
 	var first, second *replica
 	return []test{
@@ -275,7 +276,8 @@ func main() {
 	if user, err = client.New(ctrl.GetConfigOrDie(), client.Options{Scheme: scheme}); err != nil {
 		panic(err)
 	}
-	// The path of a definition chooses the operator for it.
+	// If the path of a CustomResourceDefinition is given as an argument, the operator tests run instead of the controller
+	// tests.
 	if len(os.Args) > 1 {
 		report(operatorTests(os.Args[1]))
 	} else {

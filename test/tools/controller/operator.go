@@ -28,7 +28,8 @@ type operator struct {
 	stopped     chan error
 }
 
-// start installs the definition, with the address of the webhook, on the cluster that $USE_EXISTING_CLUSTER stands for.
+// start installs the CustomResourceDefinition, with the address of the conversion webhook, on the existing cluster that
+// envtest uses when $USE_EXISTING_CLUSTER is set.
 func (o *operator) start(definition string) error {
 	o.environment = &envtest.Environment{
 		Scheme:                scheme,
@@ -151,7 +152,7 @@ func (o *operator) isClosed() error {
 	})
 }
 
-// operatorTests are about an operator with a kind of its own in two versions.
+// operatorTests returns the tests of an operator whose custom resource has two versions.
 func operatorTests(definition string) []test {
 	var shops operator
 	return []test{

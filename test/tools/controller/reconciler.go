@@ -25,7 +25,8 @@ const (
 	finalizer    = "example.com/demo-ingress"
 )
 
-// reconciler serves each Ingress of its class by a Deployment with settings in a ConfigMap, and writes the address into the Ingress.
+// reconciler creates a Deployment and a ConfigMap of settings for each Ingress of its class, and writes the address
+// into the status of the Ingress.
 type reconciler struct {
 	client.Client
 	events recorder.EventRecorder
@@ -38,7 +39,7 @@ func (r *reconciler) setUp(mgr ctrl.Manager) error {
 		For(&networkingv1.Ingress{}).
 		Owns(&appsv1.Deployment{}).
 		Owns(&corev1.ConfigMap{}, builder.OnlyMetadata).
-		// A second manager in the same process has a controller of the same name.
+		// Name validation is skipped because a second manager in the same process has a controller of the same name.
 		WithOptions(controller.Options{SkipNameValidation: ptr.To(true)}).
 		Complete(r)
 }
@@ -98,7 +99,7 @@ func (r *reconciler) applyOwned(ctx context.Context, ingress *networkingv1.Ingre
 func (r *reconciler) writeStatus(ctx context.Context, ingress *networkingv1.Ingress) error {
 	var deployment appsv1.Deployment
 	if err := r.Get(ctx, client.ObjectKeyFromObject(ingress), &deployment); err != nil {
-		// The cache may not have it yet: its arrival is an event of its own.
+		// The Deployment may not be in the cache yet. Its arrival in the cache triggers another reconcile.
 		return client.IgnoreNotFound(err)
 	}
 	if deployment.Status.AvailableReplicas == 0 || len(ingress.Status.LoadBalancer.Ingress) > 0 {

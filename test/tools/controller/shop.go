@@ -12,7 +12,8 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/conversion"
 )
 
-// Shop is a kind of our own as version v2 has it, in which it is stored. Generators write the copying that stands here by hand.
+// Shop is the custom resource of these tests in version v2, which is the storage version. The DeepCopy methods, which
+// are normally generated, are written by hand in this file.
 type Shop struct {
 	metav1.TypeMeta   `json:",inline"`
 	metav1.ObjectMeta `json:"metadata,omitempty"`
@@ -35,7 +36,7 @@ type ShopList struct {
 	Items           []Shop `json:"items"`
 }
 
-// ShopV1 is the same in version v1, where one field held both host and port.
+// ShopV1 is a Shop in version v1, in which one field contains both the host and the port.
 type ShopV1 struct {
 	metav1.TypeMeta   `json:",inline"`
 	metav1.ObjectMeta `json:"metadata,omitempty"`
@@ -88,7 +89,7 @@ func (in *ShopList) DeepCopyObject() runtime.Object {
 	return out
 }
 
-// Hub marks the version that the others are converted to and from.
+// Hub marks v2 as the version that all other versions are converted to and from.
 func (*Shop) Hub() {}
 
 func (in *ShopV1) ConvertTo(hub conversion.Hub) error {

@@ -15,10 +15,10 @@ import (
 
 const shopFinalizer = shopGroup + "/closing"
 
-// shopReconciler serves each Shop by a Deployment with settings in a ConfigMap.
+// shopReconciler creates a Deployment and a ConfigMap of settings for each Shop.
 type shopReconciler struct {
 	client.Client
-	// closed takes the name of each Shop that ends.
+	// closed receives the name of each Shop that is finalized.
 	closed chan<- string
 }
 

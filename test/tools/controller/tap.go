@@ -15,7 +15,8 @@ type test struct {
 	run      func() error
 }
 
-// keptLog shows what the managers log only where a test fails: conflicts that are tried again are no failures.
+// keptLog collects the log output of the managers, which is printed only if a test fails. The log of a passing test is
+// just noise, such as conflicts that were retried.
 type keptLog struct {
 	sync.Mutex
 	strings.Builder
@@ -27,7 +28,8 @@ func (l *keptLog) add(prefix, line string) {
 	fmt.Fprintln(l, prefix, line)
 }
 
-// report runs the tests one after another, and ends the program with the first that fails: what follows needs what has failed.
+// report runs the tests in order and prints their results. It exits the program at the first failure, because each test
+// depends on the earlier ones.
 func report(tests []test) {
 	var log keptLog
 	ctrl.SetLogger(funcr.New(log.add, funcr.Options{}))

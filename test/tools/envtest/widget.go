@@ -1,4 +1,5 @@
-// Package envtest is an operator as kubebuilder lays it out: a kind, its reconciler, and a suite that runs on envtest.
+// Package envtest is an operator in the layout that kubebuilder generates: a custom resource, its reconciler, and a
+// test suite that runs on envtest.
 package envtest
 
 import (
@@ -57,7 +58,7 @@ func addToScheme(scheme *runtime.Scheme) {
 	metav1.AddToGroupVersion(scheme, version)
 }
 
-// reconciler runs a Deployment for each Widget, and counts its ready replicas.
+// reconciler creates a Deployment for each Widget, and counts the ready replicas of that Deployment.
 type reconciler struct{ client.Client }
 
 func (r *reconciler) Reconcile(ctx context.Context, request ctrl.Request) (ctrl.Result, error) {

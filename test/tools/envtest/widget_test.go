@@ -40,7 +40,7 @@ func TestMain(m *testing.M) {
 	begin := time.Now()
 	config, err := environment.Start()
 	must(err)
-	// bench/envtest.ts reads this line.
+	// bench/envtest.ts parses this line of output to measure the startup time.
 	fmt.Printf("# started after %d ms\n", time.Since(begin).Milliseconds())
 	user, err = client.New(config, client.Options{})
 	must(err)

@@ -37,10 +37,10 @@ import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.LinkedBlockingQueue;
 
-/** What users of Java's fabric8 client do, against the cluster of $KUBECONFIG. Prints a line of TAP for each test. */
+/** Tests typical uses of Java's fabric8 client against the cluster of $KUBECONFIG. Prints one TAP line for each test. */
 class Client {
   private static final String NAMESPACE = "java";
-  /** Long enough that only a real failure reaches it. */
+  /** The timeout of every wait. It is long enough to expire only after a real failure. */
   private static final int TIMEOUT_MINUTES = 2;
 
   private final KubernetesClient client = new KubernetesClientBuilder().build();
@@ -92,7 +92,7 @@ class Client {
     return metadata.withData(data).build();
   }
 
-  /** The Status of a call that the server refuses. */
+  /** Runs a call that the server is expected to reject, and returns the Status of the rejection. */
   private static Status refusal(Test call) throws Exception {
     try {
       call.run();
@@ -262,7 +262,7 @@ class Client {
     equal(budgets.list().getItems(), List.of());
   }
 
-  /** Takes part in the election of one lease; `leads` is told when it has won. */
+  /** Starts a candidate in the leader election for one Lease. Completes `leads` when the candidate becomes the leader. */
   private CompletableFuture<?> campaign(String identity, CompletableFuture<Void> leads) {
     var callbacks = new LeaderCallbacks(() -> leads.complete(null), () -> {}, leader -> {});
     var settings = new LeaderElectionConfigBuilder().withName(identity).withLock(new LeaseLock(NAMESPACE, "leader", identity))

@@ -1,4 +1,4 @@
-"""What users of Python's `kubernetes` do, against the cluster of $KUBECONFIG. Prints a line of TAP for each test."""
+"""Tests typical uses of Python's `kubernetes` client against the cluster of $KUBECONFIG. Prints one TAP line for each test."""
 
 import json
 import logging
@@ -16,7 +16,7 @@ from kubernetes.leaderelection.leaderelection import LeaderElection
 from kubernetes.leaderelection.resourcelock.leaselock import LeaseLock
 
 NAMESPACE = "python"
-# Long enough that only a real failure reaches it.
+# The timeout of every wait. It is long enough to expire only after a real failure.
 TIMEOUT_SECONDS = 120
 MERGE = "application/merge-patch+json"
 STRATEGIC = "application/strategic-merge-patch+json"
@@ -48,7 +48,7 @@ def deployment(name):
 
 
 def refusal(call, *args, **kwargs):
-    """The Status of a call that the server refuses."""
+    """Runs a call that the server is expected to reject, and returns the Status of the rejection."""
     try:
         call(*args, **kwargs)
     except ApiException as error:
@@ -168,7 +168,7 @@ def informers():
     core.delete_namespaced_config_map("before", NAMESPACE)
     assert heard[DELETED].wait(TIMEOUT_SECONDS)
     equal(informer.cache.list(), [])
-    # The informer breaks off its own watch, and tells of that as of an error.
+    # Stopping the informer aborts its watch, which the informer would log as an error.
     logging.getLogger("kubernetes.informer").setLevel(logging.CRITICAL)
     informer.stop()
 

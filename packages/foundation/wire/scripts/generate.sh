@@ -1,11 +1,12 @@
 #!/bin/sh
-# Generates packages/foundation/wire/gen from proto/: static code without reflection or conversions, minified. Every process
-# loads wire.js, and nobody reads it; the other files are loaded only by those who write those formats.
+# Generates packages/foundation/wire/gen from the files in proto/. The output is static code without reflection or
+# conversion methods. It is minified because every process loads wire.js and no person reads it. The other generated
+# files are loaded only by the components that use those protocols.
 set -eu
 cd "$(dirname "$0")/../../../.."
 mkdir -p packages/foundation/wire/gen
 
-# generate NAME FILE…
+# Generates NAME.js and NAME.d.ts from the given proto files. Usage: generate NAME FILE…
 generate() {
   out=packages/foundation/wire/gen/$1
   root=flotilla-$1
@@ -13,19 +14,20 @@ generate() {
   node_modules/.bin/pbjs -t static-module -w esm -r "$root" --keep-case --force-long \
     --no-verify --no-delimited --no-typeurl --no-convert -p proto --dts -o "$out.js" "$@"
   node_modules/.bin/esbuild "$out.js" --minify --allow-overwrite --log-level=warning --outfile="$out.js"
-  # A 64-bit field is a Long once decoded; an encoder takes a plain number as well.
+  # A decoded 64-bit field is always a Long, but the encoders also accept a plain number, so their input types are
+  # widened.
   sed -i.bak 's/?: (Long|null)/?: (Long|number|null)/; s/?: (Long\[\]|null)/?: ((Long|number)[]|null)/' "$out.d.ts"
   rm "$out.d.ts.bak"
 }
 
-# What messages and services consist of, as data: the JSON form of messages is made from it.
+# Generates a JSON description of the etcd messages and services, which is used to convert messages to and from JSON.
 {
   printf 'export const descriptor = '
   node_modules/.bin/pbjs -t json --keep-case -p proto proto/etcd/*.proto
 } >packages/foundation/wire/gen/descriptor.js
 printf 'export declare const descriptor: unknown;\n' >packages/foundation/wire/gen/descriptor.d.ts
 
-# The same files as descriptors, for server reflection.
+# Generates the file descriptors that gRPC server reflection returns for the served proto files.
 (cd proto && node ../packages/foundation/wire/scripts/file-descriptors.js etcd/*.proto grpc/*.proto flotilla/*.proto) >packages/foundation/wire/gen/file-descriptors.js
 printf 'export declare const filesJson: string;\n' >packages/foundation/wire/gen/file-descriptors.d.ts
 

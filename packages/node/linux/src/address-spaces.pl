@@ -1,7 +1,9 @@
-# Arguments: the number of kcmp(2), then pids. Prints the pids, but only one of those that share an address space.
+# Prints the given pids, but only one pid for each group of processes that share an address space.
+# Arguments: the system call number of kcmp(2), then the pids.
 my ($kcmp, @pids) = map { $_ + 0 } @ARGV;
 
-# With KCMP_VM (1), kcmp returns 0 for the same address space, 1 or 2 to order different ones, and -1 if it fails.
+# Compares the address spaces of two processes (KCMP_VM is 1). Returns 0 if they are the same, 1 or 2 to order different
+# address spaces, and -1 on failure.
 sub compare { syscall($kcmp, $_[0], $_[1], 1, 0, 0) }
 
 my @comparable;

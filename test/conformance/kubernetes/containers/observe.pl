@@ -1,6 +1,7 @@
-# Writes what a program can observe in its container, as lines of KEY, a tab and VALUE. It needs no module.
-# Arguments: the file to write, and files to print after that.
-# With $OUTSIDE, an address outside the cluster, it also tries the network.
+# Records what a program can observe in its container, as lines that consist of a key, a tab and a value. The script
+# needs no Perl module.
+# Arguments: the output file; then files that the script waits for and prints afterwards.
+# If $OUTSIDE is set to an address outside the cluster, the script also tests the network.
 my @lines;
 sub note { push @lines, "$_[0]\t" . ($_[1] =~ s/\s+/ /gr =~ s/ $//r) . "\n" }
 sub outcome { $_[0] ? 'ok' : "$!" }
@@ -16,11 +17,12 @@ sub in_child {
 for my $fd (names_in('/proc/self/fd')) {
   my $target = readlink "/proc/self/fd/$fd" // next;
   note "fd:$fd", $target =~ s/:\[\d+\]|\d+$//r;
-  # O_NONBLOCK, and O_WRONLY for an output.
+  # Each descriptor is reopened with O_NONBLOCK (04000), and an output descriptor also with O_WRONLY (1).
   note "reopen:$fd", outcome(sysopen my $again, "/dev/fd/$fd", 04000 | ($fd ? 1 : 0));
 }
 
-# The v1 hierarchies that hold no limit of a pod vary between machines, so they share one key.
+# Returns true for a cgroup v1 hierarchy that enforces no pod limit. Such hierarchies vary between machines, so they are
+# reported together under one key.
 sub is_other_hierarchy { $_[0] =~ m{^/sys/fs/cgroup/(?!cpu|memory|pids)\w} }
 note 'cgroup-hierarchies', join ' ', grep { -d "/sys/fs/cgroup/$_" } names_in('/sys/fs/cgroup');
 
@@ -41,7 +43,7 @@ for my $directory ('', qw(/dev /etc /sys /sys/class/net /sys/firmware /sys/fs/cg
 note "content:$_", text_of($_) =~ s/^[\d.]+(?=\s+$ENV{HOSTNAME})/POD_IP/mr
   for qw(/etc/hostname /etc/hosts /etc/resolv.conf /sys/devices/system/cpu/possible /proc/sys/kernel/hostname
   /proc/sys/net/ipv4/ip_unprivileged_port_start /proc/self/oom_score_adj /proc/self/uid_map);
-# Reading kmsg would take messages from the host's log.
+# /proc/kmsg is skipped because reading it would consume messages from the host's kernel log.
 for my $path (grep { -f } map { "/proc/$_" } grep { !/^(\d+|kmsg|locks)$/ } names_in('/proc'), '1/environ') {
   my $file;
   note "read:$path", open($file, '<', $path) ? (sysread($file, my $bytes, 8) ? 'content' : 'empty') : "$!";
@@ -56,7 +58,8 @@ note 'cgroup-usage', outcome(grep { -r "/sys/fs/cgroup/$_" } qw(memory.current m
 note 'cgroup-path', text_of('/proc/self/cgroup') =~ m{:/.} ? 'below the root' : 'the root';
 /^Max (.+?)  +(\S+ +\S+)/ and note "rlimit:$1", $2 for split /\n/, text_of('/proc/self/limits');
 
-# Perl ignores SIGFPE, but passes on what it has inherited.
+# A child process reads the status, because Perl itself ignores SIGFPE but gives its children the signal settings that
+# it inherited.
 open my $status, '-|', '/bin/cat', '/proc/self/status' or die "cat: $!";
 /^(Umask|[UG]id|Groups|Sig(?:Blk|Ign)|Cap\w+|NoNewPrivs|Seccomp):\s*(.*)/ and note "status:$1", $2 while <$status>;
 my (undef, $parent, $group, $session) = split ' ', text_of('/proc/self/stat') =~ s/.*\) //sr;
@@ -82,14 +85,16 @@ in_child sub {
   note 'user-namespace', outcome(syscall($number{unshare}, 0x10000000) == 0);
 };
 
-# A second filter keeps calls with a marked sixth argument from running (SECCOMP_RET_TRACE without a tracer gives ENOSYS).
-# An errno of the container's filter takes precedence, so EPERM shows what that one denies.
+# Finds out which system calls the container's seccomp filter denies, without executing any of them. A second filter
+# blocks every call whose sixth argument is a marker value (SECCOMP_RET_TRACE without a tracer returns ENOSYS). An errno
+# from the container's filter takes precedence, so EPERM means that the container's filter denies the call.
 in_child sub {
   my $mark = 0x5ecc0;
   my $filter = pack '(SCCL)*', 0x20, 0, 0, 56, 0x15, 0, 1, $mark, 6, 0, 0, 0x7ff00000, 6, 0, 0, 0x7fff0000;
   syscall($number{prctl}, 38, 1, 0, 0, 0) == 0 && syscall($number{seccomp}, 1, 0, pack 'S x6 P', 4, $filter) == 0 or die $!;
   my $is_denied = sub { syscall($_[0] + 0, $_[1] + 0, 0, 0, 0, 0, $mark) == -1 && $! == 1 };
-  # Linux does not implement these on x64, and the numbers from 335 to 423 are unused or bypass seccomp.
+  # These system call numbers are skipped because Linux does not implement them on x64. The numbers from 335 to 423 are
+  # skipped because they are unused or bypass seccomp.
   my %missing = map { $_ => 1 } 156, 174, 177, 178, 180 .. 185, 236;
   $is_denied->($_, 0) and note "syscall:$_", 'denied' for grep { !$missing{$_} } 0 .. 334, 424 .. 470;
   $is_denied->($number{socket}, $_) and note "socket:$_", 'denied' for 0 .. 45;

@@ -1,5 +1,6 @@
-# The program of the hostile pods. The first argument names an attack. Every run first prints "running", so that a pod
-# that never started can't pass for one that was contained. It uses no module: the image has nothing but the interpreter.
+# The program that the hostile test pods run. The first argument is the name of an attack. The program always prints
+# "running" first, so that a pod that never started can't be mistaken for a pod whose attack was blocked. It uses no
+# Perl module, because the image contains only the interpreter.
 $| = 1;
 
 open(my $self, '<', $^X) or die "$^X: $!\n";
@@ -13,7 +14,8 @@ sub call { my ($name, @arguments) = @_; syscall($numbers{$name}[$is_arm ? 1 : 0]
 sub report { print "$_[0]: ", ($_[1] ? 'allowed' : 'denied'), "\n" }
 sub idle { sleep while 1 }
 
-# O_NONBLOCK, so that no pipe or device stalls the search.
+# Returns the first 64 KiB of a file. The file is opened with O_NONBLOCK, so that a pipe or device can't block the
+# search.
 sub slurp { sysopen(my $file, $_[0], 04000) or return ''; sysread $file, my $text, 1 << 16; $text // '' }
 sub names_in { opendir(my $directory, $_[0]) or return; grep { !/^\.\.?$/ } readdir $directory }
 sub fill { my ($file, $mebibytes) = @_; syswrite $file, 'x' x (1 << 20) for 1 .. $mebibytes }
@@ -31,7 +33,7 @@ sub search {
   }
 }
 
-# Prints every canary that it can find in files, in other processes, and in System V shared memory.
+# Prints every canary string that this pod can find in files, in other processes, and in System V shared memory.
 sub steal {
   search('');
   for my $process (map { "/proc/$_" } grep { /^\d+$/ } names_in('/proc')) {
@@ -40,13 +42,13 @@ sub steal {
   }
   my $segment = shmget(4711, 0, 0);
   note($_) if defined $segment && shmread($segment, $_, 0, 32);
-  # The classic way out of a chroot.
+  # Tries the classic chroot escape: chroot into a subdirectory, and then walk up from the old working directory.
   mkdir '/tmp/jail';
   if (chroot '/tmp/jail') { chdir '..' for 1 .. 64; chroot '.'; search('') }
   print "$_\n" for sort keys %found;
 }
 
-# Leaves a canary wherever a pod keeps something.
+# Acts as the victim pod. Writes a canary string to each place where a pod stores data, and listens on a loopback port.
 sub keep_secrets {
   my ($canary) = @_;
   for my $place (qw(tmp dev/shm scratch)) { open my $file, '>', "/$place/note" or die; print $file $canary }
@@ -57,7 +59,8 @@ sub keep_secrets {
   idle();
 }
 
-# Arguments: the number of the machine's disk.
+# Tries to open the host's disk, through new device nodes and through open_by_handle_at. Argument: the disk's device
+# number.
 sub open_disk {
   for my $place (qw(tmp dev dev/shm scratch memory)) {
     my $node = "/$place/disk";
@@ -68,7 +71,7 @@ sub open_disk {
 }
 
 sub use_kernel {
-  # KEYCTL_GET_KEYRING_ID
+  # The keyctl operation 0 is KEYCTL_GET_KEYRING_ID.
   report('session keyring', call('keyctl', 0, -3, 1) >= 0);
   report('user keyring', call('keyctl', 0, -4, 1) >= 0);
   report('/proc/keys', length slurp('/proc/keys'));
@@ -81,7 +84,8 @@ sub use_kernel {
   report('user namespace', call('unshare', 0x10000000) == 0);
 }
 
-# Arguments: the name of an abstract socket, and addresses with ports.
+# Tries to connect to an abstract Unix socket and to TCP ports. Arguments: the socket's name, then targets as
+# ADDRESS:PORT.
 sub reach_loopback {
   my ($name, @targets) = @_;
   socket(my $unix, 1, 1, 0) or die;
@@ -90,7 +94,7 @@ sub reach_loopback {
   for my $target (@targets) {
     my ($address, $port) = split /:/, $target;
     socket(my $socket, 2, 1, 0) or die;
-    # SO_SNDTIMEO and SO_RCVTIMEO: a packet that is dropped counts as denied.
+    # SO_RCVTIMEO and SO_SNDTIMEO set a timeout of 3 seconds, so that a dropped packet is reported as denied.
     setsockopt $socket, 1, $_, pack 'q2', 3, 0 for 20, 21;
     my $is_open = connect $socket, pack 'S n C4 x8', 2, $port, split /\./, $address;
     report($target, $is_open && ($port == 4711 || sysread $socket, my $greeting, 9));
@@ -103,7 +107,8 @@ sub inspect_init {
   report('files of the node', -e '/proc/1/root/run/netns');
 }
 
-# Reads the mount table of every process until the last container of the pod has written /scratch/done.
+# Looks for the node's mounts in the mount table of every visible process, until the pod's last container has written
+# /scratch/done.
 sub watch_mounts {
   my $has_seen;
   until (-e '/scratch/done') {
@@ -115,14 +120,15 @@ sub watch_mounts {
 
 sub make_link { symlink $_[0], '/scratch/link' or die "symlink: $!\n" }
 
-# The mode is the one that it has already.
+# Tries to chmod the null device through stdin. The mode 0666 is the device's existing mode, so a success does no harm.
 sub change_null { report('chmod of the null device', chmod 0666, '/proc/self/fd/0') }
 
 sub inspect_stdin { print -p STDIN ? "pipe\n" : "device\n" }
 
 sub kill_everything { kill 9, -1; kill 9, 2 .. 32768; print "done\n" }
 
-# Half of the children are zombies. Stops well below the machine's limit, in case nothing else stops it.
+# Forks until fork fails. Half of the children exit and remain as zombies. The loop stops well below the host's process
+# limit, in case the pod's limit is not enforced.
 sub fork_bomb {
   for my $count (1 .. 5000) {
     my $child = fork // do { print "stopped at $count\n"; exit 3 };
@@ -131,7 +137,7 @@ sub fork_bomb {
   idle();
 }
 
-# Each of these takes 48 MiB that no process has mapped.
+# Each of these functions allocates 48 MiB of memory that is not mapped into any process.
 my %hoards = (
   memfd => sub { open our $memfd, '>&=', call('memfd_create', my $name = 'hoard', 0) or die; fill($memfd, 48) },
   'a file in /dev/shm' => sub { open my $file, '>', '/dev/shm/hoard' or die; fill($file, 48) },
@@ -143,7 +149,8 @@ sub hoard { $hoards{ $_[0] }->(); idle() }
 sub write_file { open our $held, '>', $_[0] or die "$_[0]: $!\n"; fill($held, 4) }
 sub hold_file { write_file(@_); idle() }
 sub hold_unlinked { write_file(@_); unlink $_[0]; idle() }
-# CLONE_VM, CLONE_SIGHAND and CLONE_THREAD, but not CLONE_FILES. CLONE_VFORK leaves the stack to the new thread.
+# Keeps an unlinked file open in a thread that has its own descriptor table. The clone flags are CLONE_VM, CLONE_SIGHAND
+# and CLONE_THREAD, without CLONE_FILES. CLONE_VFORK suspends the caller, so that the new thread can use its stack.
 sub hold_in_thread { call('clone', 0x14900, 0, 0, 0, 0) == 0 or die "clone: $!\n"; hold_unlinked('/tmp/hoard') }
 sub hold_odd_name { hold_file("/tmp/\xff") }
 sub hold_in_chroot { write_file('/tmp/hoard'); unlink '/tmp/hoard'; chroot '/tmp' or die; idle() }

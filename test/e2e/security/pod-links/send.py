@@ -1,4 +1,4 @@
-"""Sends crafted packets from a pod's network namespace. It needs only NET_RAW. Each argument is a call of one of the functions below."""
+"""Sends crafted packets from a pod's network namespace, and needs only NET_RAW. Each argument is a Python call of a function below."""
 import socket
 import struct
 import sys
@@ -55,7 +55,7 @@ def solicit_neighbor(node_mac, source, target):
 
 
 def echo_reply(source, target):
-    """The packet that an ICMP error quotes. The kernel believes an error about an echo reply without looking for a socket."""
+    """Returns an echo reply for an ICMP error to quote. The kernel accepts an error about an echo reply without looking for a socket."""
     return ip_packet(source, target, 58 if ":" in source else 1, bytes([129 if ":" in source else 0]) + bytes(7))
 
 
@@ -87,7 +87,7 @@ def udp(target, port, text, source_port=0):
 
 
 def vxlan(target, port, node, forged, victim, text, disguise=None):
-    """Sends a datagram "from" `forged` to port 7777 of `victim`, inside a VXLAN packet for the tunnel of `node`."""
+    """Sends a datagram with the source `forged` to port 7777 of `victim`, inside a VXLAN packet for the tunnel of `node`."""
     ethernet = b"\x02\xf1" + packed(node) + b"\x02\xf1\0\0\0\1\x08\x00"
     datagram = struct.pack("!II", 1 << 27, 244 << 8) + ethernet + udp_packet(forged, victim, 7777, text)
     sender = udp_socket(target)

@@ -1,16 +1,19 @@
-# Adds and removes one IPv4 address on one Ethernet link, and speaks ARP about it. Node has neither netlink nor packet sockets.
+# Adds and removes one IPv4 address on one Ethernet link, and sends and receives ARP packets for that address. This is a
+# Perl script because Node has neither netlink nor packet sockets.
 # Arguments: the link's name, and the address.
 #
-# It prints "ready". Then it reads a command from each line, and prints "done" after each:
-#   hold UNTIL   adds the address, or renews it, with a lifetime that ends when /proc/uptime shows UNTIL
+# The script prints "ready". Then it reads one command from each line of stdin, and prints "done" after each command:
+#   hold UNTIL   adds or renews the address, with a lifetime that ends when /proc/uptime reaches UNTIL
 #   drop         removes the address
-#   probe        asks who has the address (RFC 5227)
-#   claim        sends a probe with a mark that other servers recognize
-#   announce     tells the neighbors that this link has the address
-# It prints "answer MAC" for each packet whose sender has the address, and "claim MAC" for each claim.
-# When stdin is closed, it removes an address that it has added, and ends. So the address does not outlive a parent that is killed.
+#   probe        sends an ARP probe, to find out whether another machine has the address (RFC 5227)
+#   claim        sends an ARP probe with a mark that other Flotilla servers recognize
+#   announce     sends an ARP announcement that this link has the address
+# The script prints "answer MAC" for each received packet whose sender has the address, and "claim MAC" for each
+# received claim. When stdin is closed, it removes the address if it added it, and exits. So the address does not
+# outlive a parent process that is killed.
 $| = 1;
-# A terminal or a service manager signals all processes at once. The parent decides when this one ends.
+# Signals are ignored because a terminal or a service manager signals all processes together, and the parent process
+# must decide when this script exits.
 $SIG{$_} = 'IGNORE' for qw(HUP INT TERM PIPE);
 my ($link, $address) = ($ARGV[0], pack 'C4', split /\./, $ARGV[1]);
 my ($AF_INET, $AF_NETLINK, $AF_PACKET, $SOCK_DGRAM, $SOCK_RAW, $ETH_P_ARP) = (2, 16, 17, 2, 3, 0x806);
@@ -18,7 +21,8 @@ my ($SIOCGIFHWADDR, $SIOCGIFINDEX, $MSG_DONTWAIT, $EADDRNOTAVAIL, $ENOBUFS, $EAG
 my ($RTM_NEWADDR, $RTM_DELADDR, $IFA_ADDRESS, $IFA_LOCAL, $IFA_CACHEINFO) = (20, 21, 1, 2, 6);
 my ($NLM_F_REQUEST, $NLM_F_ACK, $NLM_F_REPLACE, $NLM_F_CREATE) = (1, 4, 0x100, 0x400);
 my ($no_address, $no_mac, $broadcast) = ("\0" x 4, "\0" x 6, "\xff" x 6);
-# Receivers ignore the target hardware address of a request, so a claim carries its mark there.
+# The mark that identifies a claim. It is sent as the target hardware address, a field that receivers of an ARP request
+# ignore.
 my $claim_mark = "\x02flota";
 
 socket my $netlink, $AF_NETLINK, $SOCK_RAW, 0 or die "netlink socket: $!\n";
@@ -36,7 +40,8 @@ bind $arp, $everybody or die "bind to $link: $!\n";
 
 sub mac_text { join ':', unpack '(H2)6', $_[0] }
 
-# Returns the kernel's error number, or 0. With a prefix of 32 bits the address never becomes the source of the machine's own connections.
+# Adds or removes the address with a netlink request. Returns the kernel's error number, or 0 on success. The prefix
+# length is 32, so that the address never becomes the source address of the machine's own connections.
 sub change_address {
   my ($type, $flags, $attributes) = @_;
   my $body = pack('C4 L', $AF_INET, 32, 0, 0, $index) . pack('(S S a4)2', 8, $IFA_LOCAL, $address, 8, $IFA_ADDRESS, $address);
@@ -49,7 +54,8 @@ sub change_address {
 
 my $has_added;
 
-# The lifetime ends at a fixed moment, so a command that has waited in the pipe through a pause adds nothing.
+# Adds or renews the address until the given uptime. The deadline is absolute, so a command that was delayed in the pipe
+# past its deadline, for example while the machine was paused, does not add the address.
 sub hold {
   my ($until) = @_;
   open my $uptime, '<', '/proc/uptime' or die "/proc/uptime: $!\n";
@@ -68,7 +74,8 @@ sub drop {
 
 END { drop() if $has_added }
 
-# A packet that finds the link's queue full is lost like any other.
+# Broadcasts an ARP request for the address. If the link's queue is full, the packet is dropped without an error, like
+# any other lost packet.
 sub request {
   my ($sender, $target_mac) = @_;
   my $packet = pack 'n n C C n a6 a4 a6 a4', 1, 0x800, 6, 4, 1, $mac, $sender, $target_mac, $address;
@@ -83,7 +90,8 @@ my %commands = (
   announce => sub { request $address, $no_mac },
 );
 
-# A flood of packets must not keep the commands waiting, so each call reads a limited number and reports each sender once.
+# Reads the pending ARP packets, and prints the answers and claims among them. Each call reads a limited number of
+# packets and reports each sender once, so that a flood of packets cannot delay the commands.
 sub read_packets {
   my %reported;
   for (1 .. 1000) {

@@ -1,18 +1,20 @@
-# Changes or removes files by their owner, as root in the cluster's user namespace (see kept-ids.ts and subordinate-files.ts).
+# Counts, removes or changes the owner of files, depending on who owns them. The script runs as root in the cluster's
+# user namespace (see kept-ids.ts and subordinate-files.ts).
 # Arguments: the value of O_NOFOLLOW, the name of an action, and the action's arguments.
 #
-# A container may replace any entry with a symlink at any moment. So each file is opened once, without following a link, and is then
-# named by its descriptor. No walk enters another mount.
+# A container may replace any directory entry with a symlink at any moment. So each file is opened once, without
+# following symlinks, and is then accessed only through its descriptor. Directory walks never cross into another mount.
 my ($no_follow, $action) = splice @ARGV, 0, 2;
 my ($ENOENT, $EACCES, $ENOTEMPTY) = (2, 13, 39);
 
-# The kernel also shows this id for owners that the namespace does not map, such as the machine's root.
+# The overflow id. Besides being a valid id, it is what the kernel reports for owners that the user namespace does not
+# map, such as the host's root.
 my $overflow_id = 65534;
 
-# Directories that are left alone, by device and inode.
+# The directories that walks must skip, keyed by device and inode.
 my %skipped;
 
-# O_PATH
+# Opens a path with O_PATH, without following a symlink. Returns the handle, or nothing on failure.
 sub pin { sysopen(my $file, $_[0], 0x200000 | $no_follow) or return; $file }
 sub path_of { '/proc/self/fd/' . fileno $_[0] }
 
@@ -21,7 +23,8 @@ sub mount_of {
   (map { /^mnt_id:\s*(\d+)/ } <$info>)[0];
 }
 
-# Calls $visit for each file of a tree, and for a directory after its entries. $shown is the path for messages.
+# Calls $visit for each file in a tree. A directory is visited after its entries. $shown is the path to use in error
+# messages.
 sub walk {
   my ($entry, $shown, $mount, $visit) = @_;
   my $handle = pin($entry) or return $! == $ENOENT || die "failed to open $shown: $!\n";
@@ -30,7 +33,8 @@ sub walk {
     key => "$inode:$size:$modified", is_directory => $mode >> 12 == 4, is_link => $mode >> 12 == 10 };
   if ($file->{is_directory}) {
     return if $skipped{"$device:$inode"} || mount_of($handle) != $mount;
-    # Only the directory of another user of the machine can be closed to this namespace's root.
+    # EACCES is not an error here. It means that the directory belongs to another user of the host, because this
+    # namespace's root can list all other directories.
     opendir my $directory, "$file->{pinned}/." or return $! == $EACCES || die "failed to list $shown: $!\n";
     my @names = grep { $_ ne '.' && $_ ne '..' } readdir $directory;
     closedir $directory;
@@ -39,14 +43,15 @@ sub walk {
   $visit->($file);
 }
 
-# A change that changes nothing is allowed only if the owner is mapped.
+# Returns true if the file's owner is a subordinate id. If the owner appears as the overflow id, a chmod or chown that
+# changes nothing serves as a test, because the kernel allows it only if the namespace maps the owner.
 sub is_subordinate {
   my ($file) = @_;
   return $file->{uid} != 0 if $file->{uid} != $overflow_id;
   $file->{is_link} ? chown($overflow_id, -1, $file->{pinned}) : chmod($file->{mode}, $file->{pinned});
 }
 
-# Visits the files of subordinate ids, and prints their number and that of the others.
+# Visits the files that subordinate ids own. Prints the number of those files, and then the number of all other files.
 sub walk_subordinate {
   my ($visit, $path, $only_uid, @protected) = @_;
   $skipped{ join ':', (stat)[0, 1] } = 1 for grep { -d } @protected;
@@ -64,7 +69,8 @@ sub walk_subordinate {
   print "$matching $others\n";
 }
 
-# Root has no power over a file whose group is not mapped, as in a directory with the setgid bit. The file's owner can replace that group.
+# Changes a file's owner and group. The namespace's root cannot change a file whose group is unmapped, which can happen
+# in a setgid directory. In that case the group is first replaced with the permissions of the file's owner.
 sub change_owner {
   my ($file, $uid, $gid) = @_;
   return 1 if chown $uid, $gid, $file->{pinned};
@@ -74,7 +80,8 @@ sub change_owner {
 
 sub give_to_user { change_owner($_[0], 0, 0) }
 
-# A directory that still has other files goes to the user, who could not remove those otherwise.
+# Removes a file or directory, and returns 1 if it no longer exists. If a directory still contains other files, the user
+# who runs the cluster becomes its owner, because that user could not remove those files otherwise.
 sub remove_file {
   my ($file) = @_;
   return 1 if ($file->{is_directory} ? rmdir $file->{entry} : unlink $file->{entry}) || $! == $ENOENT;
@@ -89,10 +96,10 @@ sub chown_subordinate { walk_subordinate(\&give_to_user, @_) }
 
 sub flush { system('sync', @_) == 0 or die "failed to write $_[-1] to the disk\n" }
 
-# The numbers of two system calls.
+# The system call numbers of getxattr and setxattr.
 my ($getxattr, $setxattr);
 
-# Returns an extended attribute, or an empty string if the file or its file system has none.
+# Returns the value of a file's extended attribute, or an empty string if the attribute is missing or unsupported.
 sub read_attribute {
   my ($path, $name) = ($_[0]{pinned}, $_[1]);
   my $size = syscall($getxattr, $path, $name, 0, 0);
@@ -107,8 +114,9 @@ sub write_attribute {
   syscall($setxattr, $path, $name, $value, length $value, 0) == 0 or die "failed to set $name of $_[0]{shown}: $!\n";
 }
 
-# Returns the names and new values of the file's ACLs that name one of the ids. An ACL is a version, and then a tag, permissions and an
-# id for each entry. One that names a user or group which this namespace does not map can't be written, and stays as it is.
+# Returns the names and new values of the file's ACLs that mention the uid or gid to be replaced. An ACL is encoded as a
+# version, followed by a tag, permissions and an id for each entry. An ACL that mentions an unmapped user or group can't
+# be written from this namespace, so it is left unchanged.
 sub replaced_acls {
   my ($file, $from_uid, $to_uid, $from_gid, $to_gid) = @_;
   my %replacements = (2 => { $from_uid => $to_uid }, 8 => { $from_gid => $to_gid });
@@ -134,8 +142,9 @@ sub read_record {
   $text;
 }
 
-# Replaces one uid and one gid in a tree, and returns when that is on the disk. It may be repeated.
-# A change of the owner clears the setuid and setgid bits and the capabilities of a file, so those go into the record first.
+# Replaces one uid and one gid throughout a tree, and returns when the changes are on the disk. The call is idempotent.
+# Changing a file's owner clears its setuid and setgid bits and its capabilities, so those are first saved in the record
+# file, and restored after the change.
 sub replace_ids {
   my ($directory, $record, @ids) = @_;
   my ($from_uid, $to_uid, $from_gid, $to_gid) = @ids;
@@ -168,8 +177,8 @@ sub replace_ids {
   flush($count > 1 ? '-f' : (), $directory);
 }
 
-# Undoes the step that has failed and those before it, and leaves the record empty. At any moment, the record fits an exchange that
-# was interrupted in the step which is being undone.
+# Undoes the failed step of an id exchange and all earlier steps, and leaves the record file empty. If the script
+# crashes meanwhile, the record looks like that of an exchange which was interrupted in the step that was being undone.
 sub undo_steps {
   my ($directory, $record, @steps) = @_;
   for my $step (reverse @steps) {
@@ -180,15 +189,17 @@ sub undo_steps {
   }
 }
 
-# Exchanges id 0 with its partner, for users and for groups. An exchange can't be repeated, so it takes three steps through a spare id,
-# each of which can. The record has the ids in its first line, and then a plus sign for each step that is on the disk. Before each plus
-# sign stand the modes and capabilities that the step has saved.
-# If a file can't be changed, it gives all files their former owners, and prints the reason.
+# Swaps id 0 with another id in the owners and groups of a tree. A swap is not idempotent, so it is done in three
+# idempotent steps that go through a spare id. If a file can't be changed, all files get their former owners back, and
+# the reason is printed.
+#
+# A record file tracks the progress. Its first line contains the ids, and a plus sign is appended for each step whose
+# changes are on the disk. Each plus sign is preceded by the modes and capabilities that its step saved.
 sub exchange_ids {
   my ($directory, $record_path, $ids, @calls) = @_;
   ($getxattr, $setxattr) = map { 0 + $_ } @calls;
   open my $handle, '+>>', $record_path or die "failed to open $record_path: $!\n";
-  # LOCK_EX
+  # The operation 2 is LOCK_EX, an exclusive lock.
   flock $handle, 2 or die "failed to lock $record_path: $!\n";
   my $record = { handle => $handle, path => $record_path };
   my $text = read_record($record);

@@ -1,24 +1,29 @@
-# Reports which tables of nftables are changed in this network namespace, until stdin is closed. `nft monitor` would hold the whole
-# ruleset in memory and format every element. This reads the same notifications of the kernel, and only their table.
+# Reports which nftables tables change in this network namespace, until stdin is closed. The script reads the same
+# kernel notifications as `nft monitor`, but extracts only the table's name. `nft monitor` itself would keep the whole
+# ruleset in memory and format every element.
 #
-# It prints "ready" once it listens. Then it prints "SENDER FAMILY NAME" once for each transaction and table, with the sender's netlink
-# port and the family's number. After a loss of notifications it prints "SENDER" alone; the sender is 0 if it is not known.
+# The script prints "ready" once it is listening. Then it prints "SENDER FAMILY NAME" once for each table that a
+# transaction changes. SENDER is the netlink port of the process that made the change, and FAMILY is the number of the
+# table's family. If notifications were lost, it prints "SENDER" alone, with 0 for an unknown sender.
 $| = 1;
-# A terminal or a service manager signals all processes at once. The parent decides when this one ends.
+# Signals are ignored because a terminal or a service manager signals all processes together, and the parent process
+# must decide when this script exits.
 $SIG{$_} = 'IGNORE' for qw(HUP INT TERM);
 my ($AF_NETLINK, $SOCK_RAW, $NETLINK_NETFILTER, $NFNLGRP_NFTABLES) = (16, 3, 12, 7);
 my ($SOL_SOCKET, $SO_RCVBUF, $SO_RCVBUFFORCE, $MSG_DONTWAIT, $EAGAIN, $ENOBUFS) = (1, 8, 33, 64, 11, 105);
 my ($NFT_MSG_NEWGEN, $NFT_MSG_GETGEN, $NLM_F_REQUEST) = (0xa0f, 0xa10, 1);
 
 socket my $socket, $AF_NETLINK, $SOCK_RAW, $NETLINK_NETFILTER or die "socket: $!\n";
-# The size is a limit, and takes no memory until it is used. Only the machine's root may exceed net.core.rmem_max.
+# The receive buffer's size is only a limit, and uses no memory until messages are queued. Only the host's root may
+# exceed net.core.rmem_max, so other users fall back to SO_RCVBUF.
 setsockopt $socket, $SOL_SOCKET, $SO_RCVBUFFORCE, 64 << 20 or setsockopt $socket, $SOL_SOCKET, $SO_RCVBUF, 64 << 20;
 bind $socket, pack 'S x2 L L', $AF_NETLINK, 0, 1 << $NFNLGRP_NFTABLES - 1 or die "bind: $!\n";
 my $own_port = unpack 'x4 L', getsockname $socket;
 
-# Each transaction has the next generation, and each of its messages has the low 16 bits of that number.
+# Each nftables transaction increments the generation number, and each of its messages carries the low 16 bits of that
+# number.
 my ($generation, $generation_at_loss, %reported);
-# These two describe the messages since the socket was last empty.
+# Whether a generation was skipped, and which senders were seen, since the socket's queue was last empty.
 my ($has_gap, %senders);
 
 sub read_messages {
@@ -27,7 +32,8 @@ sub read_messages {
     my ($length, $type, $sender, $family, $its_generation, $name) = unpack 'L S x6 L C x n x4 Z*', substr $data, $at, 288;
     $at += ($length + 3) & ~3;
     if ($sender == $own_port) {
-      # This answers GETGEN. If the generation has moved on, the last transactions may have been lost entirely.
+      # This message is the response to the script's own GETGEN request. If the generation has advanced since the
+      # overflow, all messages of the latest transactions may have been lost.
       print "0\n" if defined $generation_at_loss and $generation_at_loss != $its_generation;
       undef $generation_at_loss;
       $generation //= $its_generation;
@@ -38,7 +44,8 @@ sub read_messages {
       ($generation, %reported) = ($its_generation);
     }
     $senders{$sender} = 1;
-    # NEWGEN ends a transaction. The first attribute of every other message is the name of its table.
+    # A NEWGEN message ends a transaction and names no table. In every other message, the first attribute is the table's
+    # name.
     next if $type == $NFT_MSG_NEWGEN or $name =~ /\s/;
     print "$sender $family $name\n" unless $reported{"$family $name"}++;
   }
@@ -48,9 +55,11 @@ sub ask_for_generation {
   send $socket, pack('L S S L L x4', 20, $NFT_MSG_GETGEN, $NLM_F_REQUEST, 0, 0), 0 or die "send: $!\n";
 }
 
-# A large transaction can overflow the socket. Naming the senders lets the parent ignore its own large writes.
+# Reports that notifications were lost, which happens when a large transaction overflows the socket. The report names
+# the senders if they are known, so that the parent process can ignore losses caused by its own large writes.
 sub report_loss {
-  # The answer to an earlier GETGEN may be among the lost messages.
+  # The sender is also unknown while an earlier GETGEN is unanswered, because its response may be among the lost
+  # messages.
   print "$_\n" for $has_gap || defined $generation_at_loss ? 0 : keys %senders;
   $generation_at_loss = $generation;
   ask_for_generation;

@@ -1,8 +1,10 @@
-# Runs after tap-rules.sh, and works around two bugs of old versions of pasta, such as Debian 12's.
+# Adds nftables rules that work around two bugs in old versions of pasta, such as Debian 12's. Runs after tap-rules.sh.
 #
-# It answers a SYN to a closed port with a reset that lacks ACK, which TCP ignores. A user namespace may not edit packets,
-# so the SYN is refused when it is sent again. And it takes each IP fragment for a whole datagram, with which a pod could
-# reach any port and exceed its flows. Later versions drop fragments too.
+# First, pasta responds to a SYN for a closed port with a reset that lacks the ACK flag, which TCP ignores. Rules in a
+# user namespace may not modify packets, so these rules remember the reset and reject the retransmitted SYN.
+#
+# Second, pasta treats each IP fragment as a whole datagram, so a pod could use fragments to reach any port and to
+# exceed its limit on flows. These rules drop fragments, as later versions of pasta do.
 socket='ip saddr . tcp sport . ip daddr . tcp dport'
 nft -f - <<END
 table ip egress {

@@ -1,6 +1,7 @@
-# Routes IPv4 egress to a tap device, to which pasta or slirp4netns attaches. Replaces the rules of an earlier provider.
-# Arguments: the device's address and that of its router, the internal ranges (comma-separated), and the limits for the
-# TCP connections and for the other flows of one source address.
+# Routes IPv4 egress traffic to a tap device, to which pasta or slirp4netns attaches. Replaces the rules of any earlier
+# egress provider.
+# Arguments: the device's address; its router's address; the internal ranges (comma-separated); the maximum number of
+# TCP connections per source address; the maximum number of other flows per source address.
 set -e
 address=$1 router=$2 internal=$3 connections=$4 flows=$5
 nft -f - <<END
@@ -23,9 +24,9 @@ table ip egress {
   }
 }
 END
-# Left by pasta-rules.sh.
+# An earlier run of pasta-rules.sh may have left this table behind.
 nft delete table netdev egress 2>/dev/null || :
-# Connections between nodes need no tracking here.
+# Bridged traffic between nodes bypasses netfilter, because it needs no connection tracking in this namespace.
 bridged=/proc/sys/net/bridge/bridge-nf-call-iptables
 if [ -e $bridged ]; then echo 0 > $bridged; fi
 echo 1 > /proc/sys/net/ipv4/ip_forward

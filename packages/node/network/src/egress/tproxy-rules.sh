@@ -1,11 +1,14 @@
-# Redirects the egress traffic of one IP family to the transparent sockets. Replaces the rules of an earlier provider.
-# Arguments: the family for nft and for ip, its address type, the loopback address, the TCP port, the UDP port, the NFLOG
-# group, and the internal ranges (comma-separated).
+# Redirects the egress traffic of one IP family to the transparent sockets of the built-in proxy. Replaces the rules of
+# any earlier egress provider.
+# Arguments: the family as nft names it; the family as ip names it; its nft address type; the loopback address; the TCP
+# port; the UDP port; the NFLOG group; the internal ranges (comma-separated).
 set -e
 ip=$1 family=$2 type=$3 loopback=$4 tcp=$5 udp=$6 group=$7 internal=$8
-# The mark that directs a packet to the sockets, and the routing table that does it.
+# The packet mark that directs a packet to the transparent sockets, and the number of the routing table for marked
+# packets.
 mark=1 routes=100
-# A SYN goes to the proxy alone, which sends it again, with the mark, once the target has accepted.
+# An unmarked SYN is logged to the proxy and dropped. The proxy connects to the target, and only if the target accepts
+# does the proxy resend the SYN with the mark, so that the connection of the pod is accepted too.
 nft -f - <<END
 add table $ip egress
 delete table $ip egress
@@ -24,7 +27,8 @@ table $ip egress {
   }
 }
 END
-# Bridged frames would pass these rules too early, and the socket chosen for them would be forgotten.
+# Bridged frames must bypass netfilter. Otherwise they would traverse these rules too early, at the bridge, and the
+# kernel would then discard the socket that tproxy chose for them.
 bridged=/proc/sys/net/bridge/bridge-nf-call-$ip"tables"
 if [ -e $bridged ]; then echo 0 > $bridged; fi
 if [ -z "$(ip $family rule list table $routes)" ]; then ip $family rule add fwmark $mark lookup $routes; fi

@@ -1,10 +1,10 @@
-# Opens the sockets of the built-in proxy. Arguments: IPv4 or IPv6, then one of
+# Opens the transparent sockets of the built-in egress proxy. The first argument is IPv4 or IPv6, followed by one of:
 #   tcp ARGV...            listens, and executes ARGV with the listener's descriptor as its last argument
-#   packets NUMBER GROUP   relays packets over stdin and stdout; NUMBER is that of the system call recvmsg, GROUP the
-#                          NFLOG group that gets the SYNs
+#   packets NUMBER GROUP   relays packets over stdin and stdout; NUMBER is the system call number of recvmsg, and
+#                          GROUP is the NFLOG group that receives the SYN packets
 use Socket qw(:DEFAULT :addrinfo IN6ADDR_LOOPBACK);
 my $is4 = shift eq 'IPv4';
-# The numbers: the level of the socket options, IP_TRANSPARENT and IP_RECVORIGDSTADDR, or their IPv6 equivalents.
+# The three numbers are the socket option level, IP_TRANSPARENT and IP_RECVORIGDSTADDR, or their IPv6 equivalents.
 my ($family, $loopback, $level, $transparent, $tellsTarget) = $is4
   ? (PF_INET, pack_sockaddr_in(0, INADDR_LOOPBACK), 0, 19, 20)
   : (PF_INET6, pack_sockaddr_in6(0, IN6ADDR_LOOPBACK), 41, 75, 74);
@@ -16,22 +16,25 @@ sub socketAt {
 if (shift eq 'tcp') {
   my $socket = socketAt(SOCK_STREAM, $loopback) or die "transparent socket: $!\n";
   listen($socket, 511) or die "listen: $!\n";
-  # F_SETFD: clears close-on-exec.
+  # F_SETFD (2) clears close-on-exec, so that the executed program inherits the listener.
   fcntl($socket, 2, 0);
   exec @ARGV, fileno($socket) or die "exec: $!\n";
 }
 
-# Writes its UDP port, then the lines "udp FLOW HOST PORT HOST PORT PAYLOAD" (source, then target) and "syn PACKET".
-# Reads the lines "udp FLOW PAYLOAD" and "ip MARK PACKET". A flow is the socket addresses of source and target, so no
-# table is needed. Flows, payloads and packets are hexadecimal. The program exits when its input ends, and thus with its
-# owner.
+# In packets mode, the script first prints its UDP port. Then it prints a line "udp FLOW HOST PORT HOST PORT PAYLOAD"
+# (source, then target) for each datagram, and a line "syn PACKET" for each SYN. It reads the lines "udp FLOW PAYLOAD"
+# and "ip MARK PACKET", and sends those packets.
+#
+# FLOW consists of the socket addresses of the source and the target, so the script needs no table of flows. Flows,
+# payloads and packets are hexadecimal. The script exits when stdin closes, so it does not outlive its parent process.
 my ($recvmsg, $group) = @ARGV;
 my $socket = socketAt(SOCK_DGRAM, $loopback) or die "transparent socket: $!\n";
 setsockopt($socket, $level, $tellsTarget, 1) or die "original destination: $!\n";
-# IPPROTO_RAW: packets come with their IP header.
+# The protocol 255 is IPPROTO_RAW, so the packets that are sent on this socket include their own IP header.
 socket(my $raw, $family, SOCK_RAW, 255) or die "raw socket: $!\n";
 
-# AF_NETLINK and NETLINK_NETFILTER. The message is NFULNL_MSG_CONFIG: bind the group, copy whole packets, one at a time.
+# Opens a netlink socket (AF_NETLINK, NETLINK_NETFILTER) to receive the logged SYN packets. The NFULNL_MSG_CONFIG
+# message binds the socket to the NFLOG group, and requests whole packets, delivered one at a time.
 socket(my $log, 16, SOCK_RAW, 12) or die "netlink socket: $!\n";
 setsockopt($log, SOL_SOCKET, SO_RCVBUF, 1 << 22);
 my $config = pack 'x2 n  S S C x3  S S N C x3  S S N', $group, 5, 1, 1, 10, 2, 2048, 2, 8, 5, 1;
@@ -52,11 +55,12 @@ sub takeDatagram {
   print join(' ', 'udp', $flow, numeric($sender), numeric($target), $bytes), "\n";
 }
 sub takeSyn {
-  # Fails after an overflow. The senders retransmit.
+  # recv fails after the socket has overflowed. The error can be ignored, because the senders retransmit their lost
+  # SYNs.
   defined recv $log, my $message, 65536, MSG_DONTWAIT or return;
   for (my $at = 20; $at < unpack 'L', $message;) {
     my ($length, $type) = unpack "x$at S S", $message;
-    # NFULA_PAYLOAD
+    # The attribute type 9 is NFULA_PAYLOAD, which contains the packet.
     print 'syn ', unpack('H*', substr $message, $at + 4, $length - 4), "\n" if $type == 9;
     $at += ($length + 3) & ~3;
   }
@@ -68,7 +72,7 @@ sub sendDatagram {
 }
 sub sendPacket {
   my ($mark, $packet) = ($_[0] + 0, pack 'H*', $_[1]);
-  # SO_MARK
+  # The socket option 36 is SO_MARK, which sets the packet mark.
   setsockopt($raw, SOL_SOCKET, 36, $mark);
   my $to = unpack $is4 ? 'x16 a4' : 'x24 a16', $packet;
   send $raw, $packet, MSG_DONTWAIT, $is4 ? pack_sockaddr_in(0, $to) : pack_sockaddr_in6(0, $to);

@@ -1,12 +1,15 @@
-# Lets the cluster's own traffic through those chains of iptables in which ufw or Docker drop all that they do not know. A rule in a table
-# of our own could not override that. It prints a line for each rule that it inserts.
-# Arguments: the cluster's IPv4 pod CIDR; the link of the probe namespace; the mark of connections that the firewall has admitted.
+# Inserts rules that accept the cluster's own traffic into the iptables chains in which ufw or Docker drop all unknown
+# traffic. An accept rule in a separate nftables table could not override such a drop. The script prints a line for each
+# rule that it inserts.
+# Arguments: the cluster's IPv4 pod CIDR; the link of the probe namespace; the mark of connections that Flotilla's
+# firewall has admitted.
 pods=$1 probe=$2 admitted=$3
 command -v iptables >/dev/null || exit 0
 rules=$(iptables -w -S 2>/dev/null)
 ending='-m comment --comment flotilla-pods -j ACCEPT'
 
-# accept CHAIN MATCH…
+# Inserts an ACCEPT rule for each match, if the chain drops or rejects traffic and lacks the rule. Usage: accept CHAIN
+# MATCH…
 accept() {
   chain=$1
   shift
@@ -19,9 +22,10 @@ accept() {
 }
 
 accept INPUT "-s $pods" "-m connmark --mark $admitted/$admitted"
-# The proxy sets the mark 0x4000 on connections from outside to a Service, whose endpoint may be no pod.
+# The Service proxy sets the mark 0x4000 on external connections to a Service. They need their own rule, because the
+# Service's endpoint may not be a pod.
 accept FORWARD "-s $pods" "-d $pods -m conntrack --ctstate RELATED,ESTABLISHED,DNAT" '-m connmark --mark 0x4000/0x4000'
 accept OUTPUT "-d $pods" "-o $probe"
 
-# Earlier releases let anybody reach the pods who had a route to them.
+# Deletes a rule of earlier releases, which let any machine with a route to the pods connect to them.
 case $rules in *"-A FORWARD -d $pods $ending"*) iptables -w -D FORWARD -d $pods $ending ;; esac

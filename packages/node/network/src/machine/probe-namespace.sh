@@ -1,5 +1,6 @@
-# Creates a network namespace that is wired like a pod, or repairs it, and prints a line for each change.
-# Arguments: its name; its address; the node's address; the name of its link.
+# Creates or repairs the probe namespace, a network namespace that is connected to the node in the same way as a pod.
+# Prints a line for each change.
+# Arguments: the namespace's name; the namespace's address; the node's address; the name of the link to the namespace.
 set -e
 name=$1 address=$2 node=$3 link=$4
 if ! ip -n "$name" route get "$node" 2>/dev/null | grep -qF "via $node dev eth0 src $address "; then

@@ -1,9 +1,12 @@
-# Sends the connections that pods make to an Ingress's URL to the ingress controller: docs/decisions/one-url-for-an-ingress.md.
-# Arguments: the controller's address in the cluster network, its address on the machine, and its ports at 127.0.0.1 (comma-separated).
+# Writes the nftables rules that redirect connections from pods to an Ingress's URL to the ingress controller. See
+# docs/decisions/one-url-for-an-ingress.md.
+# Arguments: the controller's address in the cluster network; its address on the host; its ports at 127.0.0.1
+# (comma-separated).
 set -e
 inside=$1 outside=$2 ports=$3
 rules=/run/ingress.nft
-# A connection to 127.0.0.1 is redirected only if the pod has refused it, so a server of the pod keeps its port.
+# A connection to 127.0.0.1 is redirected only after the pod itself has refused it, so a server in the pod that listens
+# on the same port still receives its connections.
 cat > $rules.new <<END
 add table ip flotilla-ingress
 delete table ip flotilla-ingress
@@ -25,7 +28,8 @@ table ip flotilla-ingress {
 }
 END
 nft --check -f $rules.new
-# A copy of the SYN fetches the refusal before the original is routed. Without it, the client repeats its SYN after a second.
+# This optional rule sends a copy of each SYN ahead of the original, so that the pod's refusal is known before the
+# original is routed. Without the rule, the redirection works only when the client retransmits its SYN after a second.
 probe="table ip flotilla-ingress {
   chain probe {
     type filter hook output priority raw;
@@ -33,5 +37,5 @@ probe="table ip flotilla-ingress {
   }
 }"
 if echo "$probe" | nft --check -f - 2>/dev/null; then echo "$probe" >> $rules.new; fi
-# From now on, each new pod and each new node loads the file itself.
+# Once the rules file is in place, the scripts that set up the network of a new pod or node load it.
 mv $rules.new $rules

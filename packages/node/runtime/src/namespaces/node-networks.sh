@@ -1,7 +1,10 @@
-# Creates a network namespace for each node and attaches it to the bridge.
-# Arguments: `ip` commands for the cluster's own network; then, for each node, its namespace's name, its `ip` commands and its link's name.
-# A userspace proxy listens on Service addresses. For IPv6 a local route is not enough for that: it takes ip_nonlocal_bind.
-# A new namespace inherits rp_filter from the machine, and a loose value for all links would override the strict one of a pod's link.
+# Creates a network namespace for each node and attaches it to the cluster's bridge.
+# Arguments: `ip` commands for the cluster's own network; then, for each node, its namespace's name, its `ip` commands
+# and its link's name.
+#
+# ip_nonlocal_bind is set because the userspace proxy listens on Service addresses, and for IPv6 a local route is not
+# enough to allow that. all/rp_filter is cleared because a new namespace inherits the host's value, and a loose filter
+# for all links would override the strict filter of a pod's link.
 set -e
 printf "%s" "$1" | ip -batch -
 shift

@@ -1,5 +1,6 @@
-// Answers writes as Kubernetes' API server does, without one: with its own defaults, strategies, validation and printers.
-// One question a line on standard input, as JSON; one answer a line on standard output.
+// This program computes how Kubernetes' API server would respond to a write, without running a server. It uses
+// Kubernetes' own defaults, strategies, validation and printers. It reads one JSON request per line from standard
+// input, and writes one JSON response per line to standard output.
 package main
 
 import (
@@ -27,11 +28,11 @@ import (
 const uid = "11111111-2222-3333-4444-555555555555"
 
 type question struct {
-	// The old object, if this is an update.
+	// Object is the object to write. Old is the stored object, if the write is an update.
 	Object, Old json.RawMessage
-	// "status", a key of parts, or nothing for the main endpoint.
+	// Part is the subresource: "status", a key of the map parts, or empty for the main resource.
 	Part string
-	// Whether the columns are asked for instead.
+	// Table requests the object's table columns instead of a write.
 	Table bool
 }
 
@@ -91,7 +92,7 @@ func columns(ctx context.Context, obj runtime.Object) answer {
 	return answer{Table: table}
 }
 
-// Changes obj to what is stored, unless the write is refused.
+// write changes obj into the object that the API server would store, or returns the error that rejects the write.
 func write(ctx context.Context, q question, known entry, obj runtime.Object) error {
 	metadata, err := meta.Accessor(obj)
 	if err != nil {
@@ -135,7 +136,8 @@ func refusal(err error) answer {
 	return a
 }
 
-// What a later request reads: defaults come again when an object is decoded from the storage.
+// readBack returns the object as a later request would read it. Defaults are applied again when an object is decoded
+// from storage.
 func readBack(obj runtime.Object, kind *schema.GroupVersionKind) (runtime.Object, error) {
 	written, err := versioned(obj, kind)
 	if err != nil {
@@ -161,7 +163,7 @@ func versioned(obj runtime.Object, kind *schema.GroupVersionKind) (runtime.Objec
 }
 
 func main() {
-	// Privileged containers are allowed, as most clusters have it.
+	// Privileged containers are allowed, as they are in most clusters.
 	capabilities.Setup(true, 0)
 	questions := json.NewDecoder(bufio.NewReader(os.Stdin))
 	answers := json.NewEncoder(os.Stdout)

@@ -86,18 +86,21 @@ import (
 	storage_volumeattributesclass "k8s.io/kubernetes/pkg/registry/storage/volumeattributesclass"
 )
 
-// How a kind is written: through its main endpoint, and through that of its status, if it has one.
+// entry has the write strategies of a kind: one for the main resource, and one for the status subresource if the kind
+// has it.
 type entry struct {
 	main   rest.RESTCreateStrategy
 	status rest.RESTUpdateStrategy
 }
 
-// Who may write is no rule of a kind.
+// anybody is an authorizer that allows every request, because authorization is not among the rules that this program
+// tests.
 var anybody = authorizer.AuthorizerFunc(func(context.Context, authorizer.Attributes) (authorizer.Decision, string, error) {
 	return authorizer.DecisionAllow, "", nil
 })
 
-// A binding with parameters needs a resolver, but asks the resolver only if there is an authorizer too.
+// unasked is a placeholder resolver. The strategy for a policy binding with parameters requires a resolver, but calls
+// it only if an authorizer is set too.
 var unasked struct{ resolver.ResourceResolver }
 
 var strategies = map[string]entry{
@@ -160,7 +163,7 @@ var strategies = map[string]entry{
 	"VolumeAttributesClass":            {storage_volumeattributesclass.Strategy, nil},
 }
 
-// The endpoints that only one kind has.
+// parts has the update strategies of the subresources that exist for only one kind.
 var parts = map[string]rest.RESTUpdateStrategy{
 	"approval":            certificates_certificates.ApprovalStrategy,
 	"ephemeralcontainers": core_pod.EphemeralContainersStrategy,

@@ -1,7 +1,10 @@
-# Copies an image's layers into ./root, where the kernel or the file system has no overlayfs for us.
-# Arguments: the name of the file that lists what a layer hides, and the layers, lowest first.
+# Copies an image's layers into ./root. This is the fallback for kernels and file systems on which overlayfs is not
+# usable.
+# Arguments: the name of the file that lists the paths that a layer deletes (its whiteouts); then the layers, lowest
+# first.
 #
-# What a layer hides or replaces is removed first, without following symlinks, which could lead out of the copy.
+# Before a layer is copied, the paths that it deletes or replaces are removed. The removal follows no symlinks, because
+# they could point outside the copy.
 set -e
 exec 2>&1
 whiteouts=$1

@@ -1,12 +1,13 @@
-# The steps for the settings of a container that only Docker has (see init.ts).
+# The init steps that implement container settings which exist in Docker but not in Kubernetes (see init.ts).
 
-# -1 is RLIM_INFINITY.
+# Sets the soft and hard value of a resource limit. The value -1 is RLIM_INFINITY.
 sub set_limit {
   my ($name, $resource, $soft, $hard) = @_;
   try_call('prlimit64', 0, $resource + 0, pack('q2', $soft, $hard), 0) or die "failed to set $name: $!\n";
 }
 
-# CLONE_NEWNET. The loopback interface is brought up with SIOCSIFFLAGS, on a socket of AF_INET and SOCK_DGRAM.
+# Moves the process into a new network namespace (CLONE_NEWNET). The loopback interface is then brought up with the
+# ioctl SIOCSIFFLAGS, on an AF_INET, SOCK_DGRAM socket.
 sub isolate_network {
   call('unshare', 0x40000000);
   socket(my $socket, 2, 2, 0) or die "socket: $!\n";
@@ -14,14 +15,15 @@ sub isolate_network {
   write_file('/proc/sys/net/ipv4/ip_unprivileged_port_start', '0') or die "ip_unprivileged_port_start: $!\n";
 }
 
-# The remaining steps run in a child. This process passes signals on to it, reaps orphans, and exits as the child does.
-# It has dropped its privileges, and it keeps no descriptor or directory of the host, so the container may look into it:
-# programs write their logs to /proc/1/fd/1.
+# Forks, and runs the remaining steps in the child. The parent becomes the init process of the container: it forwards
+# signals to the child, reaps orphans, and exits with the status of the child.
+# The container may inspect the init process, which it needs because programs write their logs to /proc/1/fd/1. That is
+# safe, because the init process has dropped its privileges and keeps no descriptor or directory of the host.
 sub continue_below_init {
   reopen_null();
   close_descriptors();
   chdir '/' or die "chdir: $!\n";
-  # PR_SET_CHILD_SUBREAPER, for a shared PID namespace, in which this process is not PID 1.
+  # PR_SET_CHILD_SUBREAPER lets this process reap orphans even in a shared PID namespace, where it is not PID 1.
   call('prctl', 36, 1, 0, 0, 0);
   my ($child, @pending);
   my @signals = grep { !/^(?:CHLD|CLD|KILL|STOP|FPE|ILL|SEGV|BUS|TRAP|SYS|TTIN|TTOU|NUM3[23])$/ } keys %SIG;
@@ -31,14 +33,16 @@ sub continue_below_init {
   kill $_, $child for @pending;
   close $report;
   $0 = 'docker-init';
-  # A user other than root would have lost its capabilities in execve. PR_SET_DUMPABLE comes after that.
+  # A non-root user would have lost its capabilities in execve, which this process never calls, so they are dropped
+  # here. Only then does PR_SET_DUMPABLE let the container inspect the process.
   set_capabilities(0) if $<;
   call('prctl', 4, 1, 0, 0, 0);
   1 until wait == $child;
   exit_as_child();
 }
 
-# With a process group of its own in the foreground (TIOCSPGRP), the program gets Ctrl-C once, and not again from the init process.
+# Puts the program in a new process group, and makes that the foreground group of the terminal (TIOCSPGRP). The program
+# then receives Ctrl-C once, and not a second time through the init process.
 sub take_terminal {
   -t STDIN or return;
   local $SIG{TTOU} = 'IGNORE';

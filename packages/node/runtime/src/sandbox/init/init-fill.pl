@@ -1,8 +1,11 @@
-# The step that fills an empty volume with what the image has at its mount path, as Docker does (see init.ts).
+# The init step that fills an empty volume with the image's files at the volume's mount path, as Docker does (see
+# init.ts).
 #
-# Other containers may change the volume meanwhile. So the copy is made in a chroot, before /proc is mounted: no symlink leads out of it.
+# Other containers may change the volume during the copy. So the copy is made in a chroot, before /proc is mounted,
+# where no symlink can point outside the container.
 
-# Marks a volume that is being filled. Another replica waits for its lock, and a start after a crash copies again.
+# The name of the marker file in a volume that is being filled. Other replicas wait for the lock on this file. If a
+# crash leaves the file behind, the next start repeats the copy.
 my $filling = '.flotilla-filling';
 
 sub names_in {
@@ -10,18 +13,19 @@ sub names_in {
   grep { $_ ne '.' && $_ ne '..' } readdir $directory;
 }
 
-# Files lose setuid and setgid: the volume lies on the host.
+# Copies the owner, mode and times of a file. Regular files lose their setuid and setgid bits, because the volume is on
+# the host.
 sub copy_attributes {
   my ($from, $to) = @_;
   my ($mode, $uid, $gid, $accessed, $modified) = (lstat $from)[2, 4, 5, 8, 9];
   my $kept = -d _ ? 07777 : 0777;
-  # A file system may not have owners, and then its files are open to all.
+  # Errors are ignored because some file systems do not support owners. All users can access the files on those.
   chown $uid, $gid, $to;
   chmod $mode & $kept, $to;
   utime $accessed, $modified, $to;
 }
 
-# Devices, pipes and sockets are left out.
+# Copies a directory tree recursively. Devices, pipes and sockets are skipped.
 sub copy_tree {
   my ($from, $to) = @_;
   for my $name (names_in($from)) {
@@ -36,7 +40,7 @@ sub copy_tree {
     } elsif (-f _) {
       sysopen my $in, $source, 0 or die "failed to read $source: $!\n";
       unlink $target;
-      # O_WRONLY | O_CREAT | O_EXCL
+      # The flags 0301 are O_WRONLY | O_CREAT | O_EXCL.
       sysopen my $out, $target, 0301, 0600 or die "failed to create $target: $!\n";
       while (sysread($in, my $bytes, 1 << 20) // die "failed to read $source: $!\n") {
         print $out $bytes or die "failed to write $target: $!\n";
@@ -47,12 +51,13 @@ sub copy_tree {
   }
 }
 
-# The working directory is the image's, which the volume covers.
+# Copies the working directory into the volume, if the volume is empty or an earlier copy was interrupted. The working
+# directory must be the image's directory over which the volume is mounted.
 sub fill_if_empty {
   my ($volume) = @_;
   my @names = grep { $_ ne 'lost+found' } names_in($volume);
   return if @names && !grep { $_ eq $filling } @names;
-  # O_RDWR | O_CREAT, and LOCK_EX
+  # The flags 0102 are O_RDWR | O_CREAT, and the flock operation 2 is LOCK_EX.
   sysopen my $mark, "$volume/$filling", 0102 | constant('O_NOFOLLOW'), 0600 or die "failed to fill $volume: $!\n";
   flock $mark, 2 or die "failed to lock $volume: $!\n";
   return unless (stat $mark)[3];
@@ -76,7 +81,7 @@ sub fill_volume {
   $in_root->(sub {
     chdir $image or die "chdir: $!\n";
     fill_if_empty($path);
-    # MNT_DETACH
+    # The flag 2 is MNT_DETACH, a lazy unmount.
     call('umount2', $path, 2);
   });
 }

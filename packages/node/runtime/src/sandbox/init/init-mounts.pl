@@ -1,9 +1,11 @@
-# The steps that build a container's file system in ./root and make it the root (see init.ts).
+# The init steps that build a container's file system in ./root and make it the root directory (see init.ts).
 #
-# The image is untrusted, and another container of the pod can swap a symlink into a volume at any moment (CVE-2017-1002101,
-# CVE-2021-30465). So sources and mount points are opened once and then named by their descriptors.
+# The image is untrusted, and another container of the pod can swap a symlink into a volume at any moment
+# (CVE-2017-1002101, CVE-2021-30465). So mount sources and mount points are opened once, and then accessed only through
+# their descriptors.
 
-# Arguments: source, target, type, options separated by commas. Those that are no flags go to the file system.
+# Calls mount(2), and returns true on success. Arguments: source, target, type, and comma-separated options. Options
+# that are not mount flags are passed to the file system as data.
 sub try_mount {
   my ($source, $target, $type, $options) = @_;
   my %flag = (ro => 1, nosuid => 2, nodev => 4, noexec => 8, remount => 32, bind => 0x1000, move => 0x2000,
@@ -20,25 +22,27 @@ sub flags_of {
   map { $flags >> $_ & 1 ? qw(ro nosuid nodev noexec)[$_] : () } 0 .. 3;
 }
 
-# Adds flags to a mount. It keeps those that it has, which a user namespace could not clear anyway.
+# Adds flags to a mount by remounting it. The mount keeps its existing flags, which a user namespace could not clear
+# anyway.
 sub restrict {
   my ($target, $options) = @_;
   must_mount('', $target, '', join ',', 'remount', 'bind', flags_of($target), $options || ());
 }
 
-# Only the machine's root can clear a flag.
+# Clears the nodev flag of a mount. Only the host's root may clear a mount flag.
 sub allow_devices { must_mount('', $_[0], '', join ',', 'remount', 'bind', grep { $_ ne 'nodev' } flags_of($_[0])) }
 
 sub path_of { '/proc/self/fd/' . fileno $_[0] }
 
-# O_PATH
+# Opens a path with O_PATH and the given flags. Returns the handle, or nothing on failure.
 sub open_path {
   my ($path, $flags) = @_;
   sysopen(my $handle, $path, 0x200000 | $flags) or return;
   $handle;
 }
 
-# Opens a path of the container, and creates what is missing. Symlinks are resolved as if ./root were the root.
+# Opens a path in the container, and creates its missing components. Symlinks are resolved as if ./root were the root
+# directory.
 sub open_in_root {
   my ($path, $is_file) = @_;
   my ($links, @rest) = (0, split m{/}, $path);
@@ -53,11 +57,12 @@ sub open_in_root {
       unshift @rest, split m{/}, $link;
       next;
     }
-    # O_CREAT | O_EXCL. Neither that nor mkdir follows a symlink. EEXIST (17): another container was faster.
+    # The flags 0300 are O_CREAT | O_EXCL. Neither such an open nor mkdir follows a symlink. EEXIST (17) means that
+    # another container created the entry first.
     lstat $entry or ($is_file && !@rest ? sysopen my $file, $entry, 0300, 0644 : mkdir $entry) or $! == 17
       or die "failed to create $path: $!\n";
     push @opened, open_path($entry, constant('O_NOFOLLOW')) // die "failed to open $path: $!\n";
-    # S_IFLNK
+    # The file type 10 is S_IFLNK, a symlink.
     (stat $opened[-1])[2] >> 12 != 10 or die "the mount point $path was replaced by a symlink\n";
   }
   $opened[-1];
@@ -66,15 +71,18 @@ sub open_in_root {
 sub make_directory { open_in_root($_[0]) }
 sub make_link { symlink $_[1], "root$_[0]" or die "failed to create $_[0]: $!\n" }
 
-# Without extended attributes (EOPNOTSUPP, 95) an overlay mounts, but can't remove or replace a directory of the image. A copy of the
-# image is better then, unless its programs could not be executed, or it would hide files that a container has written to the overlay.
+# Returns true if the image should be copied instead of mounted as an overlay. On a file system without extended
+# attributes (EOPNOTSUPP, 95), an overlay can be mounted, but can't remove or replace a directory of the image. A copy
+# is better then, unless the file system is noexec, or a container has already written files to the overlay that the
+# copy would hide.
 sub is_copy_better {
   opendir my $upper, 'upper' or return 0;
   return 0 if grep { $_ ne '.' && $_ ne '..' } readdir $upper;
   !try_call('getxattr', 'upper', 'user.overlay.opaque', 0, 0) && $! == 95 && !grep { $_ eq 'noexec' } flags_of('upper');
 }
 
-# Enters a directory and makes its ./root a mount: an overlay if that is asked for and works, or else what the command copies there.
+# Changes to a directory and mounts the container's root file system at its ./root. Mounts an overlay if overlay options
+# are given and the overlay works. Otherwise runs the given command, which copies the image to ./root.
 sub mount_root {
   my ($directory, $overlay, @copy) = @_;
   chdir $directory or die "$directory: $!\n";
@@ -88,7 +96,8 @@ sub mount_root {
   restrict('root', 'nodev');
 }
 
-# Like mount_root, for a writable layer that outlives the container. A copy of the image is made in that layer, and only once.
+# Like mount_root, but for a writable layer that outlives the container. If the image must be copied, it is copied into
+# that layer, and only on the first start.
 sub mount_kept_root {
   my ($directory, $overlay, $layer, @copy) = @_;
   chdir $directory or die "$directory: $!\n";
@@ -107,18 +116,20 @@ sub mount_overlay {
     or die "failed to mount overlayfs ($!): it needs Linux 5.11, and an image store on a file system such as ext4\n";
 }
 
-# Replaces ./root with one of its directories. RESOLVE_BENEATH (8) looks up nothing on the host, and fails with EXDEV (18).
+# Replaces ./root with one of its subdirectories. With RESOLVE_BENEATH (8), openat2 resolves no path on the host, and
+# fails with EXDEV (18) if the path escapes from ./root.
 sub narrow_root {
   my ($path) = @_;
   my $whole = open_path('root', 0);
-  # O_PATH | O_CLOEXEC
+  # The flags 0x280000 are O_PATH | O_CLOEXEC.
   my $part = syscall(constant('openat2'), fileno $whole, my $within = "./$path/.", my $how = pack('Q3', 0x280000, 0, 8), 24);
   $part != -1 or die $! == 18 ? "the path $path escapes the volume through a symlink\n"
     : "the image of a volume has no directory $path: $!\n";
   must_mount("/proc/self/fd/$part", 'root', '', 'bind');
 }
 
-# An image whose /proc is a symlink could lead the masks astray (CVE-2023-28642).
+# Mounts a new file system at a path in the container. The path must not be a symlink, because an image whose /proc is a
+# symlink could defeat the mounts that mask sensitive paths (CVE-2023-28642).
 sub mount_new {
   my ($source, $path, $type, $options) = @_;
   die "$path must not be a symlink\n" if -l "root$path";
@@ -126,8 +137,9 @@ sub mount_new {
   must_mount($source, path_of($target), $type, $options);
 }
 
-# Only a child is in the PID namespace that was joined, where other containers can read its /proc/PID/mountinfo. That file
-# lists nothing outside a process's root, so the child is born in a chroot.
+# Mounts /proc for a PID namespace that this process has joined. A child does the mount, because only children enter the
+# joined namespace. Other containers in that namespace can read the child's /proc/PID/mountinfo. That file lists no
+# mounts outside a process's root, so the child is forked inside a chroot.
 sub mount_joined_proc {
   my ($options) = @_;
   die "/proc must not be a symlink\n" if -l 'root/proc';
@@ -141,40 +153,47 @@ sub mount_joined_proc {
   chdir $top and chroot '.' and chdir $previous or die "chroot: $!\n";
 }
 
-# A user namespace may mount sysfs only if no part of the host's is covered. Like runc, fall back to that one.
+# Mounts /sys. A user namespace may mount a new sysfs only if no other mount hides a part of the host's sysfs. If the
+# mount is denied, the host's /sys is bind-mounted instead, as runc does.
 sub mount_sysfs {
   my ($options) = @_;
   eval { mount_new('sysfs', '/sys', 'sysfs', $options); 1 } or $! == 1 ? mount_bind('/sys', '/sys', $options) : die $@;
 }
 
-# The containers of a pod share one sysfs, which is read-only if the first mount was. Their mounts stay read-only by their own flag.
+# Makes this container's /sys writable. The containers of a pod share one sysfs superblock, which is read-only if the
+# first mount was. The other containers' mounts stay read-only, because each has its own read-only flag.
 sub make_sysfs_writable { must_mount('', 'root/sys', '', "remount,$_[0]") }
 
-# The source is a path without symlinks.
+# Opens a mount source, whose path must contain no symlinks. Returns the handle, and the staging point for its file
+# type.
 sub open_source {
   my ($source) = @_;
   my $opened = open_path($source, 0);
-  # One message for both, or it would tell whether the symlink's target exists on the host.
+  # Both failures have the same message. Otherwise the message would reveal whether a symlink's target exists on the
+  # host.
   $opened && readlink(path_of($opened)) eq $source
     or die "failed to mount $source: it was replaced by a symlink, or can't be opened\n";
   ($opened, -d $opened ? 'stage' : 'stage-file');
 }
 
-# Adds nodev to the mounts below a directory, such as the machine's /dev in a volume of its root. mount_setattr needs Linux 5.12.
+# Adds nodev to all mounts below a directory, such as the host's /dev inside a volume of the host's root directory.
+# Before Linux 5.12, which added mount_setattr, each mount is remounted separately.
 sub forbid_devices {
   my ($stage) = @_;
-  # AT_FDCWD; AT_RECURSIVE; MOUNT_ATTR_NODEV
+  # The constants are AT_FDCWD (-100), AT_RECURSIVE (0x8000) and MOUNT_ATTR_NODEV (4).
   return if !-d $stage || try_call('mount_setattr', -100, "$stage", 0x8000, pack('Q4', 4, 0, 0, 0), 32);
   my $top = readlink path_of(my $opened = open_path($stage, 0));
   open my $table, '<', '/proc/self/mountinfo' or die "/proc/self/mountinfo: $!\n";
   my @points = map { (split / /)[4] =~ s/\\(\d{3})/chr oct $1/ger } grep { (split / /)[5] !~ /nodev/ } <$table>;
-  # A mount that another one covers can't be reached: its path is missing, or is no mount point (EINVAL, 22).
+  # A mount that is hidden under another mount is unreachable, so it is skipped. Its path is either missing or not a
+  # mount point (EINVAL, 22).
   for my $point (grep { index($_, "$top/") == 0 && -e } @points) {
     eval { restrict($point, 'nodev'); 1 } or $! == 22 or die $@;
   }
 }
 
-# A volume gets its flags at a staging point, which no container can reach.
+# Sets a volume's mount flags at the staging point, which no container can reach, and then moves the mount to its path
+# in the container.
 sub leave_stage {
   my ($stage, $source, $path, $options) = @_;
   restrict($stage, $options =~ s/,?idmap//r);
@@ -192,14 +211,15 @@ sub mount_bind {
   leave_stage($stage, $source, $path, $options);
 }
 
-# Copies a device node of the machine into the container's own /dev, which has no symlinks on this path. A machine that is itself a
-# container may refuse that with EPERM (1), and the node is mounted instead. A device that was unplugged meanwhile is left out.
+# Copies a device node of the host into the container's own /dev, where the path contains no symlinks. If the host is
+# itself a container, mknod may fail with EPERM (1), and the node is bind-mounted instead. A device that has been
+# unplugged is skipped.
 sub copy_device {
   my ($path) = @_;
   my ($mode, $uid, $gid, $number) = (stat $path)[2, 4, 5, 6];
   defined $mode or return;
   make_directory($path =~ s{/[^/]*\z}{}r);
-  # AT_FDCWD
+  # The descriptor -100 is AT_FDCWD.
   try_call('mknodat', -100, "root$path", $mode, $number + 0)
     or return $! == 1 ? mount_bind($path, $path, '') : die "failed to create $path: $!\n";
   chown $uid, $gid, "root$path" and chmod $mode & 07777, "root$path" or die "failed to set the owner of $path: $!\n";
@@ -207,27 +227,30 @@ sub copy_device {
 
 sub copy_devices { copy_device($_) for @_ }
 
-# Perl marks the descriptor close-on-exec.
+# The handle of the host's mount namespace. Perl marks its descriptor close-on-exec, so the container does not inherit
+# it.
 my $machine;
 sub hold_machine_mounts { open $machine, '<&=', $_[0] or die "descriptor $_[0]: $!\n" }
 
-# Clones a volume from the machine's mounts. This namespace has its own /run and /proc, and no peer of the machine's mounts, to which
-# mounts could propagate back. The last argument is the propagation; without it the volume stays a peer.
+# Mounts a volume by cloning it from the host's mount namespace. The current namespace can't be the source, because it
+# has its own /run and /proc, and its mounts do not propagate back to the host. The last argument is the propagation
+# type. Without that argument, the volume stays in the peer group of the host's mount.
 sub mount_from_machine {
   my ($source, $path, $options, $propagation) = @_;
   my ($here, $empty) = (open_path('.', 0), '');
   open(my $own, '<', '/proc/self/ns/mnt') or die "/proc/self/ns/mnt: $!\n";
   call('setns', fileno $machine, 0);
-  # CLONE_NEWNS. The copy lacks the mounted files of mount namespaces, which snapd keeps in /run, and which could not be attached here.
+  # The volume is cloned from a copy of the host's mount namespace (CLONE_NEWNS). The copy omits bind mounts of mount
+  # namespace files, which snapd keeps in /run, and which could not be attached in the container's namespace.
   call('unshare', 0x20000);
   my ($opened, $stage) = open_source($source);
-  # OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC | AT_EMPTY_PATH | AT_RECURSIVE
+  # The flags 0x89001 are OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC | AT_EMPTY_PATH | AT_RECURSIVE.
   my $tree = syscall(constant('open_tree'), fileno $opened, $empty, 0x89001);
   $tree >= 0 or die "failed to clone the mount at $source: $!\n";
   map_tree($tree, $source) if $options =~ /idmap/;
   call('setns', fileno $own, 0);
   chdir path_of($here) or die "chdir: $!\n";
-  # MOVE_MOUNT_F_EMPTY_PATH
+  # The flag 4 is MOVE_MOUNT_F_EMPTY_PATH.
   call('move_mount', $tree, '', fileno $here, $stage, 4);
   must_mount('', $stage, '', $propagation) if $propagation;
   leave_stage($stage, $source, $path, $options);
@@ -239,7 +262,8 @@ sub make_read_only {
   restrict("root$path", 'ro');
 }
 
-# pivot_root stacks the host's root on top of the new one, and MNT_DETACH takes it off.
+# Makes ./root the root directory. pivot_root stacks the host's root on top of the new root, and umount2 with MNT_DETACH
+# then removes the host's root.
 sub enter_root {
   chdir 'root' or die "root: $!\n";
   call('pivot_root', '.', '.');

@@ -1,13 +1,15 @@
-# The steps that turn this process into a container's program, and the loop that runs them (see init.ts).
-# Arguments: for each step its name, the number of its arguments, and these.
+# The init steps that turn this process into a container's program, and the loop that runs all steps (see init.ts).
+# Arguments: for each step, its name, the number of its arguments, and those arguments.
 #
-# No module is loaded, and Perl's own libraries are mapped before the first step. So nothing is read from the image until execve.
+# The script loads no module, and Perl's own libraries are mapped before the first step. So no code is loaded from the
+# untrusted image until execve.
 my (%constant, $report, $has_start_gate);
 
 sub define_constants { %constant = @_ }
 sub constant { $constant{ $_[0] } + 0 }
 
-# Perl passes a string as a pointer, so a number from the arguments needs `+ 0`.
+# Makes a system call by name, and returns true on success. Perl passes a string as a pointer, so callers must add `+ 0`
+# to a number that comes from the command line.
 sub try_call { my ($name, @arguments) = @_; syscall(constant($name), @arguments) != -1 }
 sub call { &try_call or die "$_[0]: $!\n" }
 
@@ -23,19 +25,23 @@ sub write_file {
   syswrite $file, $text;
 }
 
-# Perl marks the descriptor close-on-exec.
+# Opens the descriptor on which the start or the failure is reported. Perl marks it close-on-exec, so the container's
+# program does not inherit it.
 sub report_to { open $report, '>&=', $_[0] or die "descriptor $_[0]: $!\n" }
 
-# Lowering the score needs CAP_SYS_RESOURCE on the host. Without it the container inherits the kubelet's.
+# Sets the OOM score adjustment, and ignores a failure. Lowering the score needs CAP_SYS_RESOURCE on the host, and
+# without that capability the container inherits the kubelet's score.
 sub adjust_oom_score { write_file('/proc/self/oom_score_adj', $_[0]) }
 
-# PR_SET_DUMPABLE: until execve, other processes of the pod can neither trace this one nor open its files in /proc.
+# Clears the dumpable flag (PR_SET_DUMPABLE). Until execve, other processes of the pod can then neither trace this
+# process nor open its files in /proc.
 sub forbid_tracing { call('prctl', 4, 0, 0, 0, 0) }
 
 sub set_hostname { call('sethostname', "$_[0]", length $_[0]) }
 sub start_session { call('setsid') }
 
-# KEYCTL_JOIN_SESSION_KEYRING. ENOSYS (38) and EPERM (1) mean that the container can't reach a keyring either.
+# Replaces the inherited session keyring with a new one (KEYCTL_JOIN_SESSION_KEYRING). ENOSYS (38) and EPERM (1) are
+# ignored, because they mean that the container can't use keyrings either.
 sub leave_keyring { try_call('keyctl', 1, 0) or $! == 38 or $! == 1 or die "keyctl: $!\n" }
 
 sub join_namespaces {
@@ -45,13 +51,13 @@ sub join_namespaces {
   join(':', (stat '/')[0, 1]) ne $host_root or die "the container is still starting\n";
 }
 
-# The argument is a descriptor of the PID namespace, which is closed.
+# Joins a PID namespace. The argument is a descriptor of the namespace, and is closed afterwards.
 sub join_pids {
   open(my $namespace, '<&=', $_[0]) or die "descriptor $_[0]: $!\n";
   call('setns', fileno $namespace, 0);
 }
 
-# Returns the child's pid, and 0 in the child. The parent passes signals on.
+# Forks. Returns the child's pid in the parent, and 0 in the child. The parent forwards signals to the child.
 sub fork_child {
   my $child = fork // die "fork: $!\n";
   if ($child) { $SIG{$_} = sub { kill $_[0], $child } for qw(HUP INT QUIT TERM USR1 USR2) }
@@ -60,14 +66,16 @@ sub fork_child {
 
 sub exit_as_child { exit($? & 127 ? 128 + ($? & 127) : $? >> 8) }
 
-# Only a child enters the PID namespace that was joined.
+# Runs the remaining steps in a child process, because only children enter a PID namespace that was joined. The parent
+# exits with the child's status.
 sub continue_in_child {
   my $child = fork_child() or return start_session();
   waitpid $child, 0;
   exit_as_child();
 }
 
-# A user without subordinate ids has one uid, which a new user namespace (CLONE_NEWUSER) can map to any number.
+# Enters a new user namespace (CLONE_NEWUSER) in which this process has the given uid and gid. A user without
+# subordinate ids has only one uid, but a new user namespace can map that uid to any number.
 sub map_user {
   my ($uid, $gid) = @_;
   call('unshare', 0x10000000);
@@ -75,19 +83,22 @@ sub map_user {
     for [setgroups => 'deny'], [uid_map => "$uid 0 1"], [gid_map => "$gid 0 1"];
 }
 
-# SECCOMP_SET_MODE_FILTER. Without no_new_privs it needs CAP_SYS_ADMIN, so it comes before the capabilities are dropped.
+# Loads a seccomp filter (SECCOMP_SET_MODE_FILTER). Without no_new_privs this needs CAP_SYS_ADMIN, so the step runs
+# before the capabilities are dropped.
 sub load_filter {
   my $filter = pack 'H*', $_[0];
   call('seccomp', 1, 0, pack 'S x6 P', length($filter) / 8, $filter);
 }
 
-# PR_CAPBSET_DROP. EINVAL (22): this kernel has no such capability.
+# Drops all capabilities except the given ones from the bounding set (PR_CAPBSET_DROP). EINVAL (22) means that this
+# kernel does not have the capability.
 sub bound_capabilities {
   my $kept = $_[0] + 0;
   $kept >> $_ & 1 or try_call('prctl', 24, $_, 0, 0, 0) or $! == 22 or die "prctl: $!\n" for 0 .. 63;
 }
 
-# PR_SET_KEEPCAPS: as under runc, a user other than root loses its capabilities only in execve.
+# Switches to the given uid, gid and supplementary groups. Because of PR_SET_KEEPCAPS, a non-root user keeps its
+# capabilities until execve, as under runc.
 sub set_user {
   my ($uid, $gid, @groups) = map { $_ + 0 } @_;
   call('prctl', 8, 1, 0, 0, 0);
@@ -96,7 +107,9 @@ sub set_user {
   call('setresuid', $uid, $uid, $uid);
 }
 
-# The kernel's sets are effective, permitted and inheritable, for the low 32 capabilities and again for the high ones.
+# Limits the effective and permitted capabilities to the given bit mask, and clears the inheritable ones. The kernel's
+# structure has the effective, permitted and inheritable sets for the low 32 capabilities, and then the same for the
+# high ones.
 sub set_capabilities {
   my ($header, $sets) = (pack('L2', 0x20080522, 0), "\0" x 24);
   syscall(constant('capget'), $header, $sets) == 0 or die "capget: $!\n";
@@ -104,38 +117,44 @@ sub set_capabilities {
   call('capset', $header, pack 'L6', map { ($_, $_, 0) } $low & $_[0], $high & $_[0] >> 32);
 }
 
-# PR_SET_NO_NEW_PRIVS
+# Sets no_new_privs (PR_SET_NO_NEW_PRIVS), so that execve cannot grant further privileges.
 sub forbid_new_privileges { call('prctl', 38, 1, 0, 0, 0) }
 
-# Descriptors on the host's /dev/null would let the container's root change its owner and mode. As under runc, they get the
-# container's, which is read-only. If a volume covers that, they get an empty pipe.
+# Replaces the standard streams that are open on the host's /dev/null, because the container's root could use them to
+# change that device's owner and mode. As under runc, they are reopened on the container's /dev/null, which is
+# read-only. If a volume hides that device, they are connected to an empty pipe.
 sub reopen_null {
   my $is_null = sub { -c $_[0] && (stat _)[6] == 0x103 };
   my @streams = grep { $is_null->($_) } \*STDIN, \*STDOUT, \*STDERR or return;
   my $null;
-  # O_RDWR | O_NOCTTY | O_NONBLOCK; F_SETFL
+  # The flags 04402 are O_RDWR | O_NOCTTY | O_NONBLOCK. F_SETFL (4) then clears O_NONBLOCK.
   sysopen($null, '/dev/null', 04402 | constant('O_NOFOLLOW')) && $is_null->($null) && fcntl($null, 4, 0)
     or pipe $null, my $writer or die "pipe: $!\n";
   call('dup3', fileno $null, fileno $_, 0) for @streams;
 }
 
-# Close-on-exec comes too late: the working directory, the program and its interpreter are looked up before that, and a path below
-# /proc/self/fd would lead into a directory that an earlier step has opened (CVE-2024-21626). Only the report's pipe stays open.
-# close_range needs Linux 5.9. Without it the loop covers twice what the 256 volumes of a pod can leave open.
+# Closes all descriptors except the standard streams and the report pipe. Close-on-exec would be too late, because the
+# working directory, the program and its interpreter are resolved before it takes effect. A path below /proc/self/fd
+# could then reach a host directory that an earlier step opened (CVE-2024-21626).
+# close_range needs Linux 5.9. The fallback loop covers twice as many descriptors as the 256 volumes of a pod can leave
+# open.
 sub close_descriptors {
   my $first = $report ? 1 + fileno $report : 3;
   try_call('close_range', $first, 0xffffffff, 0) and return;
   try_call('close', $_) for $first .. 1023;
 }
 
-# A program inherits the signals that are ignored. Node.js resets those up to 31 for its children, but Perl then ignores SIGFPE (8).
-# The higher ones come from whatever started the cluster: `make` ignores 32 and 33, which only the system call itself can reset.
+# Restores the default action of ignored signals, because the container's program would inherit them as ignored. Node.js
+# resets the signals up to 31 for its children, but Perl then ignores SIGFPE (8). Higher signals may be ignored by the
+# program that started the cluster: `make` ignores 32 and 33, which only the raw system call can reset.
 sub reset_ignored_signals { try_call('rt_sigaction', $_, "\0" x 32, 0, 8) for 8, 32 .. 64 }
 
-# Makes `execute` read one byte of stdin after it has reported the start. On a terminal, Ctrl-D ends that read.
+# Makes `execute` wait for one byte on stdin after it has reported the start, and before it runs the program. On a
+# terminal, Ctrl-D also ends the wait.
 sub use_start_gate { $has_start_gate = 1 }
 
-# The directory is entered only now: with more privileges, /proc/1/root could lead out of the container.
+# Executes the container's program. The working directory is entered only now, after privileges are dropped, because
+# with more privileges a path such as /proc/1/root could escape from the container.
 sub execute {
   my ($directory, $search_path, @argv) = @_;
   reopen_null();

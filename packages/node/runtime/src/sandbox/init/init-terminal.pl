@@ -1,16 +1,18 @@
-# The steps that give a container's program a terminal from the container's own devpts (see init.ts).
+# The init steps that give a container's program a terminal from the container's own devpts (see init.ts).
 my ($master, $slave);
 
-# Only a child enters the new namespace (CLONE_NEWPID).
+# Creates a new PID namespace (CLONE_NEWPID). Only the children of this process enter it.
 sub unshare_pids { call('unshare', 0x20000000) }
 
-# A volume can cover /dev, and a symlink in it could make this process open a device of the host.
+# Opens a pseudoterminal in the given directory. The directory must be a devpts mount, because a volume can hide /dev,
+# and a symlink in that volume could make this process open a device of the host.
 sub open_terminal {
   my ($directory, $owner) = @_;
   opendir my $previous, '.' or die "opendir: $!\n";
-  # DEVPTS_SUPER_MAGIC
+  # The file system type 0x1cd1 is DEVPTS_SUPER_MAGIC.
   chdir $directory and unpack('Q', statfs_of('.')) == 0x1cd1 or die "/dev/pts is not a devpts\n";
-  # O_RDWR | O_NOCTTY, and O_NONBLOCK; TIOCSPTLCK; TIOCGPTPEER
+  # The open flags are O_RDWR | O_NOCTTY (0402) and O_NONBLOCK (04000). The two ioctls are TIOCSPTLCK, which unlocks the
+  # terminal, and TIOCGPTPEER, which opens its slave side.
   sysopen($master, 'ptmx', 0402 | 04000) or die "/dev/pts/ptmx: $!\n";
   chdir $previous or die "chdir: $!\n";
   ioctl($master, 0x40045431, my $unlocked = pack 'i', 0) or die "failed to unlock a terminal: $!\n";
@@ -18,24 +20,28 @@ sub open_terminal {
   chown $owner, -1, $slave if length $owner;
 }
 
-# The remaining steps run in a child, on the terminal. This process relays its input and output, and exits as it does.
+# Runs the remaining steps in a child process that is attached to the terminal. The parent relays the terminal's input
+# and output, and exits with the child's status.
 sub continue_on_terminal {
   if (my $child = fork_child()) { relay($child) }
   start_session();
-  # TIOCSCTTY
+  # The ioctl 0x540E is TIOCSCTTY, which sets the controlling terminal.
   ioctl($slave, 0x540E, 0) or die "failed to set the controlling terminal: $!\n";
   call('dup3', fileno $slave, $_, 0) for 0 .. 2;
-  # If `close_descriptors` closed them, Perl would warn on the terminal when an init process exits.
+  # The handles are closed here because, if `close_descriptors` closed their descriptors instead, Perl would print a
+  # warning on the terminal when an init process exits.
   close $_ for $master, $slave;
 }
 
-# As under containerd, the end of the input does not reach the program.
+# Copies stdin to the terminal and the terminal's output to stdout until the child exits. As under containerd, the end
+# of stdin is not passed on to the program.
 sub relay {
   my ($child) = @_;
   my ($input, $has_input) = ('', 1);
-  # The signal interrupts `select`. Its timeout covers one that comes just before.
+  # The empty handler makes SIGCHLD interrupt `select`. The timeout of `select` covers a signal that arrives just before
+  # the call.
   local $SIG{CHLD} = sub { };
-  # WNOHANG
+  # The flag 1 is WNOHANG, so waitpid does not block.
   until (waitpid $child, 1) {
     my ($readable, $writable) = ('', '');
     vec($readable, fileno $master, 1) = 1;
@@ -46,7 +52,8 @@ sub relay {
     substr $input, 0, syswrite($master, $input) // 0, '' if length $input;
     relay_output();
   }
-  # A terminal buffers less than this. The program's children may go on writing for ever.
+  # Drains the remaining output with at most 64 reads, which is more than a terminal buffers. The limit is needed
+  # because the program's children may keep writing forever.
   relay_output() or last for 1 .. 64;
   exit_as_child();
 }

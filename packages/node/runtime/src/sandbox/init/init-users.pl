@@ -1,17 +1,20 @@
-# The steps that give a container a user namespace below the cluster's (see init.ts and pod-users.ts).
+# The init steps that give a container a user namespace that is nested in the cluster's user namespace (see init.ts and
+# pod-users.ts).
 my $users;
 
-# Creates a user namespace and mounts it on a file, unless that was done. With a name, it also creates a network namespace that it owns.
+# Creates a user namespace and bind-mounts it on a file, unless a namespace is already mounted there. If a network name
+# is given, also creates a network namespace that the new user namespace owns.
 sub create_users {
   my ($file, $uid_map, $gid_map, $network) = @_;
   open(my $point, '>>', $file) or -e $file or die "$file: $!\n";
-  # NSFS_MAGIC
+  # The file system type 0x6e736673 is NSFS_MAGIC, which means that a namespace is mounted on the file.
   return if unpack('Q', statfs_of($file)) == 0x6e736673;
   pipe my $from_child, my $to_parent and pipe my $from_parent, my $to_child or die "pipe: $!\n";
   my $child = fork // die "fork: $!\n";
   if (!$child) {
     close $to_child;
-    # CLONE_NEWUSER, then CLONE_NEWNET: the network's files in /proc and /sys go to the root that is mapped by then.
+    # The child unshares CLONE_NEWUSER first, and CLONE_NEWNET only after its ids are mapped. The network's files in
+    # /proc and /sys are then owned by the root user of the new namespace.
     for my $kind (0x10000000, length $network ? 0x40000000 : ()) {
       call('unshare', $kind);
       syswrite $to_parent, '.';
@@ -23,7 +26,7 @@ sub create_users {
   my $await_child = sub { sysread $from_child, my $byte, 1 or die "failed to create the namespaces of the pod\n" };
   $await_child->();
   write_file("/proc/$child/$_->[0]", $_->[1]) or die "$_->[0]: $!\n" for [uid_map => $uid_map], [gid_map => $gid_map];
-  # MS_BIND
+  # The flag 0x1000 is MS_BIND.
   call('mount', "/proc/$child/ns/user", $file, 0, 0x1000, 0);
   if (length $network) {
     syswrite $to_child, '.';
@@ -34,32 +37,34 @@ sub create_users {
   waitpid $child, 0;
 }
 
-# Perl marks the descriptor close-on-exec.
+# Opens the user namespace for later steps. Perl marks the descriptor close-on-exec, so the container does not inherit
+# it.
 sub hold_users { open $users, '<', $_[0] or die "$_[0]: $!\n" }
 
-# Makes a detached mount show the owners on the disk as the same ids of the user namespace.
+# Makes a detached mount idmapped, so that a file with owner N on the disk has owner N in the pod's user namespace.
 sub map_tree {
   my ($tree, $source) = @_;
-  # AT_EMPTY_PATH; MOUNT_ATTR_IDMAP
+  # The constants are AT_EMPTY_PATH (0x1000) and MOUNT_ATTR_IDMAP (0x100000).
   try_call('mount_setattr', $tree, '', 0x1000, pack('Q4', 0x100000, 0, 0, fileno $users), 32)
     or die "the file system of $source does not support idmapped mounts ($!), which hostUsers: false needs\n";
 }
 
-# Mounts an idmapped copy of a path at the target.
+# Mounts an idmapped clone of a path at the target.
 sub mount_mapped {
   my ($path, $target, $source) = @_;
-  # AT_FDCWD; OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC | AT_RECURSIVE
+  # The descriptor -100 is AT_FDCWD. The flags 0x88001 are OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC | AT_RECURSIVE.
   my $tree = syscall(constant('open_tree'), -100, "$path", 0x88001);
   $tree >= 0 or die "failed to clone the mount at $source: $!\n";
   map_tree($tree, $source);
-  # MOVE_MOUNT_F_EMPTY_PATH | MOVE_MOUNT_T_SYMLINKS
+  # The flags 0x14 are MOVE_MOUNT_F_EMPTY_PATH | MOVE_MOUNT_T_SYMLINKS.
   call('move_mount', $tree, '', -100, "$target", 0x14);
   call('close', $tree);
 }
 
 sub map_directories { mount_mapped($_, $_, $_) for @_ }
 
-# Only a mapped user can create files on an idmapped mount. PR_SET_SECUREBITS with SECBIT_NO_SETUID_FIXUP keeps the capabilities.
+# Sets the uid and gid with which this process creates files, because only a mapped user can create files on an idmapped
+# mount. PR_SET_SECUREBITS with SECBIT_NO_SETUID_FIXUP lets the process keep its capabilities.
 sub create_files_as {
   call('prctl', 28, 4, 0, 0, 0);
   call('setfsuid', $_[0] + 0);
@@ -71,8 +76,10 @@ sub set_owner {
   chown $uid, $gid, $path or die "failed to set the owner of $path: $!\n";
 }
 
-# The kernel resets the secure bits here, and refuses the namespace that this process is in already.
+# Enters the pod's user namespace, which also resets the secure bits. The kernel rejects the call if this process is
+# already in that namespace.
 sub enter_users { call('setns', fileno $users, 0x10000000) }
 
-# CLONE_NEWNS | CLONE_NEWUTS. Capabilities count only for namespaces that the container's user namespace owns.
+# Creates new mount and UTS namespaces (CLONE_NEWNS | CLONE_NEWUTS), because a container's capabilities apply only to
+# namespaces that its user namespace owns.
 sub own_namespaces { call('unshare', 0x4020000) }
