@@ -76,6 +76,7 @@ export function createContainerSync(steps: SyncSteps, options: ContainerSyncOpti
   const backoff = createRestartBackoff();
   const waiting = new Map<string, Waiting>();
   const noteBackoff = backoffReporter(recordEvent, backoff, waiting);
+  const prepareVolumes = volumePreparer(volumes, options, waiting);
   const findWithLostVolumes = lostVolumeFinder(volumes, recordEvent);
   /** IDs of the containers that were stopped for a restart. The restart policy ignores their exit codes. */
   const replaced = new Set<string>();
@@ -110,22 +111,6 @@ export function createContainerSync(steps: SyncSteps, options: ContainerSyncOpti
       return !rejection;
     });
     return { ...plan, starts };
-  };
-
-  /**
-   * Sets up the pod's volumes and returns their paths. Returns undefined if a volume cannot be set up, in which case no
-   * container may start.
-   */
-  const prepareVolumes = async (pod: Pod, { starts }: PodPlan): Promise<VolumePaths | undefined> => {
-    try {
-      return await volumes.prepare(pod, signal);
-    } catch (error) {
-      if (errorCodeOf(error) !== 'MOUNT_FAILED') throw error;
-      const message = errorMessageOf(error);
-      recordEvent(pod, { type: 'Warning', reason: 'FailedMount', message });
-      for (const { container } of starts) waiting.set(container.name, { reason: 'ContainerCreating', message });
-      return undefined;
-    }
   };
 
   /**
@@ -176,6 +161,28 @@ export function createContainerSync(steps: SyncSteps, options: ContainerSyncOpti
     },
     waitingOf: (name) => waiting.get(name),
     isReplaced,
+  };
+}
+
+/**
+ * Returns a function that sets up a pod's volumes and returns their paths. If a volume cannot be set up, that function
+ * marks the planned containers as waiting and returns undefined, and no container may start.
+ */
+function volumePreparer(
+  volumes: SyncSteps['volumes'],
+  { recordEvent, signal }: ContainerSyncOptions,
+  waiting: Map<string, Waiting>,
+) {
+  return async (pod: Pod, { starts }: PodPlan): Promise<VolumePaths | undefined> => {
+    try {
+      return await volumes.prepare(pod, signal);
+    } catch (error) {
+      if (errorCodeOf(error) !== 'MOUNT_FAILED') throw error;
+      const message = errorMessageOf(error);
+      recordEvent(pod, { type: 'Warning', reason: 'FailedMount', message });
+      for (const { container } of starts) waiting.set(container.name, { reason: 'ContainerCreating', message });
+      return undefined;
+    }
   };
 }
 
