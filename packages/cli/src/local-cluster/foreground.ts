@@ -74,8 +74,7 @@ export async function runUp(options: UpCommandOptions): Promise<void> {
   const seconds = (): string => ((systemClock.monotonicMs() - startedMs) / 1000).toFixed(2);
   // Validate the registries file now, because a mistake in it would otherwise appear only in a kubelet's log.
   readRegistrySettings(config.images.registries ?? undefined);
-  // Change to the project's root, so that relative paths in `apiServerFlags` resolve in the same way whichever
-  // subdirectory `up` is run from.
+  // Change to the project's root, so that relative paths in `apiServerFlags` don't depend on where `up` is run.
   if (stateDir === nearestStateBase) process.chdir(dirname(stateDir));
   const initial = config.initialObjects ? readManifests(config.initialObjects) : [];
   const report = (text: string): void => screen.print(`${seconds().padStart(6)} s  ${text}`);
@@ -123,8 +122,7 @@ export async function runUp(options: UpCommandOptions): Promise<void> {
         const how =
           cluster.unready === undefined ? `after ${seconds()} s` : 'but not ready; `status` shows what is missing';
         const greeting = `Cluster ${config.name} is up ${how}. ${where}`;
-        // A failure to create the initial objects is only a warning. An admission webhook that a user has installed may
-        // reject them, and that must not prevent the cluster from starting.
+        // Only warn if the initial objects are rejected, so that a user's webhook can't keep the cluster from starting.
         await applyTo(cluster, initial, { tell: screen.print, onlyCreates: true }).catch((error: unknown) =>
           screen.print(`Warning: ${config.initialObjects}: ${errorMessageOf(error)}`),
         );

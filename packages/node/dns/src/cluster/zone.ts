@@ -93,10 +93,7 @@ export function createZone(domain: string, records: ClusterRecords): Zone {
     return type === 'NS' ? { type: 'records', answers: [{ type, name, ttl, data: nameServer }] } : nothing;
   }
 
-  /**
-   * Resolves a name below the cluster domain.
-   * @param labels the labels before the domain, from right to left: `svc`, `shop`, `web`
-   */
+  /** Resolves a name below the cluster domain, given its other labels from right to left: `svc`, `shop`, `web`. */
   function inside(labels: readonly string[], question: NameQuestion): Found {
     const [first = '', namespace, name, ...rest] = labels;
     if (labels.length === 1 && first === 'dns-version') return text(question, version);

@@ -139,10 +139,7 @@ export function createPodVolumes(options: PodVolumesOptions, changed: () => void
     const source = volume.nfs ?? bound?.persistentVolume.spec.nfs;
     if (source) return mountNfs(options, { pod, volume, bound, source, directory: nfsMountsOf(options, pod), signal });
     const { fsGroup: group, fsGroupChangePolicy } = pod.spec.securityContext ?? {};
-    /**
-     * Applies the pod's `fsGroup` to a volume, but only once, so that a later container start does not reset the file
-     * modes that other containers have set.
-     */
+    /** Applies `fsGroup` to a volume only once, so that a later start keeps the file modes that containers set. */
     const shared = async (path: string, { unlessGiven }: { readonly unlessGiven: boolean }): Promise<string> => {
       if (group === undefined || !fileOwners || given.has(name)) return path;
       await giveToGroup(fileOwners, { path, group, readOnly: false, unlessGiven });

@@ -51,8 +51,7 @@ export function createUdpForwarder(initial: Route, context: ForwarderContext): F
     choice.chose(address, endpoint);
     const upstream = network.openDatagrams(endpoint.address.includes(':') ? 'udp6' : 'udp4').then(async (socket) => {
       socket.on('message', (message) => listener?.send(message, port, address));
-      // An error means that nothing listens on the endpoint's port. The session is ended so that the client's next
-      // datagram chooses an endpoint again.
+      // An error means that the endpoint's port is closed. End the session, so that the client gets another endpoint.
       socket.on('error', () => end(client));
       socket.connect(endpoint.port, endpoint.address);
       await once(socket, 'connect').catch((error: unknown) => endAfter(error, [() => void socket.close()]));
@@ -71,8 +70,7 @@ export function createUdpForwarder(initial: Route, context: ForwarderContext): F
   };
 
   const forward = (message: Buffer, from: RemoteInfo): void => {
-    // Datagrams from source port 0, which a raw socket can send, are dropped because Node.js would throw when replying
-    // to them.
+    // Drop a datagram from source port 0, which a raw socket can send, because Node would throw when replying to it.
     if (from.port === 0) return;
     const client = `${from.address}:${from.port}`;
     const session = sessions.get(client) ?? open(client, from);

@@ -52,10 +52,7 @@ export function subscriptionReconciler(dependencies: HubDependencies) {
    * versions. With stale caches it would divide replicas twice, or advance a rollout too early.
    */
   const unseen = new Map<string, Map<string, number>>();
-  /**
-   * The keys of deleted Subscriptions that had `preserveResourcesOnDeletion` set. They are tracked here because their
-   * Bases may not have that flag yet.
-   */
+  /** The keys of deleted Subscriptions with `preserveResourcesOnDeletion`, whose Bases may not have the flag yet. */
   const preserved = new Set<string>();
   caches.subscriptions.onChange({
     added: ({ metadata }) => preserved.delete(nameKey(metadata)),

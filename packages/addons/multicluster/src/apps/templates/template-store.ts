@@ -134,10 +134,7 @@ export function createTemplateStore(client: ApiClient, clock: Clock) {
         items: items.filter(isNamed).filter(isLabeled).map(templateIn),
       };
     },
-    /**
-     * Watches templates. A template's previous labels are unknown, so every modification of a template that does not
-     * match the label selector is sent as a DELETED event.
-     */
+    /** Sends DELETED for each change of a template that fails the selector, because its old labels are unknown. */
     async *watch(target: Target, options: WatchOptions): AsyncIterable<WatchEvent> {
       const { isNamed, isLabeled } = filtersOf(target, options);
       for await (const { type, object } of stored.watch({ ...options, ...scopeOf(target) })) {
