@@ -52,14 +52,19 @@ for (const [name, cell] of inThisPart(Object.entries(cells))) {
 }
 
 const variants: Readonly<Record<string, (t: Test) => Promise<unknown>>> = {
-  'leases-on-real': (t) => takeTurns(t, 'real'),
-  'leases-on-ours': (t) => takeTurns(t, 'flotilla'),
-  converted: runConverted,
-  'odd-objects': storeOddObjects,
-  'device-plugins': compareDevicePlugins,
-  'move-in': (t) => move(t, 'in'),
-  'move-out': (t) => move(t, 'out'),
+  "leases-on-real: Flotilla's and the upstream scheduler and controllers hand over leadership on kube-apiserver": (t) =>
+    takeTurns(t, 'real'),
+  "leases-on-ours: Flotilla's and the upstream scheduler and controllers hand over leadership on Flotilla's API server":
+    (t) => takeTurns(t, 'flotilla'),
+  'converted: the manifests from flotilla compose convert run on upstream Kubernetes': runConverted,
+  'odd-objects: randomly edited objects that kube-apiserver accepts crash no Flotilla component': storeOddObjects,
+  "device-plugins: the upstream kubelet makes the device plugin calls that the test of Flotilla's kubelet expects":
+    compareDevicePlugins,
+  'move-in: a running cluster migrates its control plane from Kubernetes to Flotilla without replacing a pod': (t) =>
+    move(t, 'in'),
+  'move-out: a running cluster migrates its control plane from Flotilla to Kubernetes without replacing a pod': (t) =>
+    move(t, 'out'),
 };
 
 for (const [name, run] of inThisPart(Object.entries(variants)))
-  void t.test(name, { skip: skipVariant || (name === 'converted' && skipWithout('add-ons')) }, run);
+  void t.test(name, { skip: skipVariant || (run === runConverted && skipWithout('add-ons')) }, run);
