@@ -64,7 +64,7 @@ const stored = (objectAt: (size: number) => KubeObject, size: number) => ({ stor
 
 export const costlyRequests: readonly CostlyRequest[] = [
   ...knownCases.filter(({ name }) =>
-    /matchLabelKeys that name|another resource|ephemeral|LoadBalancer|updaters/u.test(name),
+    /matchLabelKeys that name|different extended resource|ephemeral|LoadBalancer|Update field managers/u.test(name),
   ),
   request('containers that a LimitRange completes', pods, containers),
   request('containers with only a name', pods, (size) => podWith({ containers: many(size, (name) => ({ name })) })),
