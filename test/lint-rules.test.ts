@@ -68,7 +68,7 @@ function findRefused(programs: readonly string[]): ReadonlySet<number> {
 }
 
 t.test(
-  'no-hidden-scenario reports each way of silently leaving out a test, and allows sizes and explicit skips',
+  'the lint rule no-hidden-scenario reports code that silently omits a test, and allows explicit skips and scaled-down inputs',
   async (t) => {
     const cases = Object.entries({ ...refused, ...accepted });
     const found = findRefused(cases.map(([, program]) => program));
@@ -79,9 +79,12 @@ t.test(
   },
 );
 
-t.test('the test-run module exports no boolean that would reveal the suite size', async (t) => {
-  t.strictSame(
-    Object.entries(testRun).filter(([, value]) => typeof value === 'boolean'),
-    [],
-  );
-});
+t.test(
+  'the test-run module exports no boolean with which a test could silently omit cases in the smaller suite',
+  async (t) => {
+    t.strictSame(
+      Object.entries(testRun).filter(([, value]) => typeof value === 'boolean'),
+      [],
+    );
+  },
+);

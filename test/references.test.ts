@@ -52,10 +52,13 @@ t.test('schemaKeys finds the keys in nested mappings and in list entries, with t
   ]);
 });
 
-t.test('generating a reference fails for a config key without a description, and for the reverse', async (t) => {
-  t.throws(() => keyItems([{ name: 'added' }], {}), /describe the key added/);
-  t.throws(() => keyItems([], { removed: 'A.' }), /do not exist: removed/);
-});
+t.test(
+  'generating the config reference fails if a key has no description, or if a description has no key',
+  async (t) => {
+    t.throws(() => keyItems([{ name: 'added' }], {}), /describe the key added/);
+    t.throws(() => keyItems([], { removed: 'A.' }), /do not exist: removed/);
+  },
+);
 
 /** Returns the words of a command line that are neither a subcommand, an argument nor a flag of `command`. */
 function unknownWords(command: Command, words: readonly string[]): readonly string[] {

@@ -34,7 +34,7 @@ const missing = namespacesMissing();
 const skip = missing ?? false;
 
 t.test(
-  "the store's history stays consistent in network namespaces, with TLS between members and links that are cut",
+  "the store's history stays consistent when its members run in separate network namespaces over TLS and their links are cut",
   { skip },
   async (t) => {
     const round = startNamespaceRound({ seed, members: 3, seconds: sized({ small: 6, full: 20 }) });

@@ -254,7 +254,7 @@ t.test('an informer receives every page of a long list, and then the changes tha
 });
 
 t.test(
-  'grpc: a busy watch with the coalesceMs hint has its events delayed so that they can share messages',
+  'grpc: the API server delays the events of a busy watch in order to batch them, if the client sets the coalesceMs hint',
   async (t) => {
     const maps = server.client('grpc').resource(configMaps);
     const { metadata } = await maps.create(configMap('busy'));
@@ -329,7 +329,7 @@ t.test('grpc: the API server rejects the fenced writes of a leader that was depo
   await b.running;
 });
 
-t.test('rest: leader election falls back to a plain Lease, without a fence', async (t) => {
+t.test('rest: leader election uses a plain Lease object, and gives the leader no fencing token', async (t) => {
   const client = server.client('rest');
   const stop = new AbortController();
   const elector = createLeaderElector({
@@ -350,29 +350,32 @@ t.test('rest: leader election falls back to a plain Lease, without a fence', asy
   t.equal(lease.spec?.holderIdentity, '');
 });
 
-t.test("a new leader's informers reach the revision of its election without opening a new watch", async (t) => {
-  const client = server.client('grpc', 'system:kube-controller-manager');
-  const group = createTaskGroup();
-  t.teardown(() => group.close());
-  const informer = createInformer(client, nodes);
-  informer.start(group);
-  await informer.waitForSync(group.signal);
-  // Wait for a change that is newer than the initial list, which proves that the informer's watch is established.
-  const node = await server
-    .client('grpc')
-    .resource(nodes)
-    .create({ apiVersion: 'v1', kind: 'Node', metadata: { name: 'seen' }, spec: {} });
-  await informer.waitForRevision(Number(node.metadata.resourceVersion), group.signal);
-  const stop = new AbortController();
-  const onStartedLeading = async ({ electedRevision }: LeaderTerm): Promise<void> => {
-    t.ok(informer.revision >= electedRevision);
-    stop.abort();
-  };
-  await createLeaderElector({
-    client,
-    name: 'kube-controller-manager',
-    identity: 'a',
-    ttlSeconds: 15,
-    onStartedLeading,
-  }).run(stop.signal);
-});
+t.test(
+  "a new leader's informers have caught up to the store revision at which it was elected, without opening a new watch",
+  async (t) => {
+    const client = server.client('grpc', 'system:kube-controller-manager');
+    const group = createTaskGroup();
+    t.teardown(() => group.close());
+    const informer = createInformer(client, nodes);
+    informer.start(group);
+    await informer.waitForSync(group.signal);
+    // Wait for a change that is newer than the initial list, which proves that the informer's watch is established.
+    const node = await server
+      .client('grpc')
+      .resource(nodes)
+      .create({ apiVersion: 'v1', kind: 'Node', metadata: { name: 'seen' }, spec: {} });
+    await informer.waitForRevision(Number(node.metadata.resourceVersion), group.signal);
+    const stop = new AbortController();
+    const onStartedLeading = async ({ electedRevision }: LeaderTerm): Promise<void> => {
+      t.ok(informer.revision >= electedRevision);
+      stop.abort();
+    };
+    await createLeaderElector({
+      client,
+      name: 'kube-controller-manager',
+      identity: 'a',
+      ttlSeconds: 15,
+      onStartedLeading,
+    }).run(stop.signal);
+  },
+);

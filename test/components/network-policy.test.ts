@@ -272,7 +272,7 @@ t.test(
     );
 
     await t.test(
-      'a pod whose IP address is not yet in its status is isolated in each direction for which a NetworkPolicy exists',
+      'a pod whose IP address is not yet in its status is denied ingress, or egress, if any NetworkPolicy of that type exists',
       async (t) => {
         const [drawn] = scenes;
         if (!drawn) throw new Error('there is no scene');

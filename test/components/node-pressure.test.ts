@@ -57,7 +57,7 @@ async function startsToLack(t: Parameters<typeof openKubelet>[0], threshold: str
 const critical = { priority: 2_000_000_000 };
 
 t.test(
-  'under memory pressure, the kubelet evicts batch pods first, and then the pod that uses more memory than it requested',
+  'under memory pressure, the kubelet first evicts pods that use kubernetes.io/batch-memory, then a pod that exceeds its memory request',
   linux,
   async (t) => {
     const greedy = { ...main(sh('sleep 3600 & sleep 3600')), name: 'greedy' };

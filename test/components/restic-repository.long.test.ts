@@ -50,7 +50,7 @@ void t.test(
       await backUp(restic, 1);
 
       await t.test(
-        'a stream that breaks off or is never confirmed does not become a backup in the restic repository',
+        'a backup whose data stream fails or is cut short is not listed as a backup in the restic repository',
         async (t) => {
           async function* broken(): AsyncGenerator<Buffer> {
             yield content.subarray(0, 2_000_000);

@@ -40,7 +40,7 @@ const countClaims = async ({ client }: Stack): Promise<number> =>
   (await client.resource(persistentVolumeClaims).list()).items.length;
 
 await t.test(
-  'a recreated StackService replica inherits its anonymous volumes by mount path, and no claim is ever deleted',
+  'a recreated StackService replica gets its previous anonymous volumes at the same paths, and no PersistentVolumeClaim is deleted',
   async (t) => {
     const stack = await startStack(t);
     const first = await deploy(stack, db('db:volume'));
@@ -84,7 +84,7 @@ await t.test(
 );
 
 await t.test(
-  "a StackService replica keeps a named volume at the image's VOLUME path after the mount is removed from the spec",
+  'a StackService replica keeps using a named volume whose mount was removed, if the image declares that path as a VOLUME',
   async (t) => {
     const stack = await startStack(t);
     await deploy(

@@ -11,7 +11,7 @@ for (const condition of ['any', 'on-failure'] as const) {
   const specOf = (image: string, update = {}) => ({ task: { image, restart: { condition } }, replicas: 3, update });
 
   await t.test(
-    `restart ${condition}: a StackService update follows its update order, and a failed update rolls back or pauses`,
+    `with restart condition ${condition}, a StackService update honors start-first or stop-first, and rolls back or pauses if it fails`,
     async (t) => {
       const stack = await startStack(t);
       await stack.write('web', specOf('web:1'));
@@ -51,7 +51,7 @@ for (const condition of ['any', 'on-failure'] as const) {
   );
 
   await t.test(
-    `restart ${condition}: scaling a StackService keeps existing replicas, and a single replica never runs twice in an update`,
+    `with restart condition ${condition}, scaling a StackService keeps its existing pods, and updating a lone replica never runs two copies`,
     async (t) => {
       const stack = await startStack(t);
       await stack.write('db', { ...specOf('db:1'), replicas: 1 });
@@ -74,7 +74,7 @@ for (const condition of ['any', 'on-failure'] as const) {
 }
 
 await t.test(
-  'a StackService rolls back to the last spec that was fully rolled out, even if that update is still being monitored',
+  "a failed StackService update rolls back to the last fully deployed version, even if that version's monitoring period has not ended",
   async (t) => {
     const stack = await startStack(t);
     const update = { monitorSeconds: 1000, failureAction: 'rollback' } as const;
@@ -163,7 +163,7 @@ await t.test(
 );
 
 await t.test(
-  'the StackService controller reports objects and ports that belong to others, and reverts edits to its own objects',
+  'the StackService controller reports a Service name or published port that is already taken, and reverts edits to the objects it created',
   async (t) => {
     const stack = await startStack(t);
     const metadata = { namespace, name: 'web' };
@@ -203,7 +203,7 @@ await t.test(
 );
 
 await t.test(
-  "a StackService's DNS name belongs to its virtual IP Service, or with endpoint mode dnsrr to the Service of its replicas",
+  "a StackService's DNS name is assigned to the Service with its virtual IP, or in DNS round-robin mode to the Service that lists its pods",
   async (t) => {
     const stack = await startStack(t);
     for (const [endpointMode, owner] of [

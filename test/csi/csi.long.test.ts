@@ -239,7 +239,7 @@ void t.test('the kubelet mounts and unmounts volumes through CSI drivers', { ski
 });
 
 void t.test(
-  "the real kubelet makes the same CSI calls as Flotilla's kubelet on the sandbox and on containerd",
+  "the upstream kubelet makes the same CSI calls as Flotilla's kubelet does with either the sandbox runtime or containerd",
   { skip: fullSizeOnly.skip || hostsMissing() || skipWithout('kubernetes') },
   compareWithRealKubelet,
 );

@@ -22,7 +22,7 @@ const seen: Observation = {
 };
 
 t.test(
-  'an accepted-difference pattern matches only its own kinds, the whole difference text, and its own requests',
+  'a pattern for an accepted difference from Kubernetes matches only if the kind, the request and the whole text of the difference match',
   async (t) => {
     const matches = (row: string, change: Partial<Observation>) => parse(row)[0]?.matches({ ...seen, ...change });
     const cases: [Partial<Observation>, boolean][] = [
@@ -44,7 +44,7 @@ t.test(
 );
 
 t.test(
-  'parsePatterns rejects a pattern that lacks its kinds, a specific field or message, or a maximum share',
+  'parsePatterns rejects an accepted difference from Kubernetes that names no kinds, no field or message, or no maximum frequency',
   async (t) => {
     const cases: [string, RegExp][] = [
       ['| | `rejects spec.type Invalid` | | 1 % | |', /must list its kinds/],
@@ -66,7 +66,7 @@ t.test(
 );
 
 t.test(
-  'the tally reports a pattern that no fixed witness case matches, even if random requests match it',
+  'the differential test reports an accepted difference that no hand-written case reproduces, even if random requests do',
   async (t) => {
     const tally = createTally(parse(nodePort));
     t.equal(tally.accept(seen, { case: 1, step: 1 }), true);
@@ -79,35 +79,44 @@ t.test(
   },
 );
 
-t.test("allowedCount's margin for chance becomes relatively smaller as the sample grows", async (t) => {
-  t.strictSame(
-    [0, 1000, 100_000, 10_000_000].map((size) => allowedCount(0.001, size)),
-    [2, 6, 132, 10_302],
-  );
-});
+t.test(
+  "the differential test's tolerance for random variation in how often a difference occurs shrinks relative to a growing sample",
+  async (t) => {
+    t.strictSame(
+      [0, 1000, 100_000, 10_000_000].map((size) => allowedCount(0.001, size)),
+      [2, 6, 132, 10_302],
+    );
+  },
+);
 
-t.test('the tally reports a pattern that matches more than its maximum share of the random requests', async (t) => {
-  /**
-   * Records the given number of matches for each case, and returns the reported excesses. The sample is 100 requests,
-   * of which the pattern may match 6.
-   */
-  const excessesAfter = (...matchesPerCase: readonly number[]) => {
-    const tally = createTally(parse(nodePort));
-    for (const [index, count] of matchesPerCase.entries()) {
-      for (let step = 0; step < count; step++) {
-        for (const origin of ['witness', { case: index, step }, { case: index, step }] as const)
-          tally.accept(seen, origin);
+t.test(
+  'the differential test reports an accepted difference that occurs in more of the random requests than its declared maximum',
+  async (t) => {
+    /**
+     * Records the given number of matches for each case, and returns the reported excesses. The sample is 100 requests,
+     * of which the pattern may match 6.
+     */
+    const excessesAfter = (...matchesPerCase: readonly number[]) => {
+      const tally = createTally(parse(nodePort));
+      for (const [index, count] of matchesPerCase.entries()) {
+        for (let step = 0; step < count; step++) {
+          for (const origin of ['witness', { case: index, step }, { case: index, step }] as const)
+            tally.accept(seen, origin);
+        }
       }
-    }
-    return tally.describeExcesses(100);
-  };
-  t.strictSame(excessesAfter(1, 1, 1, 1, 1, 1), [], 'neither witnesses nor a second difference of one request count');
-  t.match(excessesAfter(1, 1, 1, 1, 1, 1, 1), [/^The pattern Service .* covers 7 of 100, and its share allows 6\.$/]);
-  t.strictSame(excessesAfter(5, 30), [], 'one unlucky case counts as one request');
-  t.equal(excessesAfter(6, 30).length, 1);
-});
+      return tally.describeExcesses(100);
+    };
+    t.strictSame(excessesAfter(1, 1, 1, 1, 1, 1), [], 'neither witnesses nor a second difference of one request count');
+    t.match(excessesAfter(1, 1, 1, 1, 1, 1, 1), [/^The pattern Service .* covers 7 of 100, and its share allows 6\.$/]);
+    t.strictSame(excessesAfter(5, 30), [], 'one unlucky case counts as one request');
+    t.equal(excessesAfter(6, 30).length, 1);
+  },
+);
 
-t.test('all patterns of docs/divergence/accepted.md are narrow', async (t) => {
-  for (const subject of ['requests', 'histories'])
-    t.ok(readPatterns(`Accepted differences in ${subject}`).length > 0, subject);
-});
+t.test(
+  'every accepted difference in docs/divergence/accepted.md names its kinds, a specific field or message, and a maximum frequency',
+  async (t) => {
+    for (const subject of ['requests', 'histories'])
+      t.ok(readPatterns(`Accepted differences in ${subject}`).length > 0, subject);
+  },
+);

@@ -24,8 +24,9 @@ t.test(
       t.test('the HPA scales up under load', async (t) =>
         testAutoscaler(t, await cluster.createNamespace('autoscaler')),
       ),
-      t.test('the capacity add-on works in a cluster with the process runtime', async (t) =>
-        testCapacity(t, await cluster.createNamespace('capacity')),
+      t.test(
+        'the capacity add-on provides vertical pod autoscaling and batch resources in a cluster with the process runtime',
+        async (t) => testCapacity(t, await cluster.createNamespace('capacity')),
       ),
       t.test("flotilla's kubectl-style commands behave like those of kubectl", async (t) =>
         testVerbs(t, await cluster.createNamespace('verbs')),

@@ -48,16 +48,19 @@ await t.test('pods behave correctly on both runtimes in a virtual machine with c
     const runtime = await startGuestContainerd(t, guest);
     const cluster = await startGuestNode(t, guest, { flags: { ...runtime, ...kubernetesDefaults, ...limited } });
     await checkLimits(t, cluster, image);
-    await t.test('the probing image reports the expected reference observations under containerd', async (t) => {
-      containerd = await observe(cluster, image, { oneByOne: true });
-      checkReference(t, containerd);
-    });
+    await t.test(
+      'the test image that inspects its container reports known values under containerd, the baseline for comparing runtimes',
+      async (t) => {
+        containerd = await observe(cluster, image, { oneByOne: true });
+        checkReference(t, containerd);
+      },
+    );
   });
 
   await t.test('the sandbox runtime, run as root, enforces pod limits on cgroup v2', async (t) => {
     const cluster = await startGuestNode(t, guest, { flags: sandbox });
     await checkLimits(t, cluster, image);
-    await t.test('the sandbox runtime of root differs from containerd only in the documented ways', async (t) => {
+    await t.test('the sandbox runtime, run as root, differs from containerd only in the documented ways', async (t) => {
       compare(t, { containerd, sandbox: await observe(cluster, image, { oneByOne: true }) }, conditions);
     });
   });

@@ -24,13 +24,13 @@ export const allowedSkips: readonly AllowedSkips[] = [
         'a cluster grows from three members to five and shrinks to one under load without losing an acknowledged write',
       ],
       'simulator/test/seeds.long.test.ts': [
-        'the first 300 simulator seeds pass every check and reach every coverage mark',
+        'the first 300 simulator seeds pass every check, and together reach every situation that the simulator is meant to cover',
       ],
       'multicluster/test/apps/deploying.test.ts': [
         "a Subscription with 500 feeds, two of them about 1 MB, creates no object that exceeds the store's size limit",
       ],
       'kubectl-openapi.test.ts': [
-        "every other installed kubectl release can apply, diff and explain with the API server's OpenAPI documents",
+        "each additional kubectl version installed for the tests can apply, diff and explain using the API server's OpenAPI documents",
       ],
       'containerd-runtime.long.test.ts': [
         'pods keep running when containerd is killed and restarted, and the kubelet reconnects to it',
@@ -64,16 +64,16 @@ export const allowedSkips: readonly AllowedSkips[] = [
         "a three-member store loses nothing when one member's disk suddenly fills up during writes to its state database",
       ],
       'containers/comparison.long.test.ts': [
-        'a container in the sandbox of root differs from containerd only as docs/pods.md lists',
+        'a container in the sandbox runtime, run as root, differs from one in containerd only as docs/pods.md lists',
         'a container in the rootless sandbox without subordinate ids differs from containerd only as docs/pods.md lists',
       ],
       'containers/real-programs.long.test.ts': ['real server programs run in the pods of a rootless sandbox cluster'],
       'pods/pods.long.test.ts': ['pods behave as Kubernetes specifies on the containerd runtime'],
       'csi/csi.long.test.ts': [
-        "the real kubelet makes the same CSI calls as Flotilla's kubelet on the sandbox and on containerd",
+        "the upstream kubelet makes the same CSI calls as Flotilla's kubelet does with either the sandbox runtime or containerd",
       ],
       'differential/histories/histories.long.test.ts': [
-        'Flotilla and Kubernetes reach the same state after each step of random histories',
+        'Flotilla and Kubernetes reach the same state after each step of random sequences of operations',
       ],
       'e2e/machines/addresses.long.test.ts': [
         'the virtual IP address moves when the Flotilla processes of its holder are killed',
@@ -86,8 +86,8 @@ export const allowedSkips: readonly AllowedSkips[] = [
         'each failover of the virtual IP address takes less than 15 s',
       ],
       'e2e/cell/cell.long.test.ts': [
-        'the cell keeps accepting writes while two store members, including the leader, are down',
-        'restarting the cell keeps an edited ResourceQuota, and recreates a deleted PriorityClass',
+        'a Borg-style cluster keeps accepting writes while two store members, including the leader, are down',
+        'restarting a Borg-style cluster keeps edits to a preconfigured ResourceQuota, and recreates a deleted preconfigured PriorityClass',
       ],
       'e2e/compose/compose.long.test.ts': [
         'compose scales services, removes orphans, applies rebuilds, restarts replicas and rolls back a failed update',
@@ -98,7 +98,7 @@ export const allowedSkips: readonly AllowedSkips[] = [
         "compose push and pull transfer a project's images to and from a registry",
         'compose runs the guestbook example with nginx, Node.js, PostgreSQL, Redis and a migration',
         'flotilla compose runs a project for a user without subordinate ids',
-        'existing compose volumes and bind-mounted directories remain usable',
+        "files in existing compose volumes and bind mounts stay usable after a service switches to running with the host user's uid",
         "compose run, compose cp and an upgrade of Flotilla preserve a service's files and their owners",
       ],
       'e2e/default-cluster.long.test.ts': [
@@ -107,7 +107,7 @@ export const allowedSkips: readonly AllowedSkips[] = [
         'the failover of kube-controller-manager takes less than 7000 ms at the median',
       ],
       'e2e/failover/fences.test.ts': [
-        "a deposed leader's write succeeds if the fence comparison is removed from the API server's transaction",
+        "a deposed leader's write succeeds once the fencing check is removed from the API server, which shows that this check is what stops it",
       ],
       'e2e/lifecycle/daily-clusters.long.test.ts': [
         'a three-node cluster moves the pods off a stopped node, and can be restarted with one node',
@@ -129,8 +129,8 @@ export const allowedSkips: readonly AllowedSkips[] = [
         "a different Node.js version creates its own cache of compiled code, and leaves the oldest version's cache alone",
       ],
       'e2e/lifecycle/second-day.long.test.ts': [
-        'the cluster stays up with a leftover webhook that rejects every write, and becomes ready once it is deleted',
-        "no pod is lost when the cluster's network ranges change while a leftover webhook rejects Nodes",
+        'a cluster starts although a failing admission webhook rejects every write, and becomes ready once the webhook is deleted',
+        "no pod is lost when the cluster's pod and Service CIDRs change while a failing admission webhook rejects writes to Nodes",
       ],
       'e2e/lifecycle/ssh-login.long.test.ts': [
         "logging out of SSH stops the cluster's pods gracefully",
@@ -138,7 +138,7 @@ export const allowedSkips: readonly AllowedSkips[] = [
         'without a user D-Bus session, flotilla up warns that pods get no cgroups and that logind will kill the cluster',
       ],
       'e2e/lifecycle/user-service.long.test.ts': [
-        "a cluster's systemd service follows a project move and a state migration, and is removed when the cluster is destroyed",
+        "a cluster's systemd unit is updated when its project or state directory moves, and is removed when the cluster is destroyed",
       ],
       'e2e/machines/backups.long.test.ts': [
         'exactly one server takes the scheduled backup after the server that configured the schedule is lost',
@@ -147,7 +147,7 @@ export const allowedSkips: readonly AllowedSkips[] = [
         'flotilla status and the API server both report the port when a firewall blocks a kubelet',
         'flotilla join fails and names UDP port 4789 when a firewall blocks the pod network',
         'every server can reach the kubelet of every machine for logs, exec and metrics',
-        'a connection to the ingress controller survives a restart of the agent, and a killed controller comes back',
+        'an open connection to the ingress controller survives a restart of the node agent, and the controller is restarted if it is killed',
         'disabling or enabling the ingress add-on on one server takes effect on all machines',
         "a claim is backed by a directory on its pod's machine, and the directory is deleted with the claim",
         'an image that a server pulled with an image pull Secret is not shared with other machines',
@@ -177,7 +177,7 @@ export const allowedSkips: readonly AllowedSkips[] = [
         'servers recover after their IP addresses change, and a worker reconnects by running flotilla join again',
         'in a cluster of five servers all five are voters, and the store tolerates the loss of two',
         'a running server renews its certificates after they have expired, and after the clock was set back',
-        'a server with containerd joins and leaves a cluster on external etcd, and then restores that cluster from a backup',
+        "a server can join and leave a cluster that uses external etcd, and can then restore that cluster's backup into Flotilla's own store",
         'under systemd, init installs a unit that can be restarted without restarting pods, and leave removes the unit',
       ],
       'e2e/machines/shutdown.long.test.ts': [
@@ -211,7 +211,7 @@ export const allowedSkips: readonly AllowedSkips[] = [
       ],
       'e2e/multicluster/hostile.test.ts': ['the multicluster hub and agent reconnect after the cluster restarts'],
       'e2e/lifecycle/hostile-profile.long.test.ts': [
-        'the end-to-end tests of local clusters pass in a hostile shell environment with their state on ramfs',
+        'the end-to-end tests of local clusters pass when started from a shell with deliberately awkward settings, with their state on ramfs',
       ],
       'e2e/lifecycle/hostile-shell.long.test.ts': [
         '`flotilla up` waits for a `down` in progress, and two concurrent `destroy` commands run one after the other',
@@ -224,9 +224,9 @@ export const allowedSkips: readonly AllowedSkips[] = [
         "the README's commands for several machines work as root under systemd",
       ],
       'tutorials/tutorials.long.test.ts': [
-        'an ordinary user follows the tutorial on the replicated core',
-        'an ordinary user follows the laptop tutorial',
-        'root follows the production tutorial on three machines',
+        'the tutorial replicated-core.md works as written for a non-root user',
+        'the laptop tutorial works as written for a non-root user',
+        'the production tutorial works as written for root on three machines',
       ],
       'e2e/sandbox-cluster.long.test.ts': [
         'three replicas each of BusyBox httpd, a Python server and a Go server can all listen on port 80',
@@ -248,16 +248,16 @@ export const allowedSkips: readonly AllowedSkips[] = [
         'flotilla up leaks no descriptors: local.yaml, process runtime, as an ordinary user',
       ],
       'e2e/security/hostile-pods.long.test.ts': [
-        'the default cluster of root, with cgroups, withstands attacks by hostile pods > files that a pod writes count against its ephemeral-storage limit, however the pod hides them',
-        "the default cluster of root, with cgroups, withstands attacks by hostile pods > a fork bomb stops at the pod's process limit, which is 4096 unless the node configures another",
-        'the default cluster of root, with cgroups, withstands attacks by hostile pods > a pod that tries to kill every process affects no process outside the pod',
-        'the default cluster of root, with cgroups, withstands attacks by hostile pods > a pod with a shared PID namespace cannot learn anything about the node from its init process',
-        "the default cluster of root, with cgroups, withstands attacks by hostile pods > a container that is starting in a shared PID namespace does not expose the node's mounts to the other containers",
-        'the default cluster of root, with cgroups, withstands attacks by hostile pods > a subPath through a symlink does not reveal whether a path exists on the host',
-        'the default cluster of root, with cgroups, withstands attacks by hostile pods > a pod cannot use keyrings, the kernel log, sysctls, mounts or user namespaces, with or without a seccomp profile',
-        'the default cluster of root, with cgroups, withstands attacks by hostile pods > a pod cannot reach loopback ports or abstract sockets of the host or of another pod',
-        "the default cluster of root, with cgroups, withstands attacks by hostile pods > a pod under Pod Security baseline cannot use the image `none`, which exposes the host's programs",
-        "the default cluster of root, with cgroups, withstands attacks by hostile pods > Secret volumes are stored in memory, and no file on disk outside the store contains a Secret's value",
+        'the default cluster, run as root with cgroups, withstands attacks by hostile pods > files that a pod writes count against its ephemeral-storage limit, however the pod hides them',
+        "the default cluster, run as root with cgroups, withstands attacks by hostile pods > a fork bomb stops at the pod's process limit, which is 4096 unless the node configures another",
+        'the default cluster, run as root with cgroups, withstands attacks by hostile pods > a pod that tries to kill every process affects no process outside the pod',
+        'the default cluster, run as root with cgroups, withstands attacks by hostile pods > a pod with a shared PID namespace cannot learn anything about the node from its init process',
+        "the default cluster, run as root with cgroups, withstands attacks by hostile pods > a container that is starting in a shared PID namespace does not expose the node's mounts to the other containers",
+        'the default cluster, run as root with cgroups, withstands attacks by hostile pods > a subPath through a symlink does not reveal whether a path exists on the host',
+        'the default cluster, run as root with cgroups, withstands attacks by hostile pods > a pod cannot use keyrings, the kernel log, sysctls, mounts or user namespaces, with or without a seccomp profile',
+        'the default cluster, run as root with cgroups, withstands attacks by hostile pods > a pod cannot reach loopback ports or abstract sockets of the host or of another pod',
+        "the default cluster, run as root with cgroups, withstands attacks by hostile pods > a pod under Pod Security baseline cannot use the image `none`, which exposes the host's programs",
+        "the default cluster, run as root with cgroups, withstands attacks by hostile pods > Secret volumes are stored in memory, and no file on disk outside the store contains a Secret's value",
         'a node that uses containerd withstands attacks by hostile pods',
       ],
       'e2e/workloads/dashboard.long.test.ts': [
@@ -287,14 +287,14 @@ export const allowedSkips: readonly AllowedSkips[] = [
       ],
       'interop/kubectl.long.test.ts': ['everyday commands work with each kubectl release installed on this machine'],
       'upgrade/local-cluster.long.test.ts': [
-        'a local cluster of the previous release is upgraded with its database',
-        'a local cluster that keeps its pods is upgraded without a restart of any pod',
+        'a local cluster that runs a database can be upgraded from the previous release',
+        'a local cluster with the keepPods setting is upgraded without restarting any pod',
       ],
       'upgrade/machines.long.test.ts': [
         'three machines of the previous release are upgraded one at a time, under load',
       ],
       'swap/swap.long.test.ts': [
-        'a mixed cluster accepts a new ServiceCIDR, and garbage-collects the workload when it is deleted',
+        "a cluster that mixes Flotilla and upstream components accepts a new ServiceCIDR, and garbage-collects a deleted Deployment's pods",
         'all-real',
         'all-ours',
         'real-store',

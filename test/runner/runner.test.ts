@@ -34,19 +34,26 @@ t.test('runQueue starts the longest file first, and runs each file once', async 
   t.equal(events.join(' '), '+a -a +b -b +c -c');
 });
 
-t.test('nextJob starts a file only if its CPU share fits or the machine has idle capacity', async (t) => {
-  const machine = { cores: 2, maxJobs: 4, idleCores: 0 };
-  const [busy, sleepy, cluster] = [job('busy', 10), job('sleepy', 10, 1), job('test/e2e/x.test.ts', 10, 1)];
-  t.equal(nextJob([busy], { ...machine, running: [busy] }), busy);
-  t.equal(nextJob([busy], { ...machine, running: [busy, busy] }), undefined);
-  t.equal(nextJob([busy], { ...machine, running: [sleepy, sleepy, sleepy] }), busy);
-  t.equal(nextJob([busy], { ...machine, running: [busy, busy], idleCores: 1 }), busy);
-  t.equal(nextJob([sleepy], { ...machine, running: [sleepy, sleepy, sleepy, sleepy], idleCores: 2 }), undefined);
-  t.equal(nextJob([cluster, busy], { ...machine, running: [cluster, cluster] }), busy, 'one cluster per core');
-  const idling = { ...machine, idleCores: 1 };
-  t.equal(nextJob([cluster], { ...idling, running: [cluster, cluster] }), cluster, 'one more if nothing else is left');
-  t.equal(nextJob([cluster], { ...idling, running: [cluster, cluster, cluster] }), undefined);
-});
+t.test(
+  'the test runner starts another test file only if its expected CPU use fits next to the running files, or if a core is idle',
+  async (t) => {
+    const machine = { cores: 2, maxJobs: 4, idleCores: 0 };
+    const [busy, sleepy, cluster] = [job('busy', 10), job('sleepy', 10, 1), job('test/e2e/x.test.ts', 10, 1)];
+    t.equal(nextJob([busy], { ...machine, running: [busy] }), busy);
+    t.equal(nextJob([busy], { ...machine, running: [busy, busy] }), undefined);
+    t.equal(nextJob([busy], { ...machine, running: [sleepy, sleepy, sleepy] }), busy);
+    t.equal(nextJob([busy], { ...machine, running: [busy, busy], idleCores: 1 }), busy);
+    t.equal(nextJob([sleepy], { ...machine, running: [sleepy, sleepy, sleepy, sleepy], idleCores: 2 }), undefined);
+    t.equal(nextJob([cluster, busy], { ...machine, running: [cluster, cluster] }), busy, 'one cluster per core');
+    const idling = { ...machine, idleCores: 1 };
+    t.equal(
+      nextJob([cluster], { ...idling, running: [cluster, cluster] }),
+      cluster,
+      'one more if nothing else is left',
+    );
+    t.equal(nextJob([cluster], { ...idling, running: [cluster, cluster, cluster] }), undefined);
+  },
+);
 
 t.test(
   'the test queue starts the cluster chaos test first, and runs nothing next to it on a machine with two cores',
@@ -140,21 +147,24 @@ t.test("runFile stops a file when its signal aborts, even if the file's thread i
   t.equal(failures[0], 'interrupted');
 });
 
-t.test('the runner passes the size and seed to tests, and fails on an unlisted skip only if CI=true', async (t) => {
-  const run = (env: NodeJS.ProcessEnv) =>
-    spawnSync(process.execPath, [join(root, 'dist-test/run.js'), '1', 'test/runner/fixtures/skipping.ts'], {
-      env: { PATH: process.env['PATH'], ...env },
-      encoding: 'utf8',
+t.test(
+  'the test runner passes the suite size and seed to tests, and fails on a skip that is not in allowed-skips.ts only if CI=true',
+  async (t) => {
+    const run = (env: NodeJS.ProcessEnv) =>
+      spawnSync(process.execPath, [join(root, 'dist-test/run.js'), '1', 'test/runner/fixtures/skipping.ts'], {
+        env: { PATH: process.env['PATH'], ...env },
+        encoding: 'utf8',
+      });
+    t.match(run({}), {
+      status: 0,
+      stdout: /size 20, seed 1\n[^]*skipping.ts: outer > inner # no sandbox\n[^]*\n1 passed, 0 failed\n$/,
     });
-  t.match(run({}), {
-    status: 0,
-    stdout: /size 20, seed 1\n[^]*skipping.ts: outer > inner # no sandbox\n[^]*\n1 passed, 0 failed\n$/,
-  });
-  t.match(run({ CI: 'true', SIZE: 'full', SEED: '7' }), {
-    status: 1,
-    stdout: /size 200, seed 7\n[^]*"no sandbox" is not in .*: outer > inner\n.*SEED=7\n1 passed, 1 failed\n$/,
-  });
-});
+    t.match(run({ CI: 'true', SIZE: 'full', SEED: '7' }), {
+      status: 1,
+      stdout: /size 200, seed 7\n[^]*"no sandbox" is not in .*: outer > inner\n.*SEED=7\n1 passed, 1 failed\n$/,
+    });
+  },
+);
 
 t.test('findUnlistedSkips allows a skip only if its file, title and reason all match an entry', async (t) => {
   const [file, listed] = [
@@ -174,14 +184,17 @@ t.test('findUnlistedSkips allows a skip only if its file, title and reason all m
   t.equal(findUnlistedSkips('test/interop/helm.test.ts', [listed]).length, 1);
 });
 
-t.test('findUnlistedSkips allows cases outside a sample to be skipped only in the files of sampledFiles', async (t) => {
-  const skips = [{ test: 'any case', reason: 'not in the sample: make test-long' }];
-  t.strictSame(findUnlistedSkips('test/build/buildah.long.test.ts', skips), []);
-  t.equal(findUnlistedSkips('test/interop/helm.test.ts', skips).length, 1);
-});
+t.test(
+  'the test runner allows the skip reason "not in the sample" only in files that are listed as running a sample of their cases',
+  async (t) => {
+    const skips = [{ test: 'any case', reason: 'not in the sample: make test-long' }];
+    t.strictSame(findUnlistedSkips('test/build/buildah.long.test.ts', skips), []);
+    t.equal(findUnlistedSkips('test/interop/helm.test.ts', skips).length, 1);
+  },
+);
 
 t.test(
-  'findStaleEntries reports a listed test that was not skipped, unless its skip depends on the machine',
+  'the test runner reports an entry of allowed-skips.ts whose test was not skipped, unless that skip depends on the machine',
   async (t) => {
     const file = 'test/interop/envtest.test.ts';
     t.strictSame(

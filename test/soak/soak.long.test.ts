@@ -54,7 +54,7 @@ function describeGrowth(name: string, before: Counts, after: Counts): string {
 }
 
 void t.test(
-  'after a minute of churn, all counts of a laptop cluster return to their starting values',
+  "after a minute of creating and deleting workloads, a local cluster's resource counts return to their starting values, showing no leak",
   { skip: soakMissing() },
   async (t) => {
     const hosts = await openHosts(t);

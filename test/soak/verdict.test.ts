@@ -109,14 +109,14 @@ for (const [title, run, ...outcomes] of cases) {
   });
 }
 
-void t.test('the drawing of a soak run shows a failed series in red', (t) => {
+void t.test('the chart of a soak test draws a measurement that failed its check in red', (t) => {
   const series = collectSeries(sample(heap((minute) => minute, 'flotilla <agent>')));
   t.match(drawSeries(series, 120, new Set(series)), /<polyline [^>]*stroke="#d00000".*flotilla &#60;agent&#62;/);
   t.notMatch(drawSeries(series, 120, new Set()), /#d00000|NaN/);
   t.end();
 });
 
-void t.test('docs/soak.md lists the bounds that the verdict uses', (t) => {
+void t.test('docs/soak.md lists the same resource limits that decide whether a soak test passes', (t) => {
   const page = readFileSync(new URL('../../docs/soak.md', import.meta.url), 'utf8');
   const rows = [...page.matchAll(/^\| `([^`]+)` +\|[^|]+\| ((?:level \+ )?\d+(?: MiB)?) +\|/gm)];
   t.strictSame(

@@ -36,7 +36,7 @@ for (const [name, cell] of inThisPart(Object.entries(cells))) {
       await checkRevisions(t, cluster);
       await checkIdentities(t, cluster);
       await t.test(
-        'a mixed cluster accepts a new ServiceCIDR, and garbage-collects the workload when it is deleted',
+        "a cluster that mixes Flotilla and upstream components accepts a new ServiceCIDR, and garbage-collects a deleted Deployment's pods",
         fullSizeOnly,
         (t) => Promise.all([addServiceCidr(t, cluster), remove(t, cluster)]),
       );

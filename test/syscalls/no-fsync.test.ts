@@ -49,7 +49,7 @@ async function syncsOf(t: Test, flags: readonly string[]): Promise<readonly stri
 const skip = missingTools('strace');
 
 t.test(
-  'by default, a store member syncs its log, witness file, state, large values and their directories',
+  'by default, a store member fsyncs its Raft log, the file that records its identity, its database, its large values and their directories',
   { skip },
   async (t) => {
     const synced = new Set(await syncsOf(t, []));

@@ -30,17 +30,20 @@ async function startPreviousRelease(t: Test, config?: string) {
   return { builds, flotilla, install, workload };
 }
 
-void t.test('a local cluster of the previous release is upgraded with its database', { skip }, async (t) => {
+void t.test('a local cluster that runs a database can be upgraded from the previous release', { skip }, async (t) => {
   const { builds, flotilla, install, workload } = await startPreviousRelease(t);
 
-  await t.test('down and up of this build restart each pod once, gracefully, and lose no data', async (t) => {
-    await install(builds.current);
-    t.match(await flotilla('down'), /runs an earlier version, so this command stops its pods \(up to 120 s\)/);
-    await flotilla('up', '--detach');
-    await workload.check(t, { restarts: 1 });
-  });
+  await t.test(
+    'upgrading a local cluster with flotilla down and up restarts each pod once, gracefully, and loses no data',
+    async (t) => {
+      await install(builds.current);
+      t.match(await flotilla('down'), /runs an earlier version, so this command stops its pods \(up to 120 s\)/);
+      await flotilla('up', '--detach');
+      await workload.check(t, { restarts: 1 });
+    },
+  );
 
-  await t.test('the previous release starts the upgraded cluster again, with its data', async (t) => {
+  await t.test('an upgraded local cluster can be downgraded to the previous release, and keeps its data', async (t) => {
     const stateBase = (await flotilla('kubeconfig', '--path')).replace(/\/single\/kubeconfig$/, '');
     await flotilla('down');
     await install(builds.previous);
@@ -49,7 +52,7 @@ void t.test('a local cluster of the previous release is upgraded with its databa
   });
 });
 
-void t.test('a local cluster that keeps its pods is upgraded without a restart of any pod', { skip }, async (t) => {
+void t.test('a local cluster with the keepPods setting is upgraded without restarting any pod', { skip }, async (t) => {
   const config = 'name: kept\nprocesses: one\nports: auto\nkubelets: [{name: node-1}]\nnodes: {keepPods: true}';
   const { builds, flotilla, install, workload } = await startPreviousRelease(t, config);
   const steps = [
@@ -57,7 +60,7 @@ void t.test('a local cluster that keeps its pods is upgraded without a restart o
     ['from this build to another build of this release', builds.other],
   ] as const;
   for (const [title, build] of steps) {
-    await t.test(`no pod restarts ${title}`, async (t) => {
+    await t.test(`no pod restarts during an upgrade ${title}`, async (t) => {
       await install(build);
       await flotilla('down');
       await flotilla('up', '--detach');

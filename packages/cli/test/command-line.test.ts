@@ -62,7 +62,7 @@ void t.test(
 );
 
 void t.test(
-  'flotilla dispatches daemons and the brain subcommands directly, and rejects the internal agent command',
+  "the flotilla executable runs daemons such as dns and the store's snapshot commands, but rejects the internal command `agent`",
   (t) => {
     const script = `flotilla dns -h | head -1; flotilla brain snapshot --help | head -1; flotilla brain restore; echo "exit $?"; flotilla agent`;
     t.match(

@@ -33,7 +33,7 @@ void t.test('deposedWrites detects a write that a leader made after its successo
 });
 
 void t.test(
-  'lostRows detects a missing committed row, unless the row was committed after the last backup of a destroyed disk',
+  'the chaos check lostRows detects a missing committed database row, unless that row is among those allowed to be lost',
   (t) => {
     const [stored, mayBeLost] = [new Set(['a', 'unacknowledged']), new Set(['c'])];
     t.same(lostRows(['a', 'c'], { stored, mayBeLost }), []);
@@ -52,7 +52,7 @@ void t.test(
   },
 );
 
-void t.test('duplicates detects a pod that runs on two machines at the same time', (t) => {
+void t.test('the chaos check for duplicates detects a pod that runs on two machines at the same time', (t) => {
   const once = [
     { pod: 'db-0', machine: 'a' },
     { pod: 'db-1', machine: 'a' },
@@ -63,7 +63,7 @@ void t.test('duplicates detects a pod that runs on two machines at the same time
 });
 
 void t.test(
-  'unnamedCauses detects a flotilla status that omits the injected fault, after 30 s of failures and at the end',
+  'the chaos check unnamedCauses detects when flotilla status does not report the injected fault in time',
   (t) => {
     const finding = (code: 'disk-full' | 'workload-down', subject: string) => ({
       code,

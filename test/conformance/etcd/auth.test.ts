@@ -245,7 +245,7 @@ authRules((rule) => {
   );
 
   rule(
-    'a new auth token is valid on every member immediately, in both the token and the authorization metadata',
+    'every member immediately accepts a new auth token, under either gRPC metadata key, "token" or "authorization"',
     async ({ t, clients, enable, login }) => {
       await enable();
       for (const { kv } of clients) {

@@ -259,7 +259,7 @@ conformance('Cluster', ({ rule }) => {
   );
 
   rule(
-    'a new voter can join the cluster, and stops after a MemberRemove request that it serves itself',
+    'a new voting member can join the cluster, and shuts down after it is asked to remove itself',
     async ({ t, server, client, key }) => {
       const place = await server.place('voter');
       let added: etcdserverpb.MemberAddResponse | undefined;

@@ -170,7 +170,7 @@ authRules((rule) => {
   );
 
   rule(
-    "lease calls require a user, keep-alives need write permission on the lease's keys, and listing the keys needs read permission",
+    "lease calls require an authenticated user, and LeaseKeepAlive also requires write permission on the lease's keys",
     async (setting) => {
       const { t, client, enable, addUser, login } = setting;
       const { kv, lease } = client;

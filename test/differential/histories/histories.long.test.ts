@@ -31,12 +31,15 @@ t.test(
           t.comment(`${history} differed in one run: ${differences.join('; ')}`);
       }
     }
-    await t.test('Flotilla and Kubernetes reach the same state after each step of the fixed histories', async (t) => {
-      await compare(t, cases);
-      t.same(tally.describeUnwitnessed(), [], 'every accepted difference still exists');
-    });
     await t.test(
-      'Flotilla and Kubernetes reach the same state after each step of random histories',
+      'Flotilla and Kubernetes reach the same state after each step of hand-written sequences of operations',
+      async (t) => {
+        await compare(t, cases);
+        t.same(tally.describeUnwitnessed(), [], 'every accepted difference still exists');
+      },
+    );
+    await t.test(
+      'Flotilla and Kubernetes reach the same state after each step of random sequences of operations',
       fullSizeOnly,
       async (t) => {
         const histories = Array.from({ length: count }, (_, i) => randomHistory(seed + i));

@@ -57,7 +57,7 @@ async function testTwoDeadMembers(t: Test, cluster: Cluster): Promise<void> {
 }
 
 await t.test(
-  'a cluster started from the shipped cell configuration works as docs/borg.md describes',
+  'a cluster started from the bundled "cell" configuration, which is modeled on Google\'s Borg, works as docs/borg.md describes',
   { skip: missingTools('kubectl', 'etcdctl') },
   async (t) => {
     const cell = loadClusterConfig(shippedConfig('cell'));
@@ -102,7 +102,7 @@ await t.test(
     });
 
     await t.test(
-      'in the cell, production pods preempt the lowest priority band first, and no band preempts production',
+      'in a Borg-style cluster, production pods preempt the pods of the lowest PriorityClass first, and are never preempted themselves',
       async (t) => {
         const node = startSimulatedNodes({ client: api, count: 1, namePrefix: 'full-', cpu: '1500m' });
         t.teardown(() => node.close());
@@ -146,13 +146,13 @@ await t.test(
     );
 
     await t.test(
-      'the cell keeps accepting writes while two store members, including the leader, are down',
+      'a Borg-style cluster keeps accepting writes while two store members, including the leader, are down',
       fullSizeOnly,
       (t) => testTwoDeadMembers(t, cluster),
     );
 
     await t.test(
-      'restarting the cell keeps an edited ResourceQuota, and recreates a deleted PriorityClass',
+      'restarting a Borg-style cluster keeps edits to a preconfigured ResourceQuota, and recreates a deleted preconfigured PriorityClass',
       fullSizeOnly,
       async (t) => {
         await kubectlOutput(cluster, 'patch', 'quota', 'batch', '-p', '{"spec": {"hard": {"requests.cpu": "3"}}}');

@@ -44,7 +44,7 @@ await t.test(
       (t) => testData(t, cluster),
     );
     await t.test(
-      'the service keys of a compose file take effect in the containers, also across projects',
+      'the service settings in the compose files of two projects take effect in their containers',
       { skip: missingTools('nft') },
       (t) => testKeys(t, cluster),
     );
@@ -55,7 +55,7 @@ await t.test(
       (t) => testOwnFiles(t, cluster),
     );
     await t.test(
-      'existing compose volumes and bind-mounted directories remain usable',
+      "files in existing compose volumes and bind mounts stay usable after a service switches to running with the host user's uid",
       { skip: fullSizeOnly.skip || withoutRange },
       (t) => testExistingFiles(t, cluster),
     );

@@ -105,7 +105,7 @@ void t.test(
 );
 
 void t.test(
-  'a leader whose main thread is blocked renews its lease through another API server if its own stops responding',
+  'a leader whose main thread is blocked renews its lease through another API server when the one it was using stops responding',
   async (t) => {
     const proxy = await startHoldingProxy(t, apiServer);
     const settings = { election: 'shared-process', server: proxy.address, otherApiServers: [apiServer] };
@@ -125,7 +125,7 @@ void t.test(
 );
 
 void t.test(
-  'a leader that was paused until its lease expired continues its term with a new fence if nobody else has led',
+  'a leader that was paused until its lease expired keeps leading, with a new fencing token, if no other candidate led meanwhile',
   async (t) => {
     const election = 'paused';
     const leader = startCandidate(t, { election, identity: 'leader' });

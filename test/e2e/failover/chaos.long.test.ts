@@ -105,17 +105,24 @@ await t.test(
   },
 );
 
-await t.test('the live view reports a killed leader, and flotilla status lists the leader changes', async (t) => {
-  t.match(cluster.printed(), /kube-scheduler is led by nobody \(scheduler-\d is disconnected\)/);
-  const stdout = await untilStatusShows(/^(?=[^]*\nkube-scheduler +scheduler-)(?=[^]*\nstore \(Raft\) +brain-)/);
-  t.match(stdout, /\nkube-scheduler +(scheduler-\d) +[\d:]+ \1, [\d:]+ scheduler-\d/);
-  t.match(stdout, /\nstore \(Raft\) +(brain-\d) +[\d:]+ \1, .*brain-\d/);
-  const remote = await untilStatusShows(/\nkube-controller-manager +controllers-/, '--kubeconfig', cluster.kubeconfig);
-  t.match(remote, /\nkube-controller-manager +(controllers-\d) +[\d:]+ \1, /, 'as on a cluster of machines');
-});
+await t.test(
+  'the output of flotilla up reports a killed leader, and flotilla status lists the leader changes',
+  async (t) => {
+    t.match(cluster.printed(), /kube-scheduler is led by nobody \(scheduler-\d is disconnected\)/);
+    const stdout = await untilStatusShows(/^(?=[^]*\nkube-scheduler +scheduler-)(?=[^]*\nstore \(Raft\) +brain-)/);
+    t.match(stdout, /\nkube-scheduler +(scheduler-\d) +[\d:]+ \1, [\d:]+ scheduler-\d/);
+    t.match(stdout, /\nstore \(Raft\) +(brain-\d) +[\d:]+ \1, .*brain-\d/);
+    const remote = await untilStatusShows(
+      /\nkube-controller-manager +controllers-/,
+      '--kubeconfig',
+      cluster.kubeconfig,
+    );
+    t.match(remote, /\nkube-controller-manager +(controllers-\d) +[\d:]+ \1, /, 'as on a cluster of machines');
+  },
+);
 
 await t.test(
-  "flotilla status shows users' own elections, and reports a disconnected leader long before its lease expires",
+  "flotilla status shows the leader elections of users' own programs, and reports a disconnected leader long before its lease expires",
   async (t) => {
     const spec = { holderIdentity: 'go-1', leaseDurationSeconds: 600, renewTime: microTimestamp(Date.now()) };
     await api.resource(leases).create({

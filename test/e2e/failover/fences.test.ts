@@ -111,7 +111,7 @@ t.test("a deposed leader's write is rejected with LeaderFenced, and changes noth
 });
 
 t.test(
-  "a deposed leader's write succeeds if the fence comparison is removed from the API server's transaction",
+  "a deposed leader's write succeeds once the fencing check is removed from the API server, which shows that this check is what stops it",
   fullSizeOnly,
   async (t) => {
     const mutation = { find: 'guards\\.flatMap\\(\\(\\{compares:?\\w*\\}\\)=>compares\\d*\\)', replace: '[]' };

@@ -86,7 +86,7 @@ await t.test(
     );
 
     await t.test(
-      'a plain `flotilla up` restarts the cluster of a renamed project, but refuses a different number of store members',
+      '`flotilla up` restarts a cluster after its project directory is renamed, but refuses to change the number of store members',
       async (t) => {
         await sh('kubectl label node node-1 own=yes; flotilla node stop node-2');
         await sh(`cd; mv shop store; echo "${configWith('{ labels: { disk: ssd } }')}" >store/c.yaml`);

@@ -48,7 +48,7 @@ await t.test(
     });
 
     await t.test(
-      'up --manifests applies a folder despite file order and a broken file, and applies it again when a file changes',
+      "flotilla up --manifests applies a folder's valid files even if they are out of dependency order, and reapplies a file that changes",
       async (t) => {
         mkdirSync(join(home, 'deploy/z'), { recursive: true });
         write('deploy/broken.yaml', 'a: [');

@@ -48,7 +48,7 @@ function pod(name: string, spec: object, container: object): string {
 }
 
 await t.test(
-  'a cluster that is started from a hostile shell environment works, and survives changes to its machine',
+  'a cluster works when started from a shell with deliberately awkward settings, and survives the removal of files that it depends on',
   { skip: hostsMissing() || missingTools('kubectl', 'newuidmap') },
   async (t) => {
     const hosts = await openHosts(t);
@@ -72,7 +72,7 @@ await t.test(
     await sh(prepare);
 
     await t.test(
-      'other commands wait for the first `flotilla up` to finish, and `up` warns about what the machine lacks',
+      'other commands wait for the first `flotilla up` to finish, which warns about a low open-files limit and missing overlayfs support',
       async (t) => {
         // The manifest is a named pipe, so the first `up` cannot finish until the test writes to it.
         await sh('mkfifo manifest');
@@ -136,7 +136,7 @@ await t.test(
     );
 
     await t.test(
-      'after /dev/shm is emptied, a restartable pod gets its token back, and flotilla status names a pod that cannot restart',
+      'after /dev/shm is emptied, a pod is restarted to restore its ServiceAccount token, and flotilla status names a pod that cannot restart',
       async (t) => {
         // Move the directories first, so that `rm` does not race with the kubelet, which recreates them.
         await laptop.sh('cd /dev/shm; mkdir old; mv flotilla-memory-* old; rm -r old');

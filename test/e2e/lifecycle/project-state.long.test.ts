@@ -128,7 +128,7 @@ await t.test(
     );
 
     await t.test(
-      "a project's cluster is still found after `git clean`, and flotilla up refuses a forged cluster in the project",
+      "a project's cluster is still found after `git clean`, and flotilla up refuses cluster state that someone planted in the project directory",
       async (t) => {
         await sh('shop', 'git clean -fdx; mkdir -p src .flotilla/forged/pki/store .flotilla/forged/logs');
         t.match(await sh('shop/src', 'flotilla get pods'), 'db-0');

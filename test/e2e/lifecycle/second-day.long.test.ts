@@ -105,7 +105,7 @@ await t.test(
     });
 
     await t.test(
-      'the cluster starts in a moved project, even with a leftover webhook and with its API port in use',
+      "a cluster starts after its project directory is moved, even if an admission webhook is unreachable and the API server's port is taken",
       async (t) => {
         await flotilla('apply -f -', webhookFor('services, configmaps, namespaces'));
         await flotilla('delete service kube-dns -n kube-system');
@@ -167,7 +167,7 @@ await t.test(
     );
 
     await t.test(
-      'the cluster stays up with a leftover webhook that rejects every write, and becomes ready once it is deleted',
+      'a cluster starts although a failing admission webhook rejects every write, and becomes ready once the webhook is deleted',
       fullSizeOnly,
       async (t) => {
         await flotilla('apply -f -', webhookFor("'*/*'"));
@@ -180,7 +180,7 @@ await t.test(
     );
 
     await t.test(
-      "no pod is lost when the cluster's network ranges change while a leftover webhook rejects Nodes",
+      "no pod is lost when the cluster's pod and Service CIDRs change while a failing admission webhook rejects writes to Nodes",
       fullSizeOnly,
       async (t) => {
         await flotilla('apply -f -', webhookFor('nodes, services'));
@@ -200,7 +200,7 @@ await t.test(
     );
 
     await t.test(
-      'closing a cluster from the startCluster test API also removes the files that subordinate ids own',
+      "closing a cluster from the startCluster test API removes all its files, including those owned by its containers' subordinate uids",
       async (t) => {
         const temporary = join(home, 'tmp');
         mkdirSync(temporary);

@@ -56,7 +56,7 @@ void t.test(
     await eventually('its pods answer', async () => (await sh('curl -sm 2 $(flotilla url web)')).includes('hello'));
 
     await t.test(
-      "a cluster's systemd service follows a project move and a state migration, and is removed when the cluster is destroyed",
+      "a cluster's systemd unit is updated when its project or state directory moves, and is removed when the cluster is destroyed",
       fullSizeOnly,
       async (t) => {
         await sh('flotilla down; mv "$PWD" ../moved-project');

@@ -257,7 +257,7 @@ async function testFurtherAddresses(t: Test, bench: Bench): Promise<void> {
   );
 
   await t.test(
-    'edits to the flotilla-addresses ConfigMap take effect, and deleting it restores the defaults of an upgraded cluster',
+    'edits to the flotilla-addresses ConfigMap change which addresses serve node ports, and the ports stay reachable if it is deleted',
     async (t) => {
       await t.rejects(configure({ nodePorts: 'yes' }), /nodePorts must be "cluster", "all", or IPv4 CIDRs/);
       await configure({ nodePorts: 'all' });

@@ -159,7 +159,7 @@ async function testBackups(t: Test): Promise<void> {
   );
 
   await t.test(
-    'after a backup is killed with SIGKILL, post-backup hooks run, stopped pods restart, and the scheduler repeats the backup',
+    'after a backup is killed with SIGKILL, its post-backup hooks still run, the pods that it stopped restart, and the backup is retried',
     async (t) => {
       const { env, marker } = stallingRestic(hosts, 'claim_default_stopped');
       const uid = await podUid('stopped-0');

@@ -38,7 +38,7 @@ export async function testIngress(t: Test, bench: IngressBench): Promise<void> {
   });
 
   await t.test(
-    'a connection to the ingress controller survives a restart of the agent, and a killed controller comes back',
+    'an open connection to the ingress controller survives a restart of the node agent, and the controller is restarted if it is killed',
     fullSizeOnly,
     (t) => testRestarts(t, bench),
   );

@@ -269,7 +269,7 @@ scenario('a cluster runs on an existing etcd, over TLS', { skip: missingTools('e
 
   const skip = fullSizeOnly.skip || missingTools('containerd');
   await t.test(
-    'a server with containerd joins and leaves a cluster on external etcd, and then restores that cluster from a backup',
+    "a server can join and leave a cluster that uses external etcd, and can then restore that cluster's backup into Flotilla's own store",
     { skip },
     async (t) => {
       const second = await hosts.add('b');

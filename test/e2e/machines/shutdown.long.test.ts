@@ -136,7 +136,7 @@ void t.test(
     };
 
     await t.test(
-      "a system shutdown runs a pod's preStop hook and waits for the pod to exit, and the pod restarts with Flotilla",
+      "a system shutdown runs a pod's preStop hook and waits for the pod to exit, and the pod runs again when Flotilla next starts",
       async (t) => {
         await shutDown();
         t.same(slow.marks(), graceful);

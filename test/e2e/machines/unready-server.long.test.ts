@@ -49,7 +49,7 @@ void t.test(
     await setTimeout(11_000);
 
     await t.test(
-      'a server whose disk is full and whose disk reserve is used up is removed from the endpoints, but still answers requests',
+      'a server whose disk is completely full is removed from the endpoints of the kubernetes Service, but still answers requests',
       async (t) => {
         // Use up the member's reserved disk space. Truncating a log file to its own size frees the blocks that were
         // preallocated beyond its end.
@@ -64,7 +64,7 @@ void t.test(
     );
 
     await t.test(
-      'a server whose store member is frozen is removed from the endpoints, but still answers requests',
+      'a server whose store member is frozen is removed from the endpoints of the kubernetes Service, but still answers requests',
       async (t) => {
         const pid = String(a.processOf('brain')?.pid);
         await first.sh('kill -STOP "$1"', pid);
@@ -73,7 +73,7 @@ void t.test(
     );
 
     await t.test(
-      'when no store member serves, the API server rejects requests immediately and the endpoints stay unchanged',
+      'when all store members are frozen, the API server rejects requests immediately but stays in the endpoints of the kubernetes Service',
       async (t) => {
         const signalMembers = (signal: string) =>
           Promise.all(

@@ -41,7 +41,7 @@ const webSocketRequest = `
   require('node:https').get('https://127.0.0.1:6443' + process.argv[1], { ...tls, headers }, show).on('upgrade', show);`;
 
 void t.test(
-  "a database's volume keeps its data when it is exported, moved between nodes or stranded",
+  "a database's volume keeps its data when it is exported, when it is moved between nodes, and when its node leaves the cluster",
   { skip: hostsMissing() || postgresMissing },
   async (t) => {
     const hosts = await openHosts(t);
@@ -221,7 +221,7 @@ void t.test(
     );
 
     await t.test(
-      'a volume whose disk is missing fails to mount, even if its PersistentVolume lacks the annotation that records its directories',
+      'a local volume whose disk is missing fails to mount instead of starting empty, even if its PersistentVolume has no record of its directories',
       async (t) => {
         await a.sh(`flotilla volume move ${claim} --to w`);
         await expectAllRowsOn('w');
@@ -241,7 +241,7 @@ void t.test(
     );
 
     await t.test(
-      "flotilla leave and node remove ask for confirmation before they strand a claim, and leave keeps the volume's files",
+      "flotilla leave and node remove ask for confirmation if the node holds a claim's data, and leave does not delete that data",
       async (t) => {
         await a.sh(`flotilla volume export ${claim} -o /var/lib/db.tar.gz`);
         // This row is added after the export, so only the copy on the worker has it. A later test would notice if that copy
@@ -262,7 +262,7 @@ void t.test(
     );
 
     await t.test(
-      'flotilla volume import refills a stranded claim on another node, and the old copy is kept but never mounted',
+      'flotilla volume import restores a claim on another node after its node has left, and the old copy is kept but never mounted',
       async (t) => {
         t.match(await a.flotilla('volume', 'import', claim, '/var/lib/db.tar.gz'), { code: 0, stderr: /on node a/ });
         await expectAllRowsOn('a');

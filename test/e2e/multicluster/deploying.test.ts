@@ -97,7 +97,7 @@ t.test(
     t.match(await cluster.flotilla('clusters', 'join', invitation, '--name', 'self'), { code: 0 });
 
     await t.test(
-      'a multicluster parent validates templates and stores them without defaults, but does not run them itself',
+      'a multicluster parent validates the objects meant for its child clusters and stores them without defaults, but does not run them itself',
       async (t) => {
         const template = { metadata: { labels: web }, spec: { containers: [{ name: 'main', image: 'none' }] } };
         const deployment = {

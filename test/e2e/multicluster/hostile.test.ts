@@ -293,7 +293,7 @@ t.test(
     );
 
     await t.test(
-      'removing a child cluster revokes its credential, closes its tunnel, and frees its name but not its namespace',
+      'removing a child cluster revokes its credential and closes its tunnel, and a new child may reuse its name but not its namespace',
       async (t) => {
         const { signal } = new AbortController();
         const ignore = () => undefined;

@@ -119,19 +119,22 @@ for name in ["web", "further"]:
     },
   );
 
-  await t.test('a hostPort on 127.0.0.1 reaches both pods that declare it, which run on different nodes', async (t) => {
-    const hostPort = await reservePort();
-    const patch = [{ op: 'add', path: '/spec/template/spec/containers/0/ports/0/hostPort', value: hostPort }];
-    await cluster.kubectl('patch', 'deployment', 'web', '--type=json', '-p', JSON.stringify(patch));
-    await cluster.kubectl('rollout', 'status', 'deployment/web');
-    const pods = await untilReady(cluster, 2);
-    t.same(new Set(pods.map(({ spec }) => spec.nodeName)), new Set(['node-1', 'node-2']));
-    for (const { metadata } of pods) {
-      const isHeard = async (): Promise<boolean> =>
-        (await tryFetchText(`http://127.0.0.1:${hostPort}/`)) === `hello from ${metadata.name}\n`;
-      await until(`${metadata.name} answers`, isHeard);
-    }
-  });
+  await t.test(
+    'when pods on two nodes of a local cluster declare the same hostPort, requests to that port on 127.0.0.1 reach both pods',
+    async (t) => {
+      const hostPort = await reservePort();
+      const patch = [{ op: 'add', path: '/spec/template/spec/containers/0/ports/0/hostPort', value: hostPort }];
+      await cluster.kubectl('patch', 'deployment', 'web', '--type=json', '-p', JSON.stringify(patch));
+      await cluster.kubectl('rollout', 'status', 'deployment/web');
+      const pods = await untilReady(cluster, 2);
+      t.same(new Set(pods.map(({ spec }) => spec.nodeName)), new Set(['node-1', 'node-2']));
+      for (const { metadata } of pods) {
+        const isHeard = async (): Promise<boolean> =>
+          (await tryFetchText(`http://127.0.0.1:${hostPort}/`)) === `hello from ${metadata.name}\n`;
+        await until(`${metadata.name} answers`, isHeard);
+      }
+    },
+  );
 }
 
 t.test('programs on the host reach the load balancers and host ports of a rootless cluster', { skip }, (t) =>

@@ -96,16 +96,17 @@ await t.test('the default rootless cluster withstands attacks by hostile pods', 
 });
 
 await t.test(
-  'the default cluster of root, with cgroups, withstands attacks by hostile pods',
+  'the default cluster, run as root with cgroups, withstands attacks by hostile pods',
   { skip: skip || (!isRoot && 'needs root') },
   async (t) => {
     const cluster = await startCluster(t, { ...shape, keepsRoot: true });
     await attack(t, { cluster, image, kind: 'root', hasCgroups: true });
-    await t.test('kubectl debug node/… gives access to the node in a cluster of root', (t) =>
+    await t.test('kubectl debug node/… gives access to the node in a cluster that runs as root', (t) =>
       debugNode(t, cluster, image),
     );
-    await t.test('batch pods that use reclaimed resources yield to production pods', async (t) =>
-      testReclamation(t, await cluster.createNamespace('reclamation')),
+    await t.test(
+      'batch pods that borrow the unused CPU and memory of production pods give them up when the production pods need them',
+      async (t) => testReclamation(t, await cluster.createNamespace('reclamation')),
     );
   },
 );

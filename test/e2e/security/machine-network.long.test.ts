@@ -163,22 +163,25 @@ void t.test('the pod network of two machines blocks attacks by pods and repairs 
   const forged = '10.244.1.99';
 
   await t.test(
-    'a machine drops forged and malicious packets from a pod link that existed before the kubelet started',
+    "a machine drops forged and malicious packets from a pod's network interface that existed before the kubelet started",
     async (t) => {
       for (const one of both) t.same(await attackMachine(one.pod, one.neighbor, ipv6Router(one)), [], one.linkMaker);
     },
   );
 
-  await t.test('the firewall rules guard a new pod link even before the kubelet has seen it', async (t) => {
-    for (const one of both) {
-      const pid = one.actor.pid() ?? NaN;
-      process.kill(pid, 'SIGSTOP');
-      t.same(await attackMachine(await addPod(one, 4), one.neighbor, ipv6Router(one)), [], one.linkMaker);
-      // Send SIGCONT to the parent, `nsenter`. It stopped itself when its child was stopped, and it continues the child
-      // when it resumes.
-      process.kill(Number(/^PPid:\s+(\d+)/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1]), 'SIGCONT');
-    }
-  });
+  await t.test(
+    "the firewall rules block attacks from a new pod's network interface even before the kubelet has seen that interface",
+    async (t) => {
+      for (const one of both) {
+        const pid = one.actor.pid() ?? NaN;
+        process.kill(pid, 'SIGSTOP');
+        t.same(await attackMachine(await addPod(one, 4), one.neighbor, ipv6Router(one)), [], one.linkMaker);
+        // Send SIGCONT to the parent, `nsenter`. It stopped itself when its child was stopped, and it continues the child
+        // when it resumes.
+        process.kill(Number(/^PPid:\s+(\d+)/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1]), 'SIGCONT');
+      }
+    },
+  );
 
   await t.test(
     'a pod cannot inject packets into the VXLAN tunnel, but pods can use UDP port 4789 between themselves',
@@ -267,7 +270,7 @@ void t.test('the pod network of two machines blocks attacks by pods and repairs 
   });
 
   await t.test(
-    "the attacks on pod links and on the VXLAN tunnel succeed once Flotilla's firewall rules are removed",
+    "attacks from a pod's network interface and on the VXLAN tunnel succeed without Flotilla's firewall rules, so the rules are what stops them",
     async (t) => {
       await Promise.all(both.map(({ actor }) => actor.stop()));
       const unguard = `nft delete table inet flotilla-links; nft delete table arp flotilla-links

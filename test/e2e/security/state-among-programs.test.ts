@@ -26,7 +26,7 @@ async function whyNot(): Promise<string | false> {
 
 if (process.env['TMPDIR'] === place) {
   await t.test(
-    'when a cluster lives below /usr, a pod sees the Node.js binary but no key, state directory or home directory',
+    "when a cluster's files are under /usr, a pod sees the Node.js binary but not the cluster's keys, its state or the user's home directory",
     async (t) => {
       const env = { HOME: `${place}/home`, XDG_STATE_HOME: `${place}/state` };
       const cluster = await startCluster(t, { ...smallCluster, runtime: 'sandbox', env });

@@ -15,7 +15,7 @@ const skipUserWithout = (...tools: readonly string[]) =>
   (unprivilegedUser(flotillaCommand).uid === undefined && 'an ordinary user cannot run Flotilla from this directory');
 
 t.test(
-  'an ordinary user follows the tutorial on the replicated core',
+  'the tutorial replicated-core.md works as written for a non-root user',
   { skip: skipUserWithout('etcdctl') },
   async (t) => {
     const terminal = await openUserTerminal(await openHosts(t));
@@ -23,15 +23,19 @@ t.test(
   },
 );
 
-t.test('an ordinary user follows the laptop tutorial', { skip: skipUserWithout('kubectl', 'curl') }, async (t) => {
-  const terminal = await openUserTerminal(await openHosts(t));
-  await buildNodeImage(terminal);
-  await followTutorial(t, 'laptop.md', [terminal]);
-});
+t.test(
+  'the laptop tutorial works as written for a non-root user',
+  { skip: skipUserWithout('kubectl', 'curl') },
+  async (t) => {
+    const terminal = await openUserTerminal(await openHosts(t));
+    await buildNodeImage(terminal);
+    await followTutorial(t, 'laptop.md', [terminal]);
+  },
+);
 
 const skip = skipWithout('kubectl', 'curl', 'openssl', 'restic', 'systemd-analyze');
 
-t.test('root follows the production tutorial on three machines', { skip }, async (t) => {
+t.test('the production tutorial works as written for root on three machines', { skip }, async (t) => {
   const hosts = await openHosts(t);
   const backups = join(hosts.directory, 'shared/backups');
   mkdirSync(backups, { recursive: true });

@@ -178,7 +178,7 @@ export async function testCapacity(t: Test, cluster: Cluster): Promise<void> {
   );
 
   await t.test(
-    'batch pods must set limits, count against a ResourceQuota, and cannot have production priority',
+    'pods that use kubernetes.io/batch-cpu or batch-memory must set limits, count against a ResourceQuota, and cannot have production priority',
     async (t) => {
       t.match(await admitted({ limits: batch }), 'must limit requests.kubernetes.io/batch-cpu');
       await apply(cluster, example('ResourceQuota'));
@@ -201,7 +201,7 @@ export async function testCapacity(t: Test, cluster: Cluster): Promise<void> {
   );
 
   await t.test(
-    "disabling the capacity add-on removes the nodes' batch resources, and keeps the existing recommendations",
+    'disabling the capacity add-on stops nodes from offering batch resources, and keeps existing VerticalPodAutoscaler recommendations',
     async (t) => {
       t.ok((await offers()).every((bytes) => bytes > 0));
       await cluster.flotilla('addons', 'disable', 'capacity');

@@ -49,8 +49,9 @@ function testInBatches(tasks: readonly Task[], batchSize: number): void {
   for (let start = 0; start < tasks.length; start += batchSize) {
     const batch = tasks.slice(start, start + batchSize);
     const names = batch.map(([{ name }]) => name).join('; ');
-    t.test(`the API server's steps and memory grow about linearly for ${names}`, async (t) =>
-      t.same(await placesThatGrow(batch), []),
+    t.test(
+      `the API server's executed code steps and allocated memory grow about linearly with request size for ${names}`,
+      async (t) => t.same(await placesThatGrow(batch), []),
     );
   }
 }

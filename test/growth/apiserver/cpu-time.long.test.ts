@@ -89,7 +89,7 @@ for (const [kind, sample] of sampledTests(writtenKinds, 9)) {
 }
 
 t.test(
-  "over a quarter of the growth test's requests were accepted, so the measurements cover the whole write path",
+  'the API server accepts over a quarter of the requests whose CPU time is measured, so the measurements cover the whole write path',
   (t) => {
     t.comment(`${counts.accepted} of ${counts.comparisons} comparisons were of accepted requests`);
     t.ok(counts.accepted > counts.comparisons / 4);

@@ -44,18 +44,21 @@ interface Subject {
 const subjects = new Map<string, Subject>();
 
 for (const consumer of consumers) {
-  await t.test(`the ${consumer.name} component does its usual work on the growth test bench`, async (t) => {
-    const { works, kinds } = await probeConsumer(consumer);
-    t.ok(works);
-    t.ok(kinds.length > 0);
-    for (const kind of kinds) {
-      const takesPendingPods = kind.kind === 'Pod' && consumer.takesPendingPods === true;
-      const name = `${takesPendingPods ? 'pending ' : ''}${kind.apiVersion} ${kind.kind}`;
-      const subject = subjects.get(name) ?? { kind, takesPendingPods, consumers: [] };
-      subjects.set(name, subject);
-      subject.consumers.push(consumer);
-    }
-  });
+  await t.test(
+    `the ${consumer.name} component works normally in the test harness that measures how its work grows with object size`,
+    async (t) => {
+      const { works, kinds } = await probeConsumer(consumer);
+      t.ok(works);
+      t.ok(kinds.length > 0);
+      for (const kind of kinds) {
+        const takesPendingPods = kind.kind === 'Pod' && consumer.takesPendingPods === true;
+        const name = `${takesPendingPods ? 'pending ' : ''}${kind.apiVersion} ${kind.kind}`;
+        const subject = subjects.get(name) ?? { kind, takesPendingPods, consumers: [] };
+        subjects.set(name, subject);
+        subject.consumers.push(consumer);
+      }
+    },
+  );
 }
 
 // Test namespaced kinds first, because those are the ones that tenants can write.
@@ -63,7 +66,7 @@ const ordered = [...subjects].sort(([, a], [, b]) => Number(b.kind.namespaced) -
 
 for (const [[name, subject], sample] of sampledTests(ordered, 8)) {
   await t.test(
-    `the work of every component on a ${name} grows linearly with each of its lists and maps`,
+    `the work that each component does for a ${name} grows linearly with the size of that object's lists and maps`,
     sample,
     async (t) => {
       const base = smallBaseObject(subject.kind, subject);

@@ -51,29 +51,32 @@ const refuseWritesTo =
     if (ref.name === name && (verb === 'update' || verb === 'patch')) throw new Error('the object is too large');
   };
 
-t.test('the garbage collector resolves thousands of owners with a few reads, and keeps those that exist', async (t) => {
-  let reads = 0;
-  const count = ({ verb, ref }: Call): void =>
-    void (ref.resource === 'secrets' && (verb === 'get' || verb === 'list') && reads++);
-  await run(controllers, count, async (bench) => {
-    const owner = (name: string) => ({ apiVersion: 'v1', kind: 'Secret', name, uid: `Secret-${name}` });
-    const absent = many(2000, (i) => owner(`absent-${i}`));
-    // Hold back the watch on Secrets, so that the new owner is missing from the cache and the garbage collector can
-    // find it only by listing.
-    bench.server.history.holdWatches('/secrets');
-    await create(bench, [
-      sent('v1 Secret', 'new'),
-      sent('v1 ConfigMap', 'kept', { metadata: { ownerReferences: [...absent, owner('new')] } }),
-      sent('v1 ConfigMap', 'lost', { metadata: { ownerReferences: absent } }),
-    ]);
-    const left = bench.list(configMaps).filter(({ metadata }) => metadata.ownerReferences);
-    t.same(
-      left.map(({ metadata }) => [metadata.name, metadata.ownerReferences]),
-      [['kept', [owner('new')]]],
-    );
-    t.ok(reads < 50, `${reads} reads`);
-  });
-});
+t.test(
+  "the garbage collector checks an object's thousands of ownerReferences with a few reads, and keeps the object if one owner exists",
+  async (t) => {
+    let reads = 0;
+    const count = ({ verb, ref }: Call): void =>
+      void (ref.resource === 'secrets' && (verb === 'get' || verb === 'list') && reads++);
+    await run(controllers, count, async (bench) => {
+      const owner = (name: string) => ({ apiVersion: 'v1', kind: 'Secret', name, uid: `Secret-${name}` });
+      const absent = many(2000, (i) => owner(`absent-${i}`));
+      // Hold back the watch on Secrets, so that the new owner is missing from the cache and the garbage collector can
+      // find it only by listing.
+      bench.server.history.holdWatches('/secrets');
+      await create(bench, [
+        sent('v1 Secret', 'new'),
+        sent('v1 ConfigMap', 'kept', { metadata: { ownerReferences: [...absent, owner('new')] } }),
+        sent('v1 ConfigMap', 'lost', { metadata: { ownerReferences: absent } }),
+      ]);
+      const left = bench.list(configMaps).filter(({ metadata }) => metadata.ownerReferences);
+      t.same(
+        left.map(({ metadata }) => [metadata.name, metadata.ownerReferences]),
+        [['kept', [owner('new')]]],
+      );
+      t.ok(reads < 50, `${reads} reads`);
+    });
+  },
+);
 
 t.test(
   'a HorizontalPodAutoscaler with many metrics fetches them one at a time, and does not starve other autoscalers',

@@ -131,7 +131,7 @@ for (const [name, item, spec, usage, target] of [
 }
 
 t.test(
-  'a VerticalPodAutoscaler evicts pods whose QoS class would change one at a time, honoring minReplicas and disruption budgets',
+  'if a resize would change the QoS class, a VerticalPodAutoscaler evicts the pods one at a time, honoring minReplicas and disruption budgets',
   async (t) => {
     const cell = await startCell(t);
     await cell.addPod('a', {});
@@ -275,7 +275,7 @@ const production = { resources: { requests: { cpu: '8', memory: '80Gi' } } };
 const batch = { resources: { limits: { 'kubernetes.io/batch-cpu': '2000', 'kubernetes.io/batch-memory': '20Gi' } } };
 
 t.test(
-  "a node's batch resources grow slowly after a delay when production usage is low, and shrink immediately when it rises",
+  'the capacity that a node offers to batch pods grows slowly while production pods use little, and shrinks as soon as they use more',
   async (t) => {
     const cell = await startCell(t);
     await cell.addPod('production', production);
@@ -293,7 +293,7 @@ t.test(
 );
 
 t.test(
-  'reclamation evicts only batch pods: immediately on a memory shortage, and after five minutes on a CPU shortage',
+  'the capacity controller evicts only batch pods from an overloaded node: at once if memory is short, and after five minutes if CPU is short',
   async (t) => {
     const cell = await startCell(t);
     await cell.addPod('production', production);

@@ -159,7 +159,7 @@ await t.test(
 );
 
 await t.test(
-  'the capacity controller evicts pods of two workloads without a pause, and needs no replica count for custom workload kinds',
+  'the capacity controller evicts pods of two different custom workloads at the same time, without knowing their replica counts',
   async (t) => {
     const cell = await startCell(t);
     for (const name of ['a', 'b']) {
@@ -217,7 +217,7 @@ const offered = (cpu: string, memory: string) => ({
 });
 
 await t.test(
-  "a node's batch resources are published in steps of 1 % of the node and in whole MiB, and withdrawOffers sets them to zero",
+  'the capacity that a Node offers to batch pods is rounded down to steps of 1 % and to whole MiB, and withdrawOffers sets it to zero',
   async (t) => {
     const cell = await startCell(t);
     const resource = cell.client.resource(nodes);

@@ -30,7 +30,7 @@ function offerAfter(...periods: readonly Period[]): unknown {
 }
 
 await t.test(
-  "planNode offers batch pods 95 % of the node, minus a reservation for each ordinary pod that follows the pod's usage",
+  "planNode offers batch pods 95 % of a node's capacity, minus a reserve for the other pods that is based on their measured usage",
   async (t) => {
     const settled: Period = [510, 100, 1000];
     const cases: readonly (readonly [string, readonly Period[], number])[] = [

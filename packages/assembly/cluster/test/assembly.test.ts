@@ -54,7 +54,7 @@ function deferred() {
 }
 
 void t.test(
-  'assembleCluster passes outputs and shared objects to dependents, and restarts them after a certificate renewal or spec change',
+  "assembleCluster passes a component's outputs to the components that depend on it, and restarts those after a certificate renewal or config change",
   async (t) => {
     const [ready, renewed, stopped, steps, admin] = [deferred(), deferred(), deferred(), [] as unknown[], {} as never];
     const directory = createDirectory(t, { 'logs/': '' });
@@ -148,7 +148,7 @@ void t.test(
 );
 
 void t.test(
-  'assembleCluster runs an add-on only while it is enabled, retries its failed start, and does not wait for it to be ready',
+  "assembleCluster runs an add-on only while the add-on is enabled, retries a failed start, and does not delay the cluster's readiness for it",
   async (t) => {
     let tell: Parameters<NonNullable<Started['followAddons']>>[0] | undefined;
     let attempts = 0;
@@ -174,32 +174,35 @@ void t.test(
   },
 );
 
-void t.test('a component that runs on demand runs only while it is demanded, and is not waited for', async (t) => {
-  let setDemand: Parameters<Component<object>['start']>[1]['setDemand'];
-  const steps: string[] = [];
-  const neverReady = (): Started => {
-    steps.push('start');
-    return { ready: deferred().promise, close: () => Promise.resolve(void steps.push('close')) };
-  };
-  const { assembly, clock } = assemble([
-    part('watch', (_, context) => {
-      setDemand = context.setDemand;
-      return {};
-    }),
-    part('extra', neverReady, { runsOnDemand: true }),
-  ]);
-  await assembly.ready();
-  t.strictSame(steps, []);
-  for (const isNeeded of [true, true, false, true]) {
-    setDemand?.({ kind: 'extra', isNeeded });
+void t.test(
+  'an on-demand component runs only while another component requests it, and the cluster becomes ready without waiting for it',
+  async (t) => {
+    let setDemand: Parameters<Component<object>['start']>[1]['setDemand'];
+    const steps: string[] = [];
+    const neverReady = (): Started => {
+      steps.push('start');
+      return { ready: deferred().promise, close: () => Promise.resolve(void steps.push('close')) };
+    };
+    const { assembly, clock } = assemble([
+      part('watch', (_, context) => {
+        setDemand = context.setDemand;
+        return {};
+      }),
+      part('extra', neverReady, { runsOnDemand: true }),
+    ]);
     await assembly.ready();
-    await clock.advance(0);
-  }
-  t.strictSame(steps, ['start', 'close', 'start']);
-});
+    t.strictSame(steps, []);
+    for (const isNeeded of [true, true, false, true]) {
+      setDemand?.({ kind: 'extra', isNeeded });
+      await assembly.ready();
+      await clock.advance(0);
+    }
+    t.strictSame(steps, ['start', 'close', 'start']);
+  },
+);
 
 void t.test(
-  'daemonOptions lets flags override planned options, except that list flags with addsToPlan are appended',
+  "daemonOptions lets command-line flags override a daemon's generated options, but appends to a list option that is declared with addsToPlan",
   async (t) => {
     const option = { placeholder: '', help: '' };
     const flags = {

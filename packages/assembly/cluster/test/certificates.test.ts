@@ -97,7 +97,7 @@ void t.test(
 );
 
 void t.test(
-  'ensureClusterCertificates keeps the CA and a permanent certificate even if the clock is far in the future or past',
+  'ensureClusterCertificates never replaces the CA, or a certificate declared permanent, because the clock is far in the future or past',
   async (t) => {
     const directory = freshDirectory(t);
     await ensure(directory);

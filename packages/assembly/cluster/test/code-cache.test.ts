@@ -140,7 +140,7 @@ t.test(
 );
 
 t.test(
-  'runScript caches a script only if its first line is a digest, and names the cache file after the `use` argument',
+  "runScript caches a script's compiled code only if the script's first line is a hash comment, and names the cache file after the script's purpose",
   async (t) => {
     const base = createDirectory(t);
     override(t, process.env, 'TMPDIR', base);

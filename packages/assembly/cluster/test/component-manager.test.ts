@@ -65,7 +65,7 @@ void t.test(
 );
 
 void t.test(
-  'the component manager stops components in reverse order, continues after a failed stop, and passes on unused grace time',
+  'the component manager stops components in reverse order, continues after a failed stop, and gives unused shutdown time to the next component',
   async (t) => {
     const { manager, clock, finish } = scripted([
       plan('store', { stopGraceMs: 400 }),

@@ -52,7 +52,7 @@ void t.test('drainNode evicts all pods of the node except DaemonSet pods and mir
 });
 
 void t.test(
-  'removeNode asks for confirmation about claims first, then drains and removes the store member, identity and pods',
+  'removeNode asks for confirmation if the node holds volume data, then drains the node and removes its store member and remaining pods',
   async (t) => {
     const { api, context, reports: steps } = await createVolumeCluster('a');
     const step = (text: string) => Promise.resolve(void steps.push(text));
@@ -128,7 +128,7 @@ async function startShutdown(t: Test, failure?: Error) {
 }
 
 void t.test(
-  'a pod shutdown lists the pods that are still running after a second, and finally the pods that it killed',
+  'while a cluster stops its pods, the progress output lists the pods that are still running after a second, and finally those that were killed',
   async (t) => {
     const s = await startShutdown(t);
     const shutdown = await s.open();
@@ -166,32 +166,35 @@ void t.test(
   },
 );
 
-void t.test('following a pod shutdown returns false if a kubelet fails, stops responding or exits', async (t) => {
-  const s = await startShutdown(t, new Error('no runtime'));
-  for (const [kill, limitMs] of [
-    [s.kill.signal, 60_000],
-    [AbortSignal.abort(), 5_000],
-  ] as const) {
-    const clock = createManualClock(0, () => Promise.resolve().then().then());
-    let outcome: boolean | undefined;
-    const shutdown = await s.open({ clock, kill });
-    await clock.advance(limitMs - 20);
-    void shutdown.follow().then((isDone) => (outcome = isDone));
-    await s.pass(0);
-    t.equal(outcome, undefined);
-    await clock.advance(20).then(() => s.pass(0));
-    t.equal(outcome, false);
-  }
-  await s.server.stopPods();
-  t.notOk(await (await s.open({ clock: systemClock })).follow());
-  t.strictSame(
-    [s.reports, s.requests, s.logger.lines[1]],
-    [['failed to stop pods: no runtime'], [false], ['warn', 'failed to stop the pods', { reason: 'no runtime' }]],
-  );
-  const exiting = await startShutdown(t);
-  const shutdown = await exiting.open({ clock: systemClock });
-  await exiting.pass(0);
-  exiting.server.close();
-  t.notOk(await shutdown.follow());
-  t.equal((await exiting.open()).unreached.length, 2);
-});
+void t.test(
+  "the wait for a cluster's pods to stop reports failure if a kubelet fails, stops responding or exits",
+  async (t) => {
+    const s = await startShutdown(t, new Error('no runtime'));
+    for (const [kill, limitMs] of [
+      [s.kill.signal, 60_000],
+      [AbortSignal.abort(), 5_000],
+    ] as const) {
+      const clock = createManualClock(0, () => Promise.resolve().then().then());
+      let outcome: boolean | undefined;
+      const shutdown = await s.open({ clock, kill });
+      await clock.advance(limitMs - 20);
+      void shutdown.follow().then((isDone) => (outcome = isDone));
+      await s.pass(0);
+      t.equal(outcome, undefined);
+      await clock.advance(20).then(() => s.pass(0));
+      t.equal(outcome, false);
+    }
+    await s.server.stopPods();
+    t.notOk(await (await s.open({ clock: systemClock })).follow());
+    t.strictSame(
+      [s.reports, s.requests, s.logger.lines[1]],
+      [['failed to stop pods: no runtime'], [false], ['warn', 'failed to stop the pods', { reason: 'no runtime' }]],
+    );
+    const exiting = await startShutdown(t);
+    const shutdown = await exiting.open({ clock: systemClock });
+    await exiting.pass(0);
+    exiting.server.close();
+    t.notOk(await shutdown.follow());
+    t.equal((await exiting.open()).unreached.length, 2);
+  },
+);

@@ -41,15 +41,18 @@ for (const [title, spec] of Object.entries(specs)) {
     }
   });
 
-  void t.test(`${title}: adding an entry to the catalog adds its component, token and kubeconfig to the plan`, (t) => {
-    const auditor = { ...job('auditor'), identities: () => [{ id: 'auditor', user: 'system:auditor' }] };
-    const plans = planComponents(spec, { entries: [...ephemeralCatalog.entries, auditor] });
-    const optionsText = (kind: string) => JSON.stringify(plans.find((plan) => plan.kind === kind));
-    t.equal(plans.at(-1)?.kind, 'auditor');
-    t.match(optionsText('tokens'), 'system:auditor');
-    t.match(optionsText('kubeconfigs'), `${stateDirectory}/kubeconfigs/auditor`);
-    t.end();
-  });
+  void t.test(
+    `${title}: a new entry in the component catalog gets a component, a token and a kubeconfig in the cluster's startup plan`,
+    (t) => {
+      const auditor = { ...job('auditor'), identities: () => [{ id: 'auditor', user: 'system:auditor' }] };
+      const plans = planComponents(spec, { entries: [...ephemeralCatalog.entries, auditor] });
+      const optionsText = (kind: string) => JSON.stringify(plans.find((plan) => plan.kind === kind));
+      t.equal(plans.at(-1)?.kind, 'auditor');
+      t.match(optionsText('tokens'), 'system:auditor');
+      t.match(optionsText('kubeconfigs'), `${stateDirectory}/kubeconfigs/auditor`);
+      t.end();
+    },
+  );
 }
 
 void t.test('extendEntry overrides planned options of the same name, and appends to the dependencies', (t) => {
@@ -69,7 +72,7 @@ void t.test('extendEntry overrides planned options of the same name, and appends
 });
 
 void t.test(
-  'a daemon is planned as a separate process unless processes is "one", and always if it enters other namespaces',
+  'a daemon runs as a separate process unless the cluster is in single-process mode, and always if it must enter other Linux namespaces',
   (t) => {
     const entries = [job('job'), daemon('plain'), extendEntry(daemon('inside'), () => ({ enter: ['--net=x'] }))];
     const placements = (spec: ClusterSpec) => planComponents(spec, { entries }).map(({ placement }) => placement);
@@ -97,11 +100,14 @@ void t.test(
   },
 );
 
-void t.test('a certificate renewal changes the plan generation only of components with restartsOnRenewal', (t) => {
-  const entries = [job('reloads'), { ...job('reads once'), restartsOnRenewal: true } as const];
-  t.strictSame(
-    planComponents(specs.envtest, { entries }, { renewals: 2 }).map(({ generation }) => generation),
-    [0, 2],
-  );
-  t.end();
-});
+void t.test(
+  'after a certificate renewal, planComponents schedules a restart only for the components that set restartsOnRenewal',
+  (t) => {
+    const entries = [job('reloads'), { ...job('reads once'), restartsOnRenewal: true } as const];
+    t.strictSame(
+      planComponents(specs.envtest, { entries }, { renewals: 2 }).map(({ generation }) => generation),
+      [0, 2],
+    );
+    t.end();
+  },
+);

@@ -183,7 +183,7 @@ void t.test(
 );
 
 void t.test(
-  'resizing a cluster config keeps its first nodes and members, and gives unused names to the added ones',
+  'resizing a cluster config keeps the first nodes and store members, and gives unused names to newly added ones',
   async (t) => {
     const config = parse('kubelets: [{ name: node-3, port: 1 }, { name: b }]');
     const added = (name: string) => ({ name, port: 0, labels: {}, taints: [] });

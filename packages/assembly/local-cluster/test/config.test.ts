@@ -181,7 +181,7 @@ void t.test('examples/web.yaml contains a Deployment and a Service', (t) => {
 });
 
 void t.test(
-  'claimRanges keeps the former fixed address ranges for an old state directory that has no recorded ranges',
+  'claimRanges gives a cluster from an older version, which recorded no IP address ranges, the fixed ranges that this version used',
   async (t) => {
     const state = stateDirectoryAt(t.testdir({ brain: {} }));
     const config = parseClusterConfig(small.replace(/^network.*/m, 'runtime: process'), 'cell.yaml');

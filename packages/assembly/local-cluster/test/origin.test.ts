@@ -37,7 +37,7 @@ function marked(t: Test) {
 }
 
 await t.test(
-  'isCopy treats a file system snapshot as a copy, despite its identical inode, until it is marked as an original',
+  'isCopy detects a state directory copied by a file system snapshot, despite identical inodes, until markAsOriginal is called on the copy',
   async (t) => {
     const { first, second } = marked(t);
     mkdirSync(second.root);
@@ -48,11 +48,14 @@ await t.test(
   },
 );
 
-await t.test('isCopy accepts an origin marker that does not contain a path', async (t) => {
-  const { first } = marked(t);
-  writeFileSync(first.origin, readFileSync(first.origin, 'utf8').replace(/\n.*/, ''));
-  t.notOk(isCopy(first));
-});
+await t.test(
+  "isCopy does not treat a state directory as a copy just because the file that records its identity lacks the directory's path",
+  async (t) => {
+    const { first } = marked(t);
+    writeFileSync(first.origin, readFileSync(first.origin, 'utf8').replace(/\n.*/, ''));
+    t.notOk(isCopy(first));
+  },
+);
 
 await t.test('failWhenMoved detects a moved state directory even if a copy is put at the old path', async (t) => {
   const { first, second } = marked(t);

@@ -140,17 +140,20 @@ const replacements: Readonly<Record<string, (file: string, outside: string) => u
 };
 
 for (const [what, replace] of Object.entries(replacements)) {
-  await t.test(`a project's pointer file that was replaced by ${what} is ignored and then repaired`, async (t) => {
-    const { path, outside, id, state, roots } = await setUp(t);
-    writeFileSync(join(outside, 'project-id'), '0123456789abcdef');
-    rmSync(pointerFile(path));
-    replace(pointerFile(path), outside);
-    t.same(readPointer(path), { type: 'damaged' });
-    t.same(roots(), [state.root]);
-    writePointer(path, id);
-    t.same(readPointer(path), to(id));
-    t.equal(readFileSync(join(outside, 'project-id'), 'utf8'), '0123456789abcdef');
-  });
+  await t.test(
+    `a project's .flotilla/project-id file that was replaced by ${what} is ignored and then repaired`,
+    async (t) => {
+      const { path, outside, id, state, roots } = await setUp(t);
+      writeFileSync(join(outside, 'project-id'), '0123456789abcdef');
+      rmSync(pointerFile(path));
+      replace(pointerFile(path), outside);
+      t.same(readPointer(path), { type: 'damaged' });
+      t.same(roots(), [state.root]);
+      writePointer(path, id);
+      t.same(readPointer(path), to(id));
+      t.equal(readFileSync(join(outside, 'project-id'), 'utf8'), '0123456789abcdef');
+    },
+  );
 }
 
 await t.test('writePointer refuses to write through a .flotilla directory that is a symlink', async (t) => {
@@ -162,7 +165,7 @@ await t.test('writePointer refuses to write through a .flotilla directory that i
 });
 
 await t.test(
-  "findProjectClusters trusts a cluster in .flotilla only if the user's cluster list also contains it",
+  "findProjectClusters trusts a cluster stored in a project's .flotilla directory only if that cluster is also registered in the user's own list",
   async (t) => {
     const { path, outside, state, roots } = await setUp(t);
     const marker = dirname(pointerFile(path));
@@ -179,7 +182,7 @@ await t.test(
 );
 
 await t.test(
-  "Git ignores a project's pointer file, and a project that is renamed after `git clean` is still recognized",
+  'Git ignores .flotilla/project-id, and a project is still recognized after `git clean` removes that file and the directory is renamed',
   async (t) => {
     const { path, state, roots } = await setUp(t);
     const git = (...args: string[]): string => execFileSync('git', args, { cwd: path, encoding: 'utf8' });

@@ -101,7 +101,7 @@ await t.test('mergeKubeconfig rejects a file that is not a kubeconfig, and does 
 });
 
 await t.test(
-  'kubeconfig entries stay with the original when a state directory is copied, and are updated when it is moved',
+  "copying a cluster's state directory leaves the user's kubeconfig unchanged, and moving the directory updates the kubeconfig's entries",
   async (t) => {
     const { home, state, file, merge, text } = setUp(t, theirs);
     await merge();

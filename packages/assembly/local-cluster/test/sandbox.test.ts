@@ -115,7 +115,7 @@ void t.test(
 );
 
 void t.test(
-  'kept cluster namespaces are reused only if the network config is unchanged, and missing programs are reported as a limitation',
+  'with nodes.keepPods, a restarted cluster reuses its Linux namespaces, and refuses to start if its network config has changed',
   withPrograms,
   async (t) => {
     const state = stateDirectoryAt(sh('mktemp -d /run/state-XXXX'));

@@ -266,7 +266,7 @@ void t.test(
 );
 
 void t.test(
-  'untilReady reports what a stalled start is waiting for, until leaders are elected, nodes are Ready and a write succeeds',
+  'untilReady waits until leaders are elected, nodes are Ready and a write succeeds, and reports which of these is delaying the start',
   async (t) => {
     const [server, clock, late] = [createMemoryServer(), createManualClock(), [] as string[]];
     const [api, startedAtMs] = [server.client(), Date.UTC(2026, 0, 1)];

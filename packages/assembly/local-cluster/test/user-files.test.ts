@@ -134,7 +134,7 @@ void t.test('userService reloads the launchd agent on macOS each time it is star
 });
 
 void t.test(
-  "a cluster's user service and its link in the cluster list are updated when it moves, and removed with its registrations",
+  "a cluster's systemd user unit and its entry in the user's cluster list follow a moved state directory, and removeRegistrations removes both",
   onLinux,
   async (t) => {
     const { home, calls } = setUp(t);
@@ -167,7 +167,7 @@ void t.test(
 );
 
 void t.test(
-  "the paths recorded for a cluster's last start follow a renamed project, and a damaged record is reported",
+  "the saved settings of a cluster's last start still point to the project's files after the project is renamed, and a damaged file is reported",
   async (t) => {
     const { home } = setUp(t);
     const path = `${home}/shop`;
@@ -228,7 +228,7 @@ void t.test(
 );
 
 void t.test(
-  "matchProject prefers the recorded path to the pointer file, and the pointer file to the directory's fingerprint",
+  "matchProject identifies a project by its recorded path, then by its .flotilla/project-id file, then by the directory's fingerprint",
   async (t) => {
     const projects = [
       ['empty', false],

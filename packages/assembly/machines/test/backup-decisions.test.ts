@@ -39,7 +39,7 @@ function backups(text: string, clusterId = 'one'): readonly Backup[] {
 const ids = (list: readonly { readonly id: string }[]): string => list.map(({ id }) => id).join(' ');
 
 void t.test(
-  'parseCatalog counts a restic snapshot as a backup only if it has a receipt, and orders backups by run rather than by time',
+  'parseCatalog counts a restic snapshot as a backup only if a second snapshot confirms it as complete, and orders backups by run number, not time',
   async (t) => {
     const snapshot = (id: string, time: string, tags: readonly string[]) => ({ id, time, hostname: 'one', tags });
     const label = (run: number) => ({ run, streamId: `stream${run}` });
@@ -59,7 +59,7 @@ void t.test(
 );
 
 void t.test(
-  'planRetention keeps the newest backups of each subject, and the last backup with data of a claim that has lost its data',
+  'planRetention keeps the newest backups of the store and of each volume, and also the last backup from before a volume lost its data',
   async (t) => {
     const cases = [
       ['keeps the newest two of each subject', 's1 a1 s2 a2 s3 a3', 's1 a1', ''],

@@ -6,7 +6,7 @@ import t from 'tap';
 import { ensureExternalIpList } from '../dist/components/external-ip-list.js';
 
 t.test(
-  'ensureExternalIpList allows the externalIPs of existing Services after an upgrade, and recreates a deleted list empty',
+  'after an upgrade, ensureExternalIpList puts the externalIPs of existing Services on the allow list, but recreates a deleted list as empty',
   async (t) => {
     const api = createMemoryServer().client();
     await api

@@ -154,7 +154,7 @@ t.test("discoverCluster does not trust a server that only replays the cluster's 
 });
 
 t.test(
-  'discoverCluster returns the real CA certificate, not a forged one with the same key that its first, unverified request received',
+  'discoverCluster returns the real CA certificate even if an attacker answers the first, unverified request with an altered copy',
   async (t) => {
     // Forge the CA certificate by flipping a bit of its signature. TLS does not check the signature of a trust anchor, so
     // an attacker could also change the certificate's validity period.

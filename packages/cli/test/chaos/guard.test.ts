@@ -11,7 +11,7 @@ import { startProcess } from '../support/clusters.ts';
 const { startGuard } = await import('../../dist/chaos/guard.js');
 
 void t.test(
-  'the chaos guard resumes a paused process after its time limit, and resumes it and deletes the namespace when the command exits',
+  'the chaos watchdog resumes a paused process after a time limit, and also resumes it and deletes the test namespace if flotilla chaos exits',
   async (t) => {
     const { pid = 0 } = startProcess(t);
     const paused = { pid, identity: processIdentity(pid) ?? '' };

@@ -213,7 +213,7 @@ void t.test(
 );
 
 void t.test(
-  'chaos --pause notifies the guard before it pauses the leader, and resumes the leader even if no replica takes over',
+  'chaos --pause tells its watchdog process before it pauses the leader, and resumes the leader even if no replica takes over',
   async (t) => {
     const cluster = await createCluster(t);
     const pid = cluster.children.get('scheduler-1')?.pid ?? 0;
@@ -236,7 +236,7 @@ void t.test(
 );
 
 void t.test(
-  'chaos fails if the store loses an acknowledged write, and reports the time spent retrying a write as a pause',
+  'flotilla chaos fails if the store loses an acknowledged write, and reports how long writes were unavailable',
   async (t) => {
     const cluster = await createCluster(t);
     const { onFault, clock } = cluster;
@@ -278,7 +278,7 @@ void t.test(
 );
 
 void t.test(
-  'on Ctrl-C, chaos stops its rounds but still verifies and cleans up; if the cluster stops, it gives up on those too',
+  'after Ctrl-C, flotilla chaos injects no more faults but still verifies the data and cleans up, which it skips if the cluster is down',
   async (t) => {
     const cluster = await createCluster(t);
     cluster.onFault = () => cluster.interrupt.abort();
@@ -311,7 +311,7 @@ void t.test('chaos refuses to test a cluster that is already degraded', async (t
 });
 
 void t.test(
-  'claimNamespace replaces the namespace of a dead chaos run, but refuses that of a live run or one that a user created',
+  'claimNamespace replaces the test namespace left by a crashed chaos run, but fails if a running chaos command or a user owns the namespace',
   async (t) => {
     const { api, memory } = createApi();
     const { signal } = new AbortController();

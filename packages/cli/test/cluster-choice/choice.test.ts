@@ -354,7 +354,7 @@ void t.test('flotilla destroy removes only the cluster that the user has named a
 });
 
 void t.test(
-  'flotilla destroy refuses a cluster of a vanished project if only the .flotilla/project-id file links it to this project',
+  "flotilla destroy refuses a cluster whose project directory is gone, even if the current directory's .flotilla/project-id names that project",
   async (t) => {
     const base = dirname(addCluster('a', recordProject(`${home}/gone`)).root);
     write('.flotilla/project-id', base.slice(-16));
@@ -368,7 +368,7 @@ void t.test(
 );
 
 void t.test(
-  'a command waits for a concurrent flotilla up only if that up is starting the cluster that the command uses',
+  'a flotilla command waits for a concurrent `flotilla up` only if both commands use the same cluster',
   async (t) => {
     const state = addCluster('a');
     const remote = write('remote/config', 'current-context: far');

@@ -62,7 +62,7 @@ void t.test(
 );
 
 void t.test(
-  'compose down -v without a compose file keeps a volume that a later up has marked as external',
+  'compose down -v without a compose file keeps a volume that the most recent compose up declared as external',
   async (t) => {
     const { api } = await serveProject(t, shop, volumes);
     await output('compose up -d');

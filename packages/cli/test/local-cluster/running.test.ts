@@ -115,7 +115,7 @@ void t.test('the node subcommands add, stop, start and remove a node of a local 
   );
 });
 
-void t.test('flotilla chaos refuses a cluster without replicas', async (t) => {
+void t.test('flotilla chaos refuses a cluster whose control plane components are not replicated', async (t) => {
   t.match(await flotilla('chaos'), { code: 1, stdout: /^$/, stderr: /cluster dev has no replicas/ });
 });
 

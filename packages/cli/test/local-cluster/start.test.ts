@@ -137,7 +137,7 @@ void t.test(
 );
 
 void t.test(
-  'flotilla up without flags picks a cluster rather than a copy of it, and reports a remembered config file that is missing',
+  "flotilla up without flags ignores a copy of the cluster's state directory, and fails if the config file of the last start is missing",
   async (t) => {
     const { lastStart, root } = addCluster('mine');
     write(lastStart, { sequence: 1, config: '/gone.yaml' });
@@ -189,15 +189,18 @@ async function startProject(name: string): Promise<string> {
   return baseOfProject(name);
 }
 
-void t.test("up --adopt and up --new are rejected if there is no conflict over the project's clusters", async (t) => {
-  t.equal(await failure(up('a')), `there is no project ${home}/a: create it first`);
-  await startProject('a');
-  for (const flag of [' --adopt', ' --new'])
-    for (const line of [up('a', flag), `up --detach --state-dir st${flag}`])
-      t.match(await failure(line), /and there is none: leave them out$/, line);
-  t.equal(settledBase('st'), 'st');
-  t.throws(() => baseOfProject('b'), { code: 'PROJECT_CONFLICT', message: /has changed during the start/ });
-});
+void t.test(
+  'flotilla up rejects --adopt and --new unless it is unclear which existing clusters belong to the project',
+  async (t) => {
+    t.equal(await failure(up('a')), `there is no project ${home}/a: create it first`);
+    await startProject('a');
+    for (const flag of [' --adopt', ' --new'])
+      for (const line of [up('a', flag), `up --detach --state-dir st${flag}`])
+        t.match(await failure(line), /and there is none: leave them out$/, line);
+    t.equal(settledBase('st'), 'st');
+    t.throws(() => baseOfProject('b'), { code: 'PROJECT_CONFLICT', message: /has changed during the start/ });
+  },
+);
 
 void t.test(
   "flotilla up keeps using a project's clusters after the project was moved, renamed or cloned again",
@@ -242,7 +245,7 @@ void t.test(
 );
 
 void t.test(
-  'flotilla up moves a cluster that an older version stored inside the project out of it, once that cluster is stopped',
+  "flotilla up moves a cluster's state out of the project directory, where older versions stored it, once that cluster is stopped",
   async (t) => {
     const old = markUp(addCluster('single', `${home}/a/.flotilla`));
     mkdirSync(`${home}/state/flotilla/clusters`, { recursive: true });
@@ -261,7 +264,7 @@ void t.test(
 );
 
 void t.test(
-  'flotilla up uses an unrecorded cluster state in the project, which an attacker may have planted, only with --adopt',
+  'flotilla up requires --adopt to use cluster state in the project directory that the user never started, as an attacker may have planted it',
   async (t) => {
     const planted = markUp(addCluster('old', `${home}/a/.flotilla`));
     const message = `${planted.root} looks like a cluster of an older Flotilla, but there is no record that you started it here. If a container or a cloned repository has put it there, its author knows its keys.${ways('a', 'trusts it, and moves it out of the project')}`;
@@ -300,7 +303,7 @@ void t.test(
 );
 
 void t.test(
-  'the service of up --service runs flotilla up in the project, with only the environment variables that affect a cluster',
+  'the system service that up --service installs runs flotilla up in the project, with only the environment variables that affect a cluster',
   async (t) => {
     const kept = {
       PATH: '/bin',

@@ -208,7 +208,7 @@ void t.test(
 );
 
 void t.test(
-  'stranding PersistentVolumeClaims needs --yes or a typed yes, and the warning about it is always printed',
+  'a command that would cut PersistentVolumeClaims off from their data always prints a warning, and needs --yes or an interactive confirmation',
   async (t) => {
     const confirm = async (flags: object, options: Options): Promise<string> => {
       const said = { stderr: '' };

@@ -378,7 +378,7 @@ void t.test('the volume subcommands look up a PersistentVolumeClaim by its names
 });
 
 void t.test(
-  "volume list shows each claim's state, the operation that holds it, its size, last backup, problems and unused copies",
+  "volume list shows each PersistentVolumeClaim's state, size, last backup, problems and leftover copies, and any operation that has locked it",
   async (t) => {
     const claim = {
       namespace: 'shop',

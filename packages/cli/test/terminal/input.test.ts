@@ -49,7 +49,7 @@ void t.test(
 );
 
 void t.test(
-  'a second signal exits the process, unless it comes within 500 ms of the first or the command has claimed the second Ctrl-C',
+  'a second signal exits flotilla at once, unless it comes within 500 ms of the first or the command uses a second Ctrl-C to kill pods',
   async (t) => {
     /**
      * Each case has whether the command claims the second Ctrl-C, the signals as `PAUSE_MS SIGNAL`, and the expected

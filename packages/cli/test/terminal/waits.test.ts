@@ -12,7 +12,7 @@ const { createProgram } = await import('../../dist/program.js');
 const { createCommandWaits } = await import('../../dist/terminal/waits.js');
 
 void t.test(
-  'a command reports only its innermost wait: first after 5 s, then whenever the reason changes, or else every 30 s',
+  'a waiting command prints what it is waiting for after 5 s, again when the reason changes, and otherwise every 30 s',
   async (t) => {
     const [clock, lines] = [createManualClock(), [] as string[]];
     const waits = createCommandWaits(clock);

@@ -8,7 +8,7 @@ import t from 'tap';
 import { followObjects } from '../../dist/view/followed-objects.js';
 
 t.test(
-  'followObjects only counts pods when there are more than maxFollowed, and watches them again when they drop to half of that',
+  'followObjects switches from watching pods to counting them above maxFollowed pods, and switches back at half that number',
   async (t) => {
     const server = createMemoryServer();
     const api = server.client();

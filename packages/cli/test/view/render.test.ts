@@ -257,7 +257,7 @@ t.test('renderSummary lists root causes before their effects, and uses at most f
 });
 
 t.test(
-  "renderSummary shows each component's restarts and leader, and lists pods only if three rows are free",
+  "renderSummary shows each component's restart count and leader, and lists pods only if the terminal has three rows to spare",
   async (t) => {
     const picture = (change: Partial<ClusterView>, more: object = {}) =>
       renderSummary({ ...view, ...change }, { ...terminal, ...more }).join('\n');
@@ -303,19 +303,22 @@ t.test(
   },
 );
 
-t.test('renderView omits empty tables, and renderChanges reports what becomes available again', async (t) => {
-  t.match(
-    renderView({ ...view, elections: [], pods: [], nodes: [{ name: 'n1', ready: false }] }, []),
-    /10\n\nNODE +STATE\nn1 +NotReady$/,
-  );
-  const store = { ...scheduler, name: 'store', method: 'raft' } as const;
-  const empty = { ...view, members: [], elections: [], nodes: [], pods: [] };
-  t.strictSame(renderChanges({ ...empty, members: view.members, apiAnswers: false }, view), ['the API answers']);
-  t.strictSame(renderChanges(empty, { ...view, elections: [store, { ...scheduler, state: 'vacant' }] }), [
-    'member 127.0.0.1:1 is leader of term 2',
-    'member 127.0.0.1:2 is follower',
-    'kube-scheduler is led by nobody',
-    'node n1 is Ready',
-    'pod default/web-1: Running, ready on n1',
-  ]);
-});
+t.test(
+  'renderView omits empty tables, and renderChanges reports when the API server, store members, nodes and pods reappear',
+  async (t) => {
+    t.match(
+      renderView({ ...view, elections: [], pods: [], nodes: [{ name: 'n1', ready: false }] }, []),
+      /10\n\nNODE +STATE\nn1 +NotReady$/,
+    );
+    const store = { ...scheduler, name: 'store', method: 'raft' } as const;
+    const empty = { ...view, members: [], elections: [], nodes: [], pods: [] };
+    t.strictSame(renderChanges({ ...empty, members: view.members, apiAnswers: false }, view), ['the API answers']);
+    t.strictSame(renderChanges(empty, { ...view, elections: [store, { ...scheduler, state: 'vacant' }] }), [
+      'member 127.0.0.1:1 is leader of term 2',
+      'member 127.0.0.1:2 is follower',
+      'kube-scheduler is led by nobody',
+      'node n1 is Ready',
+      'pod default/web-1: Running, ready on n1',
+    ]);
+  },
+);

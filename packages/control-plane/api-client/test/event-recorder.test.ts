@@ -147,7 +147,7 @@ t.test(
   },
 );
 
-t.test('the event recorder drops nothing when events keep arriving faster than its pauses allow', async (t) => {
+t.test('the Event recorder drops no events under a sustained load of 2,000 events per second', async (t) => {
   const { server, clock, recorded } = setUp();
   let written = 0;
   const writeMany: Transport['writeMany'] = async (writes) => {

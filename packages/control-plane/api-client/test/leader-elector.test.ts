@@ -120,7 +120,7 @@ t.test('a leader keeps its term when its keep-alive stream repeatedly breaks and
 });
 
 t.test(
-  'the elector revokes a lease that it has abandoned after a slow grant, so that lease does not block the next campaign',
+  'the leader elector revokes a lease that it gave up on because the grant was slow, so that the lease does not delay its next attempt',
   async (t) => {
     const clock = createManualClock();
     const server = createMemoryServer({ clock });
@@ -152,7 +152,7 @@ t.test(
 );
 
 t.test(
-  'without an election service, candidates use a plain Lease and each times its expiry on its own clock',
+  "if the server has no election service, candidates elect a leader with a plain Lease, and each measures the Lease's expiry on its own clock",
   async (t) => {
     const clock = createManualClock();
     const server = createMemoryServer({ clock });
@@ -190,44 +190,48 @@ t.test(
   },
 );
 
-t.test('a fenced candidate and an unfenced candidate that share one Lease never lead at the same time', async (t) => {
-  const clock = createManualClock();
-  const server = createMemoryServer({ clock });
-  const stop = async (candidate: Candidate): Promise<void> => {
-    candidate.stop.abort();
+t.test(
+  'a candidate that uses fencing tokens and a candidate that uses only the plain Lease object are never leader at the same time',
+  async (t) => {
+    const clock = createManualClock();
+    const server = createMemoryServer({ clock });
+    const stop = async (candidate: Candidate): Promise<void> => {
+      candidate.stop.abort();
+      await clock.advance(10);
+      await candidate.running;
+    };
+    let cutOff = 'nobody';
+    server.intercept = ({ verb, body }) => {
+      if (verb === 'update' && JSON.stringify(body).includes(`"holderIdentity":"${cutOff}"`))
+        throw new Error('cut off');
+    };
+    const plain = startCandidate(clock, { client: server.client({ elections: false }), identity: 'plain' });
     await clock.advance(10);
-    await candidate.running;
-  };
-  let cutOff = 'nobody';
-  server.intercept = ({ verb, body }) => {
-    if (verb === 'update' && JSON.stringify(body).includes(`"holderIdentity":"${cutOff}"`)) throw new Error('cut off');
-  };
-  const plain = startCandidate(clock, { client: server.client({ elections: false }), identity: 'plain' });
-  await clock.advance(10);
-  const fenced = startCandidate(clock, { client: server.client(), identity: 'fenced' });
-  const leadersDuring = async (seconds: number): Promise<readonly string[]> => {
-    const seen = new Set<string>();
-    for (let step = 0; step < seconds * 4; step++) {
-      await clock.advance(250);
-      seen.add([plain.elector.isLeader && 'plain', fenced.elector.isLeader && 'fenced'].filter(Boolean).join('+'));
-    }
-    return [...seen];
-  };
-  t.same(await leadersDuring(30), ['plain']);
-  t.equal(server.elections.leader('kube-test'), undefined, 'a candidacy would block the writes of the same user');
+    const fenced = startCandidate(clock, { client: server.client(), identity: 'fenced' });
+    const leadersDuring = async (seconds: number): Promise<readonly string[]> => {
+      const seen = new Set<string>();
+      for (let step = 0; step < seconds * 4; step++) {
+        await clock.advance(250);
+        seen.add([plain.elector.isLeader && 'plain', fenced.elector.isLeader && 'fenced'].filter(Boolean).join('+'));
+      }
+      return [...seen];
+    };
+    t.same(await leadersDuring(30), ['plain']);
+    t.equal(server.elections.leader('kube-test'), undefined, 'a candidacy would block the writes of the same user');
 
-  cutOff = 'plain';
-  t.same(await leadersDuring(12), ['plain', '', 'fenced']);
-  cutOff = 'nobody';
-  t.same(await leadersDuring(60), ['fenced']);
+    cutOff = 'plain';
+    t.same(await leadersDuring(12), ['plain', '', 'fenced']);
+    cutOff = 'nobody';
+    t.same(await leadersDuring(60), ['fenced']);
 
-  cutOff = 'fenced';
-  t.same(await leadersDuring(60), ['fenced', '', 'plain']);
-  t.equal(server.elections.leader('kube-test'), undefined);
-  await stop(fenced);
-  await stop(plain);
-  t.equal(clock.pending, 0, 'no timer is left');
-});
+    cutOff = 'fenced';
+    t.same(await leadersDuring(60), ['fenced', '', 'plain']);
+    t.equal(server.elections.leader('kube-test'), undefined);
+    await stop(fenced);
+    await stop(plain);
+    t.equal(clock.pending, 0, 'no timer is left');
+  },
+);
 
 t.test(
   "a new leader's caches contain all writes of earlier leaders once they have reached electedRevision",

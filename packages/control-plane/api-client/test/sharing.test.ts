@@ -12,7 +12,7 @@ function objectOf(spec: string, owner = 'a'): WithSpec {
 }
 
 t.test(
-  "sharingParts shares identical parts between objects of one controller, even if another controller's object comes between",
+  'sharingParts saves memory by reusing identical fields among objects with the same owner, even if objects of other owners arrive in between',
   (t) => {
     const share = sharingParts<WithSpec>();
     const first = share(objectOf('{"containers":[{"image":"web"}]}'));

@@ -189,7 +189,7 @@ t.test(
 );
 
 t.test(
-  'without fencing, a sole replica holds a 90 s Lease, and steps down to take a short Lease when a second replica appears',
+  "without fencing tokens, a component's only replica holds a 90 s Lease, and is elected again with a short Lease when a second replica appears",
   async (t) => {
     const { clock, server, start } = setUp(t);
     const seconds = async () => (await server.client().resource(leases).get(leaseName)).spec?.leaseDurationSeconds;

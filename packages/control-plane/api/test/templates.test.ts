@@ -31,7 +31,7 @@ function create(changes: Partial<WriteRequest> = {}): { object: KubeObject; warn
 }
 
 t.test(
-  'pods created from the same body share their managedFields, but each gets its own name, UID and warnings',
+  'pods created from identical requests share one managedFields value in memory, but each gets its own name, UID and warnings',
   async (t) => {
     const [a, b] = [create(), create()];
     const [one, other] = [a, b].map(({ object }) => object.metadata.managedFields?.[0]?.fieldsV1);

@@ -7,7 +7,7 @@ import t from 'tap';
 import { type Holder, fencedState, isHeartbeatLease, leaseHolder, recordHolders } from '../dist/elections/holders.js';
 
 t.test(
-  'fencedState reports a fenced election as leading only while the holder is connected and renews its lease on time',
+  'fencedState reports the winner of a leader election as leading only while the winner is connected and renews its lease on time',
   async (t) => {
     const cases = [
       [{ durationSeconds: 15, secondsSinceRenewal: 6, isDisconnected: false }, 'leading'],
@@ -20,7 +20,7 @@ t.test(
 );
 
 t.test(
-  'leaseHolder reports the holder of a Lease until it expires, but not if the Lease only mirrors a fenced election',
+  "leaseHolder reports a Lease's holder until the Lease expires, and no holder for a Lease that only mirrors an election held in the store",
   async (t) => {
     const spec = { holderIdentity: 'a', leaseDurationSeconds: 15, renewTime: '2030-01-01T00:00:00.000000Z' };
     const lease: Lease = {
@@ -52,7 +52,7 @@ t.test(
 );
 
 t.test(
-  'recordHolders keeps the last five holders of an election, and drops an election that stays vacant',
+  'recordHolders remembers the last five leaders of a leader election, and forgets an election that stays without a leader',
   async (t) => {
     const held = (holder: string, term: number): Holder => ({
       name: 'mine',

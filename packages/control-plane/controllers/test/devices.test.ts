@@ -117,7 +117,7 @@ t.test('a shared ResourceClaim stays allocated until the last pod that reserved 
 });
 
 t.test(
-  'the ResourceClaim controller keeps reservations of non-pod consumers, and allocations of claims without its finalizer',
+  'the ResourceClaim controller does not remove a reservation by a non-pod consumer, or deallocate a claim that lacks its finalizer',
   async (t) => {
     const cluster = await withClaims(t);
     const { client } = cluster;
@@ -130,7 +130,7 @@ t.test(
 );
 
 t.test(
-  'a ResourceClaim stays reserved for a pod that is missing from the cache, until that pod is deleted',
+  "a ResourceClaim stays reserved for an existing pod that the controller's cache does not show yet, until that pod is deleted",
   async (t) => {
     const cluster = await withClaims(t);
     const { client, clock, server } = cluster;

@@ -85,7 +85,7 @@ t.test('an ExternalName Service gets no Endpoints or EndpointSlices, even if it 
 });
 
 t.test(
-  "after a Service's selector is removed, each remaining endpoint is kept only while its pod still has the address",
+  "after a Service's selector is removed, its existing endpoints are kept until their pods are gone",
   async (t) => {
     const { addPod, advance, removePod, removeSelector, slices, subsets } = await withService(t, {});
     const sizes = async () => [(await slices()).map(({ endpoints }) => endpoints.length), await subsets()];

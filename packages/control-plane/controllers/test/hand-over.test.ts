@@ -133,7 +133,7 @@ async function setUpFeed(t: Test) {
 }
 
 t.test(
-  'a resync queues each key once, a few in each turn, behind new changes and with recently active owners first',
+  'a starting controller queues existing objects in small batches, and handles new changes and recently active owners first',
   async (t) => {
     const { caches, queue, feed, createConfigMap } = await setUpFeed(t);
     feed.enqueueOn(configMaps, (configMap) => [keyOf(configMap)]);
@@ -151,7 +151,7 @@ t.test(
   },
 );
 
-t.test('a resync reports an error that a controller throws for an existing pod', async (t) => {
+t.test("an error that a controller's event handler throws for a pod that existed at startup is reported", async (t) => {
   const { feed } = await setUpFeed(t);
   const bug = new Error('a bug');
   feed.enqueueOn(pods, () => {

@@ -103,7 +103,7 @@ t.test(
 );
 
 t.test(
-  'a controller stops following the cache of a resource as soon as the resource is no longer served',
+  'a controller that watches all resource types cleans up its handler for a type once that type disappears from discovery',
   async (t) => {
     const [cluster, clock, tasks] = [await startCluster({ nodes: 0 }), createManualClock(), createTaskGroup()];
     t.teardown(async () => {

@@ -16,7 +16,7 @@ import t from 'tap';
 import { cluster, configured } from './support/cluster.ts';
 
 t.test(
-  'a scheduler plugin that is enabled only at the filter extension point also gets its preFilter, but not its score',
+  'enabling a scheduler plugin only at the filter extension point also enables its preFilter step, but not its score step',
   async (t) => {
     const plugins = {
       multiPoint: { disabled: [{ name: 'NodeResourcesFit' }] },

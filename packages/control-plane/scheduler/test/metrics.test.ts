@@ -65,15 +65,18 @@ t.test(
   },
 );
 
-t.test('the scheduler samples only one attempt in a burst for the extension point latency metric', async (t) => {
-  const { client, run, metrics } = await cluster(t);
-  await client.resource(nodes).create(node('a'));
-  await run(500);
-  await Promise.all(Array.from({ length: 20 }, (_none, i) => client.resource(pods).create(pod(`p${i}`))));
-  await run(500);
-  t.match(await metrics(), /^scheduler_schedule_attempts_total\{result="scheduled".* 20$/m);
-  t.equal(byPoint(await metrics(), 'count')['Bind Success'], 1);
-});
+t.test(
+  'during a burst of scheduling attempts, the scheduler records the extension point latency metric for only one attempt',
+  async (t) => {
+    const { client, run, metrics } = await cluster(t);
+    await client.resource(nodes).create(node('a'));
+    await run(500);
+    await Promise.all(Array.from({ length: 20 }, (_none, i) => client.resource(pods).create(pod(`p${i}`))));
+    await run(500);
+    t.match(await metrics(), /^scheduler_schedule_attempts_total\{result="scheduled".* 20$/m);
+    t.equal(byPoint(await metrics(), 'count')['Bind Success'], 1);
+  },
+);
 
 t.test('podResourceMetrics reports the requests of unfinished pods in cores and bytes', async (t) => {
   const placed = pod('placed', { cpu: '250m', memory: '1Ki', nodeName: 'a', priority: 3 });

@@ -54,7 +54,7 @@ t.test(
   },
 );
 
-t.test('NodeTable creates a column for a resource only when a node offers that resource', (t) => {
+t.test("the scheduler's NodeTable starts tracking an extended resource only once a node offers that resource", (t) => {
   const table = new NodeTable();
   table.putNode(node('a'));
   table.putPod('default/p', pod('p', { overhead: { 'example.com/gpu': '1' } }), 'a');

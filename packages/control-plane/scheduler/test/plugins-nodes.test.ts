@@ -166,7 +166,7 @@ testRows([
 ]);
 
 t.test(
-  'every scheduler plugin that implements signature returns one for an ordinary pod, so node results can be cached',
+  'every scheduler plugin that computes a cache key (signature) for its per-node results returns one for an ordinary pod',
   (t) => {
     const nodes = buildNodeTable(buildSnapshot(twoNodes));
     const unsigned = standardProfile([]).plugins.filter(

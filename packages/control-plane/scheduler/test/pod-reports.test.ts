@@ -30,7 +30,7 @@ async function crowded(t: Test, count: number) {
 }
 
 t.test(
-  'when a pod is rejected several times during a status write, the scheduler writes only the newest rejection afterwards',
+  'when a pod fails scheduling several times while its status is being written, the scheduler then writes only the newest failure',
   async (t) => {
     const { run, place, release, addClosedNode, hold } = await crowded(t, 1);
     for (const name of ['a', 'b', 'c']) await addClosedNode(name);
@@ -56,21 +56,24 @@ t.test(
   },
 );
 
-t.test('binding a pod discards its queued unschedulable report instead of waiting for it to be written', async (t) => {
-  const { client, run, release } = await crowded(t, 40);
-  const scheduled = async (): Promise<number> =>
-    (await client.resource(pods).list()).items.filter(({ status }) => status?.conditions?.[0]?.status === 'True')
-      .length;
-  await client.resource(nodes).create(node('large', { cpu: '80' }));
-  await run(500);
-  t.equal(await scheduled(), 40 - 16);
-  release();
-  await run(200);
-  t.equal(await scheduled(), 40);
-});
+t.test(
+  "when the scheduler binds a pod, it discards the pod's queued Unschedulable status update instead of waiting for that write",
+  async (t) => {
+    const { client, run, release } = await crowded(t, 40);
+    const scheduled = async (): Promise<number> =>
+      (await client.resource(pods).list()).items.filter(({ status }) => status?.conditions?.[0]?.status === 'True')
+        .length;
+    await client.resource(nodes).create(node('large', { cpu: '80' }));
+    await run(500);
+    t.equal(await scheduled(), 40 - 16);
+    release();
+    await run(200);
+    t.equal(await scheduled(), 40);
+  },
+);
 
 t.test(
-  'an unschedulable report that replaces a queued one keeps the nominatedNodeName of the replaced report',
+  "when a pod's queued Unschedulable status update is replaced by a newer one, the scheduler still writes the nominatedNodeName",
   async (t) => {
     const { client, run, release, hold, pod: get } = await crowded(t, 0);
     release();
@@ -116,7 +119,7 @@ async function afterMicrotasks(count: number, act: () => void): Promise<void> {
 }
 
 t.test(
-  'a queued unschedulable report that other write loops skipped is always written, whatever the timing of concurrent writes',
+  "a pod's Unschedulable status update that waits for the pod's previous update is always written, whatever the timing of other writes",
   async (t) => {
     for (let endsAt = 0; endsAt < 4; endsAt++) {
       for (let comesAt = 0; comesAt < 10; comesAt++) {

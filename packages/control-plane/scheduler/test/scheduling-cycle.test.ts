@@ -317,7 +317,7 @@ t.test('the scheduling cycle falls back to lower-scoring nodes when a filter rej
 });
 
 t.test(
-  'PodTopologySpread skips scoring if a top-scoring node is in the zone with the fewest pods, and otherwise scores all nodes',
+  'the scheduler skips PodTopologySpread scoring if a node that the other plugins score highest is in the zone with the fewest pods',
   (t) => {
     const labels = { app: 'web' };
     const topologySpreadConstraints = [

@@ -80,7 +80,7 @@ t.test(
 );
 
 t.test(
-  'with the cell scheduler configuration, only a system-critical pod can preempt a production pod, so preemption does not cascade',
+  'with the scheduler preset "cell", a production-priority pod can be preempted only by a system-critical pod',
   async (t) => {
     const cluster = [
       node('a'),
@@ -99,7 +99,7 @@ t.test(
 );
 
 t.test(
-  'cell compaction needs only the nodes that cover the total requests with bin packing, and far more with default spreading',
+  'the simulation of the minimum cluster size needs just enough nodes for the total requests with bin packing, and far more with spreading',
   async (t) => {
     const work = several(44, (i) => pod(`p${i}`, i < 4 ? { cpu: '4', memory: '8Gi' } : { cpu: '1', memory: '2Gi' }));
     const cluster = [...several(50, (i) => node(`n${i}`)), ...work];
@@ -114,7 +114,7 @@ t.test(
 );
 
 t.test(
-  'cell compaction clones nodes, including their DaemonSet pods, when the cluster is too small for the workload',
+  'the simulation of the minimum cluster size clones nodes, including their DaemonSet pods, if the workload does not fit the cluster',
   async (t) => {
     const cluster = [node('n'), owned('agent', { nodeName: 'n', cpu: '2' }, 'DaemonSet')];
     const result = await compacted([...cluster, ...several(6, (i) => pod(`p${i}`, { cpu: '1' }))]);
@@ -123,7 +123,7 @@ t.test(
 );
 
 t.test(
-  'cell compaction keeps a node that a pod is pinned to, and excludes unusable nodes and pods that can never fit',
+  'the simulation of the minimum cluster size keeps a node that a pod is pinned to, and excludes unusable nodes and pods that can never fit',
   async (t) => {
     const result = await compacted([
       ...several(20, (i) => node(`n${i}`)),
@@ -137,7 +137,7 @@ t.test(
 );
 
 t.test(
-  'cell compaction always places a pod that fits on only one node, and never leaves it among the tolerated 0.2 % of pending pods',
+  'the simulation of the minimum cluster size always places a pod that fits only one node, although it may leave 0.2 % of pods pending',
   async (t) => {
     const nodes = several(4, (i) => node(`n${i}`, { pods: '1000' }));
     const pinned = several(2, (i) => pod(`db${i}`, { cpu: '4', nodeSelector: { [hostname]: `n${i}` } }));
@@ -148,7 +148,7 @@ t.test(
 );
 
 t.test(
-  'cell compaction satisfies pod affinity regardless of pod order, and terminates when no number of nodes would be enough',
+  'the simulation of the minimum cluster size satisfies pod affinity in any pod order, and ends even if no number of nodes is enough',
   async (t) => {
     const to = (app: string, topologyKey: string) => ({
       requiredDuringSchedulingIgnoredDuringExecution: [{ topologyKey, labelSelector: { matchLabels: { app } } }],
@@ -176,7 +176,7 @@ t.test(
 );
 
 t.test(
-  'the failure simulation reports as stranded the pods without a controller and the pods that rescheduled pods preempt',
+  'the node failure simulation reports a pod as stranded if it has no controller, or if a pod from the failed node preempts it',
   async (t) => {
     const cluster = [
       ...['a', 'b', 'c'].map((name) => node(name)),
@@ -203,8 +203,11 @@ t.test(
   },
 );
 
-t.test('simulate rejects when its signal is aborted, for both the compaction and the failure analysis', async (t) => {
-  for (const question of ['compaction', 'failures'] as const) {
-    await t.rejects(simulated([node('a')], { questions: [question], signal: AbortSignal.abort() }), /aborted/);
-  }
-});
+t.test(
+  'aborting the signal of simulate cancels both the search for the minimum cluster size and the failure analysis',
+  async (t) => {
+    for (const question of ['compaction', 'failures'] as const) {
+      await t.rejects(simulated([node('a')], { questions: [question], signal: AbortSignal.abort() }), /aborted/);
+    }
+  },
+);

@@ -15,7 +15,7 @@ import {
 } from '@flotilla/base';
 
 t.test(
-  'targetRefusal allows or forbids an address depending on what it belongs to and how much the namespace is trusted',
+  "targetRefusal allows or forbids connecting to an IP address depending on the address's owner and the requesting namespace's trust level",
   (t) => {
     const trusts: readonly TargetTrust[] = ['tenant', 'privileged', 'administrator'];
     const cases = `

@@ -17,7 +17,7 @@ function budgetOf(capacity: number) {
 }
 
 await t.test(
-  "the connection budget lets one client use all of it, but evicts that client's connections when others connect",
+  'one client may use the whole connection budget, but loses connections to make room when other clients connect',
   async (t) => {
     const { connect, held } = budgetOf(100);
     connect('a', { count: 1000 });
@@ -41,7 +41,7 @@ await t.test(
 );
 
 await t.test(
-  'the connection budget does not let a flood evict authenticated clients, or authenticated clients lock out new ones',
+  'under the connection budget, a flood cannot evict authenticated clients, and authenticated clients cannot lock out new clients',
   async (t) => {
     const { connect, held } = budgetOf(100);
     connect('a', { count: 80, isTrusted: true });

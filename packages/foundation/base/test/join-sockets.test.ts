@@ -85,15 +85,18 @@ t.test('joinSockets forwards plain TCP without allocating a Buffer for each read
   t.equal(allocated, 0, 'this version of Node still has the internal fields of `onread`');
 });
 
-t.test('joinSockets forwards the bytes and the end that a socket has read before it was joined', async (t) => {
-  const { client, front, back, server } = await openRelay(t);
-  client.write('early, ');
-  server.end('an answer');
-  while (front.readableLength === 0 || back.readableLength === 0) await nextTurn();
-  joinSockets(front, back);
-  client.end('late');
-  t.strictSame((await Promise.all([buffer(server), buffer(client)])).map(String), ['early, late', 'an answer']);
-});
+t.test(
+  'joinSockets forwards data and an EOF that a socket had already received before joinSockets was called',
+  async (t) => {
+    const { client, front, back, server } = await openRelay(t);
+    client.write('early, ');
+    server.end('an answer');
+    while (front.readableLength === 0 || back.readableLength === 0) await nextTurn();
+    joinSockets(front, back);
+    client.end('late');
+    t.strictSame((await Promise.all([buffer(server), buffer(client)])).map(String), ['early, late', 'an answer']);
+  },
+);
 
 t.test(
   'joinSockets stops reading for a stalled receiver, and other connections do not corrupt its bytes',
@@ -116,10 +119,13 @@ t.test(
   },
 );
 
-t.test('countSpentBytes frees the Buffers of a long transfer as it goes', (t) => {
-  const before = process.memoryUsage().arrayBuffers;
-  for (let count = 0; count < 24 * 16; count++) countSpentBytes(Buffer.allocUnsafeSlow(64 << 10).length);
-  // V8 frees the Buffers of one collection in the background, at the latest before the next collection.
-  t.ok(process.memoryUsage().arrayBuffers - before < 12 << 20);
-  t.end();
-});
+t.test(
+  'countSpentBytes triggers garbage collections, so that the used Buffers of a long transfer do not pile up',
+  (t) => {
+    const before = process.memoryUsage().arrayBuffers;
+    for (let count = 0; count < 24 * 16; count++) countSpentBytes(Buffer.allocUnsafeSlow(64 << 10).length);
+    // V8 frees the Buffers of one collection in the background, at the latest before the next collection.
+    t.ok(process.memoryUsage().arrayBuffers - before < 12 << 20);
+    t.end();
+  },
+);

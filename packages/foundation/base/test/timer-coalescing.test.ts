@@ -27,11 +27,14 @@ t.test('untilSharedMoment makes periodic timers that start at different times fi
   );
 });
 
-t.test('untilSharedMoment returns at most about one period, and skips a tick that is only a moment away', (t) => {
-  const clock = createManualClock();
-  const untilNext = untilSharedMoment(clock, 1_000);
-  t.ok(untilNext > 0 && untilNext <= 1_063);
-  const justBefore = { ...clock, wallMs: () => clock.wallMs() + untilNext - 1 };
-  t.equal(untilSharedMoment(justBefore, 1_000), 1_001);
-  t.end();
-});
+t.test(
+  'untilSharedMoment returns a delay of at most about one period, and skips to the following period if the delay would be tiny',
+  (t) => {
+    const clock = createManualClock();
+    const untilNext = untilSharedMoment(clock, 1_000);
+    t.ok(untilNext > 0 && untilNext <= 1_063);
+    const justBefore = { ...clock, wallMs: () => clock.wallMs() + untilNext - 1 };
+    t.equal(untilSharedMoment(justBefore, 1_000), 1_001);
+    t.end();
+  },
+);

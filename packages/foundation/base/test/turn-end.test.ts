@@ -8,7 +8,7 @@ import { atTurnEnd, behindPromises, withoutBatching } from '@flotilla/base';
 const turnOver = (): Promise<void> => new Promise((resolve) => void setImmediate(resolve));
 
 t.test(
-  'behindPromises callbacks run after an atTurnEnd callback and its promise chains, in the same event loop iteration',
+  'a callback passed to behindPromises runs after the current atTurnEnd callback and its promise chains, in the same event loop iteration',
   async (t) => {
     const order: string[] = [];
     const answer = async (): Promise<void> => {
@@ -29,7 +29,7 @@ t.test(
 );
 
 t.test(
-  'outside atTurnEnd, a behindPromises callback runs after pending promises without waiting for the end of the iteration',
+  'a callback passed to behindPromises runs as soon as pending promise callbacks are done, before the end of the event loop iteration',
   async (t) => {
     const order: string[] = [];
     atTurnEnd(() => order.push('worked'));

@@ -173,7 +173,7 @@ for (const [kind, engine] of rpcServerKinds.flatMap((one) => grpcEngines.map((ot
   });
 
   t.test(
-    `${pair}: a push handler receives requests through forEach and sends responses through its sink`,
+    `${pair}: a callback-style gRPC stream handler receives requests through forEach and writes responses to its sink`,
     async (t) => {
       const { watch, bugs } = await start(t, {
         watch: {
@@ -192,23 +192,28 @@ for (const [kind, engine] of rpcServerKinds.flatMap((one) => grpcEngines.map((ot
     },
   );
 
-  t.test(`${pair}: an error in a push handler ends the call with that error's status`, async (t) => {
-    const refuse = (): never => {
-      throw new RpcError(StatusCode.FAILED_PRECONDITION, 'no');
-    };
-    const { watch, kv } = await start(t, {
-      watch: { Watch: pushStreamHandler(async (requests) => await requests.forEach(refuse)) },
-      kv: { RangeStream: pushStreamHandler((_request, sink) => sink.end(new RpcError(StatusCode.NOT_FOUND, 'none'))) },
-    });
-    const drain = async (responses: AsyncIterable<unknown>): Promise<void> => {
-      for await (const _ of responses) t.fail('no response was expected');
-    };
-    t.equal(
-      await awaitCallStatus(drain(watch.Watch(iterate({ progress_request: {} })))),
-      StatusCode.FAILED_PRECONDITION,
-    );
-    t.equal(await awaitCallStatus(drain(kv.RangeStream({ key: encode('a') }))), StatusCode.NOT_FOUND);
-  });
+  t.test(
+    `${pair}: an error in a callback-style gRPC stream handler ends the call with that error's status`,
+    async (t) => {
+      const refuse = (): never => {
+        throw new RpcError(StatusCode.FAILED_PRECONDITION, 'no');
+      };
+      const { watch, kv } = await start(t, {
+        watch: { Watch: pushStreamHandler(async (requests) => await requests.forEach(refuse)) },
+        kv: {
+          RangeStream: pushStreamHandler((_request, sink) => sink.end(new RpcError(StatusCode.NOT_FOUND, 'none'))),
+        },
+      });
+      const drain = async (responses: AsyncIterable<unknown>): Promise<void> => {
+        for await (const _ of responses) t.fail('no response was expected');
+      };
+      t.equal(
+        await awaitCallStatus(drain(watch.Watch(iterate({ progress_request: {} })))),
+        StatusCode.FAILED_PRECONDITION,
+      );
+      t.equal(await awaitCallStatus(drain(kv.RangeStream({ key: encode('a') }))), StatusCode.NOT_FOUND);
+    },
+  );
 
   t.test(
     `${pair}: when the client stops reading a stream, the handler's request iteration ends without an error`,

@@ -176,23 +176,26 @@ async function startClient(
 }
 
 // This test must run first, because it counts the process's open sockets and would include those of other tests.
-t.test("builtin: a gRPC channel's socket is ref'd only while a call is in flight", async (t) => {
-  const { client, accepted } = await serveByHand(t, { engine: 'builtin' });
-  const sockets = (): number => process.getActiveResourcesInfo().filter((name) => name === 'TCPSocketWrap').length;
-  const first = client.Ask(request);
-  const server = await accepted();
-  // Unref the server's socket so that `sockets()` counts only the client's socket.
-  server.socket.unref();
-  server.say(settings());
-  for (const [call, ...streamIds] of [[first, 1] as const, [undefined, 1, 3] as const]) {
-    const answered = call ?? client.Ask(request);
-    await server.requests(...streamIds);
-    t.equal(sockets(), 1);
-    server.say(answer(streamIds.at(-1) ?? 0, 'done'));
-    await answered;
-    t.equal(sockets(), 0);
-  }
-});
+t.test(
+  "the socket of the built-in gRPC client is ref'd, keeping the process alive, only while a call is in flight",
+  async (t) => {
+    const { client, accepted } = await serveByHand(t, { engine: 'builtin' });
+    const sockets = (): number => process.getActiveResourcesInfo().filter((name) => name === 'TCPSocketWrap').length;
+    const first = client.Ask(request);
+    const server = await accepted();
+    // Unref the server's socket so that `sockets()` counts only the client's socket.
+    server.socket.unref();
+    server.say(settings());
+    for (const [call, ...streamIds] of [[first, 1] as const, [undefined, 1, 3] as const]) {
+      const answered = call ?? client.Ask(request);
+      await server.requests(...streamIds);
+      t.equal(sockets(), 1);
+      server.say(answer(streamIds.at(-1) ?? 0, 'done'));
+      await answered;
+      t.equal(sockets(), 0);
+    }
+  },
+);
 
 for (const engine of grpcEngines) {
   t.test(`${engine}: a gRPC channel keeps the process alive only while a call is in flight`, async (t) => {

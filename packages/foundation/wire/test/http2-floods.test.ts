@@ -143,7 +143,7 @@ t.test('the HTTP/2 server stops serving new calls of a client that never reads i
 });
 
 t.test(
-  'the HTTP/2 server tolerates 4,000 resets of streams that it has responded on, but not of streams that it has not',
+  'the HTTP/2 server lets a client reset 4,000 streams that already got a response, but disconnects one that resets 4,000 unanswered streams',
   async (t) => {
     const watch: Handlers<typeof watchService> = {
       Watch: pushStreamHandler((requests, sink) => requests.forEach(() => void sink.write({}))),
@@ -228,7 +228,7 @@ t.test(
 );
 
 t.test(
-  'the HTTP/2 server resets its count of too frequent pings when a ping arrives after the minimum interval',
+  "the HTTP/2 server forgives a client's earlier too-frequent pings once a ping arrives after the minimum interval",
   async (t) => {
     const connection = open(t, { options: { minPingIntervalMs: 200 } });
     connection.send(hello);

@@ -73,20 +73,23 @@ t.test(
   },
 );
 
-t.test('the gRPC server cancels a call whose request stays incomplete, and releases its admission slot', async (t) => {
-  const { connect, over } = open(t, { Put: () => ({}) });
-  const connection = connect();
-  connection.send(hello, headers(1), data(1, message(Buffer.alloc(100)).subarray(0, 50), 0));
-  t.same(over, []);
-  await connection.until(
-    ({ frames }) => framesToAnswer(frames.filter(({ streamId }) => streamId === 1)).reset === cancel,
-  );
-  t.same(over, ['/etcdserverpb.KV/Put']);
-  connection.close();
-});
+t.test(
+  'the gRPC server cancels a call whose request stays incomplete, and stops counting the call as in flight',
+  async (t) => {
+    const { connect, over } = open(t, { Put: () => ({}) });
+    const connection = connect();
+    connection.send(hello, headers(1), data(1, message(Buffer.alloc(100)).subarray(0, 50), 0));
+    t.same(over, []);
+    await connection.until(
+      ({ frames }) => framesToAnswer(frames.filter(({ streamId }) => streamId === 1)).reset === cancel,
+    );
+    t.same(over, ['/etcdserverpb.KV/Put']);
+    connection.close();
+  },
+);
 
 t.test(
-  'a call whose response the client does not read holds its admission slot until the gRPC server cancels it',
+  'a call whose response the client does not read counts as in flight until the gRPC server cancels the call',
   async (t) => {
     const answered = deferred();
     const { connect, over } = open(t, {

@@ -311,7 +311,7 @@ t.test('the DNS server does not cache the response to a query that is padded to 
 });
 
 t.test(
-  "hostResolver prefers configured hosts and zones to the machine's files, and picks the most specific entry",
+  "hostResolver prefers configured hosts and DNS zones to the machine's hosts file and resolv.conf, and picks the most specific match",
   async (t) => {
     const directory = t.testdir({ hosts: '10.0.0.1 a.test b.test other\n', resolver: 'nameserver 10.0.0.53\n' });
     const { hosts, servers } = hostResolver({
@@ -341,7 +341,7 @@ t.test(
 );
 
 void t.test(
-  'a Docker network alias resolves across the namespaces that have joined the network, and NAME-N resolves to one replica',
+  'a Docker network alias resolves in every namespace that has joined the network, and a numbered alias such as web-1 resolves to one replica',
   async (t) => {
     const { client, resolver } = await open(t);
     const addNamespace = (name: string, labels: Record<string, string>) =>

@@ -185,7 +185,7 @@ t.test(
 );
 
 t.test(
-  'the ingress controller reports a port in use and ignored annotations as Events, and yields a class to another controller',
+  'the ingress controller records Events for a port in use, for ignored annotations, and for an IngressClass that another controller takes over',
   async (t) => {
     const client = createMemoryServer().client();
     const apiVersion = 'networking.k8s.io/v1';
@@ -223,7 +223,7 @@ t.test(
 );
 
 t.test(
-  'an Ingress gets no address while an older Ingress serves all its routes, and gets one when the older is deleted',
+  'an Ingress whose routes all duplicate those of an older Ingress gets no address until the older Ingress is deleted',
   async (t) => {
     const client = createMemoryServer().client();
     const apiVersion = 'networking.k8s.io/v1';
@@ -326,19 +326,22 @@ t.test('large downloads that run at the same time arrive unchanged, over HTTP/1.
   );
 });
 
-t.test('a connection to a pod is used again, unless the pod has sent bytes that nobody asked for', async (t) => {
-  const pod = await startPod(t, 'pod');
-  const connections: Socket[] = [];
-  // The pod must not close the connection by itself.
-  Object.assign(pod, { keepAliveTimeout: 0 }).on('connection', (socket) => connections.push(socket));
-  const { ask } = await openDefaultBackend(t, pod);
-  for (let i = 0; i < 2; i++) t.match(await text(await ask()), /^pod GET/u);
-  const [kept, ...others] = connections as [Socket];
-  t.same(others, []);
-  kept.write('HTTP/1.1 200 OK\r\ncontent-length: 6\r\n\r\nforged');
-  await new Promise((resolve) => kept.once('close', resolve));
-  t.match(await text(await ask()), /^pod GET/u);
-});
+t.test(
+  'the ingress controller reuses a connection to a pod, unless the pod has sent unsolicited bytes on that connection',
+  async (t) => {
+    const pod = await startPod(t, 'pod');
+    const connections: Socket[] = [];
+    // The pod must not close the connection by itself.
+    Object.assign(pod, { keepAliveTimeout: 0 }).on('connection', (socket) => connections.push(socket));
+    const { ask } = await openDefaultBackend(t, pod);
+    for (let i = 0; i < 2; i++) t.match(await text(await ask()), /^pod GET/u);
+    const [kept, ...others] = connections as [Socket];
+    t.same(others, []);
+    kept.write('HTTP/1.1 200 OK\r\ncontent-length: 6\r\n\r\nforged');
+    await new Promise((resolve) => kept.once('close', resolve));
+    t.match(await text(await ask()), /^pod GET/u);
+  },
+);
 
 t.test('an HTTP/2 POST without a body reaches the pod with a Content-Length of 0', async (t) => {
   const pod = await startPod(t, 'pod');
@@ -360,7 +363,7 @@ t.test('requests stop going to a pod when its EndpointSlice is deleted', async (
 });
 
 t.test(
-  'a worker serves the connections that it is handed, and the controller serves those that it declines',
+  'an ingress worker serves the connections that the ingress controller hands over, and the controller serves any that the worker declines',
   async (t) => {
     const taken: boolean[] = [];
     const handOver: IngressOptions['handOver'] = (socket, scheme) => {

@@ -90,13 +90,16 @@ t.test('routeTable prefers the most specific host and path, and then the older I
   t.end();
 });
 
-t.test('routeTable sends an unknown host to a default backend, and prefers that of an Ingress without rules', (t) => {
-  const shop = ingress('shop', 'shop.example /api Prefix api\ndefault web');
-  const blog = ingress('blog', 'blog.example /posts Prefix posts');
-  t.same(['other.example/', 'blog.example/'].map(asker(shop, blog)), ['web', undefined]);
-  t.equal(asker(shop, ingress('rest', 'default rest', '2026-02-01T00:00:00Z'))('other.example/'), 'rest');
-  t.end();
-});
+t.test(
+  'routeTable sends requests for an unknown host to a default backend, preferring the default backend of an Ingress that has no rules',
+  (t) => {
+    const shop = ingress('shop', 'shop.example /api Prefix api\ndefault web');
+    const blog = ingress('blog', 'blog.example /posts Prefix posts');
+    t.same(['other.example/', 'blog.example/'].map(asker(shop, blog)), ['web', undefined]);
+    t.equal(asker(shop, ingress('rest', 'default rest', '2026-02-01T00:00:00Z'))('other.example/'), 'rest');
+    t.end();
+  },
+);
 
 t.test(
   "routeTable compares a rule's path literally, and never interprets it as a pattern or as configuration",

@@ -203,15 +203,18 @@ t.test(
   },
 );
 
-t.test('requests for hosts that match no Ingress rule belong to the first namespace that claimed them', async (t) => {
-  const { create, start, told } = await openCluster(t);
-  await create('shop', 'shop', { rules: [rule('shop.example')], defaultBackend: backendOf('web') });
-  await create('evil', 'paths', { rules: [rule(undefined, '/login'), rule('*.0.2.1')] });
-  await create('evil', 'rest', { defaultBackend: backendOf('web') });
-  const { ask } = await start();
-  for (const url of ['other.test/', 'other.test/login', '192.0.2.1/']) t.equal(await ask(url), 'shop', url);
-  t.match(await told('HostConflict'), 'Requests for hosts that no rule names belong to namespace shop');
-});
+t.test(
+  'requests for a host that no Ingress rule names go to the namespace that first defined a default backend or a rule without a host',
+  async (t) => {
+    const { create, start, told } = await openCluster(t);
+    await create('shop', 'shop', { rules: [rule('shop.example')], defaultBackend: backendOf('web') });
+    await create('evil', 'paths', { rules: [rule(undefined, '/login'), rule('*.0.2.1')] });
+    await create('evil', 'rest', { defaultBackend: backendOf('web') });
+    const { ask } = await start();
+    for (const url of ['other.test/', 'other.test/login', '192.0.2.1/']) t.equal(await ask(url), 'shop', url);
+    t.match(await told('HostConflict'), 'Requests for hosts that no rule names belong to namespace shop');
+  },
+);
 
 t.test(
   'a namespace cannot take over a host by editing an older Ingress, even while no ingress controller is running',
@@ -257,7 +260,7 @@ t.test('an administrator can share, reassign and reserve hosts with an annotatio
 });
 
 t.test(
-  "a host is not served with another namespace's certificate, unless an administrator made that namespace the default",
+  "the ingress controller serves a host with another namespace's TLS certificate only if an administrator made that namespace the default",
   async (t) => {
     const { client, create, share, start } = await openCluster(t);
     for (const namespace of ['shop', 'evil', 'admin']) {

@@ -118,7 +118,7 @@ t.test(
   },
 );
 
-t.test('a kubelet that stops its pods on close runs their preStop hooks', async (t) => {
+t.test('a kubelet that stops its pods when it shuts down runs their preStop hooks', async (t) => {
   const bench = await openKubelet(t);
   const ran = join(bench.directory, 'prestop-ran');
   const preStop = { exec: { command: ['touch', ran] } };
@@ -318,7 +318,7 @@ t.test('the kubelet refuses a data directory that is in use, or that belongs to 
 });
 
 t.test(
-  'the kubelet deletes a pod that falsely claims to be static and nests directories beyond the maximum path length',
+  'the kubelet can delete a pod that has a forged static pod annotation and an emptyDir nested deeper than the maximum path length',
   async (t) => {
     const bench = await openKubelet(t);
     const nest = `cd "$CONTAINER_ROOT/deep"; for i in $(seq 25); do mkdir ${'d'.repeat(200)}; cd -P ${'d'.repeat(200)}; done`;

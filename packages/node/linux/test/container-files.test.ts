@@ -33,21 +33,24 @@ function openDirectory(t: Test, script: string) {
   return { directory, sh };
 }
 
-t.test("keptIdMap swaps the user's ID with root, and findKeptIds requires a full subordinate range", async (t) => {
-  const cases = [
-    ['0 1000 1\n1 100000 65535', '0 1000 1|1000 0 1|1 1 999|1001 1001 64535'],
-    ['0 65534 1\n1 100000 65535', '0 65534 1|65534 0 1|1 1 65533|65535 65535 1'],
-    ['0 700000 1\n1 100000 65535', '0 65535 1|700000 0 1|1 1 65534'],
-    ['0 1000 1\n1 100000 999', undefined],
-    ['0 1000 1', undefined],
-    ['0 0 4294967295', undefined],
-  ] as const;
-  for (const [map, expected] of cases) {
-    const found = findKeptIds({ uidMap: map, gidMap: map });
-    const rows = found && keptIdMap(found.user).map(({ inside, outside, count }) => `${inside} ${outside} ${count}`);
-    t.equal(rows?.join('|'), expected, map);
-  }
-});
+t.test(
+  "the Podman-style keep-id mapping swaps the user's ID with root, and is available only with a full range of subordinate IDs",
+  async (t) => {
+    const cases = [
+      ['0 1000 1\n1 100000 65535', '0 1000 1|1000 0 1|1 1 999|1001 1001 64535'],
+      ['0 65534 1\n1 100000 65535', '0 65534 1|65534 0 1|1 1 65533|65535 65535 1'],
+      ['0 700000 1\n1 100000 65535', '0 65535 1|700000 0 1|1 1 65534'],
+      ['0 1000 1\n1 100000 999', undefined],
+      ['0 1000 1', undefined],
+      ['0 0 4294967295', undefined],
+    ] as const;
+    for (const [map, expected] of cases) {
+      const found = findKeptIds({ uidMap: map, gidMap: map });
+      const rows = found && keptIdMap(found.user).map(({ inside, outside, count }) => `${inside} ${outside} ${count}`);
+      t.equal(rows?.join('|'), expected, map);
+    }
+  },
+);
 
 const volume = `mkdir v; touch outside v/root v/user v/other; ln v/user v/hard; ln -s ../outside v/link
   chown 1000:100 v/user; chown 999:100 v/other; chmod 4755 v/root`;
@@ -62,7 +65,7 @@ v/user 0:0 644
 `;
 
 t.test(
-  "exchangeOwners swaps a volume's owners exactly once, wherever an earlier attempt was interrupted",
+  "exchangeOwners swaps root and the user as owners of a volume's files exactly once, even when it resumes an interrupted attempt",
   asRoot,
   async (t) => {
     const firstStep = 'chown -h 65531:65531 v v/root v/link; chmod 4755 v/root';
@@ -84,7 +87,7 @@ t.test(
 );
 
 t.test(
-  'packTree archives a volume whose owners were swapped for keep-id with the owners that its containers see',
+  'packTree archives the same file owners before and after a volume is converted for Podman-style keep-id user mapping',
   asRoot,
   async (t) => {
     const { directory } = openDirectory(t, volume);
@@ -100,7 +103,7 @@ t.test(
 );
 
 t.test(
-  "packTree stores only IDs that the cluster can unpack, even if the user's own IDs are beyond its range",
+  "packTree archives a file owned by a very high host UID under a UID that the cluster's user namespace can map",
   asRoot,
   async (t) => {
     const { directory, sh } = openDirectory(t, 'mkdir v; touch v/root');
@@ -112,13 +115,17 @@ t.test(
   },
 );
 
-t.test("packTree fails if a volume's owners are swapped while it is being read", asRoot, async (t) => {
-  const { directory } = openDirectory(t, volume);
-  const chunks = packTree(join(directory, 'v'), signal);
-  await chunks.next();
-  await exchangeOwners(join(directory, 'v'), ids);
-  await t.rejects(buffer(chunks), /owners were converted/);
-});
+t.test(
+  "packTree fails if exchangeOwners changes the owners of a volume's files while the volume is being archived",
+  asRoot,
+  async (t) => {
+    const { directory } = openDirectory(t, volume);
+    const chunks = packTree(join(directory, 'v'), signal);
+    await chunks.next();
+    await exchangeOwners(join(directory, 'v'), ids);
+    await t.rejects(buffer(chunks), /owners were converted/);
+  },
+);
 
 t.test(
   "exchangeOwners also converts a file whose group is not mapped in the cluster's user namespace",
@@ -190,39 +197,47 @@ t.test(
   },
 );
 
-t.test('exchangeOwners restores all owners and leaves no record if one file cannot be changed', asRoot, async (t) => {
-  const module = JSON.stringify(new URL('../dist/container-files/kept-ids.js', import.meta.url));
-  const program = `import(${module}).then((m) => m.exchangeOwners(process.cwd() + '/v', ${JSON.stringify(ids)})).catch((e) => console.log(e.code, e.message))`;
-  // A read-only mount on `v` makes the first step of the swap fail, and one on `v/user` the second.
-  for (const path of ['v', 'v/user']) {
-    const { directory, sh } = openDirectory(t, `${withAttributes}; rm v/hard`);
-    const before = sh(listOwners);
-    const script = `mount --bind -o ro ${path} ${path} && exec "$0" -e "$1"`;
-    const args = ['--mount', 'sh', '-c', script, process.execPath, program];
-    t.match(execFileSync('unshare', args, { cwd: directory, encoding: 'utf8' }), /^OWNERS_REFUSED failed to /);
-    t.strictSame([sh(listOwners), sh(`${attributeTools}; describe v`)], [before, attributesBefore], path);
-    t.equal(readExchangeRecord(join(directory, 'v')), undefined);
-  }
-});
+t.test(
+  "exchangeOwners rolls back all ownership changes and removes its progress file if one file's owner cannot be changed",
+  asRoot,
+  async (t) => {
+    const module = JSON.stringify(new URL('../dist/container-files/kept-ids.js', import.meta.url));
+    const program = `import(${module}).then((m) => m.exchangeOwners(process.cwd() + '/v', ${JSON.stringify(ids)})).catch((e) => console.log(e.code, e.message))`;
+    // A read-only mount on `v` makes the first step of the swap fail, and one on `v/user` the second.
+    for (const path of ['v', 'v/user']) {
+      const { directory, sh } = openDirectory(t, `${withAttributes}; rm v/hard`);
+      const before = sh(listOwners);
+      const script = `mount --bind -o ro ${path} ${path} && exec "$0" -e "$1"`;
+      const args = ['--mount', 'sh', '-c', script, process.execPath, program];
+      t.match(execFileSync('unshare', args, { cwd: directory, encoding: 'utf8' }), /^OWNERS_REFUSED failed to /);
+      t.strictSame([sh(listOwners), sh(`${attributeTools}; describe v`)], [before, attributesBefore], path);
+      t.equal(readExchangeRecord(join(directory, 'v')), undefined);
+    }
+  },
+);
 
-t.test('visitSubordinateFiles removes only the files of subordinate IDs, and follows no symlink', asRoot, async (t) => {
-  const { directory, sh } = openDirectory(
-    t,
-    `mkdir -p data/db data/mixed data/state outside; touch data/db/1 data/mixed/db data/state/volume outside/file
+t.test(
+  'visitSubordinateFiles removes only files that are owned by subordinate user IDs, and follows no symlink',
+  asRoot,
+  async (t) => {
+    const { directory, sh } = openDirectory(
+      t,
+      `mkdir -p data/db data/mixed data/state outside; touch data/db/1 data/mixed/db data/state/volume outside/file
     ln -s ../../outside data/db/link; ln -s outside up; chown -hR 999 data outside; touch data/mixed/own`,
-  );
-  const files = { path: join(directory, 'data'), skipped: [join(directory, 'data/state')] };
-  t.strictSame(await visitSubordinateFiles('count', files, signal), { matching: 6, others: 1 });
-  t.match(await visitSubordinateFiles('remove', { ...files, uid: 5 }, signal), { matching: 0 });
-  t.strictSame(await visitSubordinateFiles('remove', files, signal), { matching: 4, others: 3 });
-  t.equal(
-    sh("find data outside -printf '%p %U\\n' | sort"),
-    'data 0\ndata/mixed 0\ndata/mixed/own 0\ndata/state 999\ndata/state/volume 999\noutside 999\noutside/file 999\n',
-  );
-  const astray = { path: join(directory, 'up/file'), skipped: [] };
-  await t.rejects(visitSubordinateFiles('remove', astray, signal), /replaced by a symlink/);
-  t.ok(existsSync(join(directory, 'outside/file')));
-});
+    );
+    const files = { path: join(directory, 'data'), skipped: [join(directory, 'data/state')] };
+    t.strictSame(await visitSubordinateFiles('count', files, signal), { matching: 6, others: 1 });
+    t.match(await visitSubordinateFiles('remove', { ...files, uid: 5 }, signal), { matching: 0 });
+    t.strictSame(await visitSubordinateFiles('remove', files, signal), { matching: 4, others: 3 });
+    t.equal(
+      sh("find data outside -printf '%p %U\\n' | sort"),
+      'data 0\ndata/mixed 0\ndata/mixed/own 0\ndata/state 999\ndata/state/volume 999\noutside 999\noutside/file 999\n',
+    );
+    const astray = { path: join(directory, 'up/file'), skipped: [] };
+    await t.rejects(visitSubordinateFiles('remove', astray, signal), /replaced by a symlink/);
+    t.ok(existsSync(join(directory, 'outside/file')));
+  },
+);
 
 t.test(
   'visitSubordinateFiles does not enter another mount, not even a bind mount of the same file system',

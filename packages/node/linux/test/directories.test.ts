@@ -151,7 +151,7 @@ function withEmptyMemory(t: Test): string {
 }
 
 t.test(
-  'a memory directory is created on demand, found again when reopened, and removed once it is empty',
+  'openMemoryDirectory creates a directory in /dev/shm on first use, finds the same one when reopened, and can remove it once it is empty',
   options,
   async (t) => {
     const pods = join(withEmptyMemory(t), 'one/pods');
@@ -190,7 +190,7 @@ t.test("openMemoryDirectory does not reuse a symlink or another user's directory
 });
 
 t.test(
-  'a memory directory is removed once its process has exited and its directory on disk no longer exists',
+  'a directory that openMemoryDirectory created in /dev/shm is removed once its process has exited and its companion directory on disk is gone',
   options,
   async (t) => {
     const root = withEmptyMemory(t);
@@ -223,7 +223,7 @@ t.test(
 );
 
 t.test(
-  "removeMemoryDirectoriesBelow removes one cluster's memory directories, and not those of another cluster",
+  "removeMemoryDirectoriesBelow removes one cluster's directories in /dev/shm, and not those of another cluster",
   options,
   async (t) => {
     const root = withEmptyMemory(t);

@@ -46,19 +46,23 @@ function becomeAlice(t: Test) {
   };
 }
 
-t.test("userNamespaceOf derives a namespace's ID from its uid mapping", options, async (t) => {
-  const { setUids } = becomeAlice(t);
-  for (const [map, id, hasOtherUsers] of [
-    [allIds, 'machine', true],
-    [rootless, '0-1000-1_1-100000-65536', true],
-    ['0 1000 1\n', '0-1000-1', false],
-    ['0 1000 2\n', '0-1000-2', true],
-    ['10 0 4294967295\n', '10-0-4294967295', true],
-  ] as const) {
-    setUids(map);
-    t.hasStrict(userNamespaceOf(identifyChild(process.pid)), { id, hasOtherUsers }, id);
-  }
-});
+t.test(
+  "userNamespaceOf derives an identifier for a process's user namespace from the namespace's uid mapping",
+  options,
+  async (t) => {
+    const { setUids } = becomeAlice(t);
+    for (const [map, id, hasOtherUsers] of [
+      [allIds, 'machine', true],
+      [rootless, '0-1000-1_1-100000-65536', true],
+      ['0 1000 1\n', '0-1000-1', false],
+      ['0 1000 2\n', '0-1000-2', true],
+      ['10 0 4294967295\n', '10-0-4294967295', true],
+    ] as const) {
+      setUids(map);
+      t.hasStrict(userNamespaceOf(identifyChild(process.pid)), { id, hasOtherUsers }, id);
+    }
+  },
+);
 
 t.test(
   'checkIds rejects an ID beyond the smaller of the uid and gid maps, and suggests a usermod command',
@@ -112,7 +116,7 @@ t.test(
 );
 
 t.test(
-  "usermodCommand suggests a subordinate ID range that overlaps no other user's, and keeps its start if possible",
+  "usermodCommand suggests a subordinate ID range that overlaps no other user's, and extends the user's existing range if possible",
   options,
   async (t) => {
     becomeAlice(t);

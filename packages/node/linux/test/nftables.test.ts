@@ -37,16 +37,20 @@ t.test('runNft throws NFT_FAILED if nft is missing or fails without a message', 
   await t.rejects(runNft(''), { code: 'NFT_FAILED', message, cause: { code: 'EACCES' } });
 });
 
-t.test('isOwnSender recognizes the PID of an nft run for 10 s after it has exited', options, async (t) => {
-  let nowMs = 50_000;
-  override(t, systemClock, 'monotonicMs', () => nowMs);
-  standIn(t, 'nft', 'echo $$');
-  const pid = Number(await runNft(''));
-  nowMs += 10_000;
-  t.strictSame([isOwnSender(pid), isOwnSender(1)], [true, false]);
-  nowMs += 1;
-  t.equal(isOwnSender(pid), false);
-});
+t.test(
+  'isOwnSender recognizes the PID of an nft command that this process ran, for 10 s after the command has exited',
+  options,
+  async (t) => {
+    let nowMs = 50_000;
+    override(t, systemClock, 'monotonicMs', () => nowMs);
+    standIn(t, 'nft', 'echo $$');
+    const pid = Number(await runNft(''));
+    nowMs += 10_000;
+    t.strictSame([isOwnSender(pid), isOwnSender(1)], [true, false]);
+    nowMs += 1;
+    t.equal(isOwnSender(pid), false);
+  },
+);
 
 t.test(
   "followTableChanges reports each table that another program changed, but not this process's own changes",
@@ -125,7 +129,7 @@ function openKeeper(t: Test, helper = workingHelper) {
 const repaired = (table: string, cause: string) => ['warn', 'repaired an nftables table', { table, cause }];
 
 t.test(
-  'the table keeper watches a table from its first write on, and rewrites only the tables that changed',
+  'the nftables table keeper starts watching a table at its first write, and rewrites only the tables that another program changed',
   options,
   async (t) => {
     const before = listChildProcesses(process.pid);
@@ -149,7 +153,7 @@ t.test(
 );
 
 t.test(
-  'the table keeper backs off while another program keeps changing a table, and resets the backoff later',
+  'the nftables table keeper backs off from repairing a table that another program keeps changing, and resets the backoff later',
   options,
   async (t) => {
     const { clock, add, announce } = openKeeper(t);
@@ -178,7 +182,7 @@ t.test(
 );
 
 t.test(
-  'the table keeper reports a failed repair, logs each distinct reason once, and retries until it succeeds',
+  'the nftables table keeper reports a failure to repair a table, logs each distinct reason once, and retries until the repair succeeds',
   options,
   async (t) => {
     const { clock, logger, seen, add, announce } = openKeeper(t);
@@ -202,25 +206,29 @@ t.test(
   },
 );
 
-t.test('the table keeper does not repair an optional table whose first write failed', options, async (t) => {
-  const { seen, add, announce } = openKeeper(t);
-  const [optional, required] = [add('optional', { isOptional: true }), add('required')];
-  optional.failure = required.failure = 'not supported';
-  await t.rejects(optional.write(), { message: 'not supported' });
-  await announce('optional');
-  t.strictSame([optional.rewrites, seen.problems], [0, []]);
-  await t.rejects(required.write(), { message: 'not supported' });
-  optional.failure = required.failure = undefined;
-  await optional.write();
-  optional.failure = 'busy';
-  await t.rejects(optional.write(), { message: 'busy' });
-  await required.write();
-  const first = "the nftables table ip required can't be written: not supported";
-  t.strictSame(seen.problems, [first, first, "the nftables table ip optional can't be written: busy"]);
-});
+t.test(
+  'the nftables table keeper does not try to repair an optional table whose first write failed',
+  options,
+  async (t) => {
+    const { seen, add, announce } = openKeeper(t);
+    const [optional, required] = [add('optional', { isOptional: true }), add('required')];
+    optional.failure = required.failure = 'not supported';
+    await t.rejects(optional.write(), { message: 'not supported' });
+    await announce('optional');
+    t.strictSame([optional.rewrites, seen.problems], [0, []]);
+    await t.rejects(required.write(), { message: 'not supported' });
+    optional.failure = required.failure = undefined;
+    await optional.write();
+    optional.failure = 'busy';
+    await t.rejects(optional.write(), { message: 'busy' });
+    await required.write();
+    const first = "the nftables table ip required can't be written: not supported";
+    t.strictSame(seen.problems, [first, first, "the nftables table ip optional can't be written: busy"]);
+  },
+);
 
 t.test(
-  'the table keeper reports a failed watch as a problem, does not block writes, and restarts the watch after 2 s',
+  'when its watch for changes fails, the nftables table keeper reports a problem, still allows writes, and restarts the watch after 2 s',
   options,
   async (t) => {
     const { clock, logger, seen, add } = openKeeper(t, 'echo "no netlink" >&2');
@@ -240,7 +248,7 @@ t.test(
 );
 
 t.test(
-  'the table keeper checks once a minute for tables that vanished without a notification, and rewrites them',
+  'the nftables table keeper checks once a minute for tables that vanished without a kernel notification, and rewrites them',
   options,
   async (t) => {
     const { clock, logger, add } = openKeeper(t);
@@ -260,17 +268,21 @@ t.test(
   },
 );
 
-t.test("a closed table keeper still performs writes, and the keeper's callbacks are optional", options, async (t) => {
-  const { keeper, clock, logger, add } = openKeeper(t);
-  await keeper.close();
-  const before = listChildProcesses(process.pid);
-  await add('one').write();
-  t.strictSame([listChildProcesses(process.pid), clock.pending], [before, 0]);
-  const plain = createTableKeeper({ clock, logger });
-  t.teardown(() => plain.close());
-  const table = plain.add('ip two', { rewrite: () => Promise.resolve() });
-  await t.rejects(
-    table.write(() => Promise.reject(new Error('busy'))),
-    { message: 'busy' },
-  );
-});
+t.test(
+  'the nftables table keeper still writes tables after it is closed, and also works without its optional callbacks',
+  options,
+  async (t) => {
+    const { keeper, clock, logger, add } = openKeeper(t);
+    await keeper.close();
+    const before = listChildProcesses(process.pid);
+    await add('one').write();
+    t.strictSame([listChildProcesses(process.pid), clock.pending], [before, 0]);
+    const plain = createTableKeeper({ clock, logger });
+    t.teardown(() => plain.close());
+    const table = plain.add('ip two', { rewrite: () => Promise.resolve() });
+    await t.rejects(
+      table.write(() => Promise.reject(new Error('busy'))),
+      { message: 'busy' },
+    );
+  },
+);

@@ -77,20 +77,24 @@ t.test('identifyProcess leaves no file descriptor open', options, async (t) => {
   t.equal(readdirSync('/proc/self/fd').length, before);
 });
 
-t.test('on macOS, identifyProcess uses ps, and findMarked finds no processes', onOwnMachine('ps'), async (t) => {
-  const { pid, stdin } = await startScript(t, idleScript, { env: { OWNER: 'node/a' } });
-  override(t, process, 'platform', 'darwin');
-  // Import a fresh instance of the module, because it reads `process.platform` when it is loaded.
-  const url = new URL('../dist/process-table.js?darwin', import.meta.url).href;
-  const table = (await import(url)) as typeof import('../dist/process-table.js');
-  override(t, process.env, 'LC_ALL', 'C');
-  const identity = { pid, startTime: sh(`ps -o lstart= -p ${pid}`), bootId: 'unknown' };
-  t.strictSame([table.identifyProcess(pid), table.identifyChild(pid)], [identity, identity]);
-  t.strictSame(table.findMarked('OWNER', 'node/'), []);
-  stdin.end();
-  await until(() => identifyProcess(pid) === undefined);
-  t.equal(table.identifyProcess(pid), undefined);
-});
+t.test(
+  'on macOS, identifyProcess uses ps, and findMarked, the search for processes by environment variable, returns nothing',
+  onOwnMachine('ps'),
+  async (t) => {
+    const { pid, stdin } = await startScript(t, idleScript, { env: { OWNER: 'node/a' } });
+    override(t, process, 'platform', 'darwin');
+    // Import a fresh instance of the module, because it reads `process.platform` when it is loaded.
+    const url = new URL('../dist/process-table.js?darwin', import.meta.url).href;
+    const table = (await import(url)) as typeof import('../dist/process-table.js');
+    override(t, process.env, 'LC_ALL', 'C');
+    const identity = { pid, startTime: sh(`ps -o lstart= -p ${pid}`), bootId: 'unknown' };
+    t.strictSame([table.identifyProcess(pid), table.identifyChild(pid)], [identity, identity]);
+    t.strictSame(table.findMarked('OWNER', 'node/'), []);
+    stdin.end();
+    await until(() => identifyProcess(pid) === undefined);
+    t.equal(table.identifyProcess(pid), undefined);
+  },
+);
 
 t.test('listDescendants lists processes depth first, each before its children', options, async (t) => {
   const script = `exec 3<&0; cat <&3 & a=$!; sh -c 'cat <&3 & b=$!; cat <&3 & echo $0 $$ $b $!; wait' $a & wait`;
@@ -145,7 +149,7 @@ t.test(
 );
 
 t.test(
-  "findMarked reads a large environment in full except for a container's process, and skips zombies",
+  "the search for processes by environment variable skips zombies, and reads only the first 128 KiB of a container process's environment",
   options,
   async (t) => {
     const environ = `LARGE=${'x'.repeat(200_000)}\0OWNER=node-2/a\0`;

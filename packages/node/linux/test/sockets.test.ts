@@ -103,28 +103,32 @@ t.test("peerUid picks the peer's own row of /proc/net/tcp, and works on a kernel
   t.strictSame([from(4011), from(4012), from(4013)], [1000, undefined, undefined]);
 });
 
-t.test('wildcardListeners returns the ports on which marked processes listen on all addresses', options, async (t) => {
-  const listen = (marker: string, ...sockets: readonly string[]) =>
-    startScript(
-      t,
-      `exec perl -MSocket=:all -e 'for (@ARGV) { my ($host, $port) = split /@/; my $six = $host =~ /:/;
+t.test(
+  'wildcardListeners returns the ports on which processes with a given environment variable listen on 0.0.0.0 or ::',
+  options,
+  async (t) => {
+    const listen = (marker: string, ...sockets: readonly string[]) =>
+      startScript(
+        t,
+        `exec perl -MSocket=:all -e 'for (@ARGV) { my ($host, $port) = split /@/; my $six = $host =~ /:/;
         socket my $s, $six ? AF_INET6 : AF_INET, SOCK_STREAM, 0; setsockopt $s, IPPROTO_IPV6, IPV6_V6ONLY, 1;
         bind $s, $six ? pack_sockaddr_in6 $port, inet_pton AF_INET6, $host : pack_sockaddr_in $port, inet_aton $host or die;
         listen $s, 1; push @kept, $s } $| = 1; print "\\n"; <STDIN>' ${sockets.join(' ')}`,
-      { env: { OWNER: marker, PATH: process.env['PATH'] } },
-    );
-  t.strictSame(wildcardListeners('OWNER', 'node/'), []);
-  await listen('node/web', '0.0.0.0@8080', '::@8080', '::@443', '127.0.0.1@81', '::1@82', '127.0.0.0@83');
-  await listen('node/db', '0.0.0.0@5432');
-  await listen('other/db', '0.0.0.0@5433');
-  t.strictSame(wildcardListeners('OWNER', 'node/'), [
-    { marker: 'node/web', port: 8080 },
-    { marker: 'node/web', port: 443 },
-    { marker: 'node/db', port: 5432 },
-  ]);
-  override(t, process, 'platform', 'darwin');
-  t.strictSame(wildcardListeners('OWNER', 'node/'), []);
-});
+        { env: { OWNER: marker, PATH: process.env['PATH'] } },
+      );
+    t.strictSame(wildcardListeners('OWNER', 'node/'), []);
+    await listen('node/web', '0.0.0.0@8080', '::@8080', '::@443', '127.0.0.1@81', '::1@82', '127.0.0.0@83');
+    await listen('node/db', '0.0.0.0@5432');
+    await listen('other/db', '0.0.0.0@5433');
+    t.strictSame(wildcardListeners('OWNER', 'node/'), [
+      { marker: 'node/web', port: 8080 },
+      { marker: 'node/web', port: 443 },
+      { marker: 'node/db', port: 5432 },
+    ]);
+    override(t, process, 'platform', 'darwin');
+    t.strictSame(wildcardListeners('OWNER', 'node/'), []);
+  },
+);
 
 t.test('a socket factory opens sockets in another network namespace', options, async (t) => {
   const host = '10.9.8.7';

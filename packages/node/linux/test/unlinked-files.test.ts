@@ -85,7 +85,7 @@ def hide():
 threading.Thread(target=hide).start()`;
 
 t.test(
-  "findUnlinkedFiles finds files in a thread's own descriptor table, and as root also files that are only mapped",
+  'findUnlinkedFiles finds deleted files that only one thread has open and, when run as root, deleted files that are only memory-mapped',
   { skip },
   async (t) => {
     const { pid } = await startScript(t, 'exec python3 -c "$PROGRAM"', { env: { ...process.env, PROGRAM: hideFiles } });

@@ -54,23 +54,26 @@ async function openBalancer(t: Test, backends: readonly Acceptor[], maxPerClient
   return { balancer, clock, logger, open };
 }
 
-t.test('the balancer hands unread sockets to its servers round-robin, along with the per-client limit', async (t) => {
-  const [a, b] = [createBackend(t, 'a'), createBackend(t, 'b')];
-  const { balancer, clock, open } = await openBalancer(t, [a, b], 1);
-  const clients = [await open(), await open(), await open()];
-  t.strictSame(await Promise.all(clients.map((client) => receive(client, 1))), ['a', 'b', 'a']);
-  const { socket, limits } = b.taken[0] ?? {};
-  t.strictSame([socket?.isPaused(), limits], [true, { maxPerClient: 1 }]);
-  await clock.advance(25);
-  t.strictSame([clock.pending, a.pings + b.pings], [0, 3], 'an idle balancer has no timer');
-  await balancer.close();
-  clients[1]?.write('still open');
-  t.equal(socket && (await receive(socket, 10)), 'still open', 'a connection outlives the balancer');
-  await t.rejects(connectTo(t, balancer.port), { code: 'ECONNREFUSED' });
-});
+t.test(
+  'the load balancer hands accepted sockets to its servers round-robin without reading from them, and passes on the per-client connection limit',
+  async (t) => {
+    const [a, b] = [createBackend(t, 'a'), createBackend(t, 'b')];
+    const { balancer, clock, open } = await openBalancer(t, [a, b], 1);
+    const clients = [await open(), await open(), await open()];
+    t.strictSame(await Promise.all(clients.map((client) => receive(client, 1))), ['a', 'b', 'a']);
+    const { socket, limits } = b.taken[0] ?? {};
+    t.strictSame([socket?.isPaused(), limits], [true, { maxPerClient: 1 }]);
+    await clock.advance(25);
+    t.strictSame([clock.pending, a.pings + b.pings], [0, 3], 'an idle balancer has no timer');
+    await balancer.close();
+    clients[1]?.write('still open');
+    t.equal(socket && (await receive(socket, 10)), 'still open', 'a connection outlives the balancer');
+    await t.rejects(connectTo(t, balancer.port), { code: 'ECONNREFUSED' });
+  },
+);
 
 t.test(
-  'the balancer pings a hung server only once, and loses no client to a server that has exited or declines',
+  'the load balancer sends clients to a working server when other servers hang, have exited or decline, and pings a hung server only once',
   async (t) => {
     const hanging = Object.assign(createBackend(t, 'h'), { answerPing: never });
     const gone = Object.assign(createBackend(t, 'g'), { answerPing: refuse });

@@ -67,22 +67,25 @@ t.test(
   },
 );
 
-t.test('the CONNECT proxy closes an upstream connection that completes after its client was evicted', async (t) => {
-  const target = await startServer(t);
-  let proceed: (() => void) | undefined;
-  const { proxy, logger, send } = await openProxy(
-    t,
-    (to) => new Promise((done) => (proceed = () => done(dialTcp(to)))),
-  );
-  const client = send(`CONNECT 127.0.0.1:${target.port} HTTP/1.1\r\n\r\n`);
-  await until(() => proceed);
-  // A tunnel needs two descriptors, so a budget of one evicts the client.
-  squeezeBudget(1);
-  t.equal(await text(client), '');
-  t.match(logger.take(), [['warn', /too many open files/, { listener: proxy.socketPath }]]);
-  proceed?.();
-  t.equal(await awaitEnd(await target.next()), 'end');
-});
+t.test(
+  'the CONNECT proxy closes an upstream connection that is established after the client was dropped for lack of file descriptors',
+  async (t) => {
+    const target = await startServer(t);
+    let proceed: (() => void) | undefined;
+    const { proxy, logger, send } = await openProxy(
+      t,
+      (to) => new Promise((done) => (proceed = () => done(dialTcp(to)))),
+    );
+    const client = send(`CONNECT 127.0.0.1:${target.port} HTTP/1.1\r\n\r\n`);
+    await until(() => proceed);
+    // A tunnel needs two descriptors, so a budget of one evicts the client.
+    squeezeBudget(1);
+    t.equal(await text(client), '');
+    t.match(logger.take(), [['warn', /too many open files/, { listener: proxy.socketPath }]]);
+    proceed?.();
+    t.equal(await awaitEnd(await target.next()), 'end');
+  },
+);
 
 t.test('the CONNECT proxy closes the tunnel and logs the error when the target resets the connection', async (t) => {
   const target = await startServer(t);

@@ -113,7 +113,7 @@ void t.test('the forwarder skips a dead backend without new clients noticing', a
 });
 
 void t.test(
-  "the forwarder replays a client's first bytes to the next backend if the first does not respond",
+  "the TCP forwarder replays a client's initial bytes to the next backend if the current backend does not respond",
   async (t) => {
     const mute = await startBackend(t, 'mute', true);
     const b = await startBackend(t, 'b');
@@ -171,15 +171,18 @@ void t.test('the forwarder keeps a client waiting until a backend comes up', asy
   t.equal(await answer, 'later:early');
 });
 
-void t.test("the forwarder closes a client's connection after the hold timeout if no backend is alive", async (t) => {
-  const a = await startBackend(t, 'a');
-  const { port } = await startWith(t, [a.port], { holdTimeoutMs: 50 });
-  a.kill();
-  const socket = createConnection({ host: '127.0.0.1', port });
-  socket.on('error', () => undefined);
-  socket.write('x');
-  await once(socket, 'close');
-});
+void t.test(
+  "the TCP forwarder closes a client's connection if no backend comes up before the wait times out",
+  async (t) => {
+    const a = await startBackend(t, 'a');
+    const { port } = await startWith(t, [a.port], { holdTimeoutMs: 50 });
+    a.kill();
+    const socket = createConnection({ host: '127.0.0.1', port });
+    socket.on('error', () => undefined);
+    socket.write('x');
+    await once(socket, 'close');
+  },
+);
 
 void t.test('the forwarder closes the backend connection when its client disconnects', async (t) => {
   const { first, open } = await startWithServers(t);
@@ -248,20 +251,23 @@ t.test(
   },
 );
 
-t.test('the forwarder gives up on a busy backend once it stops responding to other connections too', async (t) => {
-  const { first, second, clock, open } = await startWithServers(t);
-  const answer = async ({ client, backend }: Awaited<ReturnType<typeof open>>): Promise<void> => {
-    backend.write('x');
-    await receive(client, 1);
-  };
-  await answer(await open(first));
-  const waiting = await open(first);
-  await answer(await open(first));
-  await clock.advance(2000);
-  t.strictSame([second.accepted, clock.pending], [[], 1]);
-  await clock.advance(2000);
-  await answer({ ...waiting, backend: await second.next() });
-});
+t.test(
+  'the TCP forwarder moves a waiting client to the next backend once the slow backend stops responding to its other connections too',
+  async (t) => {
+    const { first, second, clock, open } = await startWithServers(t);
+    const answer = async ({ client, backend }: Awaited<ReturnType<typeof open>>): Promise<void> => {
+      backend.write('x');
+      await receive(client, 1);
+    };
+    await answer(await open(first));
+    const waiting = await open(first);
+    await answer(await open(first));
+    await clock.advance(2000);
+    t.strictSame([second.accepted, clock.pending], [[], 1]);
+    await clock.advance(2000);
+    await answer({ ...waiting, backend: await second.next() });
+  },
+);
 
 t.test("the forwarder supports half-close from either side after the backend's first response", async (t) => {
   const { first, forwarder, open } = await startWithServers(t);
@@ -321,7 +327,7 @@ t.test('the forwarder keeps a client waiting for 5 s while every backend refuses
 });
 
 t.test(
-  'the forwarder can disconnect one backend, and under descriptor pressure evicts only connections without a response',
+  'the TCP forwarder can close all connections to one backend, and drops only unanswered connections when file descriptors run short',
   async (t) => {
     const { first, second, backends, logger, forwarder, open } = await startWithServers(t);
     const toFirst = await open(first);

@@ -45,7 +45,7 @@ t.test("chooseNetwork changes the machine's network only for root with a non-loo
 });
 
 t.test(
-  'chooseNetwork picks who creates links and routes from the runtime, the CNI configuration and an allocated pod CIDR',
+  'chooseNetwork decides which component creates pod interfaces and routes, based on the runtime, the CNI configuration and the pod CIDR',
   async (t) => {
     asUser(t, 0);
     const configDirectory = createDirectory(t, { 'bridge.conf': '' });
@@ -78,7 +78,7 @@ t.test(
 );
 
 t.test(
-  "chooseNetwork removes the routes on kubelet exit only if the sandbox's pods also end with the kubelet",
+  'chooseNetwork has the pod routes removed when the kubelet exits only if the sandbox runtime is used and its pods stop with the kubelet',
   async (t) => {
     asUser(t, 0);
     const ends = (flags: Partial<Flags>) => choose(flags, allocated).routes?.endWithKubelet;

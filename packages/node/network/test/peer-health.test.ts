@@ -64,24 +64,27 @@ t.test('watchPeers probes every other node once a second, at the last address of
   t.strictSame(alone.probed, [], 'the only node of a cluster is not probed');
 });
 
-t.test('watchPeers suspects a silent node, by name and address, only if the node has answered before', async (t) => {
-  const { clock, down, published, logger } = await watch(t, [own, two, three]);
-  down.add('10.244.3.255');
-  await clock.advance(2000);
-  down.add('10.244.2.255');
-  await clock.advance(2000);
-  down.clear();
-  await clock.advance(1000);
-  down.add('10.244.3.255');
-  await clock.advance(1000);
-  t.strictSame(published, [['two', '192.0.2.12'], [], ['three']]);
-  const suspected = 'a node does not answer; avoiding its endpoints';
-  t.strictSame(logger.lines, [
-    ['info', suspected, { node: 'two' }],
-    ['info', 'a node answers again', { node: 'two' }],
-    ['info', suspected, { node: 'three' }],
-  ]);
-});
+t.test(
+  'watchPeers reports a node that stops answering probes as suspected down, but not a node that has never answered',
+  async (t) => {
+    const { clock, down, published, logger } = await watch(t, [own, two, three]);
+    down.add('10.244.3.255');
+    await clock.advance(2000);
+    down.add('10.244.2.255');
+    await clock.advance(2000);
+    down.clear();
+    await clock.advance(1000);
+    down.add('10.244.3.255');
+    await clock.advance(1000);
+    t.strictSame(published, [['two', '192.0.2.12'], [], ['three']]);
+    const suspected = 'a node does not answer; avoiding its endpoints';
+    t.strictSame(logger.lines, [
+      ['info', suspected, { node: 'two' }],
+      ['info', 'a node answers again', { node: 'two' }],
+      ['info', suspected, { node: 'three' }],
+    ]);
+  },
+);
 
 t.test('watchPeers runs only one probe at a time for a silent node, and forgets a deleted node', async (t) => {
   const { client, clock, silent, probed, published } = await watch(t, [own, two]);
@@ -98,7 +101,7 @@ t.test('watchPeers runs only one probe at a time for a silent node, and forgets 
   t.equal(published.length, 2, 'a new node of the same name has no history');
 });
 
-t.test("placeOnly keeps only a Node's identity, pod CIDRs and addresses", async (t) => {
+t.test('placeOnly strips a Node object down to its identity, pod CIDRs and addresses', async (t) => {
   const metadata = { name: 'two', uid: 'u', resourceVersion: '5' };
   const whole = {
     ...two,

@@ -81,7 +81,7 @@ async function startRoutes(
 }
 
 t.test(
-  'the kubelet writes the pod link rules before the Nodes are listed, and updates routes as soon as a Node changes',
+  'the kubelet writes the nftables rules for pod interfaces before it has listed the Nodes, and updates routes as soon as a Node changes',
   options,
   async (t) => {
     createUplink(t);
@@ -167,19 +167,23 @@ t.test(
   },
 );
 
-t.test('while ip monitor cannot be started, every periodic check is a full network pass', options, async (t) => {
-  createUplink(t);
-  hideProgram(t, 'setpriv');
-  const { logger, tick, listNodes } = await startRoutes(t);
-  await listNodes();
-  sh('ip route flush proto 244');
-  await tick();
-  t.strictSame(listNodeRoutes(), [neighborRoute]);
-  t.strictSame(logger.lines[0], ['warn', 'failed to watch the links and routes', { reason: 'spawn setpriv EACCES' }]);
-});
+t.test(
+  'while ip monitor cannot be started, the kubelet checks and repairs the whole pod network at every periodic check',
+  options,
+  async (t) => {
+    createUplink(t);
+    hideProgram(t, 'setpriv');
+    const { logger, tick, listNodes } = await startRoutes(t);
+    await listNodes();
+    sh('ip route flush proto 244');
+    await tick();
+    t.strictSame(listNodeRoutes(), [neighborRoute]);
+    t.strictSame(logger.lines[0], ['warn', 'failed to watch the links and routes', { reason: 'spawn setpriv EACCES' }]);
+  },
+);
 
 t.test(
-  'a network failure keeps a new node NotReady, but on a ready node is only reported, and only if it repeats',
+  'a pod network failure keeps a new node NotReady, whereas a node that is already Ready stays Ready and reports only a repeated failure',
   options,
   async (t) => {
     createUplink(t);
@@ -215,7 +219,7 @@ t.test('the kubelet immediately reports an nftables table that it cannot write',
 });
 
 t.test(
-  'a restarted kubelet on a managed machine adopts the existing pod network, and maintains its iptables rules',
+  "a restarted kubelet that manages the machine's network adopts the existing pod network, and keeps maintaining its iptables rules",
   options,
   async (t) => {
     createUplink(t);

@@ -148,7 +148,7 @@ t.test(
 );
 
 t.test(
-  "the address check for a tenant's pull applies to the registry host, redirects, token realms and foreign layers",
+  "a tenant's image pull cannot reach a forbidden address, such as a pod's, through the registry host, a redirect, a token realm or a layer URL",
   async (t) => {
     let connections = 0;
     const victim = await listen(

@@ -16,7 +16,7 @@ function choose(data: Record<string, string> | undefined, named: object = {}) {
 }
 
 t.test(
-  'chooseAddresses selects the additional addresses that the settings allow, and publishes the public ones',
+  "chooseAddresses picks which of a machine's extra IP addresses serve load balancers and node ports, and which are published on the Node",
   async (t) => {
     const all = [virtual, floating, open];
     const cases = [
@@ -66,7 +66,7 @@ t.test(
 );
 
 t.test(
-  "judgeExternalIps rejects the cluster's virtual address as an external IP, even without an allow list",
+  "judgeExternalIps never lets a Service use the cluster's own virtual IP address as an external IP, even if no allow list restricts external IPs",
   async (t) => {
     const service = {
       apiVersion: 'v1',

@@ -59,7 +59,7 @@ t.test(
 );
 
 t.test(
-  'NetworkPolicy rules rate-limit new connections only if one packet may pass through thousands of rules',
+  'the proxy rate-limits new connections only when NetworkPolicies are so large that a packet may be checked against thousands of rules',
   async (t) => {
     const limits = async (n: number) =>
       rulesIn(await rulesetFor(inputWith(policyShapes['rules with an address and a port each']?.(n) ?? [], 1))).filter(

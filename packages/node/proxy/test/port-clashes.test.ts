@@ -64,7 +64,7 @@ t.test(
 );
 
 t.test(
-  'port conflicts are detected on a floating address even while the address is not assigned to the machine',
+  "the proxy detects a Service's port conflict on a floating IP address even while that address is not assigned to the machine",
   async (t) => {
     const { bound, isServed } = openMachine();
     bound.add('0.0.0.0');
@@ -74,7 +74,7 @@ t.test(
 );
 
 t.test(
-  'a Service releases its port to a program that starts later, and the port stays reserved while the program restarts',
+  "the proxy gives up a Service's port when a program on the host starts listening on it, and leaves the port free while that program restarts",
   async (t) => {
     const { clock, bound, messages, isServed } = openMachine();
     t.ok(isServed());
@@ -90,15 +90,18 @@ t.test(
   },
 );
 
-t.test('a UDP socket takes a port from a Service only after two consecutive checks have seen it', async (t) => {
-  const { clock, bound, isServed } = openMachine();
-  t.ok(isServed({ protocol: 'UDP' }));
-  bound.add('0.0.0.0');
-  await clock.advance(2_000);
-  t.ok(isServed({ protocol: 'UDP' }));
-  await clock.advance(2_000);
-  t.notOk(isServed({ protocol: 'UDP' }));
-});
+t.test(
+  "the proxy gives up a Service's UDP port to a program on the host only after seeing the program's socket in two consecutive checks",
+  async (t) => {
+    const { clock, bound, isServed } = openMachine();
+    t.ok(isServed({ protocol: 'UDP' }));
+    bound.add('0.0.0.0');
+    await clock.advance(2_000);
+    t.ok(isServed({ protocol: 'UDP' }));
+    await clock.advance(2_000);
+    t.notOk(isServed({ protocol: 'UDP' }));
+  },
+);
 
 t.test("port conflict detection does not mistake the proxy's own socket for another program", async (t) => {
   const { clock, bound, isServed } = openMachine({ servesBySockets: true });

@@ -123,7 +123,7 @@ t.test(
 );
 
 t.test(
-  'a terminating endpoint keeps its connections, gets new ones only as a last resort, and loses all once it stops serving',
+  "the proxy keeps a terminating endpoint's connections until it stops serving, and sends it new ones only if no endpoint is ready",
   async (t) => {
     const bench = await openProxy(t);
     await startEndpoint(t, first);
@@ -310,7 +310,7 @@ t.test(
 
 const standsBy = { skip: process.platform !== 'linux' && 'only Linux has abstract names' };
 t.test(
-  'a standby in holdPort waits without frequent polling, and binds the port as soon as the holder releases it',
+  'when another process owns a port, holdPort waits without frequent polling, and binds the port as soon as that process releases it',
   standsBy,
   async (t) => {
     const delaysMs: number[] = [];

@@ -111,7 +111,7 @@ t.test(
 );
 
 t.test(
-  'serviceTable routes a load balancer IP unless its ipMode is Proxy, with a substitute for a port below 1024',
+  'serviceTable routes a load balancer IP unless its ipMode is Proxy, and gives port 80 the unprivileged fallback port 8080',
   async (t) => {
     const ports = [{ port: 80, protocol: 'TCP' }];
     const balanced = {
@@ -176,7 +176,7 @@ t.test("serviceTable routes a pod's hostPort on the node's address, except for a
 });
 
 t.test(
-  'a proxy outside the cluster network routes the ports of a hostNetwork pod that have hostIP 127.0.0.1',
+  "a proxy that runs outside the cluster network forwards a hostNetwork pod's hostPort to the pod only if the port's hostIP is 127.0.0.1",
   async (t) => {
     const ports = [80, 9100].map((port) => ({
       containerPort: port,
@@ -220,7 +220,7 @@ t.test(
 );
 
 t.test(
-  'a privileged load balancer port gets a substitute port, unless the Service already uses the substitute',
+  'a load balancer port below 1024 gets an unprivileged fallback port, such as 8443 for 443, unless the Service already uses that port',
   async (t) => {
     const ports = [80, 443, 8080].map((port) => ({ name: `p${port}`, port, protocol: 'TCP' }));
     const status = { loadBalancer: { ingress: [{ ip: '127.9.1.1' }] } };
@@ -253,7 +253,7 @@ t.test(
 );
 
 t.test(
-  "a load balancer on a node's address serves only the ports in its status, and loses a conflict with a node port",
+  "a LoadBalancer Service on a node's IP is served only on the ports listed in its status, and yields a port that another Service uses as a node port",
   async (t) => {
     const given = [80, 30_080].map((port) => ({ port, protocol: 'TCP' }));
     const ports = [...given, { port: 81 }];
@@ -281,7 +281,7 @@ t.test(
 );
 
 t.test(
-  "a machine's additional addresses serve load balancers and node ports as configured, but an external IP takes precedence",
+  "serviceTable serves load balancers and node ports on a machine's extra IP addresses, unless a Service's external IP claims the same address and port",
   async (t) => {
     const status = {
       loadBalancer: { ingress: [{ ip: '192.0.2.1', ipMode: 'Proxy', ports: [{ port: 80, protocol: 'TCP' }] }] },
@@ -342,7 +342,7 @@ t.test(
 );
 
 t.test(
-  'on a shared load balancer address, an older Service does not get a port that its status does not list',
+  'when two LoadBalancer Services share an IP and request the same port, the port goes to the one whose status lists it, even if the other is older',
   async (t) => {
     const listing = (port: number) => ({
       loadBalancer: { ingress: [{ ip: '127.0.0.1', ipMode: 'VIP', ports: [{ port, protocol: 'TCP' }] }] },
@@ -355,7 +355,7 @@ t.test(
 );
 
 t.test(
-  "serviceRuleset drops session affinity for routes beyond the namespace's limit, and reports each route only once",
+  "serviceRuleset drops session affinity for a namespace's Service ports beyond the first 2,000, and reports each affected port once",
   async (t) => {
     const ports = Array.from({ length: 2001 }, (_, i) => ({ name: `p${i}`, port: 1 + i }));
     const sticky = service('sticky', { clusterIP: '10.96.0.7', sessionAffinity: 'ClientIP', ports });

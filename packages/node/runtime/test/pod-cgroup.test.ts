@@ -171,7 +171,7 @@ t.test(
 );
 
 t.test(
-  'the notice queue merges reported and polled notices, until the reader aborts or the polled source ends',
+  "a reader of the runtime's warning queue gets both directly reported warnings and those found by polling, until it aborts or the polling ends",
   async (t) => {
     const notice = (reason: string) => ({ reason }) as RuntimeNotice;
     const [queue, stop] = [createNoticeQueue(), new AbortController()];

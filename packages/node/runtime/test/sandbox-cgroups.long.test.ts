@@ -92,7 +92,7 @@ for (const top of bareV2.length > 0 ? [delegated, bareV2] : [delegated]) {
   );
 
   await t.test(
-    `cgroup ${version}: no cgroup is left behind when the process that owns the cluster namespaces is killed`,
+    `cgroup ${version}: no cgroup is left behind when the process that owns a cluster's Linux namespaces is killed`,
     withCgroups,
     async (test) => {
       const parent = ownParent(test, top);

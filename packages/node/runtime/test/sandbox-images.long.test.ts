@@ -225,7 +225,7 @@ await t.test(
 );
 
 await t.test(
-  'a persistent writable layer preserves the changes that earlier containers made',
+  "a sandbox container that reuses an earlier container's writable layer sees that container's file changes, while other containers do not",
   withAll,
   async (test) => {
     const bench = await openFor(test);

@@ -82,7 +82,7 @@ function openFiles(directory: string): readonly string[] {
 }
 
 await t.test(
-  `${lives * podsPerLife * startsAPod} container restarts and ${lives} kills of the cluster namespaces leak no resources`,
+  `${lives * podsPerLife * startsAPod} container restarts and ${lives} kills of the cluster's Linux namespaces leak no resources`,
   whereAllowed,
   async (test) => {
     const directory = temporaryDirectory(test);

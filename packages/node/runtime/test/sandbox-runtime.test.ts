@@ -393,7 +393,7 @@ function networkOf(pid: number): string | undefined {
 }
 
 await t.test(
-  'no process or mount of the cluster namespaces is left when the process that owns them is killed',
+  "killing the process that owns a cluster's Linux namespaces leaves none of their processes or mounts behind",
   whereAllowed,
   async (test) => {
     const directory = mkdtempSync(join(tmpdir(), 'flotilla-owner-'));
@@ -461,7 +461,7 @@ await t.test(
 );
 
 await t.test(
-  'trySandbox leaves no files behind if its process is killed during the trial',
+  'trySandbox, which checks whether the sandbox runtime works on this machine, leaves no files behind if it is killed midway',
   whereAllowed,
   async (test) => {
     const directory = mkdtempSync(join(tmpdir(), 'flotilla-owner-'));
@@ -500,7 +500,7 @@ await t.test(
 );
 
 await t.test(
-  'kept cluster namespaces outlive their owner, and are destroyed when their record file is deleted',
+  "a cluster's Linux namespaces can be made to outlive the process that created them, and are destroyed when the file that records them is deleted",
   whereAllowed,
   async (test) => {
     const directory = mkdtempSync(join(tmpdir(), 'flotilla-kept-'));

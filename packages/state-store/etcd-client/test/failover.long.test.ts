@@ -198,16 +198,19 @@ function deadClient(onFailure: (failures: number) => void) {
   return { client, failures: () => failures, pass: (ms: number) => void (passedMs += ms) };
 }
 
-void t.test('a client with prefersFirst never fails over to an endpoint of another cluster', async (t) => {
-  const [own, other] = await Promise.all([startEtcd(1), startEtcd(1)]);
-  const client = createEtcdClient({ endpoints: [...own.endpoints, ...other.endpoints], prefersFirst: true });
-  const observer = createEtcdClient({ endpoints: other.endpoints });
-  for (const { close } of [own, other, client, observer]) t.teardown(close);
-  await client.kv.put({ key: 'own' });
-  await own.members[0]?.kill();
-  await t.rejects(client.kv.range({ key: 'own' }, { timeoutMs: 500 }), { code: /^ETCD_/ });
-  await t.rejects(client.kv.put({ key: 'stray' }, { timeoutMs: 500 }), { code: /^ETCD_/ });
-  t.equal((await observer.kv.range({ key: 'stray' })).count, 0);
-  await own.members[0]?.start();
-  t.equal((await client.kv.range({ key: 'own' })).count, 1);
-});
+void t.test(
+  'an etcd client that prefers its first endpoint (prefersFirst) never fails over to an endpoint of another cluster',
+  async (t) => {
+    const [own, other] = await Promise.all([startEtcd(1), startEtcd(1)]);
+    const client = createEtcdClient({ endpoints: [...own.endpoints, ...other.endpoints], prefersFirst: true });
+    const observer = createEtcdClient({ endpoints: other.endpoints });
+    for (const { close } of [own, other, client, observer]) t.teardown(close);
+    await client.kv.put({ key: 'own' });
+    await own.members[0]?.kill();
+    await t.rejects(client.kv.range({ key: 'own' }, { timeoutMs: 500 }), { code: /^ETCD_/ });
+    await t.rejects(client.kv.put({ key: 'stray' }, { timeoutMs: 500 }), { code: /^ETCD_/ });
+    t.equal((await observer.kv.range({ key: 'stray' })).count, 0);
+    await own.members[0]?.start();
+    t.equal((await client.kv.range({ key: 'own' })).count, 1);
+  },
+);

@@ -23,7 +23,7 @@ void t.test('a client with isHeavyWriter batches concurrent writes', async (t) =
   const count = async (prefix: string): Promise<number> => (await observer.kv.range(prefixRange(prefix))).count;
 
   await t.test(
-    'held writes are sent as soon as earlier writes are answered, without waiting for the batching timer',
+    'a batching etcd client sends its queued writes as soon as its earlier writes are answered, without waiting for the timer',
     async (t) => {
       const clock = createManualClock();
       const client = connect(t, { endpoints: cluster.endpoints, isHeavyWriter: true, clock });
@@ -33,26 +33,29 @@ void t.test('a client with isHeavyWriter batches concurrent writes', async (t) =
     },
   );
 
-  await t.test('held writes are sent after 10 ms if earlier writes get no response', async (t) => {
-    const relay = await listenRelay(cluster.endpoints[0] ?? '');
-    t.teardown(relay.close);
-    const clock = createManualClock();
-    const client = connect(t, { endpoints: [relay.endpoint], isHeavyWriter: true, clock });
-    await client.kv.range({ key: 'connected' });
-    relay.holdAnswers();
-    const puts = Promise.allSettled(putMany(client, 'held/', 10));
-    await until(async () => (await count('held/')) >= 2);
-    await clock.advance(9);
-    t.equal(await count('held/'), 2);
-    await clock.advance(1);
-    await until(async () => (await count('held/')) === 10);
-    relay.cut();
-    await puts;
-  });
+  await t.test(
+    'a batching etcd client sends its queued writes after 10 ms if its earlier writes get no response',
+    async (t) => {
+      const relay = await listenRelay(cluster.endpoints[0] ?? '');
+      t.teardown(relay.close);
+      const clock = createManualClock();
+      const client = connect(t, { endpoints: [relay.endpoint], isHeavyWriter: true, clock });
+      await client.kv.range({ key: 'connected' });
+      relay.holdAnswers();
+      const puts = Promise.allSettled(putMany(client, 'held/', 10));
+      await until(async () => (await count('held/')) >= 2);
+      await clock.advance(9);
+      t.equal(await count('held/'), 2);
+      await clock.advance(1);
+      await until(async () => (await count('held/')) === 10);
+      relay.cut();
+      await puts;
+    },
+  );
 });
 
 void t.test(
-  'a client with isHeavyWriter moves to the leader, and moves away with its watch when that leader hangs',
+  'an etcd client with isHeavyWriter connects to the leader, and moves its requests and its watch to another member when that leader hangs',
   async (t) => {
     // Use a long election timeout, so that a busy machine does not cause an unplanned election.
     const cluster = await startEtcd(3, ['--election-timeout=2000']);

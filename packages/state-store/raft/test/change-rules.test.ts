@@ -5,13 +5,16 @@ import { type ChangeRules, explore } from './support/change-rules.ts';
 const all: ChangeRules = { oneAtATime: true, appliesBeforeCampaigns: true, twoProveOne: true, ownTermFirst: true };
 const bounds = { terms: 2, entries: 5 };
 
-t.test('with all membership change rules, the Raft model never commits two conflicting histories', (t) => {
-  t.match(explore(all, bounds), { breaks: false });
-  t.end();
-});
+t.test(
+  'a model of Raft that follows all the safety rules for membership changes never commits two conflicting histories',
+  (t) => {
+    t.match(explore(all, bounds), { breaks: false });
+    t.end();
+  },
+);
 
 t.test(
-  'the Raft model is safe without the rule that a leader first commits in its own term, since changes take effect on apply',
+  'the Raft model stays safe even if a new leader may change the membership before it has committed an entry of its own term',
   (t) => {
     for (const within of [bounds, { terms: 3, entries: 4 }]) {
       const { breaks, situations } = explore({ ...all, ownTermFirst: false }, within);

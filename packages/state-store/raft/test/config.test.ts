@@ -39,7 +39,7 @@ t.test('nextConfig leaves the configuration unchanged if a change is already in 
 });
 
 t.test(
-  'nextConfig leaves the configuration unchanged for an update, whether or not the updated ID is a member',
+  'nextConfig leaves the voters and learners unchanged for a change of type "update", even if it names an unknown member',
   (t) => {
     for (const id of [1n, 9n]) t.strictSame(after(plain([1n]), change('auto', { type: 'update', id })), plain([1n]));
     t.end();
@@ -47,7 +47,7 @@ t.test(
 );
 
 t.test(
-  'nextConfig enters a joint configuration if several members change, or if the transition is implicit or explicit',
+  'nextConfig enters a joint configuration if several members change at once, or if a change of one member asks for joint consensus',
   (t) => {
     t.strictSame(after(plain([1n]), change('auto', voter(2n), voter(3n))), {
       voters: [1n, 2n, 3n],

@@ -115,7 +115,7 @@ t.test(
 );
 
 t.test(
-  'a candidate without a quorum that learns of a committed configuration change from a granted vote steps down to apply it',
+  'a candidate that has not yet won steps down to apply a configuration change when a granted vote reveals that the change is committed',
   (t) => {
     const voterTwo = solo({ entries: log(1, 1), hardState: { term: 1, vote: 0n, commit: 2 } });
     voterTwo.step({ ...ballot, from: 3n, term: 2, lastIndex: 2, lastTerm: 1 });

@@ -470,7 +470,7 @@ t.test(
 );
 
 t.test(
-  '4.3: a leader leaves a joint configuration automatically after applying it, unless the transition is explicit',
+  '4.3: a leader leaves a joint configuration automatically after applying it, unless the change asked to leave it manually',
   (t) => {
     for (const [transition, entries] of [
       ['auto', 1],

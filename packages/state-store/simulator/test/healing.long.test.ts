@@ -9,45 +9,51 @@ import { runSeedsInThread } from './support/run-seeds.ts';
 
 const plan = { settings: [{ heartbeatMs: 20, electionTicks: 10 }] } as unknown as Parameters<typeof healingBounds>[0];
 
-t.test('healingBounds derives the time limit for a catch-up step from the slowest drive', (t) => {
-  const fast = { longestSyncMs: 1, busyUntilMs: 0 };
-  const slow = { longestSyncMs: 1200, busyUntilMs: 0 };
-  const bounds = healingBounds(plan, { drives: [slow, fast, fast], nowMs: 5000 });
-  t.same(bounds, { servesWithinMs: 14_000, stepsWithinMs: 14_000 + 40 * 1200 });
-  const busy = { longestSyncMs: 1, busyUntilMs: 65_000 };
-  t.equal(healingBounds(plan, { drives: [slow, busy], nowMs: 5000 }).stepsWithinMs, 14_000 + 60_000 + 40);
-  t.equal(healingBounds(plan, { drives: [fast, fast], nowMs: 5000 }).stepsWithinMs, 14_000 + 40);
-  t.end();
-});
+t.test(
+  "the simulator's time limit for a recovering member to make progress grows with the sync time of the slowest simulated disk",
+  (t) => {
+    const fast = { longestSyncMs: 1, busyUntilMs: 0 };
+    const slow = { longestSyncMs: 1200, busyUntilMs: 0 };
+    const bounds = healingBounds(plan, { drives: [slow, fast, fast], nowMs: 5000 });
+    t.same(bounds, { servesWithinMs: 14_000, stepsWithinMs: 14_000 + 40 * 1200 });
+    const busy = { longestSyncMs: 1, busyUntilMs: 65_000 };
+    t.equal(healingBounds(plan, { drives: [slow, busy], nowMs: 5000 }).stepsWithinMs, 14_000 + 60_000 + 40);
+    t.equal(healingBounds(plan, { drives: [fast, fast], nowMs: 5000 }).stepsWithinMs, 14_000 + 40);
+    t.end();
+  },
+);
 
-t.test('a simulated sync takes at most longestSyncMs and ends exactly at busyUntilMs', async (t) => {
-  const scheduler = new Scheduler();
-  const drive = new Drive({
-    scheduler,
-    chance: new Chance(seededRandomness(1)),
-    speed: { writeMs: 1, syncMs: 500 },
-  });
-  const process = new Process({ name: 'm1', scheduler, pace: 1, turnMs: 0 });
-  const sync = async (): Promise<{ readonly tookMs: number; readonly saidMs: number }> => {
-    const beganMs = scheduler.nowMs;
-    let isDone = false;
-    void drive.sync(process).then(() => (isDone = true));
-    const saidMs = drive.busyUntilMs - beganMs;
-    await scheduler.run({ limitMs: Infinity, done: () => isDone });
-    return { tookMs: scheduler.nowMs - beganMs, saidMs };
-  };
-  for (let i = 0; i < 200; i++) {
-    const { tookMs, saidMs } = await sync();
-    if (tookMs > drive.longestSyncMs) t.fail(`a sync took ${tookMs} ms`);
-    if (Math.abs(tookMs - saidMs) > 1e-6) t.fail(`a sync took ${tookMs} ms, not ${saidMs}`);
-  }
-  drive.slowness = 50;
-  const slowed = drive.sync(process);
-  drive.slowness = 1;
-  t.ok(drive.busyUntilMs - scheduler.nowMs > drive.longestSyncMs, 'what was begun while it was slow goes on');
-  process.kill();
-  void slowed;
-});
+t.test(
+  "a sync on a simulated disk never exceeds the disk's maximum sync time, and ends exactly when the disk predicted",
+  async (t) => {
+    const scheduler = new Scheduler();
+    const drive = new Drive({
+      scheduler,
+      chance: new Chance(seededRandomness(1)),
+      speed: { writeMs: 1, syncMs: 500 },
+    });
+    const process = new Process({ name: 'm1', scheduler, pace: 1, turnMs: 0 });
+    const sync = async (): Promise<{ readonly tookMs: number; readonly saidMs: number }> => {
+      const beganMs = scheduler.nowMs;
+      let isDone = false;
+      void drive.sync(process).then(() => (isDone = true));
+      const saidMs = drive.busyUntilMs - beganMs;
+      await scheduler.run({ limitMs: Infinity, done: () => isDone });
+      return { tookMs: scheduler.nowMs - beganMs, saidMs };
+    };
+    for (let i = 0; i < 200; i++) {
+      const { tookMs, saidMs } = await sync();
+      if (tookMs > drive.longestSyncMs) t.fail(`a sync took ${tookMs} ms`);
+      if (Math.abs(tookMs - saidMs) > 1e-6) t.fail(`a sync took ${tookMs} ms, not ${saidMs}`);
+    }
+    drive.slowness = 50;
+    const slowed = drive.sync(process);
+    drive.slowness = 1;
+    t.ok(drive.busyUntilMs - scheduler.nowMs > drive.longestSyncMs, 'what was begun while it was slow goes on');
+    process.kill();
+    void slowed;
+  },
+);
 
 t.test('CatchingUp reports a lagging member that makes no progress, even while other members advance', (t) => {
   const m1 = { name: 'm1', appliedIndex: -1, isLost: false };

@@ -12,17 +12,20 @@ const seedsMore = 12;
 const hunter = startHunter();
 t.teardown(() => hunter.close());
 
-t.test('the simulator catches each mutant with its recorded seed or with one of a few other seeds', async (t) => {
-  for (const mutant of sampled(mutants, 12)) {
-    const { name } = mutant;
-    const known = catchingSeeds[name];
-    if (known === undefined) continue;
-    const caught = await hunter.hunt(mutant, [known, ...seedsFor(mutant, 1, seedsMore)]);
-    t.ok(caught, `${name}: seed ${known} does not catch it any more, nor do others; see make mutants`);
-    if (caught && caught.seed !== known) t.comment(`${name}: now seed ${caught.seed}; make mutants records that`);
-  }
-});
+t.test(
+  'the simulator catches each deliberately injected bug, with the seed recorded for that bug or with one of a few other seeds',
+  async (t) => {
+    for (const mutant of sampled(mutants, 12)) {
+      const { name } = mutant;
+      const known = catchingSeeds[name];
+      if (known === undefined) continue;
+      const caught = await hunter.hunt(mutant, [known, ...seedsFor(mutant, 1, seedsMore)]);
+      t.ok(caught, `${name}: seed ${known} does not catch it any more, nor do others; see make mutants`);
+      if (caught && caught.seed !== known) t.comment(`${name}: now seed ${caught.seed}; make mutants records that`);
+    }
+  },
+);
 
-t.test('no mutant stays active in the hunter process after the mutants have been tested', async (t) => {
+t.test("after the simulator's mutation tests, no injected bug stays active in the process that ran them", async (t) => {
   t.equal(await hunter.hunt(undefined, [1, 2]), undefined);
 });

@@ -37,22 +37,25 @@ t.test(
   },
 );
 
-t.test('in parcels mode, the simulated network loses, duplicates and reorders individual messages', async (t) => {
-  const { connection, marks, run } = pair({ manner: 'parcels', loss: 0.1, doubles: 0.1 });
-  const got: number[] = [];
-  for (const n of numbers) connection.send(0, () => got.push(n));
-  await run(1000);
-  t.ok(new Set(got).size < numbers.length && got.length > new Set(got).size);
-  t.notSame(
-    got,
-    [...got].sort((a, b) => a - b),
-  );
-  for (const name of ['message lost', 'message doubled', 'message overtaken'] as const)
-    t.ok(marks.count(name) > 0, name);
-});
+t.test(
+  'in datagram mode ("parcels"), the simulated network loses, duplicates and reorders individual messages',
+  async (t) => {
+    const { connection, marks, run } = pair({ manner: 'parcels', loss: 0.1, doubles: 0.1 });
+    const got: number[] = [];
+    for (const n of numbers) connection.send(0, () => got.push(n));
+    await run(1000);
+    t.ok(new Set(got).size < numbers.length && got.length > new Set(got).size);
+    t.notSame(
+      got,
+      [...got].sort((a, b) => a - b),
+    );
+    for (const name of ['message lost', 'message doubled', 'message overtaken'] as const)
+      t.ok(marks.count(name) > 0, name);
+  },
+);
 
 t.test(
-  'in parcels mode, the simulated network never loses or duplicates a message that is sent reliably',
+  'in datagram mode ("parcels"), the simulated network never loses or duplicates a message that is marked as reliable',
   async (t) => {
     const { connection, run } = pair({ manner: 'parcels', loss: 0.5, doubles: 0.5 });
     const got: number[] = [];

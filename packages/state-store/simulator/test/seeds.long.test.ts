@@ -16,7 +16,11 @@ t.test(
 
 // This test uses fixed seeds, because some coverage marks are so rare that a few hundred fresh seeds could miss one by
 // chance.
-t.test('the first 300 simulator seeds pass every check and reach every coverage mark', fullSizeOnly, async (t) => {
-  const marks = await testSeeds(t, { from: 1, mustCount, threads });
-  t.same(marks.missed, []);
-});
+t.test(
+  'the first 300 simulator seeds pass every check, and together reach every situation that the simulator is meant to cover',
+  fullSizeOnly,
+  async (t) => {
+    const marks = await testSeeds(t, { from: 1, mustCount, threads });
+    t.same(marks.missed, []);
+  },
+);

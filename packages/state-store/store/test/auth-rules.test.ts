@@ -267,7 +267,7 @@ t.test('granting a role a permission replaces its existing permission for the sa
 });
 
 t.test(
-  "authenticate issues a token with the entry's index, and a password change, user deletion or authDisable invalidates it",
+  'a login token contains the Raft index of the login, and is invalidated by a password change, by deleting the user or by disabling authentication',
   (t) => {
     const auth = authStore();
     const { store, apply } = auth;

@@ -42,15 +42,18 @@ t.test("decodeEntry returns the caller's name and auth revision that were encode
   t.end();
 });
 
-t.test('isFrom matches an entry only to the member and run that proposed it', (t) => {
-  const source = buildEntrySource({ memberId: 2n ** 63n, run: 7 });
-  const data = encodeEntry({ type: 'put', source, requestId: 1, body: new Uint8Array(0) });
-  t.ok(isFrom(data, source));
-  t.notOk(isFrom(data, buildEntrySource({ memberId: 2n ** 63n, run: 8 })));
-  t.notOk(isFrom(data, buildEntrySource({ memberId: 2n ** 63n + 1n, run: 7 })));
-  t.notOk(isFrom(new Uint8Array(0), source), 'a no-op is from nobody');
-  t.end();
-});
+t.test(
+  "isFrom recognizes a log entry as a member's own only if that member proposed it since its last restart",
+  (t) => {
+    const source = buildEntrySource({ memberId: 2n ** 63n, run: 7 });
+    const data = encodeEntry({ type: 'put', source, requestId: 1, body: new Uint8Array(0) });
+    t.ok(isFrom(data, source));
+    t.notOk(isFrom(data, buildEntrySource({ memberId: 2n ** 63n, run: 8 })));
+    t.notOk(isFrom(data, buildEntrySource({ memberId: 2n ** 63n + 1n, run: 7 })));
+    t.notOk(isFrom(new Uint8Array(0), source), 'a no-op is from nobody');
+    t.end();
+  },
+);
 
 t.test('Store.apply throws UNKNOWN_ENTRY for an entry with an unknown format or type', (t) => {
   const known = Buffer.from(

@@ -72,7 +72,7 @@ t.test('the lessor never checkpoints a lease that is renewed every third of its 
 });
 
 t.test(
-  "the lessor requests a checkpoint whenever a lease's remaining time drops by 40% of its TTL, but at least one second",
+  "the lessor checkpoints a lease's remaining time each time it has dropped by 40% of the TTL or by one second, whichever is more",
   (t) => {
     const store = createStore();
     grant(store, 7n, 40);
@@ -111,39 +111,45 @@ t.test('renewing a lease postpones its next checkpoint', (t) => {
   t.end();
 });
 
-t.test('the lessor does not renew a checkpointed lease until its full TTL is back in the log', (t) => {
-  const store = createStore();
-  grant(store, 7n, 40);
-  const { clock, lessor, fallen } = lead(store);
-  clock.advance(16_000);
-  t.equal(fallen().length, 1);
-  t.equal(lessor.renew(7n), 'lowered', 'the entry may be under way');
-  const lowering = lessor.lowering(7n) ?? -1;
-  checkpoint(store, [{ id: 7n, remainingMs: 24_000 }]);
-  t.equal(lessor.renew(7n), 'lowered');
-  checkpoint(store, [{ id: 7n, remainingMs: 40_000 }]);
-  lessor.restored(7n, lowering);
-  t.equal(lessor.renew(7n), 40);
-  t.same(remaindersOf(store), [[7n, 40_000]]);
-  t.end();
-});
-
-t.test('Lessor.restored has no effect if the lease was checkpointed again in the meantime', (t) => {
-  const store = createStore();
-  grant(store, 7n, 40);
-  const { clock, lessor, fallen } = lead(store);
-  clock.advance(16_000);
-  fallen();
-  const lowering = lessor.lowering(7n) ?? -1;
-  clock.advance(16_000);
-  t.equal(fallen().length, 1);
-  lessor.restored(7n, lowering);
-  t.equal(lessor.renew(7n), 'lowered');
-  t.end();
-});
+t.test(
+  "once a checkpoint has lowered a lease's remaining time, the lessor renews the lease only after its full TTL is written to the Raft log again",
+  (t) => {
+    const store = createStore();
+    grant(store, 7n, 40);
+    const { clock, lessor, fallen } = lead(store);
+    clock.advance(16_000);
+    t.equal(fallen().length, 1);
+    t.equal(lessor.renew(7n), 'lowered', 'the entry may be under way');
+    const lowering = lessor.lowering(7n) ?? -1;
+    checkpoint(store, [{ id: 7n, remainingMs: 24_000 }]);
+    t.equal(lessor.renew(7n), 'lowered');
+    checkpoint(store, [{ id: 7n, remainingMs: 40_000 }]);
+    lessor.restored(7n, lowering);
+    t.equal(lessor.renew(7n), 40);
+    t.same(remaindersOf(store), [[7n, 40_000]]);
+    t.end();
+  },
+);
 
 t.test(
-  'a new leader continues a lease from its checkpoint, and does not renew it until its full TTL is restored',
+  'a lease still cannot be renewed after its full TTL is restored if a newer checkpoint has lowered its remaining time in the meantime',
+  (t) => {
+    const store = createStore();
+    grant(store, 7n, 40);
+    const { clock, lessor, fallen } = lead(store);
+    clock.advance(16_000);
+    fallen();
+    const lowering = lessor.lowering(7n) ?? -1;
+    clock.advance(16_000);
+    t.equal(fallen().length, 1);
+    lessor.restored(7n, lowering);
+    t.equal(lessor.renew(7n), 'lowered');
+    t.end();
+  },
+);
+
+t.test(
+  'a new leader resumes a lease with its checkpointed remaining time, and does not renew the lease until its full TTL is back in the Raft log',
   (t) => {
     const store = createStore();
     grant(store, 7n, 40);
@@ -176,31 +182,34 @@ t.test('Lessor.allFallen returns every unexpired lease that has less time left t
   t.end();
 });
 
-t.test('each leader change extends a lease by at most one checkpoint step plus the promotion extension', (t) => {
-  const store = createStore();
-  grant(store, 7n, 8);
-  let lived = 0;
-  let changes = 0;
-  for (; changes < 100; changes++) {
-    const clock = createTestClock();
-    const lessor = createLessor(store, { clock });
-    lessor.promote({ extendMs: 500 });
-    // Each leader lasts 3,900 ms, and its successor knows only the checkpoints in the log.
-    let ended = false;
-    for (let ms = 0; ms < 3900 && !ended; ms += 50) {
-      clock.advance(50);
-      lived += 50;
-      const fallen = lessor.fallen(clock.monotonicMs(), { withinMs: 50, limit: 10 });
-      if (fallen.length > 0) checkpoint(store, fallen);
-      ended = lessor.expired(clock.monotonicMs(), 1).length > 0;
+t.test(
+  "each leader change prolongs a lease by at most the time between two checkpoints plus the new leader's grace period",
+  (t) => {
+    const store = createStore();
+    grant(store, 7n, 8);
+    let lived = 0;
+    let changes = 0;
+    for (; changes < 100; changes++) {
+      const clock = createTestClock();
+      const lessor = createLessor(store, { clock });
+      lessor.promote({ extendMs: 500 });
+      // Each leader lasts 3,900 ms, and its successor knows only the checkpoints in the log.
+      let ended = false;
+      for (let ms = 0; ms < 3900 && !ended; ms += 50) {
+        clock.advance(50);
+        lived += 50;
+        const fallen = lessor.fallen(clock.monotonicMs(), { withinMs: 50, limit: 10 });
+        if (fallen.length > 0) checkpoint(store, fallen);
+        ended = lessor.expired(clock.monotonicMs(), 1).length > 0;
+      }
+      lessor.close();
+      if (ended) break;
     }
-    lessor.close();
-    if (ended) break;
-  }
-  t.ok(changes >= 2, `${changes} changes`);
-  t.ok(lived <= 8000 + changes * 3700 + 500, `${lived} ms`);
-  t.end();
-});
+    t.ok(changes >= 2, `${changes} changes`);
+    t.ok(lived <= 8000 + changes * 3700 + 500, `${lived} ms`);
+    t.end();
+  },
+);
 
 t.test("a lease's checkpointed remaining time survives a restart of the store", async (t) => {
   const machine = createMachine();

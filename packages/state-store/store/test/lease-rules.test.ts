@@ -154,7 +154,7 @@ t.test('renewing a lease restarts its TTL, but fails once the lease has expired'
   t.equal(lessor.remainingSeconds(7n), undefined);
 });
 
-t.test('a new leader gives a lease without a checkpoint its full TTL plus the promotion extension', (t) => {
+t.test('a new leader gives a lease that has no checkpoint its full TTL plus a grace period', (t) => {
   const store = createStore();
   grant(store, 7n, 10);
   const clock = createTestClock();

@@ -174,7 +174,7 @@ t.test('the initial members are persisted when the state is created, before any 
 });
 
 t.test(
-  'a snapshot gives a new member the members and Raft configuration, but restoreState uses the new initial members',
+  "a member that receives a snapshot adopts the snapshot's member list, but a cluster restored from a snapshot uses its own initial members",
   async (t) => {
     const sender = await createPlace().open();
     change(sender.store, add({ id: 3n }));

@@ -373,7 +373,7 @@ conformance('Gateway', ({ rule }) => {
   });
 
   rule(
-    '/version agrees with Maintenance.Status, and only the server version has a patch level other than 0',
+    '/version reports the same server version as Maintenance.Status, and cluster and storage versions that end in .0',
     { since: '3.6' },
     async (setting) => {
       const { t, client, server } = setting;

@@ -30,7 +30,7 @@ conformance('What Txn refuses', ({ rule }) => {
   );
 
   rule(
-    'Txn counts the operations of a nested transaction against the limit that its parent has left over',
+    'Txn counts the operations of a nested transaction together with those of its parent against the operation limit',
     { since: '3.5' },
     async ({ t, client, key }) => {
       const many = (count: number): Op[] => Array.from({ length: count }, () => get(key('a')));
@@ -98,7 +98,7 @@ conformance('What Txn refuses', ({ rule }) => {
   );
 
   rule(
-    'Txn rejects a nested delete that overlaps a put in its parent or in a later sibling, but not one in an earlier sibling',
+    'Txn rejects a nested delete of a key that the parent or a later nested Txn puts, but allows it if an earlier nested Txn puts the key',
     async (setting) => {
       const { t, client, key } = setting;
       const nestedPut = txn({ success: [put(key('a'))] });
@@ -205,7 +205,7 @@ conformance('What Txn refuses', ({ rule }) => {
   );
 
   rule(
-    'Txn rejects a range at the revision that the transaction itself creates as a future revision',
+    'Txn fails with a "future revision" error if it reads at the revision that its own write would create',
     async ({ t, client, key }) => {
       const { header } = await client.kv.Put({ key: key('a') });
       const revision = number(header?.revision) + 1;

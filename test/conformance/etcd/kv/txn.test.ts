@@ -67,7 +67,7 @@ conformance('Txn', ({ rule }) => {
   );
 
   rule(
-    'in a Txn, a compare with an unknown target or operator holds, and one that sets the wrong field compares with 0',
+    'a Txn compare with an unknown target or operator succeeds, and one that gives no value for its target compares with 0',
     async ({ t, client, key }) => {
       await client.kv.Put({ key: key('a'), value: bytes('1') });
       const holds = async (compare: Compare): Promise<boolean> =>

@@ -35,10 +35,13 @@ async function checkAll(t: Test): Promise<void> {
   const image = `${(await openRegistry(t)).host}/observer:1`;
   await copyImage(await buildImage(temporaryDirectory(t), 'observer', probingImage()), `docker://${image}`);
   let containerd: Observations = new Map();
-  await t.test('the probing image reports the expected reference values under containerd', async (t) => {
-    containerd = await observe(await startContainerdCluster(t), image);
-    checkReference(t, containerd);
-  });
+  await t.test(
+    'the test image that inspects its container reports known values under containerd, the baseline for comparing runtimes',
+    async (t) => {
+      containerd = await observe(await startContainerdCluster(t), image);
+      checkReference(t, containerd);
+    },
+  );
   const hasCgroupV2 = existsSync('/sys/fs/cgroup/cgroup.controllers');
   const ofMachine = [
     ...containerdConditions(),
@@ -49,7 +52,7 @@ async function checkAll(t: Test): Promise<void> {
   const shape = { ...smallCluster, ...longTimeouts, runtime: 'sandbox' } as const;
 
   await t.test(
-    'a container in the sandbox of root differs from containerd only as docs/pods.md lists',
+    'a container in the sandbox runtime, run as root, differs from one in containerd only as docs/pods.md lists',
     fullSizeOnly,
     async (t) => {
       const cluster = await startCluster(t, { ...shape, keepsRoot: true });

@@ -10,46 +10,49 @@ import { until } from '../../support/until.ts';
 import type { TenantCluster } from './cluster.ts';
 
 export async function testKeptLayers(t: Test, { server, worker, addTenant }: TenantCluster): Promise<void> {
-  await t.test('a kept writable layer that exceeds the ephemeral-storage limit is removed with its pod', async (t) => {
-    const { kubectl } = await addTenant('layers');
-    /**
-     * Returns a pod that asks for its writable layer to be kept, writes a file named after itself, and exits before the
-     * kubelet has measured its disk usage.
-     */
-    const writer = (name: string, kibibytes: number, { host }: Machine) => ({
-      apiVersion: 'v1',
-      kind: 'Pod',
-      metadata: { name, annotations: { [dockerAnnotations.keptLayer]: `keeper/${name}` } },
-      spec: {
-        nodeName: host.name,
-        restartPolicy: 'Never',
-        containers: [
-          {
-            name: 'main',
-            image: busyboxImage,
-            command: ['dd', 'if=/dev/zero', `of=/left-by-${name}`, 'bs=1024', `count=${kibibytes}`],
-            resources: { limits: { 'ephemeral-storage': '1Mi' } },
-          },
-        ],
-      },
-    });
-    const annotations = { [dockerAnnotations.keptLayers]: 'modest=1,greedy=1,containerd=1' };
-    await kubectl.apply({
-      apiVersion: 'v1',
-      kind: 'Service',
-      metadata: { name: 'keeper', annotations },
-      spec: { clusterIP: 'None' },
-    });
-    await kubectl.apply(writer('modest', 1, server), writer('greedy', 4096, server), writer('containerd', 1, worker));
-    const phases = () => kubectl('get', 'pods', '--output=jsonpath={.items[*].status.phase}');
-    await until('the pods have ended', async () => !/Pending|Running/.test(await phases()), 200);
-    await kubectl('delete', 'pods', '--all');
+  await t.test(
+    "a container's writable layer that is meant to outlive its pod is deleted anyway if it exceeds the ephemeral-storage limit",
+    async (t) => {
+      const { kubectl } = await addTenant('layers');
+      /**
+       * Returns a pod that asks for its writable layer to be kept, writes a file named after itself, and exits before the
+       * kubelet has measured its disk usage.
+       */
+      const writer = (name: string, kibibytes: number, { host }: Machine) => ({
+        apiVersion: 'v1',
+        kind: 'Pod',
+        metadata: { name, annotations: { [dockerAnnotations.keptLayer]: `keeper/${name}` } },
+        spec: {
+          nodeName: host.name,
+          restartPolicy: 'Never',
+          containers: [
+            {
+              name: 'main',
+              image: busyboxImage,
+              command: ['dd', 'if=/dev/zero', `of=/left-by-${name}`, 'bs=1024', `count=${kibibytes}`],
+              resources: { limits: { 'ephemeral-storage': '1Mi' } },
+            },
+          ],
+        },
+      });
+      const annotations = { [dockerAnnotations.keptLayers]: 'modest=1,greedy=1,containerd=1' };
+      await kubectl.apply({
+        apiVersion: 'v1',
+        kind: 'Service',
+        metadata: { name: 'keeper', annotations },
+        spec: { clusterIP: 'None' },
+      });
+      await kubectl.apply(writer('modest', 1, server), writer('greedy', 4096, server), writer('containerd', 1, worker));
+      const phases = () => kubectl('get', 'pods', '--output=jsonpath={.items[*].status.phase}');
+      await until('the pods have ended', async () => !/Pending|Running/.test(await phases()), 200);
+      await kubectl('delete', 'pods', '--all');
 
-    const leftOn = async ({ host }: Machine): Promise<string> =>
-      (await host.sh('find /var/lib/flotilla -path "*/kept-layers/*" -name "left-by-*" -printf %f || true')).trim();
-    await until('only the small layer is left', async () => (await leftOn(server)) === 'left-by-modest', 500);
-    t.equal(await leftOn(worker), '');
-    const told = () => kubectl('get', 'events', '--field-selector=reason=KeptLayerRemoved');
-    await until('the tenant is told', async () => (await told()).includes('pod/greedy'), 200);
-  });
+      const leftOn = async ({ host }: Machine): Promise<string> =>
+        (await host.sh('find /var/lib/flotilla -path "*/kept-layers/*" -name "left-by-*" -printf %f || true')).trim();
+      await until('only the small layer is left', async () => (await leftOn(server)) === 'left-by-modest', 500);
+      t.equal(await leftOn(worker), '');
+      const told = () => kubectl('get', 'events', '--field-selector=reason=KeptLayerRemoved');
+      await until('the tenant is told', async () => (await told()).includes('pod/greedy'), 200);
+    },
+  );
 }

@@ -39,7 +39,7 @@ export async function testServices(t: Test, cluster: TenantCluster): Promise<voi
       );
 
     await t.test(
-      'a tenant cannot use a loopback or machine address for a Service, or write endpoints, Service status or the allow list',
+      'a tenant cannot point a Service at a loopback or machine address, or write endpoints, Service status or the list of allowed external IPs',
       async (t) => {
         await t.rejects(
           kubectl.apply(service('loopback', { externalIPs: ['127.0.0.1'], ports: portsTo8080(5432) })),

@@ -26,7 +26,7 @@ import {
 } from '../objects.ts';
 
 await t.test(
-  'nextPeak rises to a higher usage immediately, holds it, and then decays by at most a quarter of a half-life per sample',
+  'nextPeak raises the recorded peak usage immediately, and lowers it only gradually and after a waiting period',
   async (t) => {
     const cases = [
       ['a higher usage', 11, 500, { value: 11, heldUntilMs: 1500 }],
@@ -80,7 +80,7 @@ await t.test(
 );
 
 await t.test(
-  'a long usage history halves its memory mean in 15 minutes and its CPU mean in a day, and decays an OOM kill after a week',
+  "in a container's usage history, mean memory has a half-life of 15 minutes, mean CPU one of a day, and an OOM kill fades after a week",
   async (t) => {
     const idleFor = (ms: number): UsageHistory => {
       let next = withOomKill(history({ memoryMean: 100 }), 0, nowMs);

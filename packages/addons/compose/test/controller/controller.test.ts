@@ -297,7 +297,7 @@ await t.test(
 );
 
 await t.test(
-  'the Compose controller never adopts a foreign object of the same name, and waits for one left by a deleted StackService',
+  'the Compose controller fails a service whose Service name is taken by an unrelated object, but waits if a deleted StackService left it behind',
   async (t) => {
     const cell = await startCell(t);
     const owner = (kind: string, name: string) => [
@@ -361,7 +361,7 @@ await t.test('the Compose controller starts a service as soon as its dependency 
 });
 
 await t.test(
-  'when two StackServices publish the same port, the one whose load balancer got it wins, and the other fails until it is released',
+  "a StackService fails while another StackService's load balancer uses the same published port, and recovers when the port is released",
   async (t) => {
     const cell = await startCell(t);
     const published = spec({}, { ports: [{ target: 1, published: 80 }] });

@@ -41,7 +41,7 @@ await t.test(
 );
 
 await t.test(
-  'enableCompose reports an add-on that does not start after two minutes, or immediately if the user may not enable it',
+  'enableCompose fails if the add-on has not started within two minutes, and fails immediately if the user may not enable the add-on',
   async (t) => {
     const disabled = (advice: string) => ({
       code: 'ADDON_DISABLED',
@@ -113,7 +113,7 @@ await t.test('the StackService CRD and its admission policy work on a real API s
   });
 
   await t.test(
-    "the admission policy lets a user change a StackService's spec or status only if the user may create all kinds that it generates",
+    'only a user who may create Deployments, Jobs and the other objects generated from a StackService may change its spec or status',
     async (t) => {
       const refusal = (resource: string) => ({
         code: 403,

@@ -19,7 +19,7 @@ const optionsOf = (task: Partial<Task>, cluster: Partial<ClusterFacts> = {}): un
   JSON.parse(buildPodTemplate(subject(spec(task), cluster)).metadata?.annotations?.[dockerAnnotations.options] ?? '{}');
 
 await t.test(
-  'a service with networkMode service is scheduled next to the service whose network it shares, and its own interface is blocked',
+  "a Compose service that shares another service's network is scheduled on that service's node, and its own network interface is blocked",
   async (t) => {
     const task = { networkMode: 'service', networkService: 'vpn' } as const;
     const matchLabels = { 'compose.flotilla.dev/service': 'vpn' };
@@ -46,7 +46,7 @@ await t.test(
 );
 
 await t.test(
-  "a service's NetworkPolicy admits a shared network's members from other namespaces, any of which can make the network internal",
+  "a Compose service's NetworkPolicy admits pods of other namespaces on a shared network, and limits egress if one declares the network internal",
   async (t) => {
     const membersOf = () => [{ namespace: 'blog', network: 'default', isInternal: true }];
     const [policy] = networkObjects(subject(spec({ networks: back }), { membersOf }));
@@ -59,7 +59,7 @@ await t.test(
 );
 
 await t.test(
-  "a service's DNS names on a network resolve to its fixed address there, and its replicas get numbered names",
+  'a Compose service with a fixed IP address on a network gets DNS names for that address, and its replicas get numbered DNS names',
   async (t) => {
     const networks = [{ name: 'back', address: '172.22.1.9' }, { name: 'front' }];
     const namesOf = (replicas: number) =>
@@ -124,7 +124,7 @@ await t.test(
 );
 
 await t.test(
-  'with restart condition any, a stored maxAttempts keeps the Deployment, and maxRestarts switches to Jobs with the same layers',
+  'a Compose service that always restarts runs as a Deployment despite maxAttempts, but runs as Jobs if maxRestarts is set',
   async (t) => {
     const describe = (restart: Task['restart']) => {
       const service = subject(spec({ restart, retention }, { replicas: 2 }));

@@ -119,7 +119,7 @@ await t.test(
 );
 
 await t.test(
-  'a fixed published port becomes a LoadBalancer Service, and an unnumbered port a NodePort that is reported in the status',
+  'a Compose port with a host port number becomes a LoadBalancer Service, and one without becomes a NodePort that is shown in the status',
   async (t) => {
     const ports = [
       { target: 80, mode: 'host' },
@@ -362,7 +362,7 @@ await t.test('a global StackService that does not always restart gets one Job on
 });
 
 await t.test(
-  'buildManifests creates a Service for each alias that is a valid Service name, for the first service that uses the alias',
+  'buildManifests creates a Service for each valid network alias, and gives an alias that two Compose services use to the first of them',
   async (t) => {
     const task = (...names: readonly string[]) => ({ networks: [{ name: 'a', aliases: names }, { name: 'b' }] });
     const { objects, warnings } = buildManifests([

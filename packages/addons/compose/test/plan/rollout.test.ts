@@ -312,7 +312,7 @@ await t.test(
 );
 
 await t.test(
-  'decideRolloutPace follows the state of the update, and stops all replicas first for a restart',
+  'decideRolloutPace pauses a rollout while the update or rollback is paused, and stops all replicas at once when a service is restarted',
   async (t) => {
     const update = { parallelism: 2, order: 'start-first', delaySeconds: 1 } as const;
     const version = (forceUpdate: number, containerId = 'c') =>
@@ -355,7 +355,7 @@ const withSpec = (currentSpec: StackServiceSpec, status: StackServiceStatus = {}
   observed(stackService(currentSpec, { acceptedGeneration: 2, currentSpec, ...status }), input);
 
 await t.test(
-  'advanceRollout gives a replica the anonymous volume claim that its slot previously had at the same mount target',
+  'advanceRollout gives a replacement replica the anonymous volume that its predecessor had mounted at the same path',
   async (t) => {
     const anonymousVolumes = [volume('1', 'first'), volume('2', 'second')];
     const named = (mount: object = {}, fields: Omit<StackServiceSpec, 'task'> = {}) => ({
@@ -503,7 +503,7 @@ await t.test(
 );
 
 await t.test(
-  'planStackService annotates the headless Service with the number of writable layers that nodes must keep',
+  "planStackService records on the headless Service how many writable container layers the nodes must preserve for the service's replicas",
   async (t) => {
     const cases = [
       [kept({ replicas: 2 }), 'c-1=1,c-2=1'],

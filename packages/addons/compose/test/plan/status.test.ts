@@ -278,34 +278,37 @@ await t.test(
   },
 );
 
-await t.test('planStackService plans no objects for a service until a spec has been accepted', async (t) => {
-  const nothing = { objects: [], kept: [], claims: [], expiresAtMs: null };
-  const counts = (desired: number) => ({
-    observedGeneration: 2,
-    replicas: { desired, running: 0, ready: 0, completed: 0 },
-  });
-  t.strictSame(asJson(planStackService(observed(stackService(two)))), {
-    ...nothing,
-    status: { ...counts(2), phase: 'Waiting' },
-  });
-  t.strictSame(asJson(planStackService(observed(stackService(spec({ entrypoint: [] }))))), {
-    ...nothing,
-    status: { ...counts(1), phase: 'Failed', message: 'an empty entrypoint needs a command' },
-  });
-  const waiting = stackService(spec({ image: 'j' }, { dependsOn: [{ service: 'db', condition: 'started' }] }), {
-    acceptedGeneration: 1,
-    currentSpec: one,
-  });
-  const { objects, status } = planStackService(observed(waiting, running(one, ready())));
-  t.strictSame(
-    [status.phase, kinds(objects).at(-1)],
-    ['Waiting', 'Deployment web'],
-    'the old spec runs on while the new one waits',
-  );
-});
+await t.test(
+  'planStackService creates no objects for a new StackService that is invalid or still waiting to start',
+  async (t) => {
+    const nothing = { objects: [], kept: [], claims: [], expiresAtMs: null };
+    const counts = (desired: number) => ({
+      observedGeneration: 2,
+      replicas: { desired, running: 0, ready: 0, completed: 0 },
+    });
+    t.strictSame(asJson(planStackService(observed(stackService(two)))), {
+      ...nothing,
+      status: { ...counts(2), phase: 'Waiting' },
+    });
+    t.strictSame(asJson(planStackService(observed(stackService(spec({ entrypoint: [] }))))), {
+      ...nothing,
+      status: { ...counts(1), phase: 'Failed', message: 'an empty entrypoint needs a command' },
+    });
+    const waiting = stackService(spec({ image: 'j' }, { dependsOn: [{ service: 'db', condition: 'started' }] }), {
+      acceptedGeneration: 1,
+      currentSpec: one,
+    });
+    const { objects, status } = planStackService(observed(waiting, running(one, ready())));
+    t.strictSame(
+      [status.phase, kinds(objects).at(-1)],
+      ['Waiting', 'Deployment web'],
+      'the old spec runs on while the new one waits',
+    );
+  },
+);
 
 await t.test(
-  'a stopped StackService has no workload, keeps its writable layers, and releases its ports after its last pod is deleted',
+  "a stopped StackService has no workload, keeps its containers' writable layers, and releases its ports once its last pod is deleted",
   async (t) => {
     const stopped = spec({ retention }, { stopped: true, ports: [{ target: 1, published: 1 }] });
     const { objects, ...rest } = plan(stopped, { pods: [pod(ready())] });
@@ -397,7 +400,7 @@ function roll(
 }
 
 await t.test(
-  'planStackService replaces per-replica workloads slot by slot, according to the update policy',
+  "if each replica has its own Job, planStackService replaces the Jobs in batches, as the service's update policy specifies",
   async (t) => {
     const [up, starting, crashed] = [{ pod: ready(60) }, { pod: creating() }, { pod: exited(1) }];
     const startFirst = { order: 'start-first' } as const;

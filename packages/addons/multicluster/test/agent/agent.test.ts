@@ -127,7 +127,7 @@ async function startLink(t: Test, clock: ReturnType<typeof createManualClock>, s
 }
 
 t.test(
-  "the agent's client for the parent waits until a tunnel is open, and switches to the next API server with the tunnel",
+  "the agent's API calls to the parent cluster wait until a tunnel is open, and go to another API server when the tunnel reconnects there",
   async (t) => {
     const { clock, tunnels, addApiServer } = await startParent(t);
     const servers = [await addApiServer(), await addApiServer()];
@@ -176,7 +176,7 @@ t.test(
 );
 
 t.test(
-  "the agent's link adopts the API server list that the parent announces, unless it is connected through a load balancer",
+  'the agent adopts the list of API servers that the parent cluster announces, unless the agent is connected through a load balancer',
   async (t) => {
     const { clock, tunnels, addApiServer } = await startParent(t);
     const [{ address }, added] = [await addApiServer(), await addApiServer()];
@@ -191,7 +191,7 @@ t.test(
 );
 
 t.test(
-  "the agent's link reports each failure reason once, and retries within 2 s, or after 30 s if the parent has removed the child",
+  'the agent reports each reason for a failed connection to the parent once, and retries within 2 s, or after 30 s if its cluster was removed',
   async (t) => {
     const { clock, addApiServer } = await startParent(t);
     const server = Object.assign(await addApiServer(), { rejection: serviceUnavailable('the hub is starting') });

@@ -75,7 +75,7 @@ t.test('the hub applies Globalizations before Localizations, each ordered by pri
 });
 
 t.test(
-  'an ApplyLater override takes effect with the next template change, and a failing override is reported and blocks the update',
+  'an override with the policy ApplyLater takes effect only when the deployed object next changes, and an invalid override blocks that update',
   async (t) => {
     const {
       subscribe,
@@ -168,7 +168,7 @@ t.test(
 );
 
 t.test(
-  'withdrawing a feed keeps shared objects, adopted objects and Namespaces, and completes in a lost child when it returns',
+  'removing objects from a Subscription deletes them in the child clusters, except Namespaces, preexisting objects and objects still subscribed',
   async (t) => {
     const {
       subscribe,
@@ -220,7 +220,7 @@ t.test('a PersistentVolumeClaim stays in a child cluster after its Subscription 
 });
 
 t.test(
-  'a child keeps its workloads when it is removed or a preserving Subscription is deleted, until removeDeployedWork is called',
+  'a child cluster keeps its workloads after it is removed from the parent, or after a Subscription with preserveResourcesOnDeletion is deleted',
   async (t) => {
     const {
       subscribe,
@@ -308,7 +308,7 @@ for (const [count, leftOut] of [
 }
 
 t.test(
-  "the hub writes no Descriptions for a Subscription whose copies across all clusters would exceed the namespace's size limit",
+  "the hub deploys nothing for a Subscription whose objects, summed over all target clusters, would exceed the namespace's size limit",
   async (t) => {
     const { subscribe, apply, condition, parent } = await startFleet(t);
     for (let i = 0; i < 70; i++)

@@ -233,7 +233,7 @@ t.test(
 );
 
 t.test(
-  "when a subgroup's cluster is lost, the stand-in cluster gets the Subscription's Deployment but not its Job",
+  "when the cluster chosen for a Subscription becomes unreachable, a substitute cluster gets the Subscription's Deployment but not its Job",
   async (t) => {
     const {
       subscribe,
@@ -344,7 +344,7 @@ t.test(
 );
 
 t.test(
-  'a subgroup keeps its cluster when the cluster of another subgroup starts to match its selector too',
+  'a Subscription stays on the cluster chosen for one subgroup when a cluster that matches both of its subgroups appears',
   async (t) => {
     const {
       subscribe,

@@ -284,7 +284,7 @@ t.test(
 );
 
 t.test(
-  'the hub lists in its Lease the children that respond to heartbeats, and sends all API server addresses in each heartbeat',
+  'the hub lists in its Lease the child clusters that answer its heartbeats, and sends the addresses of all API servers in each heartbeat',
   async (t) => {
     const { addHub, clock } = await startParent(t);
     const [hub, other] = [await addHub('one'), await addHub('two')];
@@ -327,7 +327,7 @@ t.test(
 );
 
 t.test(
-  'followHubs treats a hub as alive for 12 s after its Lease last changed, and lists its API server for a day',
+  "followHubs treats a hub as alive for 12 s after its Lease last changed, and remembers the address of that hub's API server for a day",
   async (t) => {
     const { clock, client } = await startParent(t);
     const group = createTaskGroup();

@@ -53,7 +53,7 @@ async function startParent(t: Test) {
 }
 
 t.test(
-  'the parent marks a disconnected child as lost after the grace period, and clears only that taint as soon as it reconnects',
+  'the parent taints a disconnected child cluster after the grace period, and removes that taint, but no other, when the child reconnects',
   async (t) => {
     const { pass, clusters } = await startParent(t);
     t.equal(await pass(13, { one: 'a', two: '' }), 'True True');

@@ -149,7 +149,7 @@ void t.test('closing a launched component stops its start retries and clears its
 });
 
 void t.test(
-  'a component still starting when its grace period ends is closed once it has started, and never becomes ready',
+  'a component that is still starting when its shutdown times out is closed as soon as its start completes, and never becomes ready',
   async (t) => {
     let finish: ((started: Started) => void) | undefined;
     const { instance, clock, reports } = launchToy(() => new Promise((resolve) => (finish = resolve)));

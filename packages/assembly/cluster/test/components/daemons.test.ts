@@ -285,8 +285,9 @@ void t.test(
   onOwnMachine('ss'),
   async (t) => {
     const running = await startCluster(t);
-    await t.test('the control plane of the standard components schedules pods, and its state can be observed', (t) =>
-      checkControlPlane(t, running),
+    await t.test(
+      "an in-process control plane schedules a pod, and observeCluster reports the cluster's pods, nodes and store members",
+      (t) => checkControlPlane(t, running),
     );
     await t.test('daemons serve health checks and metrics to authorized clients', (t) => checkMonitoring(t, running));
     await t.test('the kubelet, the proxy and the ingress controller listen on their ports until they are closed', (t) =>

@@ -14,7 +14,7 @@ import { type AnyComponent, startComponent } from '../../dist/manager/component.
 import { componentContext, createReadyNode, eventually, mergePatch } from '../support/bench.ts';
 
 void t.test(
-  'the flags of the controller manager and simulated nodes, and closing an add-on, take effect in an in-memory cluster',
+  'in an in-memory cluster, the controller manager and simulated nodes honor their flags, and a disabled add-on cleans up',
   async (t) => {
     const cluster = await startEphemeralCluster({ store: { type: 'memory' }, controllers: ['namespace'], nodes: 0 });
     t.teardown(cluster.close);

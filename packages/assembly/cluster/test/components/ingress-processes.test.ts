@@ -6,35 +6,38 @@ import t from 'tap';
 import { createIngressDemand } from '../../dist/components/ingress-demand.js';
 import { createIngressWorkers } from '../../dist/components/node/ingress-workers.js';
 
-void t.test('the ingress process is demanded from the first Ingress until a minute after the last one', async (t) => {
-  // Each step is a state, or a number of seconds that pass.
-  const cases = [
-    [['has no Ingress'], []],
-    [['has an Ingress', 'has an Ingress'], [true]],
-    [['has an Ingress', 'has no Ingress', 59], [true]],
-    [
-      ['has an Ingress', 'has no Ingress', 30, 'has no Ingress', 30],
-      [true, false],
-    ],
-    [
-      ['has an Ingress', 'has no Ingress', 30, 'has an Ingress', 600],
-      [true, true],
-    ],
-    [
-      ['has an Ingress', 'disabled'],
-      [true, false],
-    ],
-  ] as const;
-  for (const [steps, expected] of cases) {
-    const [clock, demands] = [createManualClock(), [] as boolean[]];
-    const demand = createIngressDemand({ clock, setDemand: ({ isNeeded }) => demands.push(isNeeded) });
-    for (const step of steps) {
-      if (typeof step === 'number') await clock.advance(step * 1000);
-      else demand.update(step);
+void t.test(
+  "the ingress controller's process is started when the first Ingress appears, and stopped a minute after the last Ingress is deleted",
+  async (t) => {
+    // Each step is a state, or a number of seconds that pass.
+    const cases = [
+      [['has no Ingress'], []],
+      [['has an Ingress', 'has an Ingress'], [true]],
+      [['has an Ingress', 'has no Ingress', 59], [true]],
+      [
+        ['has an Ingress', 'has no Ingress', 30, 'has no Ingress', 30],
+        [true, false],
+      ],
+      [
+        ['has an Ingress', 'has no Ingress', 30, 'has an Ingress', 600],
+        [true, true],
+      ],
+      [
+        ['has an Ingress', 'disabled'],
+        [true, false],
+      ],
+    ] as const;
+    for (const [steps, expected] of cases) {
+      const [clock, demands] = [createManualClock(), [] as boolean[]];
+      const demand = createIngressDemand({ clock, setDemand: ({ isNeeded }) => demands.push(isNeeded) });
+      for (const step of steps) {
+        if (typeof step === 'number') await clock.advance(step * 1000);
+        else demand.update(step);
+      }
+      t.strictSame(demands, expected, steps.join());
     }
-    t.strictSame(demands, expected, steps.join());
-  }
-});
+  },
+);
 
 /** A controller that may start two workers. A worker is ready once the test has given it an acceptor. */
 function openController() {

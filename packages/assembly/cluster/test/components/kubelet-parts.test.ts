@@ -81,7 +81,7 @@ const choose = (line: string) =>
   chooseRuntime(parseFlags(line), { ...facts, network: { usesMachine: false, cni: undefined }, allocated: undefined });
 
 void t.test(
-  'recordRuntimeChoice saves only the options that determine which running pods a runtime adopts',
+  "recordRuntimeChoice saves only the kubelet options that are needed to find the container runtime's running pods again",
   onLinux,
   async (t) => {
     const root = createDirectory(t);

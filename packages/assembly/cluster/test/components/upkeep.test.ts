@@ -77,7 +77,7 @@ void t.test(
 );
 
 void t.test(
-  "addonRights limits an add-on's controller to its own leader election, and extends the view and edit roles to its kind",
+  "addonRights lets an add-on's controller join only its own leader election, and adds the add-on's resource to the view and edit roles",
   async (t) => {
     const apiGroup = 'rbac.authorization.k8s.io';
     const [subjects, leases, inKubeSystem] = [

@@ -234,7 +234,7 @@ void t.test(
 );
 
 void t.test(
-  'a machine remembers the 16 most recent API servers, and counts as the sole replica until it learns of another server',
+  'a machine remembers the 16 most recent API server addresses, and assumes that it is the only server until it learns of another',
   async (t) => {
     const state = stateDirectoryAt(createDirectory(t));
     const replication = () => createReplication({ 'leader-elect-server-state-dir': state.root });

@@ -37,7 +37,7 @@ const volumeProblems = async (context: Parameters<typeof volumeFindings>[0]): Pr
   (await volumeFindings(context)).map(({ code, cause, remedy }) => `${code}: ${cause} | ${remedy}`);
 
 void t.test(
-  "holdClaim stops the claim's pods on all nodes, renews the hold every 5 s, and releases it when the callback returns",
+  'holdClaim locks a PersistentVolumeClaim, stops its pods on all nodes, renews the lock every 5 s, and unlocks it when the callback returns',
   async (t) => {
     const c = await createVolumeCluster('shared');
     await c.addUser('one', 'a');
@@ -54,43 +54,46 @@ void t.test(
   },
 );
 
-void t.test("holdClaim also holds the claims of other Compose projects that share the claim's directory", async (t) => {
-  const c = await createVolumeCluster('a');
-  const addLink = (name: string) =>
-    c.volumes.create({
-      apiVersion: 'v1',
-      kind: 'PersistentVolume',
-      metadata: { name, labels: { [sharedVolumeLabel]: 'pv-data' } },
-      spec: {
-        accessModes: ['ReadWriteOnce'],
-        capacity: { storage: '1Gi' },
-        hostPath: { path: '/v' },
-        claimRef: { ...data, name },
-      },
-    });
-  const holdOfLink = async () => readHold(await c.volumes.get({ name: 'link' }));
-  await addLink('link');
-  await c.addUser('own', 'a');
-  await c.addUser('foreign', 'a', { uses: ['link'] });
-  t.strictSame(
-    (await listDirectoryPods(c.context, data)).map(({ metadata }) => metadata.name),
-    ['own', 'foreign'],
-  );
-  t.match(await hold(c, holdOfLink), { purpose: 'a backup' });
-  t.strictSame(c.reports, ['stopping pod own, which may take 30 s', 'stopping pod foreign, which may take 30 s']);
-  t.equal(await holdOfLink(), undefined);
-  const { uid } = (await c.addClaim('link', { volumeName: 'link' })).metadata;
-  await c.volumes.patch({ name: 'link' }, mergePatch({ spec: { claimRef: { uid } } }));
-  t.match(await listClaims(c.context), [
-    { name: 'data', isLink: undefined },
-    { name: 'link', isLink: true },
-  ]);
-  t.match(await describeFailure(hold(c, () => addLink('late'))), /^VOLUME_HELD: .* began to use claim default\/data/);
-  t.equal(c.clock.pending, 0);
-});
+void t.test(
+  'holdClaim also locks the PersistentVolumeClaims of other Compose projects that share the same volume directory',
+  async (t) => {
+    const c = await createVolumeCluster('a');
+    const addLink = (name: string) =>
+      c.volumes.create({
+        apiVersion: 'v1',
+        kind: 'PersistentVolume',
+        metadata: { name, labels: { [sharedVolumeLabel]: 'pv-data' } },
+        spec: {
+          accessModes: ['ReadWriteOnce'],
+          capacity: { storage: '1Gi' },
+          hostPath: { path: '/v' },
+          claimRef: { ...data, name },
+        },
+      });
+    const holdOfLink = async () => readHold(await c.volumes.get({ name: 'link' }));
+    await addLink('link');
+    await c.addUser('own', 'a');
+    await c.addUser('foreign', 'a', { uses: ['link'] });
+    t.strictSame(
+      (await listDirectoryPods(c.context, data)).map(({ metadata }) => metadata.name),
+      ['own', 'foreign'],
+    );
+    t.match(await hold(c, holdOfLink), { purpose: 'a backup' });
+    t.strictSame(c.reports, ['stopping pod own, which may take 30 s', 'stopping pod foreign, which may take 30 s']);
+    t.equal(await holdOfLink(), undefined);
+    const { uid } = (await c.addClaim('link', { volumeName: 'link' })).metadata;
+    await c.volumes.patch({ name: 'link' }, mergePatch({ spec: { claimRef: { uid } } }));
+    t.match(await listClaims(c.context), [
+      { name: 'data', isLink: undefined },
+      { name: 'link', isLink: true },
+    ]);
+    t.match(await describeFailure(hold(c, () => addLink('late'))), /^VOLUME_HELD: .* began to use claim default\/data/);
+    t.equal(c.clock.pending, 0);
+  },
+);
 
 void t.test(
-  "if its hold is lost, holdClaim aborts the callback and fails, and leaves the new holder's hold in place",
+  "if its lock on a PersistentVolumeClaim is lost, holdClaim aborts the callback and fails, and does not remove the new owner's lock",
   async (t) => {
     const c = await createVolumeCluster('a');
     t.equal(await describeFailure(hold(c, () => c.annotate(holdKey, null))), expired);
@@ -111,7 +114,7 @@ for (const [title, next, waitedMs, failure] of [
   ['expires', null, 10_000, false],
 ] as const) {
   void t.test(
-    `holdClaim waits ${waitedMs} ms when another command has a hold on the claim that ${title}`,
+    `holdClaim waits ${waitedMs} ms for another command's lock on a PersistentVolumeClaim if that lock ${title}`,
     async (t) => {
       const c = await createVolumeCluster('a');
       await c.annotate(holdKey, other);
@@ -176,7 +179,7 @@ void t.test('changeVolume retries transient API errors for a minute, and does no
 });
 
 void t.test(
-  'listClaims returns a row for each claim and node with its data, and includes sizes and unused copies on request',
+  'listClaims returns a row for each PersistentVolumeClaim on each node that stores its data, and can include sizes and leftover copies',
   async (t) => {
     const c = await createVolumeCluster('a');
     await c.addVolume('each', 'each');
@@ -246,7 +249,7 @@ void t.test(
 );
 
 void t.test(
-  'readClaim reads a shared volume through any node that responds, and a node that does not respond times out after 15 s',
+  'readClaim reads a volume on shared storage through any node that responds, and gives up on a silent node after 15 s',
   async (t) => {
     const c = await createVolumeCluster('shared');
     c.kubelets.disk.set('b/pv-data_1', 'from b');
@@ -298,7 +301,7 @@ void t.test(
 );
 
 void t.test(
-  'readClaim warns about files that change while they are read, and fails instead if only a subdirectory was requested',
+  'readClaim only warns if files change while it reads a whole volume, but fails if they change while it reads a requested subdirectory',
   async (t) => {
     const c = await createVolumeCluster('a');
     c.kubelets.disk.set('a/pv-data_1/dump', 'sql');

@@ -406,7 +406,7 @@ for (const [title, prepare, node] of choices) {
 }
 
 void t.test(
-  'for a per-node claim, resetClaim recreates a missing directory, and drops the record of one on a removed node',
+  'for a volume with a separate directory on each node, resetClaim recreates a missing directory, and forgets the directory of a removed node',
   async (t) => {
     const c = await createVolumeCluster('each');
     c.kubelets.disk.delete('a/pv-data_1');

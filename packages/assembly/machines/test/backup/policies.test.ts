@@ -147,7 +147,7 @@ t.test('chooseClusterBackups selects the claim and image backups that match the 
 });
 
 t.test(
-  "planRetention keeps a claim's last expired backup if it is more than twice as large as the retained ones",
+  "planRetention keeps a volume's newest expired backup if that backup is more than twice as large as the backups that have not expired",
   async (t) => {
     const plan = (subject: Subject, sizes: readonly number[]) => {
       const backups = sizes.map((sizeBytes, i) =>
@@ -223,7 +223,7 @@ t.test(
 );
 
 t.test(
-  'backupFindings reports a backup as overdue one hour after it was due, or one interval after if a backup is running',
+  'backupFindings reports a backup as overdue an hour after it was due, but allows a whole backup interval while a backup is running',
   async (t) => {
     const overdue = (last: string) => [`a backup is overdue (${last})`];
     const cases = [

@@ -207,7 +207,7 @@ t.test(
 );
 
 t.test(
-  'a stream stored in restic counts as a backup only after it is confirmed, and readBackup rejects an incomplete read',
+  'data written to restic counts as a backup only after confirmStream records it as complete, and readBackup rejects an incomplete read',
   async (t) => {
     await withScript(t, undefined, async (restic) => {
       const missing = `REPOSITORY_MISSING: this machine has no repository in ${restic.location}: check that its disk is mounted here`;

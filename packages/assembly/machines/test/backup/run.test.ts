@@ -198,7 +198,7 @@ t.test(
 );
 
 t.test(
-  "a backup run removes old backups, but keeps an emptied claim's last backup with data, and skips removal while restic is locked",
+  'a backup run removes old backups unless the restic repository is locked, but keeps the last non-empty backup of a volume that is now empty',
   async (t) => {
     const { session, access, archives, addData, backups } = await openCluster(t);
     await addData('db');
@@ -225,7 +225,7 @@ t.test(
 );
 
 t.test(
-  'a backup run records each failed item without confirming it as a backup, and continues with the remaining items',
+  'a backup run reports each volume or image that it fails to back up, does not list it as a backup, and continues with the rest',
   async (t) => {
     const { session, api, kubelet, addData, backups, published } = await openCluster(t);
     await putRecord('history', { lastSuccessMs: 5 });

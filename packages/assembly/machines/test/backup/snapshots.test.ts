@@ -114,7 +114,7 @@ t.test(
 );
 
 t.test(
-  "changeSchedule preserves the snapshot schedule's other field, and changes nothing if a value is invalid",
+  'changeSchedule changes the snapshot interval and the retention independently, and changes nothing if a value is invalid',
   async (t) => {
     const api = createMemoryServer().client();
     t.strictSame(await readSchedule(api, signal), { interval: '6h', retention: 8 });
@@ -166,7 +166,7 @@ async function writeWeakArchive(file: string, members: Members): Promise<void> {
 }
 
 t.test(
-  "a backup file contains the cluster's keys but not the store's keys, and opening it extracts only the expected files",
+  "a backup file contains the cluster's CA and service account keys but not the store's CA key, and openBackupFile extracts only expected files",
   async (t) => {
     const context = createContext(t, {
       'pki/ca.key': 'CA',

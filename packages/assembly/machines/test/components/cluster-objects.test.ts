@@ -294,7 +294,7 @@ t.test('the node-objects component maintains the Services, classes and RBAC rule
 });
 
 t.test(
-  "image sync deletes a server's copy of an image that is removed from the shared list, and logs an image that it cannot copy",
+  "image sync deletes a server's copy of an image that is removed from the cluster's list of shared images, and logs a failed image copy",
   async (t) => {
     const [api, { state }] = [createMemoryServer().client(), createContext(t)];
     const [directory, archive, metadata] = [state.sharedImages, `${state.root}/image.tar`, system('flotilla-images')];

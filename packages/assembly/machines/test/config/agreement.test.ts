@@ -23,7 +23,7 @@ const nodeSharing = (name: string, settings: unknown) =>
   nodeWith(name, { annotations: { [configReport.settings]: JSON.stringify(settings) } });
 
 t.test(
-  'servers must agree on timings, authentication flags and the audit policy, but workers only on their Lease duration',
+  "a joining server must match the other servers' timings, authentication flags and audit policy, but a worker only their node grace period",
   async (t) => {
     const policyIn = (directory: string, digit: string): string =>
       `--audit-policy-file=${directory}/${digit.repeat(64)}`;

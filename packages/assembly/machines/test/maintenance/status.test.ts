@@ -204,7 +204,7 @@ t.test(
 );
 
 t.test(
-  "clusterStatus on a client that is not a server uses the API server's findings, and times out if they do not arrive",
+  'on a machine that is not a server, clusterStatus shows the problems that the API server reports, and times out if the API server hangs',
   async (t) => {
     const served = [{ code: 'disk-full', subject: 'node/w', cause: 'full', remedy: 'delete' }] as const;
     t.strictSame((await statusWith({ served })).findings, served);

@@ -42,39 +42,42 @@ const serverPorts = [
   '10257/TCP',
 ];
 
-t.test('a server has three processes and the ingress controller on demand, and a worker only the agent', async (t) => {
-  const processes = ({ top }: typeof server) =>
-    top
-      .filter(({ placement }) => placement === 'process')
-      .map(({ name, waitsFor, uses, logFile }) => [name, waitsFor, uses, logFile]);
-  const agent = ['agent', ['kubeconfigs', 'loopback-balancer'], ['control-plane'], '/s/logs/agent.log'];
-  t.strictSame(processes(server), [
-    ['one', ['member-certificates'], [], '/s/logs/one.log'],
-    ['ingress', ['kubeconfigs', 'loopback-balancer'], ['control-plane'], '/s/logs/ingress.log'],
-    ['control-plane', ['kubeconfigs', 'brain'], [], '/s/logs/control-plane.log'],
-    agent,
-  ]);
-  t.strictSame(processes(worker), [agent]);
-  t.strictSame(server.kindsIn('control-plane'), [
-    'apiserver',
-    'scheduler',
-    'controllers',
-    'admin',
-    'member-upkeep',
-    'snapshots',
-    'backup-schedule',
-    'store-report',
-    'image-sync',
-    'join-objects',
-    'node-objects',
-    'manifests',
-    'addon-watch',
-  ]);
-  t.strictSame([server.kindsIn('agent'), worker.kindsIn('agent')], [agentKinds, agentKinds]);
-  t.equal(server.find('ingress')?.runsOnDemand, true);
-  t.strictSame(server.spec.supervision, { processes: 'grouped', restart: true, retriesStart: true, logFiles: true });
-  t.equal(machineCatalog.entries.find(({ kind }) => kind === 'node-credential')?.restartsOnRenewal, true);
-});
+t.test(
+  'a server machine runs store, control plane and agent processes, plus an ingress process when needed, while a worker runs only the agent',
+  async (t) => {
+    const processes = ({ top }: typeof server) =>
+      top
+        .filter(({ placement }) => placement === 'process')
+        .map(({ name, waitsFor, uses, logFile }) => [name, waitsFor, uses, logFile]);
+    const agent = ['agent', ['kubeconfigs', 'loopback-balancer'], ['control-plane'], '/s/logs/agent.log'];
+    t.strictSame(processes(server), [
+      ['one', ['member-certificates'], [], '/s/logs/one.log'],
+      ['ingress', ['kubeconfigs', 'loopback-balancer'], ['control-plane'], '/s/logs/ingress.log'],
+      ['control-plane', ['kubeconfigs', 'brain'], [], '/s/logs/control-plane.log'],
+      agent,
+    ]);
+    t.strictSame(processes(worker), [agent]);
+    t.strictSame(server.kindsIn('control-plane'), [
+      'apiserver',
+      'scheduler',
+      'controllers',
+      'admin',
+      'member-upkeep',
+      'snapshots',
+      'backup-schedule',
+      'store-report',
+      'image-sync',
+      'join-objects',
+      'node-objects',
+      'manifests',
+      'addon-watch',
+    ]);
+    t.strictSame([server.kindsIn('agent'), worker.kindsIn('agent')], [agentKinds, agentKinds]);
+    t.equal(server.find('ingress')?.runsOnDemand, true);
+    t.strictSame(server.spec.supervision, { processes: 'grouped', restart: true, retriesStart: true, logFiles: true });
+    t.equal(machineCatalog.entries.find(({ kind }) => kind === 'node-credential')?.restartsOnRenewal, true);
+  },
+);
 
 t.test('machine-specific components are planned with their files, addresses and startup dependencies', async (t) => {
   const [api, node] = [
@@ -231,7 +234,7 @@ t.test('the standard components are planned with the options that a cluster of m
 });
 
 t.test(
-  "a machine's record determines its container runtime, its certificate's SANs and its store member's initial cluster",
+  "a machine's saved settings determine its container runtime, its certificate's SANs and its store member's --initial-cluster flag",
   async (t) => {
     const runtime = { type: 'containerd', endpoint: 'unix:///cri.sock' } as const;
     const { find, spec } = planMachine({ ...serverRecord, runtime, tlsSans: ['k8s.example'], initialCluster: 'a=b' });

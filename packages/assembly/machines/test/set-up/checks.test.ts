@@ -270,7 +270,7 @@ t.test(
 );
 
 t.test(
-  'repeating init resumes a machine even if its cluster is unreachable, unless its store member was removed or its service fails',
+  'repeating init restarts a machine even if no API server is reachable, but fails if the server was removed or its systemd unit fails',
   onOwnSystem,
   async (t) => {
     const context = machineWith(t, serverRecord);

@@ -179,7 +179,7 @@ await t.test(
     );
 
     await t.test(
-      "repeating join adds new servers to the list, enrolls a revoked node again, and rejects another cluster's join string",
+      'repeating join on a worker enrolls its node again after a revocation, and rejects a join token for a different cluster',
       async (t) => {
         const foreign = { ...asWorker, join: { ...asWorker.join, caHash: `sha256:${'0'.repeat(64)}` } };
         t.equal(

@@ -44,7 +44,7 @@ t.test(
 );
 
 t.test(
-  'a machine that adopted a static address switches back when its old address returns, and does not adopt that address again',
+  'a machine that switched to another static IP address switches back when its original address returns, and never uses the substitute again',
   async (t) => {
     const [own, floating] = [assigned('10.0.0.11/24'), assigned('10.0.0.101/24')];
     const moved = nextHistory(history, floating, [floating]);

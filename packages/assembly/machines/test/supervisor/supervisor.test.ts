@@ -128,7 +128,7 @@ t.test(
 );
 
 t.test(
-  'flotilla-shutdown.service stops the pods at a reboot, and can be removed without stopping them',
+  'flotilla-shutdown.service stops the pods when the machine reboots, but uninstalling that unit leaves the pods running',
   onOwnSystem,
   async (t) => {
     const [context, calls] = [machineWith(t), pretendSystemd(t)];
@@ -237,7 +237,7 @@ t.test('awaitProcesses includes the last logged warning of a process that is not
 });
 
 t.test(
-  "readMachineSpec includes the machine's addresses outside the pod CIDR, its generation and its registries file",
+  "readMachineSpec adds the machine's IP addresses, except those in the pod CIDR, to the API server's SANs, and picks up registries.yaml",
   onOwnSystem,
   async (t) => {
     const { state } = machineWith(t, serverRecord, { 'pki/generation': '7', 'api-servers.json': '["192.0.2.9:6443"]' });

@@ -82,7 +82,7 @@ t.test(
 );
 
 t.test(
-  'findServer returns a ready API server, but never one from before a restore once a restored server has been seen',
+  'findServer returns a ready API server, but ignores servers with pre-restore data once it has seen a server that was restored from a backup',
   async (t) => {
     const [unready, old, restored] = [await serve(t, 503), await serve(t, 200), await serve(t, 200, 'restored')];
     writeFileSync(state.apiServers, JSON.stringify([unready.address, old.address]));
@@ -110,7 +110,7 @@ t.test(
 );
 
 t.test(
-  'beginGeneration chooses a cluster generation that is higher than every generation that the machine has seen',
+  'beginGeneration gives a restored cluster a generation number that is higher than any that the machine has seen before',
   async (t) => {
     const { state } = createContext(t, { generation: '50\n' });
     t.strictSame([ownGeneration(state), newestGeneration(state)], [0, 50]);
@@ -260,7 +260,7 @@ t.test(
 );
 
 t.test(
-  "createJoinString limits the token's TTL and needs a cluster created by flotilla init, and its tokens can be listed and revoked",
+  "createJoinString limits a join token's TTL and works only in a cluster created by flotilla init, and join tokens can be listed and revoked",
   async (t) => {
     const api = createMemoryServer().client();
     const make = (role: 'server' | 'worker', ttlMs?: number) =>

@@ -18,7 +18,7 @@ import {
 import { leaseDurationMs, mayWriteLease, renewEveryMs, renewedLease } from '../../dist/virtual-address/lease.js';
 
 t.test(
-  'stepHolder takes the virtual address after three unanswered ARP claims, and keeps it until another server wants it',
+  'stepHolder takes the virtual IP address after three unanswered ARP requests, and gives it up when another server holds the Lease',
   async (t) => {
     const idle = { type: 'idle' } as const;
     const claiming = (silentClaims: number) => ({ type: 'claiming', silentClaims, claimedMs: 0 }) as const;
@@ -76,7 +76,7 @@ t.test(
 );
 
 t.test(
-  "mayWriteLease prefers a healthy server for the virtual address's Lease, and prefers the last holder after a store outage",
+  "mayWriteLease lets healthy servers take the virtual IP address's Lease first, and lets the previous holder renew first after a store outage",
   async (t) => {
     const heldBy = (nodeName: string, isHealthy = true) =>
       renewedLease(undefined, { nodeName, isHealthy, rival: undefined, wallMs: 0 });

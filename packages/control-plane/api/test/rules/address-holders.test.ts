@@ -27,7 +27,7 @@ const node: Node = {
 };
 
 t.test(
-  'addressHolder attributes an address to a namespace only if it belongs to a running pod or a Service with a selector there',
+  'addressHolder attributes an IP address to a namespace only if a running pod or a Service with a selector in that namespace has the address',
   (t) => {
     const cluster = {
       nodes: [node],

@@ -271,7 +271,7 @@ t.test(
 );
 
 t.test(
-  'without a conversion webhook, mutating a custom resource in another version keeps the fields that this version lacks',
+  'a custom resource without a conversion webhook loses no fields when admission mutates it in an API version that lacks those fields',
   async (t) => {
     await defineHosts(client, { group: 'plain.test', stored: 'v2' });
     const [metadata, rules] = [{ name: 'plain' }, hostRules('plain.test')];

@@ -15,7 +15,7 @@ const apiGroup = 'rbac.authorization.k8s.io';
 const access = `/apis/${apiGroup}/v1/namespaces/default`;
 
 t.test(
-  "setting an owner reference requires permission to delete the object, and blockOwnerDeletion to update the owner's finalizers",
+  "setting an owner reference requires permission to delete the object, and blockOwnerDeletion requires permission to update the owner's finalizers",
   async (t) => {
     const metadata = { name: 'writer' };
     const rules: object[] = [{ apiGroups: [''], resources: ['configmaps'], verbs: ['create', 'patch'] }];

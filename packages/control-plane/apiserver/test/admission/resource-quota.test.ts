@@ -167,9 +167,12 @@ t.test(
   },
 );
 
-t.test('a ResourceQuota stops blocking pods as soon as it is deleted, even through another API server', async (t) => {
-  const { path } = await limited('freed', { pods: '0' });
-  t.match(refusal(await client.create(`${path}/pods`, container({}))), /exceeded quota/u);
-  await other.remove(`${path}/resourcequotas/q`);
-  t.equal(refusal(await client.create(`${path}/pods`, container({}))), 'accepted');
-});
+t.test(
+  'a ResourceQuota stops blocking pods as soon as it is deleted, even if the deletion went through another API server',
+  async (t) => {
+    const { path } = await limited('freed', { pods: '0' });
+    t.match(refusal(await client.create(`${path}/pods`, container({}))), /exceeded quota/u);
+    await other.remove(`${path}/resourcequotas/q`);
+    t.equal(refusal(await client.create(`${path}/pods`, container({}))), 'accepted');
+  },
+);

@@ -50,24 +50,27 @@ t.test(
   },
 );
 
-t.test('ServiceIsolation warns the client about an external IP of a Service that will not be served', async (t) => {
-  const notAllowed = /will not be served: an administrator must first allow .*second.*kubectl edit configmap/;
-  const cases = [
-    ['second', { externalIPs: ['192.0.2.99'] }, undefined],
-    ['first', { externalIPs: ['198.51.100.7', '2001:DB8::01'] }, undefined],
-    ['second', { externalIPs: ['198.51.100.7'] }, notAllowed],
-    ['second', { externalIPs: ['::c000:263'] }, notAllowed],
-    ['first', { externalIPs: ['10.244.0.5'] }, /10.244.0.5 will not be served: the pod network/],
-    ['first', { externalIPs: ['10.96.0.1'] }, /10.96.0.1 will not be served: a cluster IP/],
-  ] as const;
-  await admin.create(servicesIn('default'), service('owner', { clusterIP: '10.96.0.1' }));
-  for (const [namespace, spec, expected] of cases) {
-    const { code, headers } = await tryService(namespace, spec);
-    t.equal(code, 201);
-    if (expected) t.match(String(headers.warning), expected);
-    else t.notMatch(String(headers.warning), /will not be served/);
-  }
-});
+t.test(
+  "ServiceIsolation admission warns that a Service's external IP will get no traffic if the IP is not allowed or is internal to the cluster",
+  async (t) => {
+    const notAllowed = /will not be served: an administrator must first allow .*second.*kubectl edit configmap/;
+    const cases = [
+      ['second', { externalIPs: ['192.0.2.99'] }, undefined],
+      ['first', { externalIPs: ['198.51.100.7', '2001:DB8::01'] }, undefined],
+      ['second', { externalIPs: ['198.51.100.7'] }, notAllowed],
+      ['second', { externalIPs: ['::c000:263'] }, notAllowed],
+      ['first', { externalIPs: ['10.244.0.5'] }, /10.244.0.5 will not be served: the pod network/],
+      ['first', { externalIPs: ['10.96.0.1'] }, /10.96.0.1 will not be served: a cluster IP/],
+    ] as const;
+    await admin.create(servicesIn('default'), service('owner', { clusterIP: '10.96.0.1' }));
+    for (const [namespace, spec, expected] of cases) {
+      const { code, headers } = await tryService(namespace, spec);
+      t.equal(code, 201);
+      if (expected) t.match(String(headers.warning), expected);
+      else t.notMatch(String(headers.warning), /will not be served/);
+    }
+  },
+);
 
 t.test('ServiceIsolation rejects a malformed entry in the flotilla-external-ips ConfigMap', async (t) => {
   const patched = await admin.patch(`${configMaps}/flotilla-external-ips`, { data: { second: '192.0.2.1-9' } });

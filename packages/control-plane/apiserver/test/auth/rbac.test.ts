@@ -176,7 +176,7 @@ t.test(
 );
 
 t.test(
-  'permission on one named object does not allow deletecollection, and a gRPC call is authorized as the impersonated user',
+  'RBAC denies deletecollection under a rule with resourceNames, and denies a gRPC list that the impersonated user may not make',
   async (t) => {
     const rules = [rule(['deletecollection'], ['configmaps'], { resourceNames: ['one'] })];
     await made(rolesIn('team', 'roles'), { metadata: { name: 'sweeper' }, rules });
@@ -245,7 +245,7 @@ t.test(
 );
 
 t.test(
-  "a kubelet cannot read another node's pod through patch errors, and a kubelet without a node name cannot create a Node",
+  "a kubelet cannot patch another node's pod to read it from the error message, and a kubelet without a node name cannot create a Node",
   async (t) => {
     const kubelet = await as('system:node:n1', ['system:nodes']);
     const copy = [{ op: 'copy', from: '/spec/volumes/0/secret/secretName', path: '/kind' }];

@@ -146,7 +146,7 @@ t.test('a CRD whose short name another CRD already uses is not established', asy
 });
 
 t.test(
-  'a CRD is established only once its conversion webhook has a valid caBundle, which then cannot be made invalid',
+  'a CRD is not established until its conversion webhook has a valid caBundle, and an update to an invalid caBundle is then rejected',
   async (t) => {
     const name = 'injecteds.example.com';
     const withBundle = (pem: string) => {

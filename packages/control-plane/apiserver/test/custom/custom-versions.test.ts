@@ -118,18 +118,21 @@ t.test(
   },
 );
 
-t.test('synchronousConversions requests each conversion exactly once, even for 200 concurrent writes', async (t) => {
-  const kind = { apiVersion: 'example.com/v2' } as Kind;
-  let questions = 0;
-  const { now, during } = synchronousConversions(
-    (objects) => Promise.resolve(objects).finally(() => questions++),
-    [kind],
-  );
-  const write = (index: number) => () =>
-    ['before', 'after'].map((note) => now(host('v1', `host-${index}`, { note }) as KubeObject, kind));
-  await Promise.all(Array.from({ length: 200 }, async (_, index) => during(write(index))));
-  t.equal(questions, 400);
-});
+t.test(
+  'synchronousConversions calls the CRD conversion webhook exactly once per object, even during 200 concurrent writes',
+  async (t) => {
+    const kind = { apiVersion: 'example.com/v2' } as Kind;
+    let questions = 0;
+    const { now, during } = synchronousConversions(
+      (objects) => Promise.resolve(objects).finally(() => questions++),
+      [kind],
+    );
+    const write = (index: number) => () =>
+      ['before', 'after'].map((note) => now(host('v1', `host-${index}`, { note }) as KubeObject, kind));
+    await Promise.all(Array.from({ length: 200 }, async (_, index) => during(write(index))));
+    t.equal(questions, 400);
+  },
+);
 
 t.test(
   'after the storage version of a CRD changes, even an empty patch rewrites a custom resource in the new version',

@@ -111,26 +111,29 @@ t.test('the cleanup of a deleted CRD completes even if the CRD is modified concu
   }
 });
 
-t.test('the metric series of a resource are deleted two minutes after it was last served', async (t) => {
-  const [clock, tasks, metrics] = [createManualClock(), createTaskGroup(), new Metrics()];
-  t.teardown(() => tasks.close());
-  const kinds = liveKinds(kindRegistry([pods, configMaps, secrets]));
-  expireMetricsOfRemovedResources({ kinds, metrics, tasks, clock });
-  const requests = metrics.counter({ name: 'requests', help: '', labels: ['verb', 'group', 'version', 'resource'] });
-  metrics
-    .counter({ name: 'other', help: '', labels: ['resource'] })
-    .with('secrets')
-    .add();
-  for (const { plural } of kinds.current.kinds) requests.with('GET', '', 'v1', plural).add();
-  const served = async () =>
-    [...(await metrics.text()).matchAll(/^(\w+).*resource="(\w+)"/gm)].map(
-      ([, metric, resource]) => `${metric} ${resource}`,
-    );
+t.test(
+  'the API server deletes the metric series of a resource type two minutes after it stops serving that type',
+  async (t) => {
+    const [clock, tasks, metrics] = [createManualClock(), createTaskGroup(), new Metrics()];
+    t.teardown(() => tasks.close());
+    const kinds = liveKinds(kindRegistry([pods, configMaps, secrets]));
+    expireMetricsOfRemovedResources({ kinds, metrics, tasks, clock });
+    const requests = metrics.counter({ name: 'requests', help: '', labels: ['verb', 'group', 'version', 'resource'] });
+    metrics
+      .counter({ name: 'other', help: '', labels: ['resource'] })
+      .with('secrets')
+      .add();
+    for (const { plural } of kinds.current.kinds) requests.with('GET', '', 'v1', plural).add();
+    const served = async () =>
+      [...(await metrics.text()).matchAll(/^(\w+).*resource="(\w+)"/gm)].map(
+        ([, metric, resource]) => `${metric} ${resource}`,
+      );
 
-  kinds.replace(kindRegistry([pods]));
-  kinds.replace(kindRegistry([pods, configMaps]));
-  await clock.advance(119_000);
-  t.strictSame(await served(), ['requests pods', 'requests configmaps', 'requests secrets', 'other secrets']);
-  await clock.advance(2_000);
-  t.strictSame(await served(), ['requests pods', 'requests configmaps', 'other secrets']);
-});
+    kinds.replace(kindRegistry([pods]));
+    kinds.replace(kindRegistry([pods, configMaps]));
+    await clock.advance(119_000);
+    t.strictSame(await served(), ['requests pods', 'requests configmaps', 'requests secrets', 'other secrets']);
+    await clock.advance(2_000);
+    t.strictSame(await served(), ['requests pods', 'requests configmaps', 'other secrets']);
+  },
+);

@@ -171,7 +171,7 @@ t.test(
   },
 );
 
-t.test('the JSONPath of a printer column cannot cause exponential work by doubling its results at each step', (t) => {
+t.test('a CRD printer column whose JSONPath doubles its matches at each step does not take exponential time', (t) => {
   const additionalPrinterColumns = [{ name: 'Deep', type: 'integer', jsonPath: `.a${'[0,0]'.repeat(40)}` }];
   const [, column] = kindOf({ 'x-kubernetes-preserve-unknown-fields': true }, { additionalPrinterColumns }).columns;
   t.equal(column?.cell(widget(JSON.parse(`${'['.repeat(40)}7${']'.repeat(40)}`)), { nowMs: 0 }), 7);

@@ -40,7 +40,7 @@ async function checkKubectl(t: Test, binary: string): Promise<void> {
 const [usual = 'kubectl', ...otherReleases] = kubectlBinaries();
 void t.test(usual, (t) => checkKubectl(t, usual));
 void t.test(
-  "every other installed kubectl release can apply, diff and explain with the API server's OpenAPI documents",
+  "each additional kubectl version installed for the tests can apply, diff and explain using the API server's OpenAPI documents",
   fullSizeOnly,
   async (t) => {
     for (const binary of otherReleases) await t.test(binary, (t) => checkKubectl(t, binary));

@@ -218,76 +218,90 @@ function seriesOf(page: string, name: string): readonly string[] {
   return series.map(([, labels, value]) => `${valuesOf(labels)}: ${value}`).toSorted();
 }
 
-t.test('an add-on that impersonates another user must still send a valid leader fence with its writes', async (t) => {
-  const identity = await cluster.authority.client('flotilla:operator', ['system:masters']);
-  const { resources, leases, elections } = grpcOf(t, identity);
-  const name = Buffer.from('operator');
-  const { ID: lease } = await leases.LeaseGrant({ TTL: 60 });
-  const { leader = null } = await elections.Campaign({ name, lease });
-  const fence = { key: leader?.key ?? null, create_revision: leader?.rev ?? 0 };
+t.test(
+  'an elected add-on must send a valid fencing token with its writes even when it impersonates another user',
+  async (t) => {
+    const identity = await cluster.authority.client('flotilla:operator', ['system:masters']);
+    const { resources, leases, elections } = grpcOf(t, identity);
+    const name = Buffer.from('operator');
+    const { ID: lease } = await leases.LeaseGrant({ TTL: 60 });
+    const { leader = null } = await elections.Campaign({ name, lease });
+    const fence = { key: leader?.key ?? null, create_revision: leader?.rev ?? 0 };
 
-  const needsFence = /User "flotilla:operator" .* its writes must carry a fence/u;
-  const overRest = await cluster
-    .client(identity)
-    .send(configMaps, { method: 'POST', body: configMap('unfenced'), headers: as('jane').metadata });
-  t.match(overRest.json, { code: 403, message: needsFence });
-  await t.rejects(resources.Create(creation('unfenced'), as('jane')), { message: needsFence });
+    const needsFence = /User "flotilla:operator" .* its writes must carry a fence/u;
+    const overRest = await cluster
+      .client(identity)
+      .send(configMaps, { method: 'POST', body: configMap('unfenced'), headers: as('jane').metadata });
+    t.match(overRest.json, { code: 403, message: needsFence });
+    await t.rejects(resources.Create(creation('unfenced'), as('jane')), { message: needsFence });
 
-  await t.resolves(resources.Create({ ...creation('fenced'), fence }, as('jane')), 'its own fence is valid');
-  const fenced = rpcError(StatusCode.FAILED_PRECONDITION);
-  const admin = grpcOf(t, cluster.admin);
-  await t.rejects(admin.resources.Create({ ...creation('stolen'), fence }, as('jane')), fenced, 'but for nobody else');
-  await elections.Resign({ leader });
-  await t.rejects(resources.Create({ ...creation('deposed'), fence }, as('jane')), fenced);
-});
+    await t.resolves(resources.Create({ ...creation('fenced'), fence }, as('jane')), 'its own fence is valid');
+    const fenced = rpcError(StatusCode.FAILED_PRECONDITION);
+    const admin = grpcOf(t, cluster.admin);
+    await t.rejects(
+      admin.resources.Create({ ...creation('stolen'), fence }, as('jane')),
+      fenced,
+      'but for nobody else',
+    );
+    await elections.Resign({ leader });
+    await t.rejects(resources.Create({ ...creation('deposed'), fence }, as('jane')), fenced);
+  },
+);
 
-t.test("a client that impersonates a leader can use neither the leader's fence nor its lease", async (t) => {
-  const manager = 'system:kube-controller-manager';
-  const own = grpcOf(t, await cluster.authority.client(manager));
-  const name = Buffer.from('kube-controller-manager');
-  const { ID } = await own.leases.LeaseGrant({ TTL: 60 });
-  const { leader = null } = await own.elections.Campaign({ name, lease: ID });
-  const fence = { key: leader?.key ?? null, create_revision: leader?.rev ?? 0 };
+t.test(
+  "a client that impersonates an elected leader can use neither the leader's fencing token nor the leader's store lease",
+  async (t) => {
+    const manager = 'system:kube-controller-manager';
+    const own = grpcOf(t, await cluster.authority.client(manager));
+    const name = Buffer.from('kube-controller-manager');
+    const { ID } = await own.leases.LeaseGrant({ TTL: 60 });
+    const { leader = null } = await own.elections.Campaign({ name, lease: ID });
+    const fence = { key: leader?.key ?? null, create_revision: leader?.rev ?? 0 };
 
-  const attempts = ({ resources, leases, elections }: GrpcClient) => ({
-    fenced: () => resources.Create({ ...creation('usurped'), fence }, as(manager)),
-    unfenced: () => resources.Create(creation('usurped'), as(manager)),
-    onLease: [
-      () => leases.LeaseRevoke({ ID }, as(manager)),
-      () => leases.LeaseTimeToLive({ ID }, as(manager)),
-      () => elections.Campaign({ name, lease: ID }, as(manager)),
-      () => elections.Proclaim({ leader, value: Buffer.from('usurped') }, as(manager)),
-      () => elections.Resign({ leader }, as(manager)),
-    ],
-  });
-  const { fenced, unfenced, onLease } = attempts(grpcOf(t, nobody));
-  for (const attempt of [fenced, unfenced, ...onLease]) await t.rejects(attempt(), { message: /cannot impersonate/u });
+    const attempts = ({ resources, leases, elections }: GrpcClient) => ({
+      fenced: () => resources.Create({ ...creation('usurped'), fence }, as(manager)),
+      unfenced: () => resources.Create(creation('usurped'), as(manager)),
+      onLease: [
+        () => leases.LeaseRevoke({ ID }, as(manager)),
+        () => leases.LeaseTimeToLive({ ID }, as(manager)),
+        () => elections.Campaign({ name, lease: ID }, as(manager)),
+        () => elections.Proclaim({ leader, value: Buffer.from('usurped') }, as(manager)),
+        () => elections.Resign({ leader }, as(manager)),
+      ],
+    });
+    const { fenced, unfenced, onLease } = attempts(grpcOf(t, nobody));
+    for (const attempt of [fenced, unfenced, ...onLease])
+      await t.rejects(attempt(), { message: /cannot impersonate/u });
 
-  const admin = attempts(grpcOf(t, cluster.admin));
-  await t.rejects(admin.fenced(), rpcError(StatusCode.FAILED_PRECONDITION));
-  await t.rejects(admin.unfenced(), { message: /User "system:kube-controller-manager" .* must carry a fence/u });
-  for (const attempt of admin.onLease)
-    await t.rejects(attempt(), { message: /the lease belongs to another identity/u });
-  const headers = {
-    ...as(manager).metadata,
-    'flotilla-fence-key': Buffer.from(fence.key ?? '').toString('base64'),
-    'flotilla-fence-revision': String(fence.create_revision),
-  };
-  const overRest = await cluster.client().send(configMaps, { method: 'POST', body: configMap('usurped'), headers });
-  t.match(overRest.json, { code: 409, reason: 'LeaderFenced' });
+    const admin = attempts(grpcOf(t, cluster.admin));
+    await t.rejects(admin.fenced(), rpcError(StatusCode.FAILED_PRECONDITION));
+    await t.rejects(admin.unfenced(), { message: /User "system:kube-controller-manager" .* must carry a fence/u });
+    for (const attempt of admin.onLease)
+      await t.rejects(attempt(), { message: /the lease belongs to another identity/u });
+    const headers = {
+      ...as(manager).metadata,
+      'flotilla-fence-key': Buffer.from(fence.key ?? '').toString('base64'),
+      'flotilla-fence-revision': String(fence.create_revision),
+    };
+    const overRest = await cluster.client().send(configMaps, { method: 'POST', body: configMap('usurped'), headers });
+    t.match(overRest.json, { code: 409, reason: 'LeaderFenced' });
 
-  await t.resolves(own.resources.Create({ ...creation('usurped'), fence }), 'the leader still leads');
-});
+    await t.resolves(own.resources.Create({ ...creation('usurped'), fence }), 'the leader still leads');
+  },
+);
 
-t.test('a lease that is granted under impersonation belongs to the authenticated user', async (t) => {
-  const scheduler = 'system:kube-scheduler';
-  const admin = grpcOf(t, cluster.admin);
-  const { ID } = await admin.leases.LeaseGrant({ TTL: 60 }, as(scheduler));
-  await t.rejects(grpcOf(t, await cluster.authority.client(scheduler)).leases.LeaseRevoke({ ID }), {
-    message: /the lease belongs to another identity/u,
-  });
-  await t.resolves(admin.leases.LeaseRevoke({ ID }));
-});
+t.test(
+  'a store lease that is requested under impersonation belongs to the real caller, not to the impersonated user',
+  async (t) => {
+    const scheduler = 'system:kube-scheduler';
+    const admin = grpcOf(t, cluster.admin);
+    const { ID } = await admin.leases.LeaseGrant({ TTL: 60 }, as(scheduler));
+    await t.rejects(grpcOf(t, await cluster.authority.client(scheduler)).leases.LeaseRevoke({ ID }), {
+      message: /the lease belongs to another identity/u,
+    });
+    await t.resolves(admin.leases.LeaseRevoke({ ID }));
+  },
+);
 
 t.test('a gRPC call with an invalid token is counted once in apiserver_request_total', async (t) => {
   const server = await cluster.another();

@@ -87,7 +87,7 @@ t.test(
 );
 
 t.test(
-  'one user cannot exhaust the exempt priority level for other users, and health checks are always admitted',
+  'flow control limits the exempt priority level per user, so one user cannot block others, and always admits health checks',
   async (t) => {
     const flow = createFlowControl({ seats: 10, maxWaitMs: 15_000, clock: createManualClock() });
     const check = request('stranger', [], { type: 'path', verb: 'get', path: '/livez' });
@@ -100,7 +100,7 @@ t.test(
 );
 
 t.test(
-  'flow control stays within its seat limit while levels borrow seats, and eventually serves every queued request',
+  'flow control stays within its total concurrency limit while priority levels borrow from each other, and serves every queued request',
   async () => {
     const users = [
       () => request('jane', [], lists, 3),

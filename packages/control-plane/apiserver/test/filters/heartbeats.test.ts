@@ -26,7 +26,7 @@ function startServer() {
 }
 
 t.test(
-  'a few node lease renewals start immediately, and further ones are batched every 100 ms until the load drops',
+  'the API server handles the first few node lease renewals immediately, and batches further ones every 100 ms until the load drops',
   async (t) => {
     const server = startServer();
     t.equal(server.renew(20), 5);
@@ -38,14 +38,17 @@ t.test(
   },
 );
 
-t.test('at most 1,000 node lease renewals wait for a batch, and further ones start immediately', async (t) => {
-  const server = startServer();
-  t.equal(server.renew(1005), 5);
-  t.equal(server.renew(3), 3);
-  t.equal(await server.waitingAfter(0), 1000);
-  t.equal(await server.waitingAfter(100), 0);
-  t.equal(server.renew(1001), 1, 'the next period has room again');
-});
+t.test(
+  'the API server delays at most 1,000 node lease renewals for batching, and handles any further renewals immediately',
+  async (t) => {
+    const server = startServer();
+    t.equal(server.renew(1005), 5);
+    t.equal(server.renew(3), 3);
+    t.equal(await server.waitingAfter(0), 1000);
+    t.equal(await server.waitingAfter(100), 0);
+    t.equal(server.renew(1001), 1, 'the next period has room again');
+  },
+);
 
 t.test('two API servers in one process batch their node lease renewals independently', async (t) => {
   const [busy, quiet] = [startServer(), startServer()];

@@ -35,7 +35,7 @@ async function turns(count: number): Promise<void> {
 }
 
 t.test(
-  'the pacer starts one TLS handshake per event loop turn, alternates between client types, and skips closed connections',
+  'the API server starts one TLS handshake per event loop iteration, alternating between client programs and skipping closed connections',
   async (t) => {
     const { begun, connect } = listenWith(newPacer());
     for (const hello of ['node-1', 'node-2', 'node-3', 'node-4', 'kubectl']) {
@@ -49,18 +49,21 @@ t.test(
   },
 );
 
-t.test('the pacer runs requests that arrive in the same event loop turn in lockstep', async (t) => {
-  const pacer = newPacer();
-  const steps: string[] = [];
-  const serve = async (name: string): Promise<void> => {
-    await pacer.inLockstep();
-    for (const step of [1, 2]) await Promise.resolve(steps.push(`${name}${step}`));
-  };
-  await Promise.all(['a', 'b'].map((name) => turn().then(() => serve(name))));
-  t.strictSame(steps, ['a1', 'b1', 'a2', 'b2']);
-});
+t.test(
+  "the API server's request pacer interleaves the steps of requests that arrive in the same event loop iteration",
+  async (t) => {
+    const pacer = newPacer();
+    const steps: string[] = [];
+    const serve = async (name: string): Promise<void> => {
+      await pacer.inLockstep();
+      for (const step of [1, 2]) await Promise.resolve(steps.push(`${name}${step}`));
+    };
+    await Promise.all(['a', 'b'].map((name) => turn().then(() => serve(name))));
+    t.strictSame(steps, ['a1', 'b1', 'a2', 'b2']);
+  },
+);
 
-t.test('the pacer spreads a burst of node requests over many event loop turns', async (t) => {
+t.test('the API server spreads a burst of requests from nodes over many event loop iterations', async (t) => {
   const pacer = newPacer();
   let begun = 0;
   const wave = Array.from({ length: 100 }, () => pacer.paceNodeRequest().then(() => begun++));
@@ -69,26 +72,29 @@ t.test('the pacer spreads a burst of node requests over many event loop turns', 
   t.strictSame(await Promise.all(wave), [...wave.keys()]);
 });
 
-t.test('the pacer queues at most 20,000 node requests, then starts the oldest early and drops none', async (t) => {
-  const pacer = newPacer();
-  const begun: number[] = [];
-  const send = (id: number): Promise<number> => pacer.paceNodeRequest().then(() => begun.push(id));
-  const wave = Array.from({ length: 20_000 }, (_, id) => send(id));
-  await Promise.resolve();
-  t.equal(begun.length, 0);
-  wave.push(send(20_000));
-  await Promise.resolve();
-  t.equal(begun[0], 0, 'the oldest has begun before the end of the turn');
-  await Promise.all(wave);
-  t.equal(begun.length, 20_001);
-  t.ok(
-    begun.every((id, index) => id === index),
-    'all begin in the order of arrival',
-  );
-});
+t.test(
+  'when more than 20,000 requests from nodes are queued, the API server starts the oldest early instead of dropping any',
+  async (t) => {
+    const pacer = newPacer();
+    const begun: number[] = [];
+    const send = (id: number): Promise<number> => pacer.paceNodeRequest().then(() => begun.push(id));
+    const wave = Array.from({ length: 20_000 }, (_, id) => send(id));
+    await Promise.resolve();
+    t.equal(begun.length, 0);
+    wave.push(send(20_000));
+    await Promise.resolve();
+    t.equal(begun[0], 0, 'the oldest has begun before the end of the turn');
+    await Promise.all(wave);
+    t.equal(begun.length, 20_001);
+    t.ok(
+      begun.every((id, index) => id === index),
+      'all begin in the order of arrival',
+    );
+  },
+);
 
 t.test(
-  'when too many TLS handshakes are queued, the pacer closes the oldest connections of the most common client type',
+  'when too many TLS handshakes are queued, the API server closes the oldest connections of the client program that has the most queued',
   async (t) => {
     const { begun, connect } = listenWith(new TurnPacer(createManualClock(), { maxRequests: 100, maxHandshakes: 3 }));
     const sockets = ['kubectl', 'node-1', 'node-2', 'node-3', 'node-4'].map(connect);
@@ -104,7 +110,7 @@ t.test(
   },
 );
 
-t.test('the pacer closes a connection that sends no ClientHello within 30 s', async (t) => {
+t.test('the API server closes a connection that sends no TLS ClientHello within 30 s', async (t) => {
   const clock = createManualClock();
   const { connect } = listenWith(newPacer(clock));
   const [silent, greeting] = [connect(''), connect('kubectl')];

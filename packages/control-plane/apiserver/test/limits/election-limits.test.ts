@@ -36,18 +36,21 @@ async function countGranted(count: number, call: (index: number) => Promise<unkn
   return results.filter(Boolean).length;
 }
 
-t.test('the edit ClusterRole does not allow granting a store lease or campaigning in an election', async (t) => {
-  const group = 'rbac.authorization.k8s.io';
-  const bound = await cluster.client().create(`/apis/${group}/v1/namespaces/default/rolebindings`, {
-    metadata: { name: 'editor' },
-    roleRef: { apiGroup: group, kind: 'ClusterRole', name: 'edit' },
-    subjects: [{ apiGroup: group, kind: 'User', name: 'editor' }],
-  });
-  t.equal(bound.code, 201);
-  const { leases, elections } = await connectAs(t, 'editor', []);
-  await t.rejects(leases.LeaseGrant({ TTL: 60 }), { message: /forbidden/ });
-  await t.rejects(elections.Campaign({ name: Buffer.from('x'), lease: 1 }), { message: /forbidden/ });
-});
+t.test(
+  'the edit ClusterRole does not let a user create an etcd-style lease or campaign in a leader election',
+  async (t) => {
+    const group = 'rbac.authorization.k8s.io';
+    const bound = await cluster.client().create(`/apis/${group}/v1/namespaces/default/rolebindings`, {
+      metadata: { name: 'editor' },
+      roleRef: { apiGroup: group, kind: 'ClusterRole', name: 'edit' },
+      subjects: [{ apiGroup: group, kind: 'User', name: 'editor' }],
+    });
+    t.equal(bound.code, 201);
+    const { leases, elections } = await connectAs(t, 'editor', []);
+    await t.rejects(leases.LeaseGrant({ TTL: 60 }), { message: /forbidden/ });
+    await t.rejects(elections.Campaign({ name: Buffer.from('x'), lease: 1 }), { message: /forbidden/ });
+  },
+);
 
 t.test('LeaseGrant caps the TTL of a lease at one hour and returns the capped TTL', async (t) => {
   const { leases } = await connectAs(t, 'patient');
@@ -57,7 +60,7 @@ t.test('LeaseGrant caps the TTL of a lease at one hour and returns the capped TT
   t.equal(clampInteger((await leases.LeaseTimeToLive({ ID })).grantedTTL), 3600);
 });
 
-t.test('the ServiceAccounts of one namespace share a limit of 256 store leases', async (t) => {
+t.test('the ServiceAccounts of one namespace can together hold at most 256 etcd-style leases', async (t) => {
   const first = await connectAs(t, 'system:serviceaccount:shop:first');
   const second = await connectAs(t, 'system:serviceaccount:shop:second');
   const { ID } = await first.leases.LeaseGrant({ TTL: 600 });
@@ -88,7 +91,7 @@ t.test('a user can be a candidate in at most 256 elections at a time', async (t)
 });
 
 t.test(
-  'the API server keeps the record of the last winner for only the newest 1024 elections that have no candidates',
+  'the API server remembers the last leader of only the 1024 most recent elections that no longer have candidates',
   async (t) => {
     const { leases, elections } = await connectAs(t, 'steady');
     const win = async (name: string) =>

@@ -78,14 +78,17 @@ t.test('a NetworkPolicy with 60,000 valid empty ingress rules keeps all of them'
   t.end();
 });
 
-t.test('Turn.run yields to the event loop after a long step, so timers can fire', async (t) => {
-  const events: string[] = [];
-  function* steps(): Generator<void, void> {
-    setTimeout(() => events.push('timer'), 0);
-    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 25);
-    yield;
-    events.push('second step');
-  }
-  await new Turn().run(steps());
-  t.same(events, ['timer', 'second step']);
-});
+t.test(
+  'Turn.run, which runs long work in steps, yields to the event loop after a slow step so that timers can fire',
+  async (t) => {
+    const events: string[] = [];
+    function* steps(): Generator<void, void> {
+      setTimeout(() => events.push('timer'), 0);
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 25);
+      yield;
+      events.push('second step');
+    }
+    await new Turn().run(steps());
+    t.same(events, ['timer', 'second step']);
+  },
+);

@@ -84,7 +84,7 @@ t.test(
   },
 );
 
-t.test('the growth helper of these tests detects quadratic work', async (t) => {
+t.test('the test helper that measures how work grows with input size detects quadratic algorithms', async (t) => {
   const spread = (size: number): void => {
     let list: unknown[] = [];
     for (let index = 0; index < size; index++) list = [...list, {}];

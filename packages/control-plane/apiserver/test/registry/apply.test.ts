@@ -55,23 +55,26 @@ t.test(
   },
 );
 
-t.test('server-side apply of a new struct conflicts only on the fields that the configuration sets', async (t) => {
-  const claims = '/api/v1/namespaces/default/persistentvolumeclaims';
-  const claimOf = (source: object) => ({
-    apiVersion: 'v1',
-    kind: 'PersistentVolumeClaim',
-    metadata: { name: 'cloned' },
-    spec: {
-      accessModes: ['ReadWriteOnce'],
-      resources: { requests: { storage: '1' } },
-      dataSourceRef: { kind: 'K', name: 'a', ...source },
-    },
-  });
-  // The server drops a `dataSourceRef` that has a namespace, but the creator still owns its fields in managedFields.
-  await client.create(claims, claimOf({ apiGroup: 'a.b', namespace: 'other' }));
-  const { json } = await client.patch(`${claims}/cloned?fieldManager=a`, claimOf({}), applyType);
-  t.match(json.message, 'Apply failed with 3 conflicts');
-});
+t.test(
+  'a server-side apply that adds a nested object conflicts only on the fields that it sets inside that object',
+  async (t) => {
+    const claims = '/api/v1/namespaces/default/persistentvolumeclaims';
+    const claimOf = (source: object) => ({
+      apiVersion: 'v1',
+      kind: 'PersistentVolumeClaim',
+      metadata: { name: 'cloned' },
+      spec: {
+        accessModes: ['ReadWriteOnce'],
+        resources: { requests: { storage: '1' } },
+        dataSourceRef: { kind: 'K', name: 'a', ...source },
+      },
+    });
+    // The server drops a `dataSourceRef` that has a namespace, but the creator still owns its fields in managedFields.
+    await client.create(claims, claimOf({ apiGroup: 'a.b', namespace: 'other' }));
+    const { json } = await client.patch(`${claims}/cloned?fieldManager=a`, claimOf({}), applyType);
+    t.match(json.message, 'Apply failed with 3 conflicts');
+  },
+);
 
 t.test(
   'server-side apply reports a conflict on a field that another manager set to a different value, unless forced',
@@ -240,7 +243,7 @@ for (const [what, collection, body] of [
 }
 
 t.test(
-  'server-side apply writes a new owner or value, but alternating managers with the same configuration cause no write',
+  'server-side apply causes no write when two field managers keep applying the same configuration in turn',
   async (t) => {
     const url = `${deployments}/turns`;
     // The configuration includes a status, which apply ignores. It always differs from the stored status, and must not
@@ -282,7 +285,7 @@ t.test(
 );
 
 t.test(
-  'the empty structs that Go clients send do not count as changes, and a JSON patch can add fields inside them',
+  'a patch that only adds an empty struct, as Go clients do, changes nothing, and a JSON patch can add a field inside such a struct',
   async (t) => {
     const url = `${deployments}/go-form`;
     const { json } = await client.create(deployments, withContainer('go-form', {}));

@@ -52,7 +52,7 @@ const stored = async (resource: string, name: string): Promise<Buffer> => {
 const headOf = (value: Buffer): string => value.toString('latin1').split(':').slice(0, 5).join(':');
 
 t.test(
-  'a Secret is stored encrypted and bound to its store key, and can still be listed and watched normally',
+  'a Secret is stored encrypted with a ciphertext tied to its storage path, and can still be listed and watched normally',
   async (t) => {
     const watch = client.watch(`${secrets}?watch=1`);
     const { code } = await client.create(secrets, { metadata: { name: 's' }, data: { password: 'aHVudGVyMg==' } });

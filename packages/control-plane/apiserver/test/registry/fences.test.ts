@@ -60,7 +60,7 @@ const body = (object: unknown) => Buffer.from(JSON.stringify(object));
 const storeRevision = async () => (await store.kv.range({ key: 'x' })).header.revision;
 
 t.test(
-  'an elected controller manager can write with its leader fence, and its writes without a fence are rejected',
+  'the API server accepts the writes of an elected controller manager only if they carry its fencing token',
   async (t) => {
     const unelected = await a.resources.Create({ ref: maps, object: body(configMap('before-election')) });
     t.ok(unelected.object.length > 0, 'who campaigns nowhere needs no fence');
@@ -77,27 +77,36 @@ t.test(
     const elsewhere = await refusal(b.resources.Delete({ ref: { ...pods, name: 'led' } }));
     t.equal(elsewhere.reason, 'Forbidden', 'also on another API server');
 
-    await t.test("a leader's fence is rejected when another user presents it", async (t) => {
-      const stolen = await refusal(other.resources.Delete({ ref: { ...pods, name: 'led' }, fence }));
-      t.equal(stolen.reason, 'LeaderFenced');
-    });
+    await t.test(
+      "the API server rejects an elected leader's fencing token when another user presents it",
+      async (t) => {
+        const stolen = await refusal(other.resources.Delete({ ref: { ...pods, name: 'led' }, fence }));
+        t.equal(stolen.reason, 'LeaderFenced');
+      },
+    );
 
-    await t.test('a candidate that has not yet won the election cannot use its election key as a fence', async (t) => {
-      const { ID } = await b.leases.LeaseGrant({ TTL: 60 });
-      const controller = new AbortController();
-      const waiting = b.elections.Campaign({ name, lease: ID, value: Buffer.from('b') }, { signal: controller.signal });
-      markHandled(waiting);
-      const key = `/flotilla/elections/kube-controller-manager/${ID.toString(16)}`;
-      let createRevision = 0;
-      while (createRevision === 0) createRevision = (await store.kv.range({ key })).kvs[0]?.createRevision ?? 0;
-      const early = { key: Buffer.from(key), create_revision: createRevision };
-      const refused = await refusal(b.resources.Delete({ ref: { ...pods, name: 'led' }, fence: early }));
-      t.equal(refused.reason, 'LeaderFenced');
-      controller.abort();
-      await t.rejects(waiting, { name: 'RpcError', status: StatusCode.CANCELLED });
-      while ((await store.kv.range({ key, countOnly: true })).count > 0);
-      await b.leases.LeaseRevoke({ ID });
-    });
+    await t.test(
+      'a candidate that has not yet won a leader election cannot use its election key as a fencing token',
+      async (t) => {
+        const { ID } = await b.leases.LeaseGrant({ TTL: 60 });
+        const controller = new AbortController();
+        const waiting = b.elections.Campaign(
+          { name, lease: ID, value: Buffer.from('b') },
+          { signal: controller.signal },
+        );
+        markHandled(waiting);
+        const key = `/flotilla/elections/kube-controller-manager/${ID.toString(16)}`;
+        let createRevision = 0;
+        while (createRevision === 0) createRevision = (await store.kv.range({ key })).kvs[0]?.createRevision ?? 0;
+        const early = { key: Buffer.from(key), create_revision: createRevision };
+        const refused = await refusal(b.resources.Delete({ ref: { ...pods, name: 'led' }, fence: early }));
+        t.equal(refused.reason, 'LeaderFenced');
+        controller.abort();
+        await t.rejects(waiting, { name: 'RpcError', status: StatusCode.CANCELLED });
+        while ((await store.kv.range({ key, countOnly: true })).count > 0);
+        await b.leases.LeaseRevoke({ ID });
+      },
+    );
 
     await a.elections.Resign({ leader });
     await a.leases.LeaseRevoke({ ID: lease });
@@ -107,7 +116,7 @@ t.test(
 );
 
 t.test(
-  "an ordinary user's campaign does not block that user's unfenced writes, but a write with an outdated fence still fails",
+  'an ordinary user who wins an election can still write without a fencing token, but not with an outdated one',
   async (t) => {
     const user = await cluster.authority.client('flotilla-admin', ['system:masters']);
     const [controller, kubectl] = [grpcClient(cluster, user), cluster.client(user)];
@@ -165,7 +174,7 @@ t.test(
 );
 
 t.test(
-  'a REST client can send its leader fence in the Flotilla-Fence-Key and Flotilla-Fence-Revision headers',
+  'a REST client can send its leader election fencing token in the Flotilla-Fence-Key and Flotilla-Fence-Revision headers',
   async (t) => {
     const rest = cluster.client(manager);
     const { fence, lease } = await lead(a);
@@ -214,26 +223,31 @@ t.test(
   },
 );
 
-t.test('only the user who created a store lease can renew, inspect, revoke or campaign with it', async (t) => {
-  const { ID } = await a.leases.LeaseGrant({ TTL: 60 });
-  const denied = StatusCode.PERMISSION_DENIED;
-  await failsWith(t, denied, () => other.leases.LeaseRevoke({ ID }));
-  await failsWith(t, denied, () => other.leases.LeaseTimeToLive({ ID }));
-  const schedulers = Buffer.from('kube-scheduler');
-  await failsWith(t, denied, () => other.elections.Campaign({ name: schedulers, lease: ID, value: Buffer.from('x') }));
-  async function* one(): AsyncGenerator<{ ID: typeof ID }, void> {
-    yield { ID };
-  }
-  await failsWith(t, denied, async () => {
-    for await (const _ of other.leases.LeaseKeepAlive(one())) throw new Error('it was renewed');
-  });
-  for await (const { TTL } of b.leases.LeaseKeepAlive(one())) t.equal(toSafeInteger(TTL), 60, 'on any API server');
-  t.equal(toSafeInteger((await a.leases.LeaseTimeToLive({ ID })).grantedTTL), 60);
-  await a.leases.LeaseRevoke({ ID });
-  await failsWith(t, StatusCode.NOT_FOUND, () => a.leases.LeaseRevoke({ ID }));
-  for await (const { TTL } of a.leases.LeaseKeepAlive(one()))
-    t.equal(toSafeInteger(TTL), 0, 'a lease that is gone has no time left');
-});
+t.test(
+  'only the user who created an etcd-style lease can renew, inspect or revoke it, or use it in a leader election',
+  async (t) => {
+    const { ID } = await a.leases.LeaseGrant({ TTL: 60 });
+    const denied = StatusCode.PERMISSION_DENIED;
+    await failsWith(t, denied, () => other.leases.LeaseRevoke({ ID }));
+    await failsWith(t, denied, () => other.leases.LeaseTimeToLive({ ID }));
+    const schedulers = Buffer.from('kube-scheduler');
+    await failsWith(t, denied, () =>
+      other.elections.Campaign({ name: schedulers, lease: ID, value: Buffer.from('x') }),
+    );
+    async function* one(): AsyncGenerator<{ ID: typeof ID }, void> {
+      yield { ID };
+    }
+    await failsWith(t, denied, async () => {
+      for await (const _ of other.leases.LeaseKeepAlive(one())) throw new Error('it was renewed');
+    });
+    for await (const { TTL } of b.leases.LeaseKeepAlive(one())) t.equal(toSafeInteger(TTL), 60, 'on any API server');
+    t.equal(toSafeInteger((await a.leases.LeaseTimeToLive({ ID })).grantedTTL), 60);
+    await a.leases.LeaseRevoke({ ID });
+    await failsWith(t, StatusCode.NOT_FOUND, () => a.leases.LeaseRevoke({ ID }));
+    for await (const { TTL } of a.leases.LeaseKeepAlive(one()))
+      t.equal(toSafeInteger(TTL), 0, 'a lease that is gone has no time left');
+  },
+);
 
 t.test('LeaseGrant rejects an unauthorized user, and Campaign rejects an invalid election name', async (t) => {
   const nobody = grpcClient(cluster, await cluster.authority.client('nobody'));

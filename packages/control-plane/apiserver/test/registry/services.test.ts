@@ -147,7 +147,7 @@ t.test('a Service that requests an allocated or out-of-range node port is reject
 });
 
 t.test(
-  'an ExternalName Service that lists a node port does not own it, so it can neither claim nor release it',
+  "an ExternalName Service that lists another Service's node port can neither take over that port nor free it by being deleted",
   async (t) => {
     const at = (nodePort: number) => ({ type: 'NodePort', ports: [{ port: 80, nodePort }] });
     made(await client.create(services, service('owner', at(31_235))));

@@ -58,7 +58,7 @@ t.test('after the Service IP range changes, existing Services get cluster IPs fr
 });
 
 t.test(
-  'an API server whose local store member fails uses another member, and is a kubernetes Service endpoint only as a last resort',
+  'an API server whose local store member is down still serves, but is listed in the kubernetes Service only if no healthy API server remains',
   async (t) => {
     const cluster = await startCluster({ advertised: { address: '10.243.0.1', port: 6443 } });
     t.teardown(() => cluster.stop());

@@ -144,7 +144,7 @@ t.test("a log request fails with 503 if the kubelet's certificate is from an unt
 });
 
 t.test(
-  'the API server skips kubelet verification if no CA is set, and connects only to node addresses of the preferred types',
+  "the API server does not verify a kubelet's certificate if no kubelet CA is set, and dials only the configured types of node address",
   async (t) => {
     const kubeletTls = { ...apiServerIdentity, ca: undefined };
     const trusting = cluster.client(cluster.admin, await cluster.another({ kubeletTls }));
@@ -213,7 +213,7 @@ t.test('port forwarding with SPDY inside a WebSocket is tunneled to the kubelet'
 });
 
 t.test(
-  'port forwarding with another WebSocket protocol is passed to the kubelet unchanged, with ports renamed to port',
+  'the API server proxies a v4.channel.k8s.io port-forward to the kubelet, renaming the query parameter "ports" to "port"',
   async (t) => {
     await t.rejects(once(connect('portforward?ports=80,81', 'v4.channel.k8s.io'), 'open'), { message: /403/u });
     t.equal(asked.at(-1), '/portForward/default/logged?port=80,81');

@@ -33,12 +33,15 @@ t.test('SortedKeys keeps its keys sorted while it grows to thousands of keys and
   t.end();
 });
 
-t.test('queueWake wakes 5,000 watchers in order, spread over a moderate number of event loop turns', async (t) => {
-  const woken: number[] = [];
-  const all = Array.from({ length: 5_000 }, (_, index) => index);
-  for (const index of all) queueWake(() => woken.push(index));
-  let turns = 0;
-  for (; woken.length < all.length; turns++) await nextTurn();
-  t.strictSame(woken, all);
-  t.ok(turns > 8 && turns < 50, `${turns} turns`);
-});
+t.test(
+  'queueWake wakes 5,000 watchers in order, spread over more than 8 and fewer than 50 event loop iterations',
+  async (t) => {
+    const woken: number[] = [];
+    const all = Array.from({ length: 5_000 }, (_, index) => index);
+    for (const index of all) queueWake(() => woken.push(index));
+    let turns = 0;
+    for (; woken.length < all.length; turns++) await nextTurn();
+    t.strictSame(woken, all);
+    t.ok(turns > 8 && turns < 50, `${turns} turns`);
+  },
+);

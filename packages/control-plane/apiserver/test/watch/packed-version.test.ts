@@ -18,7 +18,7 @@ const versionOf = (text: string) => ({
   bytes: Buffer.from(text),
 });
 
-t.test('a packed object version in the watch cache returns its original bytes for any content', async (t) => {
+t.test("the watch cache's delta compression of objects is lossless for any content", async (t) => {
   const text = fc.string({ unit: fc.constantFrom('"', '\\', '3', 'ä', '😀', ''), maxLength: 4 });
   const pack = createPacker();
   let packedCount = 0;
@@ -32,14 +32,14 @@ t.test('a packed object version in the watch cache returns its original bytes fo
   t.ok(packedCount > 50);
 });
 
-t.test("the watch cache's packer leaves object versions unpacked if they have little in common", async (t) => {
+t.test('the watch cache does not delta-compress objects that have little in common', async (t) => {
   const pack = createPacker();
   for (const version of ['a', 'b'].map((letter) => versionOf(JSON.stringify({ data: letter.repeat(200) }))))
     t.equal(pack(version), version);
 });
 
 t.test(
-  "the watch cache's event window passes each event to onAged exactly once, leaving the newest eighth untouched",
+  "the watch cache's event history calls onAged exactly once for each event, when the event is no longer among the newest eighth",
   async (t) => {
     const aged: number[] = [];
     const onAged = ({ revision }: CacheEvent): CacheEvent => {

@@ -153,7 +153,7 @@ t.test('a starting API server loads every page of pods into its cache before any
 });
 
 t.test(
-  'a watch that resumes from packed events in the watch cache receives the objects exactly as they were written',
+  'a watch that resumes from compressed events in the watch cache receives the objects exactly as they were written',
   async (t) => {
     const small = cluster.client(cluster.admin, await cluster.another({ windowCapacity: 40 }));
     const path = '/api/v1/namespaces/packed/configmaps';

@@ -193,7 +193,7 @@ t.test('lists and watches by spec.nodeName include a pod from its binding until 
   t.strictSame((await take(stream, 3)).map(said), ['ADDED on-a', 'MODIFIED on-a', 'DELETED on-z']);
 });
 
-t.test('objects that the watch cache has packed can be read, listed, patched and deleted normally', async (t) => {
+t.test('objects that the watch cache has compressed can be read, listed, patched and deleted normally', async (t) => {
   const created: Json[] = [];
   for (let index = 100; index < 160; index++) {
     const { metadata, spec } = pod(`packed-${index}`) as Record<string, object>;

@@ -21,7 +21,7 @@ async function addresses(cluster: Cluster): Promise<Readonly<Record<string, stri
 }
 
 t.test(
-  'the local provider gives each LoadBalancer Service a distinct IP, and withdraws it when the Service changes type',
+  'the local load balancer provider gives each LoadBalancer Service a distinct IP, and removes the IP when the Service changes type',
   async (t) => {
     const cluster = await startCluster();
     await cluster.startControllers({ cloud: localCloud('127.12.0.0/30') });
@@ -190,7 +190,7 @@ t.test(
 );
 
 t.test(
-  "the node-port provider lists public node addresses in a Service's status, and a virtual IP instead of internal ones",
+  'a LoadBalancer Service that is served on the nodes lists their public IPs in its status, and any virtual IP in place of their internal IPs',
   async (t) => {
     /**
      * Returns the ingress IPs that the provider lists for the given nodes. Each node is described by its internal

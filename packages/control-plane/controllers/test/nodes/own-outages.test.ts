@@ -5,37 +5,43 @@ import { watchOwnOutages } from '../../dist/node-lifecycle/own-outages.js';
 
 const graceMs = 8000;
 
-t.test('watchOwnOutages treats a process pause of more than half the node grace period as an outage', async (t) => {
-  const manual = createManualClock();
-  let pausedMs = 0;
-  const clock: Clock = { ...manual, monotonicMs: () => manual.monotonicMs() + pausedMs };
-  const outages = watchOwnOutages({ clock, graceMs, fence: undefined });
-  await manual.advance(60_000);
-  pausedMs += 1000;
-  t.equal(outages.msSinceLast(), Infinity);
-  pausedMs += 4100;
-  t.equal(outages.msSinceLast(), 0);
-  await manual.advance(9000);
-  t.equal(outages.msSinceLast(), 9000);
-  outages.close();
-});
+t.test(
+  'the node lifecycle controller treats a pause of its process for more than half the node grace period as its own outage',
+  async (t) => {
+    const manual = createManualClock();
+    let pausedMs = 0;
+    const clock: Clock = { ...manual, monotonicMs: () => manual.monotonicMs() + pausedMs };
+    const outages = watchOwnOutages({ clock, graceMs, fence: undefined });
+    await manual.advance(60_000);
+    pausedMs += 1000;
+    t.equal(outages.msSinceLast(), Infinity);
+    pausedMs += 4100;
+    t.equal(outages.msSinceLast(), 0);
+    await manual.advance(9000);
+    t.equal(outages.msSinceLast(), 9000);
+    outages.close();
+  },
+);
 
-t.test('watchOwnOutages treats a failed or slow API read as an outage, but not a fast one', async (t) => {
-  const clock = createManualClock();
-  const outages = watchOwnOutages({ clock, graceMs, fence: undefined });
-  const readFor = (ms: number) => Promise.all([outages.read(() => sleep(clock, ms)), clock.advance(ms)]);
-  await readFor(100);
-  t.equal(outages.msSinceLast(), Infinity);
-  await readFor(2100);
-  t.equal(outages.msSinceLast(), 0);
-  await clock.advance(1000);
-  await t.rejects(
-    outages.read(() => Promise.reject(new Error('unreachable'))),
-    /unreachable/,
-  );
-  t.equal(outages.msSinceLast(), 0);
-  outages.close();
-});
+t.test(
+  'the node lifecycle controller treats a failed or slow API read as its own outage, but not a fast successful read',
+  async (t) => {
+    const clock = createManualClock();
+    const outages = watchOwnOutages({ clock, graceMs, fence: undefined });
+    const readFor = (ms: number) => Promise.all([outages.read(() => sleep(clock, ms)), clock.advance(ms)]);
+    await readFor(100);
+    t.equal(outages.msSinceLast(), Infinity);
+    await readFor(2100);
+    t.equal(outages.msSinceLast(), 0);
+    await clock.advance(1000);
+    await t.rejects(
+      outages.read(() => Promise.reject(new Error('unreachable'))),
+      /unreachable/,
+    );
+    t.equal(outages.msSinceLast(), 0);
+    outages.close();
+  },
+);
 
 for (const [delaysMs, extraMs] of [
   [[], 0],
@@ -45,7 +51,7 @@ for (const [delaysMs, extraMs] of [
   [[9_000, 9_000], 64_000],
 ] as const) {
   void t.test(
-    `controller timers that fire [${delaysMs.join(', ')}] ms late extend the node grace period by ${extraMs} ms for five minutes`,
+    `when the node lifecycle controller's timers fire [${delaysMs.join(', ')}] ms late, it adds ${extraMs} ms to the node grace period for five minutes`,
     async (t) => {
       const manual = createManualClock();
       let lateMs = 0;

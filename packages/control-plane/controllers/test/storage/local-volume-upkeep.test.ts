@@ -70,7 +70,7 @@ void t.test(
 );
 
 void t.test(
-  'a per-node local volume from an earlier Flotilla version is recorded as existing on all current nodes',
+  'a local volume with a directory on each node, created by an earlier Flotilla release, is recorded as existing on all current nodes',
   async (t) => {
     const { annotation } = await environment(t, everyNode, {});
     t.same(JSON.parse((await annotation(directoriesAnnotation)) ?? ''), { n1: 'pv_data', n2: 'pv_data' });
@@ -78,7 +78,7 @@ void t.test(
 );
 
 void t.test(
-  'the hold annotation on a local volume is kept while it is renewed, and removed when it times out',
+  'the annotation that locks a local volume against use by pods is kept while it is renewed, and removed when it times out',
   async (t) => {
     const { annotation, run, volumes } = await environment(t, 'n1', { [holdAnnotation]: 'first' });
     await run(holdTimeoutMs - 5_000, 1_000);
@@ -91,7 +91,7 @@ void t.test(
 );
 
 void t.test(
-  "an expired hold annotation is also removed from a volume that shares another volume's directory",
+  "an expired lock annotation is also removed from a PersistentVolume that exposes another PersistentVolume's directory",
   async (t) => {
     const { run, volumes } = await environment(t, 'n1', {});
     await volumes.create({
@@ -106,7 +106,7 @@ void t.test(
 );
 
 void t.test(
-  "a local volume's node affinity may change only together with its path, and only to another directory of that volume",
+  "a local PersistentVolume's node affinity can be changed only if its path also changes to a new directory of the same volume",
   async (t) => {
     const { volumes } = await environment(t, 'n1', {});
     const move = async (path: string): Promise<PersistentVolume> => {
@@ -122,7 +122,7 @@ void t.test(
 );
 
 void t.test(
-  'after a local volume is moved, a pod still bound to the old node is deleted, but only if it has a controller',
+  'after a local volume moves to another node, a pod that uses it on the old node is deleted only if a controller owns the pod',
   async (t) => {
     const { client, run, volumes } = await environment(t, 'n2', { [movedFromAnnotation]: 'n1' });
     const namespace = 'default';

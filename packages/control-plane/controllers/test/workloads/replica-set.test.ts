@@ -71,7 +71,7 @@ t.test(
 );
 
 t.test(
-  "as in Kubernetes, a FailedCreate message has only the pod's name prefix if mutating admission rejected the pod",
+  "a ReplicaSet's FailedCreate Event names the pod by its generateName prefix if mutating admission rejected the pod, as in Kubernetes",
   async (t) => {
     for (const [why, name] of [
       ['exceeded quota: pods', /pods "web-\w{5}" is/],
@@ -94,7 +94,7 @@ t.test(
 );
 
 t.test(
-  'a new Deployment needs four writes besides its pods, and its status counts the pods before the cache shows them',
+  'rolling out a new Deployment takes only four Deployment and ReplicaSet writes, even while the pod cache lags',
   async (t) => {
     const { server, client, clock, replicaSets } = await clusterWith(t, [
       'deployment-controller',
@@ -116,7 +116,7 @@ t.test(
 );
 
 t.test(
-  'with a slow API server, ReplicaSet status updates are batched, but the last ready pod and a loss are reported at once',
+  'with a slow API server, a ReplicaSet batches status updates, but writes at once when all pods are ready or a pod stops being ready',
   async (t) => {
     const cluster = await clusterWith(t, ['replicaset-controller']);
     const { server, client, clock } = cluster;
@@ -314,7 +314,7 @@ t.test('scaling down a ReplicaSet first deletes pods that are not ready or have 
 });
 
 t.test(
-  'when many ReplicaSets are created at once, the first reports its ready pod before the last ones have created theirs',
+  "when many ReplicaSets are created at once, the first one's status shows its ready pod before the last ones have created their pods",
   async (t) => {
     const cluster = await startCluster({ nodes: 1 });
     t.teardown(() => cluster.close());

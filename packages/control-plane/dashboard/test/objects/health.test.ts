@@ -11,10 +11,13 @@ const is = (type: string, status: string, reason?: string, message?: string) => 
 const having = (...conditions: readonly object[]) => ({ status: { conditions } });
 
 function table(kind: string, cases: readonly (readonly [string, Fields, Shown])[]): void {
-  void t.test(`assessHealth derives the tone, status text and reason of a ${kind} from its status`, async (t) => {
-    for (const [title, fields, expected] of cases)
-      t.strictSame(asJson(assessHealth(object(kind, fields))), shown(expected), title);
-  });
+  void t.test(
+    `assessHealth derives the severity, status text and reason that the dashboard shows for a ${kind} from its status`,
+    async (t) => {
+      for (const [title, fields, expected] of cases)
+        t.strictSame(asJson(assessHealth(object(kind, fields))), shown(expected), title);
+    },
+  );
 }
 
 const inContainer = (state: object, more: object = {}) => ({

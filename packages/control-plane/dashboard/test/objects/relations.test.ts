@@ -11,7 +11,7 @@ import { type Revision, listRevisions, rollingKinds } from '../../dist/objects/r
 import { asJson, controlledBy, names, object, pod } from '../support/objects.ts';
 
 void t.test(
-  'qualifiedKindName appends the API group unless the kind is a core kind or one that the dashboard knows in that group',
+  "qualifiedKindName appends the API group to a kind's name, except for core kinds and the kinds that the dashboard knows",
   async (t) => {
     const known = {
       v1: ['Pod', 'Anything'],

@@ -139,15 +139,18 @@ void t.test(
   },
 );
 
-void t.test('createManifests stops at the first object that fails after its dry run had to be deferred', async (t) => {
-  const { run } = openServer(t);
-  t.strictSame(await run(createManifests, 'new', yamlOf('Namespace', 'new'), ...configMaps('invalid', 'a')), [
-    'Created',
-    'Rejected: it is invalid',
-    'Not created',
-    'Created 1 object, then stopped. Correct the text, and create the rest.',
-  ]);
-});
+void t.test(
+  'createManifests stops at the first rejected object when a dry run was impossible because the Namespace did not exist yet',
+  async (t) => {
+    const { run } = openServer(t);
+    t.strictSame(await run(createManifests, 'new', yamlOf('Namespace', 'new'), ...configMaps('invalid', 'a')), [
+      'Created',
+      'Rejected: it is invalid',
+      'Not created',
+      'Created 1 object, then stopped. Correct the text, and create the rest.',
+    ]);
+  },
+);
 
 void t.test(
   'createManifests does not create an object with generateName again when the same text is resubmitted',

@@ -149,7 +149,7 @@ void t.test(
 );
 
 void t.test(
-  'lacksLeader flags an election whose leader has failed, or a store or control plane election that has no leader',
+  "lacksLeader is true if an election's leader has failed, or if the store or a control plane component has no leader",
   async (t) => {
     const cases = [
       ['kube-scheduler', 'fenced', 'leading', false, { tone: 'good', word: 'a' }],

@@ -86,32 +86,35 @@ const reader: Reader<unknown> = {
   read: async (path, { show, signal }) => show(await getJson(path, signal)),
 };
 
-void t.test('useRepeated keeps the last value while requests fail, and reports the error with it', async (t) => {
-  let answer = (): unknown => 'first';
-  const browser = openBrowser(t, () => answer());
-  const reading = await browser.mount(() => useRepeated('/a', reader));
-  t.strictSame(reading.drawn, { value: 'first', problem: undefined });
-  t.strictSame(browser.requests[0]?.headers, { accept: 'application/json' });
-  const failures = {
-    'no leader': () => refusal(503, 'no leader'),
-    'Bad Gateway': () => new Response('Bad Gateway', { status: 502 }),
-    '': () => new Response(null, { status: 500 }),
-    'The API server is not responding.': () => Promise.reject(new TypeError('fetch failed')),
-  };
-  for (const [problem, fail] of Object.entries(failures)) {
-    answer = fail;
+void t.test(
+  'the polling hook useRepeated keeps the last value while requests fail, and returns the error alongside that value',
+  async (t) => {
+    let answer = (): unknown => 'first';
+    const browser = openBrowser(t, () => answer());
+    const reading = await browser.mount(() => useRepeated('/a', reader));
+    t.strictSame(reading.drawn, { value: 'first', problem: undefined });
+    t.strictSame(browser.requests[0]?.headers, { accept: 'application/json' });
+    const failures = {
+      'no leader': () => refusal(503, 'no leader'),
+      'Bad Gateway': () => new Response('Bad Gateway', { status: 502 }),
+      '': () => new Response(null, { status: 500 }),
+      'The API server is not responding.': () => Promise.reject(new TypeError('fetch failed')),
+    };
+    for (const [problem, fail] of Object.entries(failures)) {
+      answer = fail;
+      await browser.advance(1_000);
+      t.strictSame(reading.drawn, { value: 'first', problem });
+    }
+    answer = () => 'second';
     await browser.advance(1_000);
-    t.strictSame(reading.drawn, { value: 'first', problem });
-  }
-  answer = () => 'second';
-  await browser.advance(1_000);
-  const recovered = reading.drawn;
-  t.strictSame(recovered, { value: 'second', problem: undefined });
-  await browser.advance(1_000);
-  t.equal(reading.drawn, recovered, 'an unchanged value draws nothing');
-});
+    const recovered = reading.drawn;
+    t.strictSame(recovered, { value: 'second', problem: undefined });
+    await browser.advance(1_000);
+    t.equal(reading.drawn, recovered, 'an unchanged value draws nothing');
+  },
+);
 
-void t.test('useRepeated retries a forbidden request only every 30 seconds', async (t) => {
+void t.test('the polling hook useRepeated retries a forbidden request only every 30 seconds', async (t) => {
   const browser = openBrowser(t, () => refusal(403, 'forbidden'));
   await browser.mount(() => useRepeated('/a', reader));
   await browser.advance(29_999);
@@ -121,7 +124,7 @@ void t.test('useRepeated retries a forbidden request only every 30 seconds', asy
 });
 
 void t.test(
-  'useRepeated shares one reader between components, and stops it shortly after the last component unmounts',
+  'the polling hook useRepeated shares one polling loop between components, and stops the loop shortly after the last one unmounts',
   async (t) => {
     const browser = openBrowser(t, () => 'value');
     const use = () => browser.mount(() => useRepeated('/a', reader));
@@ -139,7 +142,7 @@ void t.test(
 );
 
 void t.test(
-  'useRepeated reads nothing while its path is undefined, and starts reading when the path is set',
+  'the polling hook useRepeated sends no request while its path is undefined, and starts polling when the path is set',
   async (t) => {
     const browser = openBrowser(t, ({ path }) => path);
     const shown: { path?: string } = {};

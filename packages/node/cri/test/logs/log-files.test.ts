@@ -93,6 +93,6 @@ t.test('watchDirectory returns a watch with works set to false if the directory 
   t.doesNotThrow(() => watch.close());
 });
 
-t.test('hostImage, the image name for running host programs, is "none"', async (t) => {
+t.test('hostImage, the image name that makes a container run a program installed on the host, is "none"', async (t) => {
   t.equal(hostImage, 'none');
 });

@@ -98,7 +98,7 @@ t.test(
 );
 
 t.test(
-  'the small frames of one turn of the event loop are written together, and before the session closes',
+  'a SPDY session batches the small frames of one event loop iteration into one write, and flushes pending frames before closing',
   async (t) => {
     const { session, open, written, received } = openSession(t);
     const [one, other] = [await open(1), await open(3)];

@@ -429,7 +429,7 @@ function isolation(test: (title: string, run: (bench: Bench) => Promise<void>) =
     capabilities: { add_capabilities: added, drop_capabilities: dropped },
   });
 
-  test("a client that attaches with lossless and releases a container's start_gate gets all output, even if it reads slowly", async (bench) => {
+  test("a slow client that attaches in lossless mode before a container's program starts receives all of the container's output", async (bench) => {
     const program = 'read -r word; echo "$word" >&2; yes "$(printf %0999d 0)" | head -n 12000';
     const id = await bench.create(await bench.runPod(), program, { stdin: true, stdin_once: true, start_gate: true });
     await bench.runtime.startContainer({ container_id: id });
@@ -442,7 +442,7 @@ function isolation(test: (title: string, run: (bench: Bench) => Promise<void>) =
     deepEqual([(await text(client.stdout)).length, await errors, await client.ended], [12_000_000, 'first\n', 0]);
   });
 
-  test("exec can run a command as another user, and signal sends a signal to the container's main process", async (bench) => {
+  test("the runtime's exec call can run a command as another user, and its signal call signals the container's main process", async (bench) => {
     const { streaming } = bench.opened.node;
     const security_context = { run_as_user: { value: 1234 }, run_as_group: { value: 1235 } };
     const program = 'trap "exit 6" USR1; echo ready; sleep 3600 & wait';

@@ -20,7 +20,7 @@ const requires = (term: object) => ({
 });
 
 t.test(
-  "kubelet admission checks a pod's node selector, affinity and OS, using node labels that were added just before",
+  "kubelet admission checks a pod's node selector, node affinity and OS, and sees node labels that were added just before the pod arrived",
   async (t) => {
     const bench = await openKubelet(t);
     await changeNode(bench, { metadata: { labels: { disk: 'ssd' } } });

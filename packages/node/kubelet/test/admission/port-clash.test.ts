@@ -22,7 +22,7 @@ const clashing = (container: Container, ...services: Service[]): number =>
   portClashes({ pod: pod(container), container, services }).length;
 
 t.test(
-  'portClashes reports a declared container port that a Service occupies, even if the Service does not select the pod',
+  "portClashes reports a container port on which a Service's proxy already listens, even if the Service does not select the pod",
   (t) => {
     const declared = { ...python, ports: [{ containerPort: 8080 }] };
     const [message] = portClashes({ pod: pod(declared), container: declared, services: [service({ port: 8080 })] });
@@ -35,19 +35,25 @@ t.test(
   },
 );
 
-t.test('portClashes infers the ports of a container that declares none from the Services that select its pod', (t) => {
-  const selector = { app: 'web' };
-  t.equal(clashing(python, service({ port: 8080 }, { selector })), 1);
-  t.equal(clashing(python, service({ port: 8080 }, { selector: { app: 'other' } })), 0);
-  t.equal(clashing(python, service({ port: 80, targetPort: 8080 }, { selector })), 0);
-  const sidecar = { name: 'side', image: 'none', command: ['sh'] };
-  const both = pod({ ...python, ports: [{ containerPort: 8080 }] }, sidecar);
-  t.same(portClashes({ pod: both, container: sidecar, services: [service({ port: 8080 }, { selector })] }), []);
-  t.end();
-});
+t.test(
+  "for a container that declares no ports, portClashes infers the ports from the Services that select the container's pod",
+  (t) => {
+    const selector = { app: 'web' };
+    t.equal(clashing(python, service({ port: 8080 }, { selector })), 1);
+    t.equal(clashing(python, service({ port: 8080 }, { selector: { app: 'other' } })), 0);
+    t.equal(clashing(python, service({ port: 80, targetPort: 8080 }, { selector })), 0);
+    const sidecar = { name: 'side', image: 'none', command: ['sh'] };
+    const both = pod({ ...python, ports: [{ containerPort: 8080 }] }, sidecar);
+    t.same(portClashes({ pod: both, container: sidecar, services: [service({ port: 8080 }, { selector })] }), []);
+    t.end();
+  },
+);
 
-t.test('portClashes reports no conflict for a Node.js program, which binds to the pod IP', (t) => {
-  const node = { ...python, command: ['node', 'server.js'], ports: [{ containerPort: 8080 }] };
-  t.equal(clashing(node, service({ port: 8080 })), 0);
-  t.end();
-});
+t.test(
+  "portClashes reports no conflict with a Service's port for a Node.js container, because such a container listens only on its pod IP",
+  (t) => {
+    const node = { ...python, command: ['node', 'server.js'], ports: [{ containerPort: 8080 }] };
+    t.equal(clashing(node, service({ port: 8080 })), 0);
+    t.end();
+  },
+);

@@ -80,7 +80,7 @@ async function applyOptions(options: object, { isTenant }: { readonly isTenant: 
 }
 
 await t.test(
-  "a tenant's pod gets no higher ulimit than the kubelet has, although the node could grant it",
+  "a pod in an untrusted tenant's namespace gets no ulimit above the kubelet's own, even if the node could grant a higher one",
   async (t) => {
     const ulimits = [{ name: 'memlock', soft: -1, hard: -1 }];
     for (const [isTenant, amount, events] of [
@@ -116,7 +116,7 @@ await t.test(
 );
 
 await t.test(
-  'mayShareNetwork lets a pod join only the private network of a matching pod in the same namespace',
+  "mayShareNetwork lets a pod join another pod's network only if that pod is in the same namespace, has matching labels and is not hostNetwork",
   async (t) => {
     const shares = (owner: Pod): boolean => mayShareNetwork(owner, podWith({}), { app: 'vpn' });
     t.ok(shares(podWith({})));
@@ -130,7 +130,7 @@ await t.test(
 );
 
 await t.test(
-  'mayKeepIds is true only for a pod with a hostPath volume or network capability, which Pod Security denies to tenants',
+  'mayKeepIds allows Podman-style keep-id user mapping only for a pod that has a hostPath volume or a network capability such as NET_ADMIN',
   async (t) => {
     const asking = { annotations: { [dockerAnnotations.keepId]: 'true' } };
     const volumes = [{ name: 'v', hostPath: { path: '/home/ann' } }];
@@ -150,19 +150,22 @@ await t.test(
   },
 );
 
-await t.test('withDevices converts only the mount of a hostPath volume without subPath into a device', async (t) => {
-  const config = { mounts: [{ container_path: '/d', host_path: '/dev/net/tun' }] } as unknown as ContainerConfig;
-  const convert = (source: object, mount: object = {}) => {
-    const container = { name: 'main', volumeMounts: [{ name: 'v', mountPath: '/d', ...mount }] };
-    return withDevices(config, { pod: podWith({}, { volumes: [{ name: 'v', ...source }] }), container }, ['/d']);
-  };
-  t.strictSame(convert({ hostPath: { path: '/dev/net/tun' } }), {
-    mounts: [],
-    devices: [{ host_path: '/dev/net/tun', container_path: '/d', permissions: 'rwm' }],
-  });
-  t.throws(() => convert({ emptyDir: {} }), /not the mount of a hostPath volume/);
-  t.throws(() => convert({ hostPath: { path: '/tmp' } }, { subPath: 'disk' }), /not the mount of a hostPath volume/);
-});
+await t.test(
+  'withDevices turns a volume mount into a container device only if the volume is a hostPath and the mount has no subPath',
+  async (t) => {
+    const config = { mounts: [{ container_path: '/d', host_path: '/dev/net/tun' }] } as unknown as ContainerConfig;
+    const convert = (source: object, mount: object = {}) => {
+      const container = { name: 'main', volumeMounts: [{ name: 'v', mountPath: '/d', ...mount }] };
+      return withDevices(config, { pod: podWith({}, { volumes: [{ name: 'v', ...source }] }), container }, ['/d']);
+    };
+    t.strictSame(convert({ hostPath: { path: '/dev/net/tun' } }), {
+      mounts: [],
+      devices: [{ host_path: '/dev/net/tun', container_path: '/d', permissions: 'rwm' }],
+    });
+    t.throws(() => convert({ emptyDir: {} }), /not the mount of a hostPath volume/);
+    t.throws(() => convert({ hostPath: { path: '/tmp' } }, { subPath: 'disk' }), /not the mount of a hostPath volume/);
+  },
+);
 
 await t.test(
   "the Docker option anySysctl allows only sysctls that are confined to the pod's own namespaces",

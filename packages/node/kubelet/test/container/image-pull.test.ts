@@ -90,7 +90,7 @@ t.test(
 const hasSucceeded = ({ status }: Pod): boolean => status?.phase === 'Succeeded';
 
 t.test(
-  'the process runtime runs the host\'s programs only for the image "none", and fails to pull any other image',
+  'the process runtime runs a program installed on the host only if the container\'s image is "none", and fails to pull any other image',
   async (t) => {
     const bench = await openKubelet(t);
     for (const image of ['none', 'bussybox']) {
@@ -104,7 +104,7 @@ t.test(
 );
 
 t.test(
-  'neither the image "none" nor the image fallback runs the host\'s programs where Pod Security is enforced',
+  'under baseline or restricted Pod Security, a pod cannot run host programs, whether its image is "none" or cannot be pulled',
   async (t) => {
     const bench = await openKubelet(t, { imageFallback: true });
     for (const level of ['privileged', 'baseline', 'restricted']) {

@@ -35,7 +35,7 @@ t.test(
 );
 
 t.test(
-  "when device edits conflict, the first edit of a variable or mount wins, and the pod's own mounts win over all edits",
+  "when device allocations set the same variable or mount path, the first one wins, and a pod's own mount overrides both",
   async (t) => {
     const mount = (path: string, source: string) => ({ container_path: path, host_path: source, readonly: true });
     const edits = mergeEdits([

@@ -82,17 +82,21 @@ void t.test(
   },
 );
 
-void t.test('image GC keeps a loaded image even after it was pulled from the local registry', { skip }, async (t) => {
-  const node = openStore(t);
-  const name = `${await node.serve()}/app:latest`;
-  await node.load(name);
-  await node.library.pull(name, { signal });
-  await node.collect();
-  t.same(node.tags(), [name]);
-});
+void t.test(
+  'image GC keeps an image loaded from an archive even if the same image was later pulled from the local registry',
+  { skip },
+  async (t) => {
+    const node = openStore(t);
+    const name = `${await node.serve()}/app:latest`;
+    await node.load(name);
+    await node.library.pull(name, { signal });
+    await node.collect();
+    t.same(node.tags(), [name]);
+  },
+);
 
 void t.test(
-  'image GC keeps a shared image while the cluster lists it, or while the list cannot be read',
+  "image GC keeps an image that is on the cluster's list of shared images, and also keeps it while that list cannot be read",
   { skip },
   async (t) => {
     const node = await openStoreWithPull(t);
@@ -108,7 +112,7 @@ void t.test(
 );
 
 void t.test(
-  'image GC recognizes pulled images by their digest names in records from an earlier release, which lack isPulled',
+  'for image records from an earlier release, which lack the isPulled flag, image GC infers from a digest reference that an image was pulled',
   { skip },
   async (t) => {
     const node = openStore(t);

@@ -273,7 +273,7 @@ t.test(
 );
 
 t.test(
-  'a container that fails its liveness probe and is then deleted runs preStop once and stops at the earlier deadline',
+  'if a pod is deleted while a failed liveness probe is stopping its container, preStop runs only once and the earlier kill deadline applies',
   async (t) => {
     const bench = await openKubelet(t);
     const ran = join(bench.directory, 'prestop-ran');

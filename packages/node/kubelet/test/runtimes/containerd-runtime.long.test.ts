@@ -220,7 +220,7 @@ t.test(
 );
 
 t.test(
-  'on containerd, Docker annotations resolve a user by name, fill an empty volume from the image, and run HEALTHCHECK',
+  "on containerd, a pod's Docker compatibility annotations can set the user by name, fill an empty volume from the image, and run HEALTHCHECK",
   withContainerd,
   async (test) => {
     const owner = { uid: 101, gid: 102 };

@@ -78,7 +78,7 @@ await t.test(
 );
 
 await t.test(
-  "the image fallback runs the host's program if the image is unavailable and the host has that program",
+  "with imageFallback enabled, the kubelet runs a container's command from the host if the image is unavailable and the host has that program",
   withAll,
   async (test) => {
     const bench = await openSandboxKubelet(test, { imageFallback: true });

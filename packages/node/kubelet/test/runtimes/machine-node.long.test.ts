@@ -346,7 +346,7 @@ await t.test('a kubelet that has a whole machine to itself supports node agent p
         checkSharedLimits(t, bench, runtime),
       );
       await t.test(
-        'an NFS export is mounted while its pod runs, and under baseline Pod Security only through a PersistentVolume',
+        'an NFS volume is mounted while its pod runs, and baseline Pod Security allows NFS only through a PersistentVolume',
         (t) => checkNfs(t, bench),
       );
       t.equal((await listContainerdPods(containerd.endpoint)).includes('default/sharing'), name === 'containerd');

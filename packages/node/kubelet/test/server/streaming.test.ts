@@ -225,32 +225,35 @@ t.test('the kubelet keeps serving exec after clients send unusual or invalid str
   t.equal((await overWebSocket(bench, exec('echo served', ['output']), '')).stdout, 'served\n');
 });
 
-t.test('joinProgram coalesces a burst of thousands of terminal resizes into the first and the last', async (t) => {
-  const clock = createManualClock();
-  const widths: number[] = [];
-  const unused = { stdin: undefined, stdout: undefined, stderr: undefined };
-  const program = {
-    ...unused,
-    stdout: Readable.from([]),
-    resize: ({ width }: { readonly width: number }) => void widths.push(width),
-    ended: Promise.resolve(0),
-    leave: () => undefined,
-  };
-  await joinProgram(
-    {
+t.test(
+  'an exec session coalesces a burst of thousands of terminal resize messages, and applies only the first and the last',
+  async (t) => {
+    const clock = createManualClock();
+    const widths: number[] = [];
+    const unused = { stdin: undefined, stdout: undefined, stderr: undefined };
+    const program = {
       ...unused,
-      onResize(resize) {
-        for (let width = 1; width <= 5000; width++) resize({ width, height: 24 });
+      stdout: Readable.from([]),
+      resize: ({ width }: { readonly width: number }) => void widths.push(width),
+      ended: Promise.resolve(0),
+      leave: () => undefined,
+    };
+    await joinProgram(
+      {
+        ...unused,
+        onResize(resize) {
+          for (let width = 1; width <= 5000; width++) resize({ width, height: 24 });
+        },
+        finish: () => undefined,
+        signal: new AbortController().signal,
       },
-      finish: () => undefined,
-      signal: new AbortController().signal,
-    },
-    Promise.resolve(program),
-    clock,
-  );
-  await clock.advance(1000);
-  t.same(widths, [1, 5000]);
-});
+      Promise.resolve(program),
+      clock,
+    );
+    await clock.advance(1000);
+    t.same(widths, [1, 5000]);
+  },
+);
 
 t.test(
   'SPDY port-forward closes a connection with too many open streams, and does not count closed streams',

@@ -41,7 +41,7 @@ function service(namespace: string, value: string): Service {
 }
 
 await t.test(
-  'a kept layer is used by one pod at a time, and is reused only for the same namespace, key and image',
+  "a container's writable layer that outlives its pod is reused by one pod at a time, and only for the same namespace, annotation and image",
   async (t) => {
     const { node, start } = openNode(t);
     const first = await start('p1');
@@ -56,24 +56,27 @@ await t.test(
   },
 );
 
-await t.test('a kept layer is not removed while a pod uses it or its Service lists it', async (t) => {
-  const { node, layers, start } = openNode(t);
-  const paths = [await start('p1'), await start('p2')];
-  const remaining = async (services: Service[] | undefined): Promise<boolean[]> => {
-    node.services = services;
-    await layers.removeUnwanted();
-    return paths.map((path) => existsSync(path));
-  };
-  t.same(await remaining([]), [true, true], 'in use');
-  node.pods = [];
-  t.same(await remaining(undefined), [true, true], 'the Services are not known yet');
-  t.same(await remaining([service('shop', 'b=1,a=2')]), [true, true], 'stopped');
-  t.same(await remaining([service('shop', 'a=1')]), [false, true], 'scaled down');
-  t.same(await remaining([service('shop', 'b=1'), service('tenant', 'a=1')]), [false, false], 'recreated');
-});
+await t.test(
+  "the kubelet does not remove a container's saved writable layer while a pod uses the layer or a Service's annotation lists the layer",
+  async (t) => {
+    const { node, layers, start } = openNode(t);
+    const paths = [await start('p1'), await start('p2')];
+    const remaining = async (services: Service[] | undefined): Promise<boolean[]> => {
+      node.services = services;
+      await layers.removeUnwanted();
+      return paths.map((path) => existsSync(path));
+    };
+    t.same(await remaining([]), [true, true], 'in use');
+    node.pods = [];
+    t.same(await remaining(undefined), [true, true], 'the Services are not known yet');
+    t.same(await remaining([service('shop', 'b=1,a=2')]), [true, true], 'stopped');
+    t.same(await remaining([service('shop', 'a=1')]), [false, true], 'scaled down');
+    t.same(await remaining([service('shop', 'b=1'), service('tenant', 'a=1')]), [false, false], 'recreated');
+  },
+);
 
 await t.test(
-  'a pod with visitsLayer gets a kept layer only when it is free, with any image, and the original image can reuse it',
+  "a pod with the visits-layer annotation can open a stopped container's writable layer even with a different image, unless another pod uses the layer",
   async (t) => {
     const { node, layers, start } = openNode(t);
     node.services = [service('shop', 'a=1')];
@@ -87,18 +90,21 @@ await t.test(
   },
 );
 
-await t.test('a running pod cannot accumulate kept layers by changing its image or its annotation', async (t) => {
-  const { layers, start } = openNode(t);
-  const paths = [await start('p'), await start('p', { image: 'two' }), await start('p', { value: 'web/b' })];
-  await layers.removeUnwanted();
-  t.same(
-    paths.map((path) => existsSync(path)),
-    [false, false, true],
-  );
-});
+await t.test(
+  'a running pod cannot make the kubelet accumulate saved writable layers by changing its image or its kept-layer annotation',
+  async (t) => {
+    const { layers, start } = openNode(t);
+    const paths = [await start('p'), await start('p', { image: 'two' }), await start('p', { value: 'web/b' })];
+    await layers.removeUnwanted();
+    t.same(
+      paths.map((path) => existsSync(path)),
+      [false, false, true],
+    );
+  },
+);
 
 await t.test(
-  "a kept layer that exceeds its container's ephemeral-storage limit is removed after its pod has ended",
+  "the kubelet discards a container's writable layer after its pod ends, instead of saving it, if it exceeds the ephemeral-storage limit",
   async (t) => {
     const { node, layers, start } = openNode(t);
     node.services = [service('shop', 'a=3')];
@@ -120,22 +126,25 @@ await t.test(
   },
 );
 
-await t.test('a node keeps at most 100 unused layers for a tenant, however many the Service lists', async (t) => {
-  const { node, layers, start } = openNode(t);
-  node.services = [service('tenant', 'a=Infinity')];
-  const paths: string[] = [];
-  for (let index = 0; index < 101; index++) paths.push(await start(`p${index}`, { namespace: 'tenant' }));
-  node.pods = [];
-  await layers.removeUnwanted();
-  t.same(
-    paths.filter((path) => !existsSync(path)),
-    [paths[0]],
-    'the oldest goes',
-  );
-});
+await t.test(
+  'the kubelet saves at most 100 writable layers of stopped containers for an untrusted namespace, and removes the oldest first',
+  async (t) => {
+    const { node, layers, start } = openNode(t);
+    node.services = [service('tenant', 'a=Infinity')];
+    const paths: string[] = [];
+    for (let index = 0; index < 101; index++) paths.push(await start(`p${index}`, { namespace: 'tenant' }));
+    node.pods = [];
+    await layers.removeUnwanted();
+    t.same(
+      paths.filter((path) => !existsSync(path)),
+      [paths[0]],
+      'the oldest goes',
+    );
+  },
+);
 
 await t.test(
-  "the unused kept layers of a tenant's namespace are limited to 1 GiB and 100,000 files in total",
+  "the saved writable layers of an untrusted namespace's stopped containers are limited to 1 GiB and 100,000 files in total",
   async (t) => {
     const layer = (mebibytes: number, more: Partial<IdleLayer> = {}, inodes = 1): IdleLayer => ({
       namespace: 'a',

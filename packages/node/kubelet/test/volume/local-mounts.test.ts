@@ -133,7 +133,7 @@ for (const [title, { home, record, isHeld, has, expected }] of Object.entries(ca
 }
 
 void t.test(
-  "relocateSharedVolume updates the path of a volume that shares another's directory after the state directory moved",
+  "relocateSharedVolume corrects the hostPath of a PersistentVolume that exposes another volume's directory after the cluster's data has moved",
   async (t) => {
     const locate = (labels: Record<string, string>, root: string | undefined) => {
       const spec = { hostPath: { path: '/elsewhere/pv_1', type: 'Directory' } };
@@ -152,7 +152,7 @@ void t.test(
 );
 
 void t.test(
-  'a pod that mounts a shared volume directory counts as a user of its claim, and is refused while the volume is held',
+  'the kubelet tracks the pods that mount a volume shared across namespaces, and refuses new mounts while the volume is locked for a backup',
   async (t) => {
     const client = createMemoryServer().client();
     const runtime = { listContainers: () => Promise.resolve({ containers: [] }) } as unknown as RuntimeService;

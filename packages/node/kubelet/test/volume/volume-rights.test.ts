@@ -56,7 +56,7 @@ async function createClaim(bench: KubeletBench, name: string, kind: 'local' | 'h
 }
 
 await t.test(
-  'ConfigMap, Secret, downwardAPI, projected and read-only claim volumes are read-only without readOnly on the mount',
+  'ConfigMap, Secret, downwardAPI, projected and read-only PVC volumes are mounted read-only even if the volumeMount does not set readOnly',
   whereAllowed,
   async (test) => {
     const bench = await openSandboxKubelet(test);

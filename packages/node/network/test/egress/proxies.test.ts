@@ -61,7 +61,7 @@ t.test('synRejection answers a refused connection with a TCP reset that acknowle
 });
 
 t.test(
-  'the egress proxy answers unreachable targets and refused datagrams with the ICMP error that gives the pod the same errno',
+  'the egress proxy reports an unreachable target or a refused datagram to the pod with the matching ICMP error',
   async (t) => {
     const icmp4 = (code: string, quoted: string): Buffer => {
       const message = withChecksum(`03 ${code} .... 00000000 ${quoted}`);
@@ -171,7 +171,7 @@ t.test(
 );
 
 t.test(
-  "the TCP egress proxy passes a target's refusal or early reset to the pod, and resets a connection with no known SYN",
+  "the TCP egress proxy passes a target's refusal or early reset to the pod, and resets a connection whose SYN it has no record of",
   async (t) => {
     const { proxy, clock, sent, synFrom, begin, complete } = await openTcpProxy(t);
     const refused = synFrom('10.244.0.5', 1000, await findClosedPort(t));

@@ -133,7 +133,7 @@ t.test(
 );
 
 t.test(
-  'findLostLinks reports a deleted link only if its pod still runs and its namespace ID and IP were not reused',
+  "findLostLinks reports a pod's deleted network interface only if the pod still runs and no other interface has its network namespace or IP",
   (t) => {
     const running = new Set(['10.244.1.5']);
     t.same(findLostLinks(known, running, whole), known);
@@ -149,7 +149,7 @@ t.test(
 );
 
 t.test(
-  "findPodLinks recognizes a pod's link by name, and records its host routes and its gateway addresses in the pod CIDRs",
+  "findPodLinks recognizes a pod's host-side network interface by name, and records the interface's routes and gateway addresses",
   async (t) => {
     const dualStack = { ...node, ownRanges: [...node.ownRanges, 'fd00:244:1::/64'] };
     const addresses = [

@@ -15,7 +15,7 @@ import { findMissingTables } from '../../dist/machine/managed-network.js';
 import { asRootOfNode, createUplink, ownNode, settings } from '../support/machine.ts';
 
 void t.test(
-  'inputFilterTables counts only IPv4 input filter chains of other programs, and the admission table, as a firewall',
+  "inputFilterTables lists the nftables tables that filter IPv4 input, excluding Flotilla's own tables other than flotilla-admission",
   async (t) => {
     const cases = [
       ['inet', 'firewalld', 'filter', 'input', true],
@@ -77,7 +77,7 @@ function send(source: string, port: number, ...lengths: readonly number[]): void
 }
 
 void t.test(
-  "the machine's firewall filters connections to published ports by their original port and client address",
+  "the host firewall's rules apply to connections to published ports, and match the port and client address from before NAT",
   asRootOfNode,
   async (t) => {
     createUplink(t);

@@ -59,7 +59,7 @@ function openNetwork(t: Test, changed: Partial<MachineNetworkSettings> = {}) {
 }
 
 t.test(
-  'a node on the same subnet gets a plain route, any other node a tunnel route, and a later pass repairs both',
+  'a node routes pod traffic directly to nodes on its subnet and through the VXLAN tunnel to others, and repairs both kinds of route',
   options,
   async (t) => {
     const { network, logger, writes, rewrites } = openNetwork(t);
@@ -126,54 +126,61 @@ t.test('in vxlan mode, IPv4 and IPv6 routes use the tunnel even for a node on th
   t.strictSame([count, String(changes).split('; ').length], [21, 20], 'a line of the log names at most 20 changes');
 });
 
-t.test("a pod's link is protected against spoofing, repaired, and recreated while the pod runs", options, async (t) => {
-  const { network, logger, running } = openNetwork(t);
-  const pod = await startPod(t);
-  const [ipv4, ipv6] = ['ipv4/conf/pod0af40105', 'ipv6/conf/pod0af40105'];
-  sh(
-    `cd /proc/sys/net/${ipv4}; echo 1 | tee accept_redirects accept_source_route route_localnet; ip route delete 10.244.1.5`,
-  );
-  const guarded = ['forwarding', 'rp_filter', 'accept_redirects', 'accept_source_route', 'route_localnet'];
-  const readGuards = () =>
-    readSysctls(...guarded.map((name) => `${ipv4}/${name}`), `${ipv6}/accept_ra`, `${ipv6}/disable_ipv6`);
-  await network.guardLinks();
-  t.strictSame([readGuards(), logger.take()], ['1 1 0 0 0 0 1', []], 'the first pass is no repair');
-  sh('ip link set pod0af40105 down');
-  await network.guardLinks();
-  const route = 'ip route replace 10.244.1.5 dev pod0af40105 scope link src 192.0.2.11';
-  t.strictSame(logger.take(), [repaired('ip link set pod0af40105 up', route)]);
+t.test(
+  "a pod's host-side network interface gets anti-spoofing settings, and is repaired or recreated if it is changed or deleted while the pod runs",
+  options,
+  async (t) => {
+    const { network, logger, running } = openNetwork(t);
+    const pod = await startPod(t);
+    const [ipv4, ipv6] = ['ipv4/conf/pod0af40105', 'ipv6/conf/pod0af40105'];
+    sh(
+      `cd /proc/sys/net/${ipv4}; echo 1 | tee accept_redirects accept_source_route route_localnet; ip route delete 10.244.1.5`,
+    );
+    const guarded = ['forwarding', 'rp_filter', 'accept_redirects', 'accept_source_route', 'route_localnet'];
+    const readGuards = () =>
+      readSysctls(...guarded.map((name) => `${ipv4}/${name}`), `${ipv6}/accept_ra`, `${ipv6}/disable_ipv6`);
+    await network.guardLinks();
+    t.strictSame([readGuards(), logger.take()], ['1 1 0 0 0 0 1', []], 'the first pass is no repair');
+    sh('ip link set pod0af40105 down');
+    await network.guardLinks();
+    const route = 'ip route replace 10.244.1.5 dev pod0af40105 scope link src 192.0.2.11';
+    t.strictSame(logger.take(), [repaired('ip link set pod0af40105 up', route)]);
 
-  running.add('10.244.1.5');
-  sh('ip link delete pod0af40105');
-  network.checkSysctls();
-  const removeStandIn = standIn(t, 'lsns', 'echo "unassigned 1"; echo "0 0"');
-  t.equal(
-    await describeFailure(network.guardLinks()),
-    "NETWORK_SETUP_FAILED: the pod at 10.244.1.5 has lost its link pod0af40105, which can't be recreated because no process runs in the pod: delete the pod",
-  );
-  removeStandIn();
-  await network.guardLinks();
-  t.strictSame([readGuards(), logger.take()], ['1 1 0 0 0 0 1', [repaired('link pod0af40105')]]);
-  t.match(pod.run('ip address show eth0'), /mtu 1350 .* inet 10.244.1.5\/32 /s);
-  t.strictSame(splitLines(pod.run('ip route')), ['default via 192.0.2.11 dev eth0', '192.0.2.11 dev eth0 scope link']);
+    running.add('10.244.1.5');
+    sh('ip link delete pod0af40105');
+    network.checkSysctls();
+    const removeStandIn = standIn(t, 'lsns', 'echo "unassigned 1"; echo "0 0"');
+    t.equal(
+      await describeFailure(network.guardLinks()),
+      "NETWORK_SETUP_FAILED: the pod at 10.244.1.5 has lost its link pod0af40105, which can't be recreated because no process runs in the pod: delete the pod",
+    );
+    removeStandIn();
+    await network.guardLinks();
+    t.strictSame([readGuards(), logger.take()], ['1 1 0 0 0 0 1', [repaired('link pod0af40105')]]);
+    t.match(pod.run('ip address show eth0'), /mtu 1350 .* inet 10.244.1.5\/32 /s);
+    t.strictSame(splitLines(pod.run('ip route')), [
+      'default via 192.0.2.11 dev eth0',
+      '192.0.2.11 dev eth0 scope link',
+    ]);
 
-  const server = createSocket('udp4').bind(5353, '192.0.2.11');
-  t.teardown(() => void server.close());
-  await once(server, 'listening');
-  // Disable the reverse path filter, so that only the nftables rules stop the pod from forging its source address.
-  sh(`cd /proc/sys/net/ipv4/conf; echo 0 | tee all/rp_filter pod0af40105/rp_filter`);
-  pod.run(`ip address add 10.244.1.6 dev eth0; perl -MSocket -e 'for ("10.244.1.6", "10.244.1.5") {
+    const server = createSocket('udp4').bind(5353, '192.0.2.11');
+    t.teardown(() => void server.close());
+    await once(server, 'listening');
+    // Disable the reverse path filter, so that only the nftables rules stop the pod from forging its source address.
+    sh(`cd /proc/sys/net/ipv4/conf; echo 0 | tee all/rp_filter pod0af40105/rp_filter`);
+    pod.run(`ip address add 10.244.1.6 dev eth0; perl -MSocket -e 'for ("10.244.1.6", "10.244.1.5") {
     socket my $s, AF_INET, SOCK_DGRAM, 0; bind $s, pack_sockaddr_in 0, inet_aton $_;
     send $s, $_, 0, pack_sockaddr_in 5353, inet_aton "192.0.2.11" }'`);
-  t.equal(
-    String((await once(server, 'message'))[0]),
-    '10.244.1.5',
-    'the pod is connected, and only with its own address',
-  );
-});
+    t.equal(
+      String((await once(server, 'message'))[0]),
+      '10.244.1.5',
+      'the pod is connected, and only with its own address',
+    );
+  },
+);
 
 t.test(
-  "a recreated ptp link gets its original gateway back, and links from an administrator's CNI plugins are not touched",
+  "a recreated interface of the ptp CNI plugin gets its gateway address back, and interfaces from an administrator's CNI plugins are not touched",
   options,
   async (t) => {
     const { network, running } = openNetwork(t, { linkMaker: 'ptp' });
@@ -196,7 +203,7 @@ t.test(
 );
 
 t.test(
-  'a network pass continues after a failure, but creates no tunnel if its nftables rules cannot be written',
+  'pod network setup continues with its other steps after one fails, but creates no VXLAN tunnel if the nftables rules cannot be written',
   options,
   async (t) => {
     const { network, writes } = openNetwork(t);
@@ -231,7 +238,7 @@ t.test(
 );
 
 t.test(
-  'a managed machine gets a probe namespace and iptables accept rules, and removeMachineNetwork removes everything',
+  'on a machine whose network Flotilla manages, setup adds iptables accept rules and a namespace for health probes, and cleanup removes both',
   options,
   async (t) => {
     const { network, logger } = openNetwork(t, { isManaged: true });

@@ -25,7 +25,7 @@ function readChain(table: string, name: string): readonly string[] {
 }
 
 t.test(
-  'the link rules match pod links by the name prefix of the runtime or CNI plugin, and never match the uplink',
+  "the nftables rules for pod interfaces match the name prefix that the runtime or CNI plugin uses, and never match the node's uplink",
   async (t) => {
     const cases: readonly (readonly [LinkMaker, string])[] = [
       ['sandbox', 'iifname "pod*" iifname != "podman*" iifname != "eth0"'],
@@ -47,31 +47,34 @@ t.test(
   },
 );
 
-t.test('linkRules lets pods send to the VXLAN and DHCP ports only of other pods, in both IP families', async (t) => {
-  const rules = linkRules({ ...dualStack, linkMaker: 'sandbox', uplink: 'eth0' });
-  const throughService = 'udp dport 4789 ct status dnat drop';
-  t.strictSame(readChain(rules, 'passing'), ['udp dport { 4789, 68, 546 } goto check-target']);
-  t.strictSame(readChain(rules, 'check-target'), [
-    `ip daddr ${pods4} accept`,
-    `ip6 daddr ${pods6} accept`,
-    `ip saddr ${pods4} drop`,
-    `ip6 saddr ${pods6} drop`,
-    throughService,
-  ]);
-  t.strictSame(readChain(rules, 'check-path-mtu').slice(2), [
-    `ct state related ip daddr ${pods4} accept`,
-    `ct state related ip6 daddr ${pods6} accept`,
-    'drop',
-  ]);
-  t.strictSame(readChain(linkRules({ ...ipv4, linkMaker: 'sandbox', uplink: 'eth0' }), 'check-sender'), [
-    `ip saddr ${pods4} drop`,
-    `ip daddr ${pods4} drop`,
-    throughService,
-  ]);
-});
+t.test(
+  "linkRules drops a pod's packets to the VXLAN and DHCP ports unless the destination is another pod, in both IP families",
+  async (t) => {
+    const rules = linkRules({ ...dualStack, linkMaker: 'sandbox', uplink: 'eth0' });
+    const throughService = 'udp dport 4789 ct status dnat drop';
+    t.strictSame(readChain(rules, 'passing'), ['udp dport { 4789, 68, 546 } goto check-target']);
+    t.strictSame(readChain(rules, 'check-target'), [
+      `ip daddr ${pods4} accept`,
+      `ip6 daddr ${pods6} accept`,
+      `ip saddr ${pods4} drop`,
+      `ip6 saddr ${pods6} drop`,
+      throughService,
+    ]);
+    t.strictSame(readChain(rules, 'check-path-mtu').slice(2), [
+      `ct state related ip daddr ${pods4} accept`,
+      `ct state related ip6 daddr ${pods6} accept`,
+      'drop',
+    ]);
+    t.strictSame(readChain(linkRules({ ...ipv4, linkMaker: 'sandbox', uplink: 'eth0' }), 'check-sender'), [
+      `ip saddr ${pods4} drop`,
+      `ip daddr ${pods4} drop`,
+      throughService,
+    ]);
+  },
+);
 
 t.test(
-  "nodeRules masquerades traffic that leaves the pod network in both IP families, and avoids the node's own ports",
+  'nodeRules masquerades traffic that leaves the pod network, in both IP families, and remaps source ports that the node itself uses',
   async (t) => {
     const rules = nodeRules({ ...dualStack, peers: [], privatePorts: [53, 4789] });
     t.strictSame(readChain(rules, 'leaving'), [
@@ -84,24 +87,27 @@ t.test(
   },
 );
 
-t.test('nodeRules lets only nodes send into the tunnel, and only nodes and pods reach the private ports', async (t) => {
-  const rules = nodeRules({
-    ...dualStack,
-    peers: ['192.0.2.12', '192.0.2.10', '192.0.2.12'],
-    privatePorts: [53, 10_250],
-  });
-  t.match(
-    rules,
-    'elements = { 192.0.2.10, 192.0.2.11, 192.0.2.12 }',
-    'the order of the Nodes does not change the table',
-  );
-  const tunneled = 'udp dport 4789 @th,96,24 244';
-  const strangers = 'ip saddr != @nodes ip saddr != 10.244.0.0/16 ip saddr != 10.8.0.0/16';
-  t.strictSame(readChain(rules, 'ending'), [
-    `${tunneled} ip saddr != @nodes drop`,
-    `${tunneled} ip daddr != 192.0.2.11 drop`,
-    `${tunneled} meta nfproto ipv6 drop`,
-    `meta l4proto { tcp, udp } th dport 53 ct direction original ${strangers} drop`,
-    `meta l4proto { tcp, udp } th dport 10250 ct direction original ${strangers} drop`,
-  ]);
-});
+t.test(
+  "nodeRules accepts VXLAN traffic only from nodes, and lets only nodes and pods reach cluster-internal ports such as the kubelet's",
+  async (t) => {
+    const rules = nodeRules({
+      ...dualStack,
+      peers: ['192.0.2.12', '192.0.2.10', '192.0.2.12'],
+      privatePorts: [53, 10_250],
+    });
+    t.match(
+      rules,
+      'elements = { 192.0.2.10, 192.0.2.11, 192.0.2.12 }',
+      'the order of the Nodes does not change the table',
+    );
+    const tunneled = 'udp dport 4789 @th,96,24 244';
+    const strangers = 'ip saddr != @nodes ip saddr != 10.244.0.0/16 ip saddr != 10.8.0.0/16';
+    t.strictSame(readChain(rules, 'ending'), [
+      `${tunneled} ip saddr != @nodes drop`,
+      `${tunneled} ip daddr != 192.0.2.11 drop`,
+      `${tunneled} meta nfproto ipv6 drop`,
+      `meta l4proto { tcp, udp } th dport 53 ct direction original ${strangers} drop`,
+      `meta l4proto { tcp, udp } th dport 10250 ct direction original ${strangers} drop`,
+    ]);
+  },
+);

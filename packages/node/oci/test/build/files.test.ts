@@ -140,16 +140,19 @@ t.test(
   },
 );
 
-t.test('readBuildFile accepts a symlink that stays within the context, and any file outside the context', async (t) => {
-  const { directory } = openFiles(t, {
-    'in/real': '\uFEFFa\uFEFF',
-    'in/link': { link: 'real' },
-    out: { link: 'in/real' },
-  });
-  const read = (name: string) => readBuildFile(join(directory, name), join(directory, 'in'));
-  t.strictSame(['in/link', 'out', 'in/absent'].map(read), ['a\uFEFF', 'a\uFEFF', undefined]);
-  t.equal(readBuildFile('/dev/null', directory), '');
-});
+t.test(
+  'readBuildFile reads a Dockerfile that is a symlink within the build context, or that is located outside the context',
+  async (t) => {
+    const { directory } = openFiles(t, {
+      'in/real': '\uFEFFa\uFEFF',
+      'in/link': { link: 'real' },
+      out: { link: 'in/real' },
+    });
+    const read = (name: string) => readBuildFile(join(directory, name), join(directory, 'in'));
+    t.strictSame(['in/link', 'out', 'in/absent'].map(read), ['a\uFEFF', 'a\uFEFF', undefined]);
+    t.equal(readBuildFile('/dev/null', directory), '');
+  },
+);
 
 async function listEntries(t: Test, bytes: Buffer) {
   const archive = join(createDirectory(t), 'layer.tar');

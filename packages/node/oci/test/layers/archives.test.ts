@@ -73,7 +73,7 @@ t.test("readTar handles long names, prefixes and legacy entry types as Go's arch
 });
 
 t.test(
-  'readTar reads octal, binary and PAX numbers, and ignores an empty PAX record unless it is an extended attribute',
+  "readTar reads a tar header's numbers in octal, binary or PAX form, and keeps an extended attribute whose value is empty",
   async (t) => {
     const records = '15 gid=3000000\n7 uid=\n19 SCHILY.xattr.a=\n10 k=a=\nb\n';
     t.strictSame(
@@ -182,7 +182,7 @@ async function translate(t: Test, entries: readonly LayerEntry[], options: Parti
 }
 
 t.test(
-  "a layer's implicit directory inherits its metadata from the nearest lower layer that has an entry for it",
+  "when an image layer has files in a directory but no entry for the directory, the directory's mode and owner come from the nearest lower layer",
   async (t) => {
     const low = await translate(t, [
       { name: 'a/', mode: 0o700 },
@@ -199,7 +199,7 @@ t.test(
 );
 
 t.test(
-  'translateLayer converts whiteouts to devices, and hides each lower entry of an opaque or recreated directory',
+  'translateLayer converts OCI whiteouts to overlayfs whiteouts, and adds one for each lower-layer file in an opaque or recreated directory',
   async (t) => {
     const below = [await translate(t, named('top d/ d/file d/sub/ d/sub/deep d/both/ d/both/old d/again other/file'))];
     const cases = {
@@ -242,7 +242,7 @@ t.test('translateLayer keeps devices and their hard links only if keepsDevices i
 });
 
 t.test(
-  "translateLayer's second pass omits the directories and symlinks that the same layer later replaces",
+  'translateLayer finds the directories and symlinks that a later entry of the same image layer replaces, and can omit them in a second pass',
   async (t) => {
     const entries: LayerEntry[] = [
       ...named('d/ d/old d/ d'),

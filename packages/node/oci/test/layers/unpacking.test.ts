@@ -66,7 +66,7 @@ t.test('image layers are unpacked with their modes, times, extended attributes a
 });
 
 t.test(
-  'unpacking tolerates an unmapped owner and a directory that its own layer replaces, and a forbidden device disables overlayfs',
+  "an image still unpacks if a file's owner is unmapped or a device node cannot be created, but is then marked as unusable with overlayfs",
   options,
   async (t) => {
     const entries: LayerEntry[] = [
@@ -85,7 +85,7 @@ t.test(
 );
 
 t.test(
-  "a container gets its image's user and volumes, and protects the image from removal while its directory exists",
+  "a container gets its image's user and volumes, and the image's layers stay on disk until the container's directory is deleted",
   options,
   async (t) => {
     const accounts = [

@@ -216,7 +216,7 @@ t.test(
 );
 
 t.test(
-  "a pull tries the mirror first with the mirror's credential, and reports a rejection rather than a connection failure",
+  'an image pull tries the mirror before the registry, and sends each of them only its own credential',
   async (t) => {
     const [mirror, upstream] = [await startRegistry(t, [image.manifest]), await startRegistry(t)];
     for (const registry of [mirror, upstream])
@@ -301,7 +301,7 @@ t.test(
 );
 
 t.test(
-  'a pull fetches three layers at a time and cancels them all if one fails, while a second pull of the image waits',
+  'an image pull downloads at most three layers at a time, and a second pull of the same image waits and takes over if the first fails',
   onLinux,
   async (t) => {
     const many = await createImage({ layers: ['a', 'b', 'c', 'd'].map((name) => [{ name }]) });
@@ -390,7 +390,7 @@ t.test('a push that the registry rejects fails with an error that gives the reas
 });
 
 t.test(
-  "a shared image is pulled by digest from the first server that has it, using the node's client certificate",
+  "a node pulls an image that was loaded into the cluster from the first API server that has it, using the node's client certificate",
   async (t) => {
     const { ca, server, client } = await testCertificates();
     const start = (blobs: readonly Buffer[]) => startRegistry(t, blobs, { ...server, ca, requestCert: true });
@@ -412,7 +412,7 @@ t.test(
 );
 
 t.test(
-  'a pull through a gateway declares which addresses each connection may reach, and the gateway enforces that limit',
+  'an image pull through the egress proxy tells the proxy which kinds of address are allowed, and the proxy refuses all others',
   async (t) => {
     const [registry, directory, reaches] = [await startRegistry(t), createDirectory(t), [] as unknown[]];
     const gateway = createServer().on('connect', ({ url = '', headers }, socket: Socket) => {

@@ -245,7 +245,7 @@ t.test(
 );
 
 t.test(
-  'a blob upload accepts one chunk at a time, and uploads and blob holds expire after an hour without use',
+  'the local registry accepts one chunk of an upload at a time, and after an idle hour drops the upload and stops protecting blobs from cleanup',
   async (t) => {
     const clock = createManualClock();
     const { store, list } = openLibrary(t, { clock });

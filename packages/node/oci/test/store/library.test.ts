@@ -230,7 +230,7 @@ t.test(
 );
 
 t.test(
-  'isLocalTag treats a tag recorded by an earlier version as local, unless a pull recorded a matching digest with it',
+  'isLocalTag treats an image tag stored by an older Flotilla version as local, unless a digest stored at the same time shows that it was pulled',
   async (t) => {
     const record = (name: string, createdAtMs = 1) => ({ name, createdAtMs, id: '', manifest: '', size: 0 });
     const cases = [

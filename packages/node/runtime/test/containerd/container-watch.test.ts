@@ -156,7 +156,7 @@ t.test('ContainerWatch delivers no events to a reader whose signal is already ab
 });
 
 t.test(
-  'an idle ContainerWatch backs off to one relist every 10 s, and an announced change resets the backoff',
+  "an idle ContainerWatch lists containerd's containers less and less often, down to every 10 s, and speeds up again when notified of a change",
   async (t) => {
     const { watch, clock, stop, pauses, server, lines } = openWatch(t);
     const listeners = getEventListeners(stop.signal, 'abort').length;

@@ -192,7 +192,7 @@ t.test(
 );
 
 t.test(
-  'on containerd, a subPath with a symlink is rejected, and no failure or restart leaves a bind mount behind',
+  'on containerd, a subPath that contains a symlink is rejected, and subPath bind mounts are cleaned up after a failure or a runtime restart',
   privately,
   async (t) => {
     const { volume, server, node, pins, subPath } = await openWithVolume(t);
@@ -231,7 +231,7 @@ t.test(
 );
 
 t.test(
-  "on containerd, an empty volume with fills_from_image is filled with the image's files",
+  'on containerd, an empty volume whose mount sets fills_from_image is populated with the files that the image has at the mount path',
   privately,
   async (t) => {
     const image = directoryWith(t, { 'data/seed': 'from the image' });
@@ -370,7 +370,7 @@ t.test(
 );
 
 t.test(
-  'on containerd, a shared image is fetched from the API servers, and is imported again only if containerd lost it',
+  'on containerd, an image that was loaded into the cluster is fetched from the API servers, and is imported again only if containerd has lost it',
   privately,
   async (t) => {
     const { images, id, digest, archive, takeCalls, importedNames, fetchPath, requests, directory } =

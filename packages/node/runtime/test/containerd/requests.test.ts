@@ -44,7 +44,7 @@ async function create(more: Partial<ContainerConfig>, pod: Partial<PodSandboxCon
 }
 
 await t.test(
-  'RunPodSandbox for a default pod requests separate namespaces and a cgroup parent, and the log directory is created',
+  "for a pod with default settings, the runtime asks containerd for separate namespaces and a parent cgroup, and creates the pod's log directory",
   async (t) => {
     t.strictSame(await runPod({}), { config: plainPod });
     t.ok(existsSync(logs));
@@ -108,7 +108,7 @@ const plainContainer = {
 };
 
 await t.test(
-  "CreateContainer for a default container has Kubernetes' masked paths, and the log directory is created",
+  "for a container with default settings, the runtime sends Kubernetes' masked paths to containerd, and creates the container's log directory",
   async (t) => {
     t.strictSame(await create({}), { pod_sandbox_id: 'p1', config: plainContainer, sandbox_config: plainPod });
     t.ok(existsSync(join(logs, 'main')));

@@ -46,7 +46,7 @@ async function openNamespaces(t: Test): Promise<OwnedNamespaces> {
 }
 
 t.test(
-  'cluster namespaces run scripts, have a separate network, and are destroyed when they are closed',
+  "a cluster's Linux namespaces have their own network, can run shell commands, and are destroyed when they are closed",
   whereAllowed,
   async (t) => {
     const namespaces = await openNamespaces(t);
@@ -241,7 +241,7 @@ t.test(
 );
 
 t.test(
-  'findKeptNamespaces finds namespaces only while their keeper process runs, and endKeptNamespaces destroys them',
+  "findKeptNamespaces finds a cluster's persistent Linux namespaces only while the process that keeps them alive runs, and endKeptNamespaces ends them",
   whereAllowed,
   async (t) => {
     const file = join(directoryWith(t), 'namespaces.json');

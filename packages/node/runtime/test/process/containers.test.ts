@@ -221,7 +221,7 @@ t.test(
 );
 
 t.test(
-  "a container's cgroup gets its limits, reveals an OOM kill, and is removed before the exit is reported",
+  "the runtime applies a container's limits to its cgroup, detects an OOM kill from the cgroup, and removes the cgroup before reporting the exit",
   async (t) => {
     const calls: unknown[] = [];
     let removals = 0;
@@ -259,7 +259,7 @@ t.test(
 );
 
 t.test(
-  "a container that the runtime kills reports the given reason, and a TARGET container gets its target's process",
+  "a container that the runtime kills reports the runtime's reason, and a container with PID mode TARGET is given the target container's process",
   async (t) => {
     const targets: unknown[] = [];
     const bench = await openContainers(t, {
@@ -377,7 +377,7 @@ t.test(
 );
 
 t.test(
-  "programStarted resolves on a NUL byte, and otherwise rejects with the setup's output as the error",
+  "programStarted resolves when a container's setup signals success with a NUL byte, and otherwise rejects with the setup's output",
   async (t) => {
     const report = (text: string) => programStarted(new PassThrough().end(text));
     await t.resolves(report('a warning\n\0'));

@@ -115,7 +115,7 @@ t.test(
 );
 
 t.test(
-  "processEnvironment passes on the node's locale and PATH, and lets the pod override everything but the marker variable",
+  "a container inherits the node's locale and PATH in the process runtime, and its pod can override any variable except FLOTILLA_CONTAINER",
   async (t) => {
     const passed = { LANG: 'de', LC_ALL: 'C', TZ: 'UTC', TMPDIR: '/t', SHELL: '/bin/zsh' };
     const base = { envs: [], marker: 'r/c1', address: undefined, hostname: 'web', home: '/c1' };

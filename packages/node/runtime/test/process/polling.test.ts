@@ -164,7 +164,7 @@ t.test(
 );
 
 t.test(
-  "pollLimits counts files in a memory-backed volume only beyond the limits of the pod's other containers",
+  "pollLimits kills a container that fills a memory-backed volume, unless the memory limits of the pod's other containers cover the excess",
   onLinux,
   async (t) => {
     const { watch, poll } = openLimits(t);
@@ -257,55 +257,59 @@ t.test(
 const listen =
   'exec perl -MIO::Socket::INET -e \'$| = 1; $s = IO::Socket::INET->new(Listen => 1); print $s->sockport, "\\n"; sleep\'';
 
-t.test('processNotices reports a wildcard listener and an unenforced CPU limit once each', onLinux, async (t) => {
-  let ownAddress = true;
-  const bench = await openContainers(t, { openPod: async () => ({ address: '127.0.0.1', ownAddress }) });
-  const { containers, start, config } = bench;
-  const [clock, stop] = [createManualClock(), new AbortController()];
-  const read = (portsAreShared: boolean, limitsCpu: boolean) =>
-    collect(processNotices(containers, { clock, signal: stop.signal, portsAreShared, limitsCpu }));
-  const [all, none] = [read(true, false), read(false, true)];
-  const late = await start(`read -r line; ${listen}`, { stdin: true, log_path: 'late.log', linux: {} });
-  ownAddress = false;
-  const onNode = await start(
-    listen,
-    { log_path: 'node.log' },
-    (await containers.runPodSandbox({ config })).pod_sandbox_id,
-  );
-  await bench.logged(onNode);
-  // The scans for listeners run at 5, 10, 20 and 40 s, so a listener that starts after 20 s is found at 40 s.
-  await clock.advance(20_000);
-  containers.find(late).stdio.write()?.end('\n');
-  const [port] = await bench.logged(late);
-  await clock.advance(15_000);
-  t.strictSame(all.items, []);
-  await clock.advance(5000);
-  const warning = { pod: config.metadata, type: 'Warning' };
-  const message = `container main listens on port ${port} of all addresses of the machine: no other pod can use that port; let it listen on the address in $POD_IP`;
-  t.strictSame(all.items.splice(0), [{ ...warning, reason: 'ListensOnAllAddresses', message }]);
+t.test(
+  'the process runtime warns once about a container that listens on all addresses, and once about a CPU limit that is not enforced',
+  onLinux,
+  async (t) => {
+    let ownAddress = true;
+    const bench = await openContainers(t, { openPod: async () => ({ address: '127.0.0.1', ownAddress }) });
+    const { containers, start, config } = bench;
+    const [clock, stop] = [createManualClock(), new AbortController()];
+    const read = (portsAreShared: boolean, limitsCpu: boolean) =>
+      collect(processNotices(containers, { clock, signal: stop.signal, portsAreShared, limitsCpu }));
+    const [all, none] = [read(true, false), read(false, true)];
+    const late = await start(`read -r line; ${listen}`, { stdin: true, log_path: 'late.log', linux: {} });
+    ownAddress = false;
+    const onNode = await start(
+      listen,
+      { log_path: 'node.log' },
+      (await containers.runPodSandbox({ config })).pod_sandbox_id,
+    );
+    await bench.logged(onNode);
+    // The scans for listeners run at 5, 10, 20 and 40 s, so a listener that starts after 20 s is found at 40 s.
+    await clock.advance(20_000);
+    containers.find(late).stdio.write()?.end('\n');
+    const [port] = await bench.logged(late);
+    await clock.advance(15_000);
+    t.strictSame(all.items, []);
+    await clock.advance(5000);
+    const warning = { pod: config.metadata, type: 'Warning' };
+    const message = `container main listens on port ${port} of all addresses of the machine: no other pod can use that port; let it listen on the address in $POD_IP`;
+    t.strictSame(all.items.splice(0), [{ ...warning, reason: 'ListensOnAllAddresses', message }]);
 
-  const quota = { linux: { resources: { cpu_quota: 50_000 } } };
-  await start('exec sleep 3600', quota);
-  await bench.logged(await start(listen, { ...quota, log_path: 'new.log' }));
-  await clock.advance(5000);
-  t.strictSame(
-    all.items.map(({ reason }) => reason),
-    ['ListensOnAllAddresses', 'CPULimitNotEnforced'],
-    'a new container is checked at once',
-  );
-  t.match(all.items[1], {
-    ...warning,
-    message:
-      /^CPU limits are not enforced on this node: .*"flotilla doctor" says how to get them; memory limits are checked/,
-  });
-  await clock.advance(20_000);
-  stop.abort();
-  await Promise.all([all.ended, none.ended]);
-  t.strictSame([all.items.length, none.items], [2, []]);
-});
+    const quota = { linux: { resources: { cpu_quota: 50_000 } } };
+    await start('exec sleep 3600', quota);
+    await bench.logged(await start(listen, { ...quota, log_path: 'new.log' }));
+    await clock.advance(5000);
+    t.strictSame(
+      all.items.map(({ reason }) => reason),
+      ['ListensOnAllAddresses', 'CPULimitNotEnforced'],
+      'a new container is checked at once',
+    );
+    t.match(all.items[1], {
+      ...warning,
+      message:
+        /^CPU limits are not enforced on this node: .*"flotilla doctor" says how to get them; memory limits are checked/,
+    });
+    await clock.advance(20_000);
+    stop.abort();
+    await Promise.all([all.ended, none.ended]);
+    t.strictSame([all.items.length, none.items], [2, []]);
+  },
+);
 
 t.test(
-  'the process runtime reports its features and notices, and unlocks its directory if it fails to open',
+  'the process runtime reports its features and its warnings about pods, and releases the lock on its data directory if it fails to start',
   onLinux,
   async (t) => {
     const bench = openBench();

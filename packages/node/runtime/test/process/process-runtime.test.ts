@@ -323,7 +323,7 @@ t.test(
 );
 
 t.test(
-  "findMarked reads only the start of a large environment if the process is in a container's nested PID namespace",
+  'when findMarked searches processes for an environment variable, it reads only the start of a huge environment in a nested PID namespace',
   whereAllowed,
   async (t) => {
     const variables = ['A', 'B'].map((name) => `${name}=${'x'.repeat(100_000)}`);

@@ -151,7 +151,7 @@ t.test(
 );
 
 t.test(
-  "firstProgram passes a container's variables as V0, V1 and so on, and looks up its program on the container's PATH",
+  "the sandbox runtime passes a container's environment to its setup process under neutral names (V0, V1), and finds the command on the container's PATH",
   onLinux,
   async (t) => {
     const plain = start(t);
@@ -483,7 +483,7 @@ t.test(
 );
 
 t.test(
-  'hasProgram finds only programs that containers can see, and pathsToCover selects the private paths to mask',
+  'hasProgram finds only host programs that are visible in containers, and pathsToCover picks the private host directories to hide from containers',
   onLinux,
   async (t) => {
     const programs = {

@@ -134,7 +134,7 @@ t.test(
 );
 
 t.test(
-  'a failed openPod undoes its completed steps, and an address reserved by holdPod is not allocated again',
+  "the sandbox runtime undoes a pod's partial setup after a failure, and never gives a new pod the IP address of an existing pod",
   onLinux,
   async (t) => {
     const top = directoryWith(t, emptyFiles('limited/pids.max', 'swept/'));

@@ -16,7 +16,7 @@ import { directoryWith, runAs, secured } from '../support/fixtures.ts';
 import { containerConfig } from '../support/runtime-bench.ts';
 
 t.test(
-  "runsAsUser is true for a container with the host user's uid, or for root with a variable such as PUID set to it",
+  "runsAsUser is true for a container that runs with the host user's uid, or that runs as root and has that uid in a variable such as PUID",
   async (t) => {
     const cases = [
       [1000, 'TZ=UTC', true],
@@ -37,7 +37,7 @@ t.test(
 );
 
 t.test(
-  'keepsIds is true if a volume is already converted, or if keep-id is wanted and nothing prevents it',
+  "a container keeps the host user's uid (keep-id) if that is wanted and locks nobody out of files, or if a volume was already chowned for keep-id",
   async (t) => {
     const cases = [
       [{ isWanted: true, hasExchangedVolume: false, hasObstacle: false }, true],
@@ -51,7 +51,7 @@ t.test(
 );
 
 t.test(
-  'hasFormerFiles is true for a hostPath that itself belongs to the subordinate ID, regardless of its age',
+  "hasFormerFiles detects a hostPath directory that is owned by a container's subordinate uid, however recently the directory was created",
   async (t) => {
     const directory = directoryWith(t);
     const { uid } = statSync(directory);
@@ -61,7 +61,7 @@ t.test(
 );
 
 t.test(
-  'inside a hostPath, hasFormerFiles counts only files that are old enough and not in a hidden directory',
+  'when hasFormerFiles searches a hostPath for files of a given uid, it ignores hidden directories and files newer than the cutoff time',
   { skip: process.getuid?.() !== 0 && 'needs root' },
   async (t) => {
     const directory = directoryWith(t);
@@ -79,7 +79,7 @@ t.test(
 );
 
 t.test(
-  'keep-id converts the file owners of a protected volume only if the volume is empty',
+  "when a container keeps the host user's uid (keep-id), a volume listed in protected_volumes is chowned to match only if it is empty",
   { skip: !(process.platform === 'linux' && isRootOfMachine()) && 'needs root' },
   async (t) => {
     // This process plays the cluster of the user with uid 1000. It prints a line once its user namespace exists, and

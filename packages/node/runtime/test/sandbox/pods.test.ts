@@ -272,7 +272,7 @@ t.test(
 );
 
 t.test(
-  'a failed sandbox trial reports its reason, and a remedy such as the sysctls that allow user namespaces',
+  'when the check whether the sandbox runtime works fails, it reports the reason and a remedy, such as the sysctls that allow user namespaces',
   async (t) => {
     const forbidding: Record<string, string> = {
       'kernel/apparmor_restrict_unprivileged_userns': '1',

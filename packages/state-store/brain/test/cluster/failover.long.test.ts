@@ -198,10 +198,13 @@ t.test(
   },
 );
 
-t.test('control for the power loss test: members fail to restart when their syncs persist nothing', async (t) => {
-  const { members } = await rebuildFromMirrors(t, { BRAIN_MIRROR_SYNCS: 'no' });
-  for (const member of members) await t.rejects(member.ready, { message: /ended with 1/ });
-});
+t.test(
+  'members fail to restart after a simulated power loss if fsync persists nothing, which shows that the power loss test can detect lost data',
+  async (t) => {
+    const { members } = await rebuildFromMirrors(t, { BRAIN_MIRROR_SYNCS: 'no' });
+    for (const member of members) await t.rejects(member.ready, { message: /ended with 1/ });
+  },
+);
 
 t.test('a restarted member whose next log entry has been compacted catches up from a snapshot', async (t) => {
   const plan = await planCluster(3, { 'snapshot-count': 50, 'snapshot-catchup-entries': 10 });

@@ -39,7 +39,7 @@ function settle(image: readonly (readonly [path: string, bytes: Uint8Array])[]) 
 const torn = new Uint8Array(50);
 
 t.test(
-  'a joining member whose witness file was torn during its first start queries the cluster for its id again',
+  'a joining member asks the cluster for its id again if a crash during its first start left its identity and vote file half written',
   async (t) => {
     for (const image of [[], [['/data/witness', torn] as const]]) {
       const { settled, asked } = settle(image);
@@ -72,7 +72,7 @@ t.test(
 );
 
 t.test(
-  'a member with a log and a corrupt witness file fails with DATA_CORRUPT instead of querying its peers',
+  'a member that has a Raft log but a corrupt identity and vote file fails with DATA_CORRUPT instead of asking its peers for its id',
   async (t) => {
     const { settled, asked } = settle([
       ['/data/witness', torn],
@@ -120,7 +120,7 @@ async function idAfter(answers: readonly KnownCluster[], members = [1, 2, 3, 4, 
 }
 
 t.test(
-  'a joining member does not adopt the id of a removed member with the same URL when only lagging members report it',
+  'a joining member does not take the id of a removed member with the same URL, even if lagging peers still list that member',
   async (t) => {
     const behind = [described(1), described(2)];
     const know = [described(3, { without: 5 }), described(4, { without: 5 })];
@@ -140,7 +140,7 @@ t.test(
 );
 
 t.test(
-  'a joining member is refused during a pending membership change, unless the change may need its vote',
+  "a member cannot join while a membership change is in progress, unless the cluster may need the new member's vote to finish the change",
   async (t) => {
     const three = [described(1), described(2), described(3, { isChanging: true })];
     await t.rejects(idAfter(three), { code: 'JOIN_FAILED', message: /a membership change is in progress/ });

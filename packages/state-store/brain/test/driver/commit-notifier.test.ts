@@ -19,30 +19,36 @@ function setup() {
   return { clock, news, released };
 }
 
-t.test('CommitNotifier holds an append without entries for 2 ms, and then sends it once', async (t) => {
-  const { clock, news, released } = setup();
-  t.notOk(news.leaves(append(follower, 8)));
-  t.notOk(news.leaves(append(other, 8)));
-  t.strictSame(released, []);
-  await clock.advance(2);
-  t.strictSame(released, [append(follower, 8), append(other, 8)]);
-  await clock.advance(100);
-  t.equal(released.length, 2, 'once');
-  t.equal(clock.pending, 0);
-});
-
-t.test('CommitNotifier drops a held append when a newer append to the same follower replaces it', async (t) => {
-  const { clock, news, released } = setup();
-  news.leaves(append(follower, 7));
-  news.leaves(append(follower, 8));
-  news.leaves(append(other, 8));
-  t.ok(news.leaves(append(other, 9, entries)));
-  await clock.advance(2);
-  t.strictSame(released, [append(follower, 8)]);
-});
+t.test(
+  'CommitNotifier delays a Raft append that only updates the commit index by 2 ms, and then sends it once',
+  async (t) => {
+    const { clock, news, released } = setup();
+    t.notOk(news.leaves(append(follower, 8)));
+    t.notOk(news.leaves(append(other, 8)));
+    t.strictSame(released, []);
+    await clock.advance(2);
+    t.strictSame(released, [append(follower, 8), append(other, 8)]);
+    await clock.advance(100);
+    t.equal(released.length, 2, 'once');
+    t.equal(clock.pending, 0);
+  },
+);
 
 t.test(
-  'CommitNotifier sends commit updates without delay for 100 ms to a follower that has forwarded a request',
+  'CommitNotifier drops a delayed commit index update when a newer append to the same follower replaces it',
+  async (t) => {
+    const { clock, news, released } = setup();
+    news.leaves(append(follower, 7));
+    news.leaves(append(follower, 8));
+    news.leaves(append(other, 8));
+    t.ok(news.leaves(append(other, 9, entries)));
+    await clock.advance(2);
+    t.strictSame(released, [append(follower, 8)]);
+  },
+);
+
+t.test(
+  'for 100 ms after a follower forwards a request, CommitNotifier sends commit index updates to that follower without delay',
   async (t) => {
     const { clock, news } = setup();
     news.received({ type: 'propose', from: follower, to: self, term: 1, data: [Buffer.of(1)] });
@@ -55,12 +61,15 @@ t.test(
   },
 );
 
-t.test('CommitNotifier never delays a heartbeat, and discards held appends and its timer when stopped', async (t) => {
-  const { clock, news, released } = setup();
-  t.ok(news.leaves({ type: 'heartbeat', from: self, to: follower, term: 1, commit: 8, round: 1 }));
-  t.notOk(news.leaves(append(follower, 8)));
-  news.stop();
-  await clock.advance(10);
-  t.strictSame(released, []);
-  t.equal(clock.pending, 0);
-});
+t.test(
+  'CommitNotifier never delays a heartbeat, and discards its delayed messages and its timer when stopped',
+  async (t) => {
+    const { clock, news, released } = setup();
+    t.ok(news.leaves({ type: 'heartbeat', from: self, to: follower, term: 1, commit: 8, round: 1 }));
+    t.notOk(news.leaves(append(follower, 8)));
+    news.stop();
+    await clock.advance(10);
+    t.strictSame(released, []);
+    t.equal(clock.pending, 0);
+  },
+);

@@ -92,7 +92,7 @@ for (const [who, config] of [
 }
 
 t.test(
-  "a member confirms a peer's removal only if it is a voter, the removal is durable, and the peer has no vote left",
+  "only a voter tells a peer that the peer was removed, and only once the removal is on disk and no joint configuration needs the peer's vote",
   async (t) => {
     const answer = (config: Config, { removed = [other], durable = 5 } = {}): unknown => {
       const state = { durable: { index: durable }, flush: () => Promise.resolve() };
@@ -118,7 +118,7 @@ t.test(
 );
 
 t.test(
-  'after a restart, PeerList re-adds a removed member only while it still votes in the outgoing joint configuration',
+  "after a restart, a member accepts a removed member as a peer only while the joint configuration still needs the removed member's vote",
   (t) => {
     const peersOf = (config: Config): readonly bigint[] => {
       let peers: readonly bigint[] = [];

@@ -65,7 +65,7 @@ t.test('adding a voter is allowed only if the started voters are a majority of t
 });
 
 t.test(
-  'removing a voter is allowed if it is down or a majority of the remaining voters is reachable, and enough have started',
+  'removing a voter is refused if the remaining voters would lack a quorum because too many of them are unreachable or have never started',
   async (t) => {
     t.equal(rulesOf({ voters: 3 }).rejectedRemoval(2n), undefined);
     t.equal(rulesOf({ voters: 3, down: 1 }).rejectedRemoval(2n), 'unhealthy');

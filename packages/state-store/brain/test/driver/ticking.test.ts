@@ -36,21 +36,24 @@ function startMember(role: 'leader' | 'follower') {
   return { clock: manual, raft, ticking, ticksAtMs, delaysMs, wakeUps: () => wakeUps };
 }
 
-t.test('a follower that receives regular heartbeats counts every tick, but its tick timer rarely fires', async (t) => {
-  const { clock, ticking, ticksAtMs, wakeUps } = startMember('follower');
-  await clock.advance(tickMs - 10);
-  for (let heartbeat = 0; heartbeat < 100; heartbeat++) {
-    await clock.advance(tickMs);
-    ticking.heard();
-  }
-  t.equal(ticksAtMs.length, 100, 'all ticks are counted');
-  t.ok(wakeUps() <= 40, `${wakeUps()} times`);
-  ticking.stop();
-  t.equal(clock.pending, 0);
-});
+t.test(
+  'a follower that receives regular heartbeats counts every Raft tick without waking up on a timer for each one',
+  async (t) => {
+    const { clock, ticking, ticksAtMs, wakeUps } = startMember('follower');
+    await clock.advance(tickMs - 10);
+    for (let heartbeat = 0; heartbeat < 100; heartbeat++) {
+      await clock.advance(tickMs);
+      ticking.heard();
+    }
+    t.equal(ticksAtMs.length, 100, 'all ticks are counted');
+    t.ok(wakeUps() <= 40, `${wakeUps()} times`);
+    ticking.stop();
+    t.equal(clock.pending, 0);
+  },
+);
 
 t.test(
-  "when heartbeats stop, a follower's ticks are on time from the tick before the election timeout onward",
+  "when the leader's heartbeats stop, a follower's Raft ticks are back on schedule before its election timeout is due",
   async (t) => {
     const { clock, ticking, ticksAtMs } = startMember('follower');
     for (let heartbeat = 0; heartbeat < 10; heartbeat++) {

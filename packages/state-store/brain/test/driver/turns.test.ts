@@ -27,7 +27,7 @@ function turnsWith(isCalm: () => boolean): {
 }
 
 t.test(
-  'Turns.hurry runs the driver immediately for a lone entry, and after the socket poll if other entries are in flight',
+  'a member processes a new Raft entry immediately if no others are in flight, and otherwise lets the event loop poll the sockets first',
   async (t) => {
     let isCalm = true;
     const { turns, asked, ran } = turnsWith(() => isCalm);
@@ -45,16 +45,19 @@ t.test(
   },
 );
 
-t.test('Turns.hurry lets the event loop poll the sockets after at most 64 consecutive early turns', async (t) => {
-  const { turns, asked } = turnsWith(() => true);
-  let row = 0;
-  let longest = 0;
-  for (let i = 0; i < 1000; i++) {
-    turns.hurry();
-    const soon = asked.soon.pop();
-    row = soon ? row + 1 : 0;
-    longest = Math.max(longest, row);
-    (soon ?? asked.endOfTurn.pop())?.();
-  }
-  t.ok(longest > 1 && longest <= 64, `${longest} in a row`);
-});
+t.test(
+  'a member runs its Raft loop at most 64 times in a row before it lets the event loop poll the sockets',
+  async (t) => {
+    const { turns, asked } = turnsWith(() => true);
+    let row = 0;
+    let longest = 0;
+    for (let i = 0; i < 1000; i++) {
+      turns.hurry();
+      const soon = asked.soon.pop();
+      row = soon ? row + 1 : 0;
+      longest = Math.max(longest, row);
+      (soon ?? asked.endOfTurn.pop())?.();
+    }
+    t.ok(longest > 1 && longest <= 64, `${longest} in a row`);
+  },
+);

@@ -21,7 +21,7 @@ const firstSegment = '/data/log/0000000000000001.log';
 const hardState = (term: number, vote = 0n): HardState => ({ term, vote, commit: 0 });
 
 t.test(
-  'recovery refuses a log truncated below its sync mark, names the file, offset and remedy, and leaves it unmodified',
+  'recovery refuses a Raft log that has lost synced bytes at its end, names the file, offset and remedy, and leaves the log unmodified',
   async (t) => {
     const files = createMemoryFiles();
     const { log } = await openLog(files, { segmentBytes: 2000 });
@@ -52,7 +52,7 @@ t.test(
 );
 
 t.test(
-  "a segment's own sync marks reveal lost synced batches even before the witness file has recorded them",
+  'recovery detects the loss of synced writes from the sync position stored in the Raft log segment itself, before any other file has recorded it',
   async (t) => {
     const files = createMemoryFiles();
     const { log } = await openLog(files);
@@ -80,7 +80,7 @@ t.test(
 );
 
 t.test(
-  "the witness file's sync mark is updated after 100 ms of log idleness, and once per second under constant writes",
+  'the Raft log records its synced position in a separate file after 100 ms without writes, and once per second under constant writes',
   async (t) => {
     const files = createMemoryFiles();
     const clock = createManualClock();
@@ -118,7 +118,7 @@ t.test(
 );
 
 t.test(
-  'recovery refuses a corrupt record that is followed by an intact later batch, even without sync marks',
+  'recovery refuses a Raft log in which intact later writes follow a corrupt record, even if no synced position was recorded',
   async (t) => {
     const files = createMemoryFiles();
     const { log } = await openLog(files);
@@ -175,7 +175,7 @@ t.test(
   },
 );
 
-t.test('recovery refuses a log segment whose two sync marks are both corrupt', async (t) => {
+t.test('recovery refuses a Raft log segment if both of its records of the synced position are corrupt', async (t) => {
   const files = createMemoryFiles();
   const { log } = await openLog(files);
   for (let i = 1; i < 4; i++) await log.append({ hardState: hardState(1), entries: buildEntries(1, i, i + 1) });
@@ -190,7 +190,7 @@ t.test('recovery refuses a log segment whose two sync marks are both corrupt', a
 });
 
 t.test(
-  'a flipped bit in either slot of the witness file changes neither the recovered term nor the vote',
+  "the Raft term and vote are recovered correctly despite a flipped bit in either of their two copies in the member's identity and vote file",
   async (t) => {
     const files = createMemoryFiles();
     const { log } = await openLog(files, { segmentBytes: 2000 });
@@ -213,25 +213,28 @@ t.test(
   },
 );
 
-t.test('recovery refuses a data directory from which the witness file or a log segment is missing', async (t) => {
-  const files = createMemoryFiles();
-  const { log } = await openLog(files, { segmentBytes: 200 });
-  for (let i = 1; i < 12; i++) await log.append({ hardState: hardState(i), entries: buildEntries(i, i, i + 1) });
-  await log.close();
-  const image = files.image();
-  const paths = [...image.keys()];
-  t.ok(paths.length > 4);
-  for (const path of paths) {
-    // Skip the first segment: the log alone cannot tell its loss from a compaction. Only a comparison with the state
-    // can.
-    if (path === firstSegment) continue;
-    const without = new Map(image);
-    without.delete(path);
-    await t.rejects(openLog(createMemoryFiles(without)), { code: 'DATA_MISSING', message: /is missing/ }, path);
-  }
-  const onlyWitness = new Map([['/data/witness', image.get('/data/witness') ?? new Uint8Array()]]);
-  await t.rejects(openLog(createMemoryFiles(onlyWitness)), { code: 'DATA_MISSING' });
-});
+t.test(
+  "recovery refuses a data directory that lacks a Raft log segment or the file with the member's identity and vote",
+  async (t) => {
+    const files = createMemoryFiles();
+    const { log } = await openLog(files, { segmentBytes: 200 });
+    for (let i = 1; i < 12; i++) await log.append({ hardState: hardState(i), entries: buildEntries(i, i, i + 1) });
+    await log.close();
+    const image = files.image();
+    const paths = [...image.keys()];
+    t.ok(paths.length > 4);
+    for (const path of paths) {
+      // Skip the first segment: the log alone cannot tell its loss from a compaction. Only a comparison with the state
+      // can.
+      if (path === firstSegment) continue;
+      const without = new Map(image);
+      without.delete(path);
+      await t.rejects(openLog(createMemoryFiles(without)), { code: 'DATA_MISSING', message: /is missing/ }, path);
+    }
+    const onlyWitness = new Map([['/data/witness', image.get('/data/witness') ?? new Uint8Array()]]);
+    await t.rejects(openLog(createMemoryFiles(onlyWitness)), { code: 'DATA_MISSING' });
+  },
+);
 
 t.test('a data directory whose initialization was interrupted is recreated on the next start', async (t) => {
   const files = createMemoryFiles();
@@ -255,7 +258,7 @@ t.test('a data directory whose initialization was interrupted is recreated on th
 });
 
 t.test(
-  'openDataDirectory reads the log while the state loads, and does not repair the log if the state is rejected',
+  'openDataDirectory reads the Raft log while the state database loads, and does not repair the log if the database is rejected',
   async (t) => {
     const written = createMemoryFiles();
     const { log } = await openLog(written);

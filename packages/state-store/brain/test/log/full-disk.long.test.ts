@@ -109,7 +109,7 @@ t.test('the log fails permanently, without a retry, after a failed sync or an I/
   }
 });
 
-t.test('a log append that is waiting for disk space fails after giveUpWaiting', async (t) => {
+t.test('a Raft log append that is waiting for disk space fails once giveUpWaiting() is called', async (t) => {
   const disk: Filling = { error: undefined, rejections: 0 };
   const { log } = await openLog(filling(createMemoryFiles(), disk, (path) => path.endsWith('.log')));
   disk.error = errorOf('ENOSPC');

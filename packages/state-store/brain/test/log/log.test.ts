@@ -74,7 +74,7 @@ t.test('a log truncated at any byte of its last write opens with all previously 
   await log.close();
 });
 
-t.test('the log zero-fills a segment ahead of small batches, but not ahead of large ones', async (t) => {
+t.test('the Raft log preallocates zero-filled file space after a small write, but not after a large one', async (t) => {
   const files = createMemoryFiles();
   const { log } = await openLog(files);
   const lengths = async (padding: number): Promise<{ readonly file: number; readonly records: number }> => {
@@ -199,7 +199,7 @@ t.test(
 );
 
 t.test(
-  'the log recovers both after a snapshot install is announced and after the log restarts at the snapshot',
+  'the Raft log is recovered correctly after a crash during a snapshot install, both before and after the old entries are discarded',
   async (t) => {
     const files = createMemoryFiles();
     const { log } = await openLog(files);

@@ -14,26 +14,29 @@ const shared = (text: string): Buffer => {
   return bytes;
 };
 
-t.test('Mailbox delivers a write from a known shared buffer exactly once and unchanged', async (t) => {
-  const { writer, thread } = ends();
-  const memory = shared('mark, record');
-  t.equal(thread.take(), undefined);
-  t.notOk(writer.put(7, [0, memory.subarray(8, 12), 1]), 'nobody knows this memory yet');
-  t.equal(thread.take(), undefined);
-  const message = [0, memory.subarray(0, 1), 1];
-  writer.learn(message);
-  thread.learn(message);
-  const far = 2 ** 40 + 1;
-  t.ok(writer.put(7, [4096, memory.subarray(8, 12), 1, far, memory.subarray(14, 20), 3]));
-  t.strictSame(thread.take(), {
-    fd: 7,
-    writes: [4096, new Uint8Array(Buffer.from('mark')), 1, far, new Uint8Array(Buffer.from('record')), 3],
-  });
-  t.equal(thread.take(), undefined);
-});
+t.test(
+  'Mailbox passes a write to the file I/O thread exactly once and unchanged, if the data is in a shared buffer that both threads know',
+  async (t) => {
+    const { writer, thread } = ends();
+    const memory = shared('mark, record');
+    t.equal(thread.take(), undefined);
+    t.notOk(writer.put(7, [0, memory.subarray(8, 12), 1]), 'nobody knows this memory yet');
+    t.equal(thread.take(), undefined);
+    const message = [0, memory.subarray(0, 1), 1];
+    writer.learn(message);
+    thread.learn(message);
+    const far = 2 ** 40 + 1;
+    t.ok(writer.put(7, [4096, memory.subarray(8, 12), 1, far, memory.subarray(14, 20), 3]));
+    t.strictSame(thread.take(), {
+      fd: 7,
+      writes: [4096, new Uint8Array(Buffer.from('mark')), 1, far, new Uint8Array(Buffer.from('record')), 3],
+    });
+    t.equal(thread.take(), undefined);
+  },
+);
 
 t.test(
-  'Mailbox.put declines a write with unshared memory, an unknown shared buffer, or more than four parts',
+  'Mailbox.put declines a write that has more than four parts, or whose data is not in a shared buffer that the file I/O thread knows',
   async (t) => {
     const { writer, thread } = ends();
     const memory = shared('bytes');
@@ -50,10 +53,13 @@ t.test(
   },
 );
 
-t.test('Mailbox.sleep returns immediately if ring was called after the counter was read', async (t) => {
-  const { writer, thread } = ends();
-  const heard = thread.rings;
-  writer.ring();
-  thread.sleep(heard);
-  t.equal(thread.rings, heard + 1);
-});
+t.test(
+  'Mailbox.sleep does not miss a wake-up that arrives just before the file I/O thread goes to sleep',
+  async (t) => {
+    const { writer, thread } = ends();
+    const heard = thread.rings;
+    writer.ring();
+    thread.sleep(heard);
+    t.equal(thread.rings, heard + 1);
+  },
+);

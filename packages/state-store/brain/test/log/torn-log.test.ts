@@ -112,7 +112,7 @@ t.test(
 );
 
 t.test(
-  'the log stays recoverable if power is lost while recovery cleans up an interrupted snapshot restart',
+  'the Raft log stays recoverable if power is lost while recovery cleans up an interrupted snapshot install',
   async (t) => {
     let killed = false;
     const files = createMemoryFiles(new Map(), {

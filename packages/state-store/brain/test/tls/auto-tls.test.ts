@@ -154,7 +154,7 @@ t.test(
 );
 
 t.test(
-  '--auto-tls regenerates a pair with one file missing, and refuses to start with an invalid or mismatched pair',
+  '--auto-tls regenerates the certificate and key if either file is missing, and the member refuses to start if they are invalid or do not match',
   async (t) => {
     const { pair, run, target } = await planOne(t);
     await run();

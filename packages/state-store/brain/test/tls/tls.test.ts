@@ -131,7 +131,7 @@ t.test(
 );
 
 t.test(
-  '--client-crl-file needs a CA and a valid list, rejects revoked clients, and keeps the last valid list on a bad reload',
+  'a member with --client-crl-file rejects revoked client certificates, and keeps the last valid revocation list if the file becomes invalid',
   async (t) => {
     const files = await certificateFiles(t);
     const [server, gone] = [await files.make('server'), await files.make('gone')];

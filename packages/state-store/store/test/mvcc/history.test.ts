@@ -3,7 +3,7 @@ import t from 'tap';
 import { History } from '../../dist/mvcc/history.js';
 
 t.test(
-  'History evicts a page that was archived while it was still open, but only after that write has finished',
+  'the MVCC history evicts a page of key versions from memory only after the write of that page to disk has finished',
   async (t) => {
     for (const isSettled of [true, false]) {
       const archived = new Map<number, Uint8Array>();

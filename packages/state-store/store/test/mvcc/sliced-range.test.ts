@@ -41,7 +41,7 @@ const request = fc.record({
 });
 
 t.test(
-  'slicedRange returns the data as of its first step despite concurrent writes, unless a compaction forces a later revision',
+  'a range read that runs in several steps sees one revision despite concurrent writes, and moves to a later revision only after a compaction',
   (t) => {
     const seen = { same: 0, sliced: 0, rejected: 0, later: 0 };
     const property = fc.property(
@@ -99,7 +99,7 @@ t.test(
 );
 
 t.test(
-  'after a compaction between slices, slicedRange restarts a read of the newest revision and rejects an explicit one',
+  'when a compaction interrupts a range read that runs in steps, a read of the latest revision restarts, and a read of a compacted revision fails',
   (t) => {
     const store = createStore();
     const put = (key: string): void => void execute(store, { type: 'put', request: { key: Buffer.from(key) } });
@@ -118,7 +118,7 @@ t.test(
   },
 );
 
-t.test('slicedRange finishes even if a compaction interrupts every slice', (t) => {
+t.test('a range read that runs in several steps finishes even if a compaction interrupts every step', (t) => {
   const store = createStore();
   const put = (key: string): void => void execute(store, { type: 'put', request: { key: Buffer.from(key) } });
   for (let i = 0; i < 20; i++) put(`key ${i}`);

@@ -19,7 +19,7 @@ import {
 import { execute } from '../support/server.ts';
 
 t.test(
-  'checkTxn limits the longest list in a txn to maxTxnOps, and a nested txn to what its parent leaves over',
+  "checkTxn allows at most maxTxnOps compares or operations per list in a txn, and counts a parent's operations against a nested txn's limit",
   (t) => {
     const puts = (count: number) => Array.from({ length: count }, (_, i) => put(`k${i}`));
     t.equal(checkTxn({ success: puts(3) }, 3), undefined);

@@ -91,24 +91,27 @@ t.test(
   },
 );
 
-t.test('a sliced compaction with concurrent writes results in the same state as an immediate compaction', async (t) => {
-  const entries = sampleEntries(1200, 15);
-  const machine = createMachine();
-  const opened = await machine.open();
-  for (let at = 0; at < entries.length; at += 7) {
-    applyAll(opened.store, entries.slice(at, at + 7));
-    opened.state.logSyncedTo(opened.store.appliedIndex);
-    if (at % 5 === 0) await opened.state.flush();
-    if (at % 3 === 0) await new Promise((resolve) => setImmediate(resolve));
-  }
-  await opened.state.flush();
-  const expected = hashAfter(entries, entries.length);
-  t.equal(hashState(opened.store), expected);
-  await opened.state.close();
-  const again = await machine.open();
-  t.equal(hashState(again.store), expected);
-  await again.state.close();
-});
+t.test(
+  'a compaction that runs in steps between concurrent writes results in the same state as a compaction that runs all at once',
+  async (t) => {
+    const entries = sampleEntries(1200, 15);
+    const machine = createMachine();
+    const opened = await machine.open();
+    for (let at = 0; at < entries.length; at += 7) {
+      applyAll(opened.store, entries.slice(at, at + 7));
+      opened.state.logSyncedTo(opened.store.appliedIndex);
+      if (at % 5 === 0) await opened.state.flush();
+      if (at % 3 === 0) await new Promise((resolve) => setImmediate(resolve));
+    }
+    await opened.state.flush();
+    const expected = hashAfter(entries, entries.length);
+    t.equal(hashState(opened.store), expected);
+    await opened.state.close();
+    const again = await machine.open();
+    t.equal(hashState(again.store), expected);
+    await again.state.close();
+  },
+);
 
 t.test('a snapshot that is exported during writes recreates the state as of its index on another member', async (t) => {
   const entries = sampleEntries(900, 16);

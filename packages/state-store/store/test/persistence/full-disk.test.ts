@@ -236,7 +236,7 @@ for (const [kind, stateIn] of Object.entries(kinds)) {
   );
 
   t.test(
-    `a received snapshot waits for disk space and then replaces a state that is also waiting for space (${kind})`,
+    `on a full disk, a received snapshot is installed once there is space, even if the old state still has a write waiting for space (${kind})`,
     async (t) => {
       const disk = new TestDisk();
       const source = await openState(stateIn(join(t.testdir(), 'source'), new TestDisk()).options);
@@ -324,7 +324,7 @@ t.test('a flush that is waiting for disk space does not fail when a snapshot rep
 });
 
 t.test(
-  'if the copy made after a full disk has lost batches, the state fails with an error that tells the user to restart',
+  'the store fails and tells the user to restart if the database copy that it makes to recover from a full disk is missing writes',
   async (t) => {
     const disk = new TestDisk();
     const databases = createMemoryDatabases();
@@ -361,7 +361,7 @@ t.test(
 );
 
 t.test(
-  'if recording a new generation as current fails on a full disk, it is retried without making another copy',
+  'if a full disk keeps the store from switching to a new copy of its database, the store retries the switch without copying again',
   async (t) => {
     const disk = new TestDisk();
     const databases = createMemoryDatabases();

@@ -125,7 +125,7 @@ t.test(
 );
 
 t.test(
-  'if synced log entries are overwritten, the state of their replacements is written only once those are synced',
+  'when synced Raft log entries are overwritten, the store persists the effects of the new entries only after the log has synced them',
   async (t) => {
     const machine = createMachine();
     const { store, state } = await machine.open();
@@ -143,7 +143,7 @@ t.test(
 );
 
 t.test(
-  'losing all batches after any point leaves a valid earlier state, from which replaying the log recovers',
+  'if the state database loses all writes after any point, it still holds a valid earlier state, and replaying the Raft log restores the rest',
   async (t) => {
     const entries = sampleEntries(400, 11);
     const property = fc.asyncProperty(

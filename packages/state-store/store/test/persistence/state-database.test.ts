@@ -25,7 +25,10 @@ t.test('the in-memory database passes the StateDatabase suite', (t) => {
   t.end();
 });
 
-t.test('the in-memory database passes the StateDatabase suite when it keeps only rows instead of batches', (t) => {
-  stateDatabaseSuite(t, { open: createMemoryDatabases({ keepsBatches: false }).open, directory: (name) => name });
-  t.end();
-});
+t.test(
+  'the in-memory database also passes the StateDatabase suite when it keeps only the current rows and no history of write batches',
+  (t) => {
+    stateDatabaseSuite(t, { open: createMemoryDatabases({ keepsBatches: false }).open, directory: (name) => name });
+    t.end();
+  },
+);

@@ -201,7 +201,7 @@ t.test(
 );
 
 t.test(
-  'the watch events from one call of apply are sent in one response, with the last revision in its header',
+  'changes that the store applies in one batch reach a watcher in one response, whose header has the last revision',
   async (t) => {
     const { store, stream, lines } = setup();
     stream.create(everything);

@@ -56,7 +56,7 @@ t.test(
 );
 
 t.test(
-  'watchers with a filter, a later start revision or fragmentation get the right events on a stream with batched watchers',
+  "a watcher's own filter, start revision and fragment option still apply when events for its stream are sent in batches",
   (t) => {
     const { test, put, open } = setup();
     const { sink, create } = open();

@@ -195,7 +195,7 @@ await t.test('compose up overwrites a StackService field that another client has
 });
 
 await t.test(
-  'Compose commands refuse to delete pods started by an earlier Flotilla version, except `up --renew-anon-volumes` for that service',
+  'Compose commands refuse to replace or stop pods of an earlier Flotilla version, which would lose data, unless up gets --renew-anon-volumes',
   async (t) => {
     const project = openProject(t);
     const { up, site, runs } = project;
@@ -268,7 +268,7 @@ await t.test('compose up waits up to 30 s for a terminating PersistentVolumeClai
 });
 
 await t.test(
-  'compose up restarts a service when it recreates the service whose network the first one shares',
+  "when compose up recreates a service, it also restarts the services that share that service's network through network_mode",
   async (t) => {
     const { up, runs } = openProject(t);
     const text = 'services: {vpn: {image: i}, web: {image: i, network_mode: "service:vpn", depends_on: [vpn]}}';

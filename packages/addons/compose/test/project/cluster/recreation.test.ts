@@ -106,7 +106,7 @@ await t.test(
 );
 
 await t.test(
-  'specAfterUp increments forceUpdate for each restart or recreation, and gives a new service random retention IDs',
+  'specAfterUp increments forceUpdate to restart or recreate a service, and gives a new service random IDs for its container and volume data',
   async (t) => {
     const present = stateOf({ task: { ...stored.task, forceUpdate: 4 } });
     t.equal(specAfterUp(changed, present, plain).task.forceUpdate, 5);
@@ -121,7 +121,7 @@ await t.test(
 );
 
 await t.test(
-  'after a rollback, compose up and compose stop start from the running spec and keep its volumes',
+  'after a rollback, compose up and compose stop build on the service definition that is running, not on the one that failed',
   async (t) => {
     const rejected = { task: { image: 'db:3', retention: { containerId: 'x', volumesId: 'x' } } };
     const present = stateOf(rejected, rolledBackTo(stored), []);
@@ -132,7 +132,7 @@ await t.test(
 );
 
 await t.test(
-  "stoppedSpec records the distinct nodes of a service's pods, and generates retention IDs if the service has none",
+  "stoppedSpec records which nodes ran a service's pods, and generates IDs for the service's container and volume data if it has none",
   async (t) => {
     const pods = ['n2', undefined, 'n1', 'n2'].map((nodeName) => ({ ...pod({}), spec: { containers: [], nodeName } }));
     t.strictSame(stoppedSpec({ ...running, pods }).task.retention, { ...retention, nodes: ['n1', 'n2'] });
@@ -141,7 +141,7 @@ await t.test(
 );
 
 await t.test(
-  "checkDataOutlivesPods accepts an earlier version's jobs, and its exited pods that have only named volumes and tmpfs mounts",
+  "checkDataOutlivesPods allows deleting an earlier Flotilla version's pods if they belong to a job, or have exited and have no anonymous volume",
   async (t) => {
     const mounts = [
       { type: 'volume', source: 'data', target: '/a' },
@@ -161,7 +161,7 @@ await t.test(
 );
 
 await t.test(
-  'compose up adds mount flags to a tmpfs that an earlier version stored without them, and keeps the writable layer and its node',
+  'when compose up only adds mount flags to a tmpfs created by an earlier Flotilla version, the container keeps its writable layer and its node',
   async (t) => {
     const tmpfs = { type: 'tmpfs', target: '/tmp' } as const;
     const mounts = [{ ...tmpfs, flags: ['noexec'] }] as const;

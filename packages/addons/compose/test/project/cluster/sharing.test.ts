@@ -67,7 +67,7 @@ function openCluster() {
 }
 
 await t.test(
-  'a second project that uses a shared volume gets a PersistentVolume for the same directory, which compose down removes',
+  'a second Compose project that uses a shared volume gets its own PersistentVolume for the same directory, and compose down removes only that one',
   async (t) => {
     for (const [first, claim, second] of [
       ['name: both', 'both', 'name: both'],
@@ -86,7 +86,7 @@ await t.test(
 );
 
 await t.test(
-  "compose up does not treat a tenant's claim or another project's private volume as a shared volume",
+  "compose up does not resolve an external volume to a claim in a tenant's namespace, or to another project's private volume",
   async (t) => {
     const cluster = openCluster();
     const labels = { 'pod-security.kubernetes.io/enforce': 'baseline' };

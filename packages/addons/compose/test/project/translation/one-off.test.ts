@@ -119,7 +119,7 @@ void t.test(
 );
 
 void t.test(
-  'a compose run container waits for its client only if attached, and does not keep its writable layer with --rm',
+  'a compose run container waits for the client to attach unless it is detached, and its writable layer is discarded with --rm',
   async (t) => {
     const traits = (options: Partial<typeof attached>) => {
       const { spec: of } = oneOff({}, options);
@@ -166,7 +166,7 @@ void t.test(
 );
 
 void t.test(
-  "the pod that accesses a stopped service's files inherits keep-id, and has only loopback if the service has no network of its own",
+  "the helper pod that accesses a stopped Compose service's files gets the service's user ID mapping, and no network if the service has none of its own",
   async (t) => {
     const annotationsFor = (task: Partial<Task>) =>
       buildFilesPod({ object: stackService(spec(task), { currentSpec: spec(task) }), pods: [] }, 1).metadata
@@ -219,7 +219,7 @@ void t.test(
 );
 
 void t.test(
-  'when compose run flags may turn on keep-id, protectVolumesOfServices protects the volumes of services that run without it',
+  "protectVolumesOfServices stops a compose run container with a different user ID mapping from changing file ownership in other services' volumes",
   async (t) => {
     const { project: original } = load(`
 services:

@@ -105,7 +105,7 @@ await t.test(
 );
 
 await t.test(
-  "a service shares another service's network whether network_mode names that service, its container or a service that shares it too",
+  'translate resolves network_mode to the service that owns the network, whether it is named directly, by container name or through a third service',
   async (t) => {
     for (const mode of ['service:vpn', 'container:tunnel', 'service:chained']) {
       const { spec } = translateFile(beside(`network_mode: "${mode}"`));

@@ -340,7 +340,7 @@ services:
 });
 
 await t.test(
-  'translate gives a service the aliases of all links to it on each of its networks, including links from disabled services',
+  'translate turns each alias in `links` into a network alias of the linked service, even if the linking service is disabled',
   async (t) => {
     const { task, warnings } = translateFile(`
 services:

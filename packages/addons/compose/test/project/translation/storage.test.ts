@@ -281,7 +281,7 @@ await t.test(
 );
 
 await t.test(
-  "withKeptIds sets keep-id on a service that writes the user's files, and on all services that share volumes with it",
+  "withKeptIds maps the host user's ID into a service that runs as that user with a bind mount, and into all services that share its volumes",
   async (t) => {
     const { project } = load(`
 services:
@@ -309,7 +309,7 @@ volumes: {a: , b: , c: }`);
 );
 
 await t.test(
-  'userns_mode: keep-id sets the keep-id annotation, and runs the service as the invoking user unless the service sets a user',
+  "a Compose service with `userns_mode: keep-id` gets the host user's ID mapped into its container, and runs as that user unless it sets `user`",
   async (t) => {
     const { project } = load(`
 services:

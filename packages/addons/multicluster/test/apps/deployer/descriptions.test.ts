@@ -112,7 +112,7 @@ t.test('the agent reports why a Description cannot be deployed, and retries it',
 });
 
 t.test(
-  'the agent handles the special cases of custom resources, Secret stringData, aggregated ClusterRoles and unbound claims',
+  "the agent merges a Secret's stringData, omits an aggregated ClusterRole's rules, and reports an unbound PersistentVolumeClaim as ready",
   async (t) => {
     const { deploy, get } = start(t);
     for (const version of ['v1', 'v2'])
@@ -239,7 +239,7 @@ t.test(
 );
 
 t.test(
-  'if two Descriptions deploy the same object, the older one wins, and the object is deleted when the last one is withdrawn',
+  'if two Descriptions deploy the same object, the agent applies the older one, and deletes the object only when neither deploys it any more',
   async (t) => {
     const { deploy, get, summary, parent } = start(t);
     const [first, second] = [configMap({ v: '1' }), configMap({ v: '2' })];

@@ -97,7 +97,7 @@ async function startHub(t: Test, ...clusters: readonly string[]) {
 }
 
 t.test(
-  'the hub creates a Base and a Description for each subscribed cluster, and deletes them once the agent confirms the withdrawal',
+  'the hub creates Base and Description objects for each cluster of a Subscription, and deletes them once the agent has removed the workload',
   async (t) => {
     const { subscribe, store, list, condition, reportReady, unsubscribe } = await startHub(t, 'a');
     const feed = apps.toFeed(workload());
@@ -298,7 +298,7 @@ t.test("the hub names a cluster whose writes fail in the Subscription's status, 
 });
 
 t.test(
-  'preserveResourcesOnDeletion applies even if the hub missed the deletion, but not to a later Subscription of the same name',
+  "the hub honors preserveResourcesOnDeletion even if it missed the Subscription's deletion, but not for a new Subscription of the same name",
   async (t) => {
     const { subscribe, store, list, unsubscribe, parent, settle } = await startHub(t, 'a');
     const feeds = [apps.toFeed(workload())];
@@ -313,16 +313,19 @@ t.test(
   },
 );
 
-t.test("the hub's leadership term ends when one of its writes is rejected as fenced", async (t) => {
-  const { subscribe, server, term } = await startHub(t, 'a');
-  const fenced = leaderFenced({ group: '', resource: 'bases' }, 'web', 'hub');
-  server.intercept = ({ ref }) => (ref.resource === 'bases' ? Promise.reject(fenced) : undefined);
-  await subscribe([]);
-  await t.rejects(term, fenced);
-});
+t.test(
+  'the hub stops acting as leader when the API server rejects one of its writes because of an outdated fencing token',
+  async (t) => {
+    const { subscribe, server, term } = await startHub(t, 'a');
+    const fenced = leaderFenced({ group: '', resource: 'bases' }, 'web', 'hub');
+    server.intercept = ({ ref }) => (ref.resource === 'bases' ? Promise.reject(fenced) : undefined);
+    await subscribe([]);
+    await t.rejects(term, fenced);
+  },
+);
 
 t.test(
-  "overBudget limits a namespace's releases to 256 MiB, but always allows updates that do not increase their size",
+  'overBudget limits the objects that a namespace deploys to all clusters to 256 MiB, but always allows updates that do not increase the size',
   async (t) => {
     const ofBytes = (bytes: number) => ({ metadata: { annotations: { [`${prefix}/bytes`]: `${bytes}` } } });
     // This template counts as 2,050 bytes: 2 bytes of JSON plus the 2 KiB that `storedBytes` adds.
@@ -352,7 +355,7 @@ t.test(
 );
 
 t.test(
-  'when a namespace is over its size limit, the hub may change or remove the feeds of a Base, but not add feeds',
+  'when a namespace is over its size limit, the hub may still replace or remove the objects assigned to a cluster, but may not add more',
   async (t) => {
     const writer = siteWriter({ client: createMemoryServer().client(), recorder: undefined as never }, 'shop/web');
     const writesFor = (before: readonly (typeof service)[] | undefined, mayGrow: boolean): number => {
@@ -372,26 +375,29 @@ t.test(
   },
 );
 
-t.test("a namespace's existing releases count toward its size limit until they are deleted", async (t) => {
-  const { subscribe, store, apply, condition, list, parent, clock, caches } = await startHub(t, 'a');
-  const feed = apps.toFeed(workload());
-  const annotations = { [`${prefix}/subscription`]: 'shop/other', [`${prefix}/bytes`]: `${256 * 2 ** 20}` };
-  const filler = { namespace: 'clusternet-elsewhere', name: 'filler', annotations };
-  await apply(apps.descriptions, filler, { spec: { deployer: 'Generic', feed, raw: ['e30='] } });
-  t.strictSame(
-    caches()
-      .descriptions.list()
-      .map(({ spec, metadata }) => [JSON.stringify(spec), metadata.managedFields]),
-    [[JSON.stringify({ deployer: 'Generic', feed }), undefined]],
-    'the cache keeps no content',
-  );
-  await store(workload()).then(() => subscribe([feed]));
-  t.match(await condition(), /^TooLarge: /);
-  t.strictSame([await list(apps.bases), (await list(apps.descriptions)).length], [[], 1]);
-  await parent.resource(apps.descriptions).delete(filler);
-  await clock.advance(6000);
-  t.match(await condition(), /^Progressing: /);
-});
+t.test(
+  "objects already deployed to child clusters count toward their namespace's size limit until their Descriptions are deleted",
+  async (t) => {
+    const { subscribe, store, apply, condition, list, parent, clock, caches } = await startHub(t, 'a');
+    const feed = apps.toFeed(workload());
+    const annotations = { [`${prefix}/subscription`]: 'shop/other', [`${prefix}/bytes`]: `${256 * 2 ** 20}` };
+    const filler = { namespace: 'clusternet-elsewhere', name: 'filler', annotations };
+    await apply(apps.descriptions, filler, { spec: { deployer: 'Generic', feed, raw: ['e30='] } });
+    t.strictSame(
+      caches()
+        .descriptions.list()
+        .map(({ spec, metadata }) => [JSON.stringify(spec), metadata.managedFields]),
+      [[JSON.stringify({ deployer: 'Generic', feed }), undefined]],
+      'the cache keeps no content',
+    );
+    await store(workload()).then(() => subscribe([feed]));
+    t.match(await condition(), /^TooLarge: /);
+    t.strictSame([await list(apps.bases), (await list(apps.descriptions)).length], [[], 1]);
+    await parent.resource(apps.descriptions).delete(filler);
+    await clock.advance(6000);
+    t.match(await condition(), /^Progressing: /);
+  },
+);
 
 t.test(
   'the hub reconciles the Subscriptions of one namespace one at a time, without blocking other namespaces',
@@ -480,21 +486,24 @@ t.test(
   },
 );
 
-t.test('after a write for one feed fails, the hub does not write the later feeds for that cluster', async (t) => {
-  const { subscribe, store, apply, list, condition } = await startHub(t, 'a');
-  const templates = ['first', 'second', 'third'].map((name) => configMap({}, name));
-  for (const template of templates) await store(template);
-  const feeds = templates.map(apps.toFeed);
-  await apply(
-    apps.localizations,
-    { namespace: 'clusternet-a', name: 'bad' },
-    { spec: { feed: feeds[1], overrides: [{ type: 'MergePatch', value: '[]' }] } },
-  );
-  await subscribe(feeds);
-  t.strictSame(
-    (await list(apps.descriptions)).map(({ spec }) => spec.feed.name),
-    ['first'],
-  );
-  t.equal(await condition(), 'Failed: cluster a: Localization bad, override 0: the value must be a mapping');
-  t.hasStrict(await list(events), [{ reason: 'OverrideFailed' }]);
-});
+t.test(
+  "if one of a Subscription's objects cannot be deployed to a cluster, the hub does not deploy the objects listed after it to that cluster",
+  async (t) => {
+    const { subscribe, store, apply, list, condition } = await startHub(t, 'a');
+    const templates = ['first', 'second', 'third'].map((name) => configMap({}, name));
+    for (const template of templates) await store(template);
+    const feeds = templates.map(apps.toFeed);
+    await apply(
+      apps.localizations,
+      { namespace: 'clusternet-a', name: 'bad' },
+      { spec: { feed: feeds[1], overrides: [{ type: 'MergePatch', value: '[]' }] } },
+    );
+    await subscribe(feeds);
+    t.strictSame(
+      (await list(apps.descriptions)).map(({ spec }) => spec.feed.name),
+      ['first'],
+    );
+    t.equal(await condition(), 'Failed: cluster a: Localization bad, override 0: the value must be a mapping');
+    t.hasStrict(await list(events), [{ reason: 'OverrideFailed' }]);
+  },
+);

@@ -31,7 +31,7 @@ const withRelease = (name: string, fields: ReleaseFields, isLost = false) =>
   plan(site(name, { isLost, releases: { [deploymentId]: release(fields) } }));
 
 t.test(
-  "planSite plans an update for a cluster's outdated releases, and marks releases of unsubscribed feeds as surplus",
+  "planSite plans an update for a cluster's outdated objects, and plans the removal of objects that the Subscription no longer lists",
   async (t) => {
     const [old, surplus] = [release({ revision: 'old' }), release()];
     const planned = plan(site('a', { releases: { [deploymentId]: old, [serviceId]: surplus } }));
@@ -46,7 +46,7 @@ t.test(
 );
 
 t.test(
-  "if a feed's template is missing, planSite keeps an existing release, and otherwise leaves the feed out of the Base",
+  'if the template of a subscribed object is missing, planSite keeps the copy that a cluster already has, but deploys no new one',
   async (t) => {
     const one = site('a', { releases: { [deploymentId]: release() } });
     const { base, surplus, deliveries } = planSite(
@@ -60,7 +60,7 @@ t.test(
 );
 
 t.test(
-  "planSite sets a release's directives to the cluster's replica share, and requests a prediction or a recheck when needed",
+  "planSite tells a cluster's agent how many replicas to run, and asks it for a capacity prediction or a new health check when needed",
   async (t) => {
     const share = { replicas: 2, failover: 1 };
     const base = {
@@ -78,14 +78,17 @@ t.test(
   },
 );
 
-t.test("lastRolloutStep returns the highest step among a cluster's releases", async (t) => {
-  const unmarked = { ...release(), metadata: { name: 'web' } };
-  t.equal(
-    lastRolloutStep(site('a', { releases: { a: release({ step: 3 }), b: release({ step: 12 }), unmarked } })),
-    12,
-  );
-  t.equal(lastRolloutStep(site('a')), 0);
-});
+t.test(
+  'lastRolloutStep returns the highest rollout sequence number among the objects deployed to a cluster',
+  async (t) => {
+    const unmarked = { ...release(), metadata: { name: 'web' } };
+    t.equal(
+      lastRolloutStep(site('a', { releases: { a: release({ step: 3 }), b: release({ step: 12 }), unmarked } })),
+      12,
+    );
+    t.equal(lastRolloutStep(site('a')), 0);
+  },
+);
 
 t.test(
   'heldBack lets a rollout update only maxConcurrentClusters clusters at a time, and stops it at an unhealthy cluster',

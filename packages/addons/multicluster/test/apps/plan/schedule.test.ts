@@ -100,7 +100,7 @@ t.test('byWeight divides replicas in proportion to the weights, rounded to the n
 });
 
 t.test(
-  'in a tie, byWeight leaves a replica in the cluster that runs it, and otherwise gives it to the cluster with the lowest rank',
+  'if clusters tie for a leftover replica, byWeight prefers the cluster that already runs the replica, and then the cluster that ranks first',
   async (t) => {
     t.strictSame(byWeight(5, [1, 1, 1], inOrder), [2, 2, 1]);
     t.strictSame(byWeight(5, [1, 1, 1], { ...inOrder, rankOf: (cluster) => -cluster }), [1, 2, 2]);
@@ -186,7 +186,7 @@ t.test('scheduleSubscription chooses clusters by label selectors, taints and sub
 });
 
 t.test(
-  "scheduleSubscription sets a Base's optional fields only if the Subscription uses the corresponding feature",
+  'scheduleSubscription records subgroups, replica shares and preserveResourcesOnDeletion for a cluster only if the Subscription uses them',
   async (t) => {
     const baseFor = (spec: SubscriptionSpec) => [...run(spec, [site('a')]).bindings.values()][0];
     t.strictSame(baseFor(everyCluster), { feeds: [deployment], role: 'Member' });
@@ -213,7 +213,7 @@ t.test(
 );
 
 t.test(
-  "a Subscription's subgroup keeps its current cluster, even if another bound cluster sorts before it",
+  "a Subscription that selects one cluster from a subgroup stays on its current cluster, even if another candidate's name sorts first",
   async (t) => {
     const [base] = run(subgroupOf(1), [site('b')]).bindings.values();
     t.equal(outline(subgroupOf(1), [site('a', { base: member }), site('b', { base })]), 'b');
@@ -221,7 +221,7 @@ t.test(
 );
 
 t.test(
-  "static dividing assigns replicas by weight, and additionally runs a lost cluster's replicas in the other clusters",
+  "a Subscription with static dividing splits replicas among clusters by weight, and starts replacements for an unreachable cluster's replicas",
   async (t) => {
     const [a, b] = [running('a', 2), running('b', 2)];
     const back = (fields: Parameters<typeof release>[0]) =>
@@ -279,7 +279,7 @@ t.test(
 );
 
 t.test(
-  'while all member clusters are away, a stand-in cluster gets the stateless workloads and their supporting objects',
+  'while all clusters chosen for a Subscription are unreachable, a substitute cluster runs its Deployments, but not its StatefulSets or Jobs',
   async (t) => {
     const passive = [
       ...['Namespace', 'Service', 'ServiceAccount', 'ConfigMap', 'Secret'].map((kind) => feed('v1', kind)),

@@ -48,45 +48,48 @@ const object = (apiVersion: string, kind: string, metadata = {}) => ({
 const apps = 'apps.clusternet.io/v1alpha1';
 const skipValidation = { 'apps.clusternet.io/skip-validating': 'true' };
 
-t.test('clusters apply writes overrides first and Subscriptions last, and other objects as templates', async (t) => {
-  const { client, options, writes, lines, settings } = recordingParent();
-  const foreign = object('example.com/v1', 'Deployment', { namespace: 'shop', annotations: skipValidation });
-  const objects = [
-    object(apps, 'Subscription'),
-    object('apps/v1', 'Deployment', web),
-    object('v1', 'Namespace', web),
-    foreign,
-    object(apps, 'Localization'),
-    object(apps, 'Globalization'),
-  ];
-  await applyToClusters(client, objects, options);
-  t.strictSame(
-    writes.map((write) => write.replace(/[0-9a-f]{16}/, 'HASH')),
-    [
-      `apply ${apps}/localizations default/web`,
-      `apply ${apps}/globalizations /web`,
-      'apply shadow/v1alpha1/deployments shop/web',
-      'apply shadow/v1alpha1/namespaces /web',
-      `apply ${apps}/manifests clusternet-reserved/deployment-HASH.shop.web`,
-      `apply ${apps}/subscriptions default/web`,
-    ],
-  );
-  t.strictSame([...settings], ['application/apply-patch+yaml force=true Strict']);
-  const titles = [
-    'Localization default/web',
-    'Globalization web',
-    'template of Deployment shop/web',
-    'template of Namespace web',
-    'template of Deployment shop/web',
-    'Subscription default/web',
-  ];
-  t.strictSame(
-    lines.splice(0),
-    titles.map((title) => `${title} applied`),
-  );
-  await deleteFromClusters(client, objects.slice(0, 2), options);
-  t.strictSame(lines, ['Subscription default/web not found', 'template of Deployment shop/web deleted']);
-});
+t.test(
+  'clusters apply writes overrides first and Subscriptions last, and stores ordinary objects as templates for the child clusters',
+  async (t) => {
+    const { client, options, writes, lines, settings } = recordingParent();
+    const foreign = object('example.com/v1', 'Deployment', { namespace: 'shop', annotations: skipValidation });
+    const objects = [
+      object(apps, 'Subscription'),
+      object('apps/v1', 'Deployment', web),
+      object('v1', 'Namespace', web),
+      foreign,
+      object(apps, 'Localization'),
+      object(apps, 'Globalization'),
+    ];
+    await applyToClusters(client, objects, options);
+    t.strictSame(
+      writes.map((write) => write.replace(/[0-9a-f]{16}/, 'HASH')),
+      [
+        `apply ${apps}/localizations default/web`,
+        `apply ${apps}/globalizations /web`,
+        'apply shadow/v1alpha1/deployments shop/web',
+        'apply shadow/v1alpha1/namespaces /web',
+        `apply ${apps}/manifests clusternet-reserved/deployment-HASH.shop.web`,
+        `apply ${apps}/subscriptions default/web`,
+      ],
+    );
+    t.strictSame([...settings], ['application/apply-patch+yaml force=true Strict']);
+    const titles = [
+      'Localization default/web',
+      'Globalization web',
+      'template of Deployment shop/web',
+      'template of Namespace web',
+      'template of Deployment shop/web',
+      'Subscription default/web',
+    ];
+    t.strictSame(
+      lines.splice(0),
+      titles.map((title) => `${title} applied`),
+    );
+    await deleteFromClusters(client, objects.slice(0, 2), options);
+    t.strictSame(lines, ['Subscription default/web not found', 'template of Deployment shop/web deleted']);
+  },
+);
 
 t.test('clusters apply writes nothing if the parent does not know one of the kinds', async (t) => {
   const { client, options, writes } = recordingParent();

@@ -389,21 +389,24 @@ t.test(
   },
 );
 
-t.test('the shadow API keeps a template in its API version, unless a write specifies another version', async (t) => {
-  const { call } = await startShadowApi(t);
-  const path = '/namespaces/shop/horizontalpodautoscalers';
-  const autoscaler = (apiVersion: string) => ({
-    apiVersion,
-    kind: 'HorizontalPodAutoscaler',
-    metadata: web,
-    spec: { maxReplicas: 3, scaleTargetRef: { apiVersion: 'apps/v1', kind: 'Deployment', name: 'web' } },
-  });
-  await call('POST', path, autoscaler('autoscaling/v1'));
-  await call('PATCH', `${path}/web`, { spec: { maxReplicas: 5 } }, asMergePatch);
-  t.hasStrict((await call('GET', `${path}/web`)).json, { apiVersion: 'autoscaling/v1', spec: { maxReplicas: 5 } });
-  await call('PUT', `${path}/web`, autoscaler('autoscaling/v2'));
-  t.hasStrict((await call('GET', `${path}/web`)).json, { apiVersion: 'autoscaling/v2', spec: { maxReplicas: 3 } });
-});
+t.test(
+  'the shadow API keeps a stored object in its original API version until a write specifies another version',
+  async (t) => {
+    const { call } = await startShadowApi(t);
+    const path = '/namespaces/shop/horizontalpodautoscalers';
+    const autoscaler = (apiVersion: string) => ({
+      apiVersion,
+      kind: 'HorizontalPodAutoscaler',
+      metadata: web,
+      spec: { maxReplicas: 3, scaleTargetRef: { apiVersion: 'apps/v1', kind: 'Deployment', name: 'web' } },
+    });
+    await call('POST', path, autoscaler('autoscaling/v1'));
+    await call('PATCH', `${path}/web`, { spec: { maxReplicas: 5 } }, asMergePatch);
+    t.hasStrict((await call('GET', `${path}/web`)).json, { apiVersion: 'autoscaling/v1', spec: { maxReplicas: 5 } });
+    await call('PUT', `${path}/web`, autoscaler('autoscaling/v2'));
+    t.hasStrict((await call('GET', `${path}/web`)).json, { apiVersion: 'autoscaling/v2', spec: { maxReplicas: 3 } });
+  },
+);
 
 t.test('the shadow API makes up to five attempts when the update of a Manifest conflicts', async (t) => {
   const { outcome, server } = await startShadowApi(t);
@@ -465,7 +468,7 @@ t.test('the shadow API limits the size of a request, of a template, and of all t
 });
 
 t.test(
-  "buildManifest gives a Manifest the same name and labels as Clusternet, unless the template's name is not valid in them",
+  "buildManifest names and labels a Manifest as Clusternet does, unless the wrapped object's name is invalid in an object name or a label",
   async (t) => {
     const metadataFor = (name: string) =>
       buildManifest('clusterroles', {
