@@ -1,7 +1,7 @@
 /**
  * The command that runs the benchmarks: `node bench/dist/main.js [--runs N] [--scale X] [names…]`. It runs them
- * sequentially, prints progress to stderr and the result table to stdout. When all benchmarks are run, it saves every
- * sample in `results/`.
+ * sequentially, prints progress to stderr and the result table to stdout. If all benchmarks ran at their full
+ * scale and none failed, it saves every sample in `results/`.
  */
 import { spawnSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';

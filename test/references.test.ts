@@ -87,18 +87,21 @@ t.test('every flotilla command and flag in the tutorials exists', async (t) => {
   }
 });
 
-t.test('matchesShownOutput ignores durations, IDs and omitted text, but no other difference', async (t) => {
-  const cases = [
-    ['node-1   Ready   7s', 'node-1 Ready 1m12s', true],
-    ['node-1   Ready   7s', 'node-1 NotReady 7s', false],
-    ['3 of 3 nodes', '2 of 3 nodes', false],
-    ['backup 4f2a91c0', 'backup 12345678', true],
-    ['first\n…\nlast', 'first\nlast', true],
-    ['first\n…\nlast', 'first\na\nb\nlast', true],
-    ['token … (secret)', 'token abc (secret)', true],
-    ['first', 'first\nwarning', false],
-    ['', 'warning', false],
-  ] as const;
-  for (const [shown, printed, expected] of cases)
-    t.equal(matchesShownOutput({ shown, printed }), expected, JSON.stringify([shown, printed]));
-});
+t.test(
+  'matchesShownOutput ignores durations, IDs, spacing and omitted text, but rejects different words',
+  async (t) => {
+    const cases = [
+      ['node-1   Ready   7s', 'node-1 Ready 1m12s', true],
+      ['node-1   Ready   7s', 'node-1 NotReady 7s', false],
+      ['3 of 3 nodes', '2 of 3 nodes', false],
+      ['backup 4f2a91c0', 'backup 12345678', true],
+      ['first\n…\nlast', 'first\nlast', true],
+      ['first\n…\nlast', 'first\na\nb\nlast', true],
+      ['token … (secret)', 'token abc (secret)', true],
+      ['first', 'first\nwarning', false],
+      ['', 'warning', false],
+    ] as const;
+    for (const [shown, printed, expected] of cases)
+      t.equal(matchesShownOutput({ shown, printed }), expected, JSON.stringify([shown, printed]));
+  },
+);

@@ -256,7 +256,7 @@ export const wishRules: readonly Rule[] = [
     steps: [
       ready,
       [
-        // The kubelet emits this Event only once, for the first pod with a CPU limit.
+        // Of all pods with a CPU limit that run at the same time, only the first one gets this Event.
         'kubectl events --for pod/target | grep -o "CPULimitNotEnforced.*flotilla doctor" || ' +
           'sed -nE "s,^0::(.*),\\1/cpu.max,p; s,.*[:]cpu(.cpuacct)?:(.*),/cpu\\2/cpu.cfs_quota_us,p" /proc/$(pgrep -f "^sleep 4545")/cgroup | ' +
           'while read -r file; do grep -s . "/sys/fs/cgroup$file" || :; done',

@@ -196,9 +196,10 @@ export function anonymousClaims({ namespace, name, volumes }: Subject): readonly
 }
 
 /**
- * Returns true if the replicas use one shared key for their kept writable layers, although each replica has a separate
- * workload. Any replica may then reuse any free layer. This applies to services with a restart limit: earlier versions
- * ran them as if they had no limit, and their existing layers must still be found after an upgrade.
+ * Returns true if all replicas of a service store their writable layers under the same key, so that any replica may
+ * reuse any layer that is free. That is the case for a service with a restart limit that is global or has no anonymous
+ * volumes. Earlier versions ignored the limit and ran all replicas of such a service in one workload with one key, and
+ * the layers that they stored must still be found after an upgrade.
  */
 export function sharesLayerKey(subject: VolumeSubject): boolean {
   const { spec } = subject;

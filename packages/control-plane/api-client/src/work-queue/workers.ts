@@ -28,7 +28,7 @@ export interface WorkersOptions {
 
 /**
  * Runs the workers. Resolves after the signal is aborted or the queue is closed, once every running reconcile has
- * returned.
+ * returned. Rejects if a reconcile fails because the leader was deposed, or because of a failed assertion.
  */
 export async function runWorkers(queue: WorkQueue, options: WorkersOptions): Promise<void> {
   const { workers, reconcile, logger = silentLogger } = options;

@@ -93,7 +93,8 @@ export type ElectionHistory = ReadonlyMap<string, ElectionStatus>;
  */
 export function recordHolders(history: ElectionHistory, holders: readonly Holder[], nowMs: number): ElectionHistory {
   const present = new Set(holders.map(({ name }) => name));
-  // The history lists the elections from the previous refresh first, so the limit drops those that ended longest ago.
+  // In the history, elections that ended recently come before those that ended earlier. So `slice` keeps the most
+  // recently ended elections.
   const gone = [...history.values()].filter(({ name }) => !present.has(name)).slice(0, maxGoneListed);
   const statuses = [...holders, ...gone.map(({ name, method }) => vacancy(name, method))].map(
     ({ since, ...holder }): ElectionStatus => ({
