@@ -69,7 +69,7 @@ export async function testLinks(t: Test, cluster: TenantCluster): Promise<void> 
 
       const status = async (): Promise<string> => (await server.host.flotilla('status')).stdout;
       const heal = await flushAndBreakNft(worker.host);
-      const problems = [/network of w .* table (inet|arp) flotilla-/, /network of w .* table ip6? flotilla-/];
+      const problems = [/network of w, .* table (inet|arp) flotilla-/, /network of w, .* table ip6? flotilla-/];
       const isReported = (text: string): boolean => problems.every((problem) => problem.test(text));
       await t.resolves(
         until('status reports it', async () => isReported(await status())),
