@@ -410,12 +410,14 @@ await t.test(
       },
     );
     await once(owner.stdout, 'data');
-    const inside = listDescendants(owner.pid ?? 0)
+    const descendants = listDescendants(owner.pid ?? 0)
       .map((pid) => ({ pid, network: networkOf(pid) }))
-      .filter(({ network }) => network !== undefined && network !== networkOf(process.pid));
+      .filter(({ network }) => network !== undefined);
+    const inside = descendants.filter(({ network }) => network !== networkOf(process.pid));
     test.ok(inside.length >= 5, 'init, two programs of a container, their parent, the socket helper');
     owner.kill('SIGKILL');
-    await until(() => inside.every(({ pid, network }) => networkOf(pid) !== network));
+    // The processes outside of the namespaces must exit too. The log process may still be creating its socket.
+    await until(() => descendants.every(({ pid, network }) => networkOf(pid) !== network));
     // The kernel destroys a namespace, with its mounts and network links, when its last process exits, so the host's
     // mounts must be unchanged.
     test.strictSame(listMounts(), mountsBefore);
