@@ -48,7 +48,7 @@ void t.test('the plan sets leader-elect-sole-replica only for a component that h
   t.match(await optionsOf(planned, 'scheduler-1'), { 'leader-elect-sole-replica': false });
 });
 
-void t.test('planComponents plans a process for each daemon in the config, and a proxy for each kubelet', (t) => {
+void t.test('planComponents plans a process for each daemon in the config, a proxy for each kubelet, and one ingress controller', (t) => {
   t.same(daemonsOf(planned), [
     'brain b1',
     'apiserver a1',
@@ -60,6 +60,7 @@ void t.test('planComponents plans a process for each daemon in the config, and a
     'kubelet n2',
     'proxy n1-proxy',
     'proxy n2-proxy',
+    'ingress ingress',
   ]);
   t.same(
     planned.map(({ placement }) => placement === 'process'),

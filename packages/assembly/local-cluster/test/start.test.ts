@@ -245,7 +245,7 @@ void t.test('failWhenMoved fails with STATE_MOVED when the state directory is mo
 });
 
 void t.test(
-  'untilStarted times out after a minute, and names the components that have not started and their logs',
+  'untilStarted times out after a minute without progress, and names the components that have not started and their logs',
   async (t) => {
     const assembly = {
       starting: ['apiserver-2', 'node-1'],
