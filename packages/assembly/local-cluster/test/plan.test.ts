@@ -48,26 +48,29 @@ void t.test('the plan sets leader-elect-sole-replica only for a component that h
   t.match(await optionsOf(planned, 'scheduler-1'), { 'leader-elect-sole-replica': false });
 });
 
-void t.test('planComponents plans a process for each daemon in the config, a proxy for each kubelet, and one ingress controller', (t) => {
-  t.same(daemonsOf(planned), [
-    'brain b1',
-    'apiserver a1',
-    'apiserver a2',
-    'scheduler scheduler-1',
-    'scheduler scheduler-2',
-    'controllers controllers-1',
-    'kubelet n1',
-    'kubelet n2',
-    'proxy n1-proxy',
-    'proxy n2-proxy',
-    'ingress ingress',
-  ]);
-  t.same(
-    planned.map(({ placement }) => placement === 'process'),
-    planned.map(({ isDaemon }) => isDaemon),
-  );
-  t.end();
-});
+void t.test(
+  'planComponents plans a process for each daemon in the config, a proxy for each kubelet, and one ingress controller',
+  (t) => {
+    t.same(daemonsOf(planned), [
+      'brain b1',
+      'apiserver a1',
+      'apiserver a2',
+      'scheduler scheduler-1',
+      'scheduler scheduler-2',
+      'controllers controllers-1',
+      'kubelet n1',
+      'kubelet n2',
+      'proxy n1-proxy',
+      'proxy n2-proxy',
+      'ingress ingress',
+    ]);
+    t.same(
+      planned.map(({ placement }) => placement === 'process'),
+      planned.map(({ isDaemon }) => isDaemon),
+    );
+    t.end();
+  },
+);
 
 void t.test('planComponents returns only the components of the requested machine', (t) => {
   const of = (machine: string) =>
