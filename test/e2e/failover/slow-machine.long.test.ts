@@ -5,19 +5,22 @@
 import { readFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import { deployments } from '@flotilla/api';
 import { sized } from '@flotilla/base/test/support/test-run';
 import { stateDirectoryAt } from '@flotilla/cluster';
 import t from 'tap';
 import { exampleManifest, startCluster } from '../support/cluster.ts';
-import { kubectlOutput, untilReady } from '../support/objects.ts';
+import { adminClient, kubectlOutput, untilReady } from '../support/objects.ts';
 import { isAlive } from '../support/processes.ts';
-import { until } from '../support/until.ts';
+import { extendWaits, until } from '../support/until.ts';
 import { limitCpu, skipWithoutCpuLimit } from './cpu-limit.ts';
 
 /** The length of each pause, which exceeds the lease TTL of a component that has several replicas. */
 const pauseMs = 5800;
 const pauses = sized({ small: 2, full: 20 });
 
+// With 5 % of a core, a rollout takes minutes.
+extendWaits(600_000);
 const cluster = await startCluster(t, { isDefault: true });
 const state = stateDirectoryAt(dirname(cluster.kubeconfig));
 const logLines = (pattern: RegExp): readonly string[] =>
@@ -29,17 +32,14 @@ const logLines = (pattern: RegExp): readonly string[] =>
 const lostLeases = () => logLines(/no longer leading|leadership was interrupted/);
 
 /**
- * Waits for the rollout, and returns the output of `kubectl rollout status`. It retries on a TLS handshake timeout,
- * because kubectl allows only 10 s for the handshake, which the throttled cluster may exceed.
+ * Returns true if all replicas of the Deployment `web` are up to date and available. It does not use kubectl, which needs a new
+ * connection and allows only 10 s for its TLS handshake. The throttled cluster may take longer than that during a rollout.
  */
-async function awaitRollout(): Promise<string> {
-  let output = '';
-  await until('the API server accepts a connection', async () => {
-    const { code, stdout, stderr } = await cluster.kubectl('rollout', 'status', 'deploy/web', '--timeout=10m');
-    output = code === 0 ? stdout : stderr;
-    return !output.includes('TLS handshake timeout');
-  });
-  return output;
+async function isRolledOut(): Promise<boolean> {
+  const api = await adminClient(cluster);
+  const { metadata, status = {} } = await api.resource(deployments).get({ namespace: cluster.namespace, name: 'web' });
+  const counts = [status.replicas, status.updatedReplicas, status.availableReplicas];
+  return status.observedGeneration === metadata.generation && counts.every((count) => count === 3);
 }
 
 await kubectlOutput(cluster, 'apply', '-f', exampleManifest);
@@ -53,7 +53,7 @@ await t.test(
     t.teardown(() => limit.lift());
     const startedMs = performance.now();
     await kubectlOutput(cluster, 'rollout', 'restart', 'deploy/web');
-    t.match(await awaitRollout(), 'successfully rolled out');
+    await t.resolves(until('the rollout has finished', isRolledOut, 2_000));
     t.ok(limit.throttledPeriods() > 10, `it took ${((performance.now() - startedMs) / 1000).toFixed(0)} s`);
     t.same(lostLeases(), []);
   },
