@@ -59,8 +59,8 @@ async function switchBuild(server: Host, build: string): Promise<void> {
 }
 
 /**
- * Extends the Lease of a node again and again while `restart` runs, as docs/upgrading.md advises. Otherwise a restart that takes longer
- * than the Lease, as it does on a busy machine, gets the node's pods evicted.
+ * Extends the Lease of a node again and again while `restart` runs, as docs/upgrading.md advises for a machine that runs the previous
+ * release. That release does not extend the Lease when it stops, so a slow restart would get the node's pods evicted.
  * @param client a client of another server
  */
 async function whileLeaseIsExtended(client: ApiClient, name: string, restart: () => Promise<void>): Promise<void> {
@@ -127,16 +127,20 @@ void t.test('three machines of the previous release are upgraded one at a time, 
   const writers = startWriters(clients);
   t.teardown(writers.stop);
 
+  let running = builds.previous;
   const switchAll = async (t: Test, build: string): Promise<void> => {
     const load = startHttpLoad(hosts, { addresses, intervalMs: 250, timeoutMs: 60_000 });
     try {
       for (const server of servers) {
-        await whileLeaseIsExtended(clients[server === first ? 1 : 0], server.name, () => switchBuild(server, build));
+        const restart = (): Promise<void> => switchBuild(server, build);
+        if (running !== builds.previous) await restart();
+        else await whileLeaseIsExtended(clients[server === first ? 1 : 0], server.name, restart);
         // The cluster must work while its machines run different builds.
         await writers.untilEachHasWritten();
         await workload.exercise();
       }
     } finally {
+      running = build;
       await load.stop();
     }
     t.strictSame(load.failures, [], `all ${load.requests()} requests to the LoadBalancer were answered`);

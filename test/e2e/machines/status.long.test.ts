@@ -98,6 +98,11 @@ async function testSickMachines(t: Test): Promise<void> {
     async (t) => {
       await untilFindings(a);
       await worker.daemon.stop();
+      const kubectl = kubectlOn(a, 'kube-node-lease');
+      const duration = await kubectl('get', 'lease', 'w', '--output=jsonpath={.spec.leaseDurationSeconds}');
+      t.equal(duration, '120', 'the stopping kubelet has extended its Lease for a restart');
+      // Shorten the Lease, so that the test need not wait for it to expire.
+      await kubectl('patch', 'lease', 'w', '--patch={"spec": {"leaseDurationSeconds": 1}}');
       t.match((await untilFindings(a, 'node-silent node/w'))[0]?.cause, 'although its machine answers');
       await w.powerOff();
       t.equal(describeFindings(await readFindings(a))[0], 'node-down node/w');

@@ -40,9 +40,9 @@ import type { EvictionSettings } from './eviction/thresholds.ts';
 import type { Reserved } from './node/allocatable.ts';
 import { createImageGc, defaultImageGcLimits, type ImageGcLimits } from './node/image-gc.ts';
 import { describeNode, type NodeSettings } from './node/node-description.ts';
-import { type NodeLeaseOptions, keepNodeLease } from './node/node-lease.ts';
+import { type NodeLeaseOptions, extendLeaseForRestart, keepNodeLease } from './node/node-lease.ts';
 import { createNodeStatusUpdater, type NodeStatusUpdater } from './node/node-status.ts';
-import { createNodeShutdown, type ShutdownPeriod } from './shutdown/node-shutdown.ts';
+import { createNodeShutdown, type NodeShutdown, type ShutdownPeriod } from './shutdown/node-shutdown.ts';
 import type { PodStopper } from './shutdown/stop-pods.ts';
 import { createPodManager, type PodManager } from './pod-manager.ts';
 import { podEventRecorder } from './pod/pod-events.ts';
@@ -162,6 +162,11 @@ export interface KubeletOptions {
   /** The duration of the node's Lease, in seconds. Default: 40. */
   readonly nodeLeaseDurationSeconds?: number;
   /**
+   * The duration in seconds to which `close` extends the node's Lease if the pods keep running, so that a restart of the
+   * kubelet does not get them evicted. Default: the Lease is not extended.
+   */
+  readonly restartLeaseDurationSeconds?: number;
+  /**
    * Returns the API access for a worker thread that renews the node's Lease while the main thread is busy. Default:
    * only the main thread renews the Lease.
    */
@@ -278,7 +283,7 @@ export async function startKubelet(given: KubeletOptions): Promise<Kubelet> {
   const close = async (): Promise<void> => {
     await devices.close();
     if (options.stopPodsOnClose) await endAll([shutdown.closeAndStopPods, () => group.close(), csi.unmountAll]);
-    else await endAll([shutdown.closeAndKeepPods, () => group.close()]);
+    else await endAll([shutdown.closeAndKeepPods, () => group.close(), () => announceRestart(options, shutdown)]);
     await routes?.close();
     events.close();
     await server.close();
@@ -504,4 +509,12 @@ function startRenewals(options: MeteredOptions, context: RenewalContext): void {
   if (!serving) return;
   const renewal: Renewal = { ...serving, onRenewed: (pair) => server.useCertificate(pair) };
   rotate(withRenewalMetrics(renewal, { use: 'server', metrics, clock }));
+}
+
+/** Extends the node's Lease, unless the machine is shutting down or the Lease is already long enough. */
+async function announceRestart(options: KubeletOptions, shutdown: NodeShutdown): Promise<void> {
+  const { restartLeaseDurationSeconds: durationSeconds = 0, clock = systemClock } = options;
+  const usualSeconds = options.nodeLeaseDurationSeconds ?? kubeletDefaults.nodeLeaseDurationSeconds;
+  if (durationSeconds > usualSeconds && !shutdown.isInProgress())
+    await extendLeaseForRestart({ ...options, durationSeconds, clock });
 }

@@ -339,6 +339,12 @@ export const kubeletOptions = {
     help: 'Maximum number of processes and threads of a pod; -1 for no limit',
   },
   'node-lease-duration-seconds': { kind: 'integer', default: 40, min: 1, help: 'Duration of the node Lease' },
+  'restart-lease-duration-seconds': {
+    kind: 'integer',
+    default: 0,
+    min: 0,
+    help: 'Duration to which an exiting kubelet extends the node Lease if its pods keep running, so that they are not evicted during a restart',
+  },
   'node-lease-thread': {
     kind: 'boolean',
     default: true,

@@ -31,6 +31,24 @@ t.test('the kubelet registers its Node and renews its Lease', async (t) => {
   await until(async () => (await readLease()).spec?.renewTime !== first.spec?.renewTime);
 });
 
+t.test(
+  'a kubelet that leaves its pods running extends its Lease when it closes, unless the machine shuts down',
+  async (t) => {
+    const durationAfterClose = async (stopPodsOnClose: boolean, isShutdown = false): Promise<number | undefined> => {
+      const durations = { nodeLeaseDurationSeconds: 8, restartLeaseDurationSeconds: 120 };
+      const { kubelet, client } = await openKubelet(t, { ...durations, stopPodsOnClose });
+      const readLease = () => client.resource(leases).get({ namespace: 'kube-node-lease', name: 'node-1' });
+      await until(() => readLease().catch(() => undefined));
+      if (isShutdown) await kubelet.stopPods({ kill: new AbortController().signal, marksNotReady: true });
+      await kubelet.close();
+      return (await readLease()).spec?.leaseDurationSeconds;
+    };
+    t.equal(await durationAfterClose(false), 120, 'the pods keep running');
+    t.equal(await durationAfterClose(true), 8, 'the pods stop with the kubelet');
+    t.equal(await durationAfterClose(false, true), 8, 'the machine shuts down');
+  },
+);
+
 t.test("a connection that never begins its TLS handshake does not delay the kubelet's shutdown", async (t) => {
   const { kubelet } = await openKubelet(t);
   const silent = createConnection(kubelet.port, '127.0.0.1').resume();

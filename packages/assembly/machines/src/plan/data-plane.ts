@@ -113,6 +113,8 @@ export function extendKubelet(input: MachineInput): Addition<PlannedKubeletOptio
     'device-plugin-dir': devicePluginDirectory,
     'node-log-dir': nodeLogDirectory,
     'image-servers': state.apiServers,
+    // A node's pods are evicted as soon as its Lease expires, and on a busy machine a restart outlasts the usual Lease.
+    'restart-lease-duration-seconds': 120,
     ...configuredKubeletOptions(input.spec.config.kubelet),
   };
   return { options, waitsFor: ['node-credential'] };

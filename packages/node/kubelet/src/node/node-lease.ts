@@ -14,7 +14,7 @@ import {
   startProcessorMeter,
   starvationAnnotation,
 } from '@flotilla/api-client/renewal';
-import { errorMessageOf, sleep, untilSharedMoment, type Clock, type Logger } from '@flotilla/base';
+import { errorMessageOf, sleep, timeoutSignal, untilSharedMoment, type Clock, type Logger } from '@flotilla/base';
 
 export interface NodeLeaseOptions {
   readonly client: ApiClient;
@@ -73,6 +73,30 @@ export async function keepNodeLease(options: NodeLeaseOptions, signal: AbortSign
   }
   backup?.close();
   meter.close();
+}
+
+/** The time that a stopping kubelet waits for the API server to extend the Lease. */
+const extendTimeoutMs = 3_000;
+
+/**
+ * Renews the Lease one last time, for `durationSeconds`, so that the node's pods are not evicted while the kubelet
+ * restarts. The next kubelet's first renewal restores the usual duration. Call this function after `keepNodeLease` has
+ * ended. A failure is only logged, because the kubelet must also be able to stop without an API server.
+ */
+export async function extendLeaseForRestart(
+  options: Pick<NodeLeaseOptions, 'client' | 'nodeName' | 'durationSeconds' | 'clock' | 'logger'>,
+): Promise<void> {
+  const { client, nodeName: name, durationSeconds, clock, logger } = options;
+  const spec = { leaseDurationSeconds: durationSeconds, renewTime: microTimestamp(clock.wallMs()) };
+  const patch = { type: 'application/merge-patch+json', body: { spec } } as const;
+  try {
+    const signal = timeoutSignal(extendTimeoutMs);
+    await client.resource(leases).patch({ namespace: nodeLeaseNamespace, name }, patch, { signal });
+  } catch (error) {
+    logger.warn('failed to extend the node lease, so a slow restart may get the pods evicted', {
+      reason: errorMessageOf(error),
+    });
+  }
 }
 
 /**

@@ -212,6 +212,7 @@ async function runKubelet(flags: KubeletFlags, parts: KubeletParts): Promise<Sta
     policiesLoadedFile: flags['policies-loaded-file'],
     imageServers: imageServersOf(flags),
     nodeLeaseDurationSeconds: flags['node-lease-duration-seconds'],
+    restartLeaseDurationSeconds: flags['restart-lease-duration-seconds'],
     leaseThreadAccess: flags['node-lease-thread'] ? node.access : undefined,
     stopPodsOnClose,
     logger,
