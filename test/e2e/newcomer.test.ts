@@ -117,7 +117,8 @@ t.test(
 
     await t.test("kubectl delete removes the example's Deployment, Service and pods", async (t) => {
       const { stdout, stderr } = await cluster.kubectl('delete', '-f', exampleManifest);
-      t.equal(stdout, 'deployment.apps "web" deleted\nservice "web" deleted\n', stderr);
+      // From 1.34 on, kubectl also names the namespace.
+      t.match(stdout, /^deployment\.apps "web" deleted.*\nservice "web" deleted.*\n$/, stderr);
       await untilReady(cluster, 0);
     });
 

@@ -78,7 +78,8 @@ t.test('`make up` starts three nodes and a web server', { skip }, async (t) => {
     'mkdir /var/lib/clone; cd /var/lib/clone; ln -s "$0"/* .; HOME=$PWD exec make --assume-old=runnable up';
   const [, url = ''] = await host.start(['sh', '-ec', script, project]).printed(/^Service web: (\S+)/m);
   t.match(await host.sh('curl -sSf --retry 60 --retry-delay 1 --retry-all-errors "$1"', url), /^hello from web-/);
-  t.match(await host.sh('cd /var/lib/clone; flotilla get nodes; flotilla down'), /node-3 +Ready/);
+  const nodes = await host.sh('cd /var/lib/clone; export HOME=$PWD; flotilla get nodes; flotilla down');
+  t.match(nodes, /node-3 +Ready/);
 });
 
 t.test("the README's commands for several machines work as root under systemd", { skip }, async (t) => {

@@ -164,9 +164,10 @@ t.test(
     const status = { status: { conditions: [{ type: 'Ready', status: 'True' }] } };
     await ok(`patch pod waiter --subresource=status --type=merge -p ${JSON.stringify(status)}`);
     t.equal(await waiting, 'pod/waiter condition met\n');
-    t.equal(await ok('delete pod waiter'), 'pod "waiter" deleted\n');
+    // From 1.34 on, kubectl also names the namespace.
+    t.match(await ok('delete pod waiter'), /^pod "waiter" deleted.*\n$/);
     t.match(await fails('get pod waiter'), 'NotFound');
-    t.equal(await ok('delete deploy,svc web'), 'deployment.apps "web" deleted\nservice "web" deleted\n');
+    t.match(await ok('delete deploy,svc web'), /^deployment\.apps "web" deleted.*\nservice "web" deleted.*\n$/);
   },
 );
 
