@@ -1,17 +1,18 @@
 /**
  * The command that runs the benchmarks: `node bench/dist/main.js [--runs N] [--scale X] [names…]`. It runs them
- * sequentially, prints progress to stderr and the result table to stdout. If all benchmarks ran at their full
- * scale and none failed, it saves every sample in `results/`.
+ * sequentially, prints progress to stderr and the result table to stdout. When a benchmark has finished at its full
+ * scale, its samples are saved in `results/main-line.json`.
  */
 import { spawnSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { OperatingError, errorCodeOf, errorMessageOf } from '@flotilla/base';
 import { catalog } from './catalog.ts';
-import { type Measured, type Machine, describeMachine, table, writeJson } from './report.ts';
+import { type Measured, type Machine, type ReportedRow, describeMachine, reportedRows, table } from './report.ts';
+import { openResultsFile } from './results-file.ts';
 import { endWithScopes } from '#e2e/support/scope.js';
 
-const resultsFile = fileURLToPath(new URL('../results/main-line.json', import.meta.url));
+const resultsFile = openResultsFile<{ machine: Machine; rows: readonly ReportedRow[] }>('main-line.json');
 const flotillaCommand = fileURLToPath(new URL('../../packages/cli/bin/flotilla.js', import.meta.url));
 
 const say = (line: string): void => void process.stderr.write(`${line}\n`);
@@ -77,7 +78,11 @@ async function runOne(name: string, { runs, scale }: Order): Promise<Measured> {
   if (!benchmark) throw new Error(`there is no benchmark ${name}`);
   const count = runs ?? benchmark.runs;
   say(`${name}: ${count} ${count === 1 ? 'run' : 'runs'}`);
-  return { benchmark: name, rows: await benchmark.run({ runs: count, scale, say: (line) => say(`  ${line}`) }) };
+  const machine = describeMachine();
+  const rows = await benchmark.run({ runs: count, scale, say: (line) => say(`  ${line}`) });
+  // A benchmark returns no rows if a program that it needs is missing.
+  if (scale === 1 && rows.length > 0) resultsFile.save(name, { machine, rows: reportedRows(rows) });
+  return { benchmark: name, rows };
 }
 
 /** Runs the selected benchmarks in order. If one fails, the error is printed and the remaining benchmarks still run. */
@@ -110,10 +115,8 @@ async function main(): Promise<void> {
   const measured = await runAll(order);
   if (measured.length === 0) return;
   process.stdout.write(`\n${titleOf(machine)}\n\n${table(measured)}\n`);
-  if (order.scale !== 1 || measured.length < Object.keys(catalog).length)
-    return say('\nThe results were not saved: only a full-scale run of all benchmarks without failures is saved.');
-  writeJson(resultsFile, machine, measured);
-  say(`\nSaved the results in ${resultsFile}`);
+  if (order.scale === 1) say(`\nSaved the results in ${resultsFile.path}`);
+  else say('\nThe results were not saved, because the benchmarks did not run at their full scale.');
 }
 
 endWithScopes(say);

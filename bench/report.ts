@@ -1,8 +1,6 @@
-/** Prints the measurements as a table, and writes all samples as JSON. */
+/** Summarizes the measurements, formats them as a table, and describes the machine on which they were made. */
 import { spawnSync } from 'node:child_process';
-import { mkdirSync, writeFileSync } from 'node:fs';
 import os from 'node:os';
-import { dirname } from 'node:path';
 import type { Row } from './benchmark.ts';
 import { type Summary, pairwiseRatios, summarizeSamples } from './statistics.ts';
 
@@ -54,7 +52,7 @@ export function describeMachine(peer = 'etcd'): Machine {
   };
 }
 
-interface ReportedRow extends Row, Summary {
+export interface ReportedRow extends Row, Summary {
   /**
    * The summary of the per-round ratios of Flotilla's samples to those of the compared system. Set only on a Flotilla
    * row for which another side has a row of the same name.
@@ -63,7 +61,7 @@ interface ReportedRow extends Row, Summary {
 }
 
 /** Adds summary statistics and ratios to the rows, and orders them so that rows with the same name are adjacent. */
-function reportedRows(rows: readonly Row[]): readonly ReportedRow[] {
+export function reportedRows(rows: readonly Row[]): readonly ReportedRow[] {
   const names = [...new Set(rows.map(({ name }) => name))];
   const grouped = names.flatMap((wanted) => rows.filter(({ name }) => name === wanted));
   return grouped.map((row) => {
@@ -109,15 +107,4 @@ function verdictOf({ goal, median, max, ratio, side }: ReportedRow): string {
   const value = { median, max, ratio: ratio?.median ?? NaN }[goal.of];
   const isMet = goal.is === 'at least' ? value >= goal.bound : value <= goal.bound;
   return `${goal.of} ${goal.is} ${Number(goal.bound.toFixed(2))}: ${isMet ? 'PASS' : 'short'}`;
-}
-
-export function writeJson(file: string, machine: Machine, measured: readonly Measured[]): void {
-  const benchmarks = Object.fromEntries(measured.map(({ benchmark, rows }) => [benchmark, reportedRows(rows)]));
-  mkdirSync(dirname(file), { recursive: true });
-  writeFileSync(file, `${JSON.stringify({ machine, benchmarks }, rounded, 1)}\n`);
-}
-
-/** A `JSON.stringify` replacer that rounds numbers to three decimal places, since further digits are noise. */
-function rounded(_key: string, value: unknown): unknown {
-  return typeof value === 'number' ? Math.round(value * 1000) / 1000 : value;
 }

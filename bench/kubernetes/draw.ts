@@ -3,7 +3,7 @@
  * plotted against the number of nodes and of pods.
  */
 import { writeFileSync } from 'node:fs';
-import { keptResults } from './report.ts';
+import { resultsFile } from './report.ts';
 import type { CurvePoint } from './row.ts';
 
 const panel = { width: 440, height: 250, left: 56, right: 36, top: 36, bottom: 44 };
@@ -39,7 +39,7 @@ function plot(points: readonly CurvePoint[], across: 'nodes' | 'pods', up: 'cpuP
   ].join('\n');
 }
 
-const curve = Object.values(keptResults()['load']?.samples ?? {})[0]?.[0]?.curve;
+const curve = Object.values(resultsFile.read()['load']?.samples ?? {})[0]?.[0]?.curve;
 if (!curve) throw new Error('there are no saved load test results: run make bench-kubernetes ROWS=load first');
 const byNodes = curve.filter(({ pods }) => pods === 0);
 const byPods = curve.slice(byNodes.length - 1);

@@ -12,7 +12,7 @@ import { configMaps } from './configmaps.ts';
 import { type Side, enterOwnNetwork } from './control-planes.ts';
 import { failover } from './failover.ts';
 import { load } from './load.ts';
-import { type Result, keep, keptResults, medianOfFigure, formatRowReport } from './report.ts';
+import { type Result, medianOfFigure, formatRowReport, resultsFile } from './report.ts';
 import { burst, large, rollout } from './rollouts.ts';
 import { type Row, type Sample, secondsSince } from './row.ts';
 import { scheduler, schedulerWithApiServer } from './scheduler.ts';
@@ -38,7 +38,7 @@ const ours = (wordsOf('NODES') ?? ['24', '20']).map((release) => ({
   name: `Node ${release}`,
   node: fileURLToPath(new URL(`../../../.node/${release}/bin/node`, import.meta.url)),
 }));
-const results = scale === 1 ? keptResults() : {};
+const results = scale === 1 ? resultsFile.read() : {};
 
 async function takeTurn(name: string, row: Row, side: Side): Promise<Sample> {
   const startMs = performance.now();
@@ -93,6 +93,6 @@ if (scale < 1)
 for (const [name, row] of Object.entries(rows).filter(([name]) => wanted.includes(name))) {
   const result = await measure(name, row);
   results[name] = result;
-  if (scale === 1) keep(name, result);
+  if (scale === 1) resultsFile.save(name, result);
   process.stdout.write(formatRowReport(name, row, result));
 }

@@ -1,6 +1,6 @@
 /** Formats the results of a `make bench-kubernetes` benchmark, and saves them in `bench/results/kubernetes.json`. */
-import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import type { Machine } from '../report.ts';
+import { openResultsFile } from '../results-file.ts';
 import { pairwiseRatios, summarizeSamples } from '../statistics.ts';
 import type { Quantity, Row, Sample } from './row.ts';
 import type { ProcessUsage } from './usage.ts';
@@ -14,16 +14,7 @@ export interface Result {
   readonly samples: Readonly<Record<string, readonly Sample[]>>;
 }
 
-const file = new URL('../../results/kubernetes.json', import.meta.url);
-
-export const keptResults = (): Record<string, Result> =>
-  existsSync(file) ? (JSON.parse(readFileSync(file, 'utf8')) as Record<string, Result>) : {};
-
-export function keep(row: string, result: Result): void {
-  const rounded = (_: string, value: unknown): unknown =>
-    typeof value === 'number' ? Math.round(value * 1000) / 1000 : value;
-  writeFileSync(file, `${JSON.stringify({ ...keptResults(), [row]: result }, rounded, 2)}\n`);
-}
+export const resultsFile = openResultsFile<Result>('kubernetes.json');
 
 const valuesOf = (samples: readonly Sample[] | undefined, key: string): readonly number[] =>
   (samples ?? []).map(({ figures }) => figures[key] ?? NaN);

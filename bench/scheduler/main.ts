@@ -7,14 +7,14 @@
  * `SCALE` reduces all object counts, for a quick trial run. Such results are not meaningful, so they are neither
  * checked against the goals nor saved.
  */
-import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { errorMessageOf } from '@flotilla/base';
 import { endWithScopes, withScope } from '#e2e/support/scope.js';
 import { type Machine, describeMachine } from '../report.ts';
+import { openResultsFile } from '../results-file.ts';
 import { type Measured, measure, resized } from './run.ts';
 import { type Workload, workloads } from './workloads.ts';
 
-const resultsFile = new URL('../../results/scheduler.json', import.meta.url);
+const resultsFile = openResultsFile<object>('scheduler.json');
 const scale = Number(process.env['SCALE'] ?? 1);
 const wanted = process.argv.slice(2);
 
@@ -88,9 +88,7 @@ function cellsOf({ name, threshold }: Workload, { measured, failures }: Result, 
 }
 
 function keep({ name, threshold, decisionGoalMicros }: Workload, result: Result, machine: Machine): void {
-  const kept = existsSync(resultsFile) ? (JSON.parse(readFileSync(resultsFile, 'utf8')) as object) : {};
-  const entry = { date: new Date().toISOString(), machine, threshold, decisionGoalMicros, ...result };
-  writeFileSync(resultsFile, `${JSON.stringify({ ...kept, [name]: entry }, undefined, 2)}\n`);
+  resultsFile.save(name, { date: new Date().toISOString(), machine, threshold, decisionGoalMicros, ...result });
 }
 
 /**
