@@ -120,7 +120,7 @@ mutation: build ## insert random bugs into a package, and count how many its tes
 	@node dist-test/mutation/main.js
 
 # The test runner first builds the Go and Java programs that the selected test files need.
-test-long: build other-nodes ## run all tests at full size with a fresh seed; takes hours, and resumes an interrupted run (BUDGET=2h, or ONLY=test/chaos SEED=42)
+test-long: $(if $(ONLY),build,tools) other-nodes ## run all tests at full size with a fresh seed; takes hours, and resumes an interrupted run (BUDGET=2h, or ONLY=test/chaos SEED=42)
 	@$(RUN) full
 
 test-times: build ## record how long each test file last took; the runner uses the times to order the files and set timeouts

@@ -10,7 +10,7 @@
  * `TAP_TIMEOUT` replaces every file's time-out, in seconds; 0 means none. The `tap` command is not used: it loads its coverage hooks into
  * every process that a test starts, which took more time than the tests themselves.
  */
-import { execFileSync } from 'node:child_process';
+import { spawnSync } from 'node:child_process';
 import { availableParallelism } from 'node:os';
 import { join, relative, resolve } from 'node:path';
 import { errorMessageOf } from '@flotilla/base';
@@ -65,6 +65,13 @@ function refuse(error: unknown): never {
   process.exit(2);
 }
 
+function installTools(names: readonly string[]): void {
+  const { status } = spawnSync(process.execPath, [join(root, 'dist-test/tools/build.js'), ...names], {
+    stdio: 'inherit',
+  });
+  if (status !== 0) refuse('a program that the tests need could not be installed; the output above says why');
+}
+
 function timeoutSeconds(usual: UsualTimes): number {
   const given = process.env['TAP_TIMEOUT'];
   return given ? Number(given) || Infinity : usual.timeoutSeconds * slowdown.factor;
@@ -85,8 +92,7 @@ if (recorded) console.log(`recording in .test-long/, which has ${recorded.result
 console.log(`running ${units.length} files with ${settings}`);
 const pendingFiles = [...new Set(units.map(({ file }) => file))];
 const tools = suite === 'full' ? toolsNeededBy(pendingFiles) : [];
-if (tools.length > 0)
-  execFileSync(process.execPath, [join(root, 'dist-test/tools/build.js'), ...tools], { stdio: 'inherit' });
+if (tools.length > 0) installTools(tools);
 
 const startMs = performance.now();
 const commandOf = await prepareCommands(pendingFiles);

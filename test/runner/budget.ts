@@ -25,5 +25,7 @@ export interface KnownTimes {
 
 /** Returns the seconds that must be left of the budget for a file to start. Without a usual time, it is guessed from the small size. */
 export function secondsNeeded(file: string, { usual, small = 60, earlier = 0 }: KnownTimes): number {
-  return margin * Math.max(earlier, usual ?? small * (isLong(file) ? 4 : 2));
+  // Many long files skip their tests at the small size, so a short time at that size says nothing about them.
+  const guess = isLong(file) ? 4 * Math.max(small, 60) : 2 * small;
+  return margin * Math.max(earlier, usual ?? guess);
 }

@@ -1,20 +1,24 @@
 /**
- * The journal of the resumable run of `make test-long`, in `.test-long/`, with the output of each failed file beside it. An entry is a line of
+ * The journal of the resumable run of `make test-long`, in `.test-long/`, with the output of each failed or interrupted file beside it. An entry is a line of
  * JSON, and is synced to disk when its file has finished. So SIGKILL or a reboot loses only the files that were running.
  */
 import { execFileSync } from 'node:child_process';
-import { appendFileSync, existsSync, mkdirSync, readFileSync, renameSync, truncateSync, writeFileSync } from 'node:fs';
+import { appendFileSync, existsSync, mkdirSync, readFileSync, renameSync, truncateSync } from 'node:fs';
 import { join } from 'node:path';
 import { errorCodeOf, syncDirectory } from '@flotilla/base';
 import { lockDirectory } from '@flotilla/linux';
 import { type JournalEntry, planResume, replay } from './long-run.ts';
 import type { FileResult } from './report.ts';
+import { interrupted } from './run-file.ts';
 
 export interface Journal {
   readonly entries: readonly JournalEntry[];
   /** Records a finished file. @throws Error if the checkout has changed since the run began, and then records nothing */
   recordResult(result: FileResult): void;
-  /** Records that a file was interrupted, so that it next starts only with more time than that. */
+  /**
+   * Records that a file was interrupted, so that it next starts only with more time than that. The assertions that had
+   * already failed are recorded too, so that a later pass does not hide them.
+   */
   recordCut(result: FileResult): void;
   /** Releases the lock. A lock whose process has died is ignored. */
   close(): void;
@@ -83,17 +87,22 @@ export async function openJournal({ root, names, seed, variables }: JournalOptio
     throw error;
   }
   const run = { commit, seed: replay(entries).seed };
+  const appendLog = (name: string, output: string): void =>
+    appendFileSync(join(directory, `${name.replaceAll('/', '-')}.${commit.slice(0, 8)}.log`), output);
 
   return {
     entries,
     recordResult({ file: name, stdout, stderr, ...outcome }) {
       if (git('rev-parse', 'HEAD') !== commit || git('status', '--porcelain', '--untracked-files=no') !== '')
         throw new Error(`the checkout was changed while ${name} ran, so its result is not recorded`);
-      const log = join(directory, `${name.replaceAll('/', '-')}.${commit.slice(0, 8)}.log`);
-      if (outcome.failures.length > 0) writeFileSync(log, stdout + stderr, { flag: 'a' });
+      if (outcome.failures.length > 0) appendLog(name, stdout + stderr);
       append({ type: 'result', name, ...run, ...outcome });
     },
-    recordCut: ({ file: name, wallSeconds }) => append({ type: 'cut', name, wallSeconds }),
+    recordCut({ file: name, stdout, stderr, wallSeconds, failures: allFailures }) {
+      appendLog(name, stdout + stderr);
+      const failures = allFailures.filter((failure) => failure !== interrupted);
+      append({ type: 'cut', name, commit, wallSeconds, failures });
+    },
     close: lock.release,
   };
 }

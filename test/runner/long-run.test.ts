@@ -25,7 +25,7 @@ const journal: readonly JournalEntry[] = [
   result('raft', 'old'),
   result('store', 'old', ['it loses a key']),
   result('swap#1/2', 'old'),
-  { type: 'cut', name: 'swap#2/2', wallSeconds: 900 },
+  { type: 'cut', name: 'swap#2/2', commit: 'old', wallSeconds: 900, failures: ['it hangs'] },
 ];
 
 function resume(entries: readonly JournalEntry[], commit: string, variables: ResumeRequest['variables'], changed = '') {
@@ -71,6 +71,7 @@ t.test(
       'The results of 1 files are carried over from commit old.',
       "On commit new, 2 files were to run again (RERUN='raft').",
       'store has failed earlier, on commit old: it loses a key',
+      'swap#2/2 has failed earlier, on commit old: it hangs',
     ]);
   },
 );
@@ -111,6 +112,7 @@ t.test(
     t.throws(() => parseBudget('110'), /such as 110m/);
     t.equal(secondsNeeded('a.test.ts', { usual: 100, small: 90 }), 125);
     t.equal(secondsNeeded('a.long.test.ts', { small: 100 }), 500);
+    t.equal(secondsNeeded('a.long.test.ts', { small: 1 }), 300);
     t.equal(secondsNeeded('swap', { usual: 100, earlier: longestAttempt(journal, 'swap#2/2') }), 1125);
   },
 );

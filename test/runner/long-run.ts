@@ -20,8 +20,8 @@ export type JournalEntry =
   | { readonly type: 'start'; readonly commit: string; readonly seed: string }
   /** From here on the run is on `commit`, and the earlier results of `names` no longer count. `words` is the value of `RERUN`. */
   | { readonly type: 'rerun'; readonly commit: string; readonly names: readonly string[]; readonly words: string }
-  /** The file was interrupted after this time, and has no result. */
-  | { readonly type: 'cut'; readonly name: string; readonly wallSeconds: number }
+  /** The file was interrupted after `wallSeconds`, and has no result. `failures` are the assertions that had failed until then. */
+  | ({ readonly type: 'cut' } & Pick<RecordedResult, 'name' | 'commit' | 'wallSeconds' | 'failures'>)
   | RecordedResult;
 
 export interface RunState {
@@ -32,7 +32,7 @@ export interface RunState {
 }
 
 const short = (commit: string): string => commit.slice(0, 8);
-const hasFailed = ({ failures }: RecordedResult): boolean => failures.length > 0;
+const hasFailed = ({ failures }: Pick<RecordedResult, 'failures'>): boolean => failures.length > 0;
 
 /** Replays a journal. An empty journal gives an empty commit and seed. */
 export function replay(journal: readonly JournalEntry[]): RunState {
@@ -120,7 +120,8 @@ export function describeRun(journal: readonly JournalEntry[], names: readonly st
     lines.push(`On commit ${short(entry.commit)}, ${countFiles(entry.names)} files were to run again (${named}).`);
   }
   for (const entry of journal) {
-    if (entry.type === 'result' && hasFailed(entry) && !results.includes(entry))
+    const isSuperseded = entry.type === 'cut' || (entry.type === 'result' && !results.includes(entry));
+    if (isSuperseded && hasFailed(entry))
       lines.push(`${entry.name} has failed earlier, on commit ${short(entry.commit)}: ${entry.failures[0]}`);
   }
   return lines;

@@ -28,7 +28,7 @@ const minIdleCores = 0.6;
  * Returns true for test files that run whole clusters with real deadlines. At most one of them runs per core, and
  * lighter files use the remaining capacity.
  */
-const isTimingSensitive = ({ file }: Job): boolean => /^test\/(e2e|chaos)\//.test(file);
+const isTimingSensitive = ({ file }: Job): boolean => /^test\/(e2e|chaos|guests|upgrade)\//.test(file);
 
 /**
  * Returns true for the cluster chaos tests. Their five test hosts need about two cores, which the table of times does

@@ -29,6 +29,9 @@ export interface Outcome extends Readonly<Tally>, Times {
   readonly stderr: string;
 }
 
+/** The first failure of a file whose run was aborted. The assertions that had failed until then follow it. */
+export const interrupted = 'interrupted';
+
 interface RunOptions {
   readonly env: NodeJS.ProcessEnv;
   /**
@@ -82,14 +85,13 @@ function tallyResults(parser: Parser, tally: Tally, parents: readonly string[] =
   });
 }
 
-function tallyTap(tap: string): Tally {
+/** Counts the results in TAP output. `isComplete` is false if the output has a failure or lacks its plan. */
+function tallyTap(tap: string): { readonly tally: Tally; readonly isComplete: boolean } {
   const tally: Tally = { passed: 0, failures: [], skips: [] };
   const parser = new Parser();
   tallyResults(parser, tally);
   parser.end(tap);
-  const isComplete = parser.ok && /^1\.\.\d+/m.test(tap);
-  if (!isComplete && tally.failures.length === 0) tally.failures.push('ended before all its tests had run');
-  return tally;
+  return { tally, isComplete: parser.ok && /^1\.\.\d+/m.test(tap) };
 }
 
 function collect(stream: Readable, echo: NodeJS.WritableStream | false): () => string {
@@ -125,6 +127,11 @@ export async function runFile(
   const cpuTimes = text(times);
   const closed = once(shell, 'close');
 
+  // What a file prints after an interruption is not counted, because the interruption itself makes its tests fail.
+  let uninterruptedOutput = '';
+  const keepOutput = (): void => void (uninterruptedOutput = stdout());
+  signal?.addEventListener('abort', keepOutput);
+
   let isCutOff = false;
   while (!isCutOff && !(await endsWithin(closed, 250))) {
     isCutOff = signal?.aborted === true || elapsedSeconds() > timeoutSeconds();
@@ -142,12 +149,14 @@ export async function runFile(
     if (!(await endsWithin(closed, graceMs))) for (const pipe of [out, error]) pipe.destroy();
   }
   await closed;
+  const cpuSeconds = parseCpuSeconds(await cpuTimes);
+  signal?.removeEventListener('abort', keepOutput);
 
-  const tally = tallyTap(stdout());
-  if (isCutOff) {
-    tally.failures.unshift(signal?.aborted ? 'interrupted' : `timed out after ${wallSeconds.toFixed(0)} s`);
-  } else if (shell.exitCode !== 0 && tally.failures.length === 0) {
-    tally.failures.push(`exited with ${shell.exitCode ?? shell.signalCode}`);
-  }
-  return { ...tally, wallSeconds, cpuSeconds: parseCpuSeconds(await cpuTimes), stdout: stdout(), stderr: stderr() };
+  const { tally, isComplete } = tallyTap(signal?.aborted ? uninterruptedOutput : stdout());
+  const { failures } = tally;
+  if (signal?.aborted) failures.unshift(interrupted);
+  else if (isCutOff) failures.unshift(`timed out after ${wallSeconds.toFixed(0)} s`);
+  if (!isComplete && failures.length === 0) failures.push('ended before all its tests had run');
+  if (shell.exitCode !== 0 && failures.length === 0) failures.push(`exited with ${shell.exitCode ?? shell.signalCode}`);
+  return { ...tally, wallSeconds, cpuSeconds, stdout: stdout(), stderr: stderr() };
 }

@@ -1,6 +1,6 @@
 /** Tests the test runner: how it schedules files, applies timeouts, counts results and checks skips. */
 import { spawnSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { until } from '@flotilla/brain/test/support/cluster';
@@ -145,6 +145,25 @@ t.test(
 t.test("runFile stops a file when its signal aborts, even if the file's thread is stuck in a loop", async (t) => {
   const { failures } = await runScript('for (;;);', undefined, AbortSignal.abort());
   t.equal(failures[0], 'interrupted');
+});
+
+t.test('runFile reports the assertions that failed before an interruption, but none that it caused', async (t) => {
+  const marker = join(t.testdir(), 'has-failed');
+  const interruption = new AbortController();
+  let sightings = 0;
+  // The timeout is polled. The second poll after the marker exists comes after the file's output has been read.
+  const abortAfterFailure = (): number => {
+    if (existsSync(marker) && ++sightings === 2) interruption.abort();
+    return Infinity;
+  };
+  const { failures } = await runScript(
+    `import { writeFileSync } from 'node:fs';
+    await t.test('early', async (t) => t.fail('wrong'));
+    t.test('hangs', () => new Promise(() => setInterval(() => writeFileSync(${JSON.stringify(marker)}, ''), 50)));`,
+    abortAfterFailure,
+    interruption.signal,
+  );
+  t.strictSame(failures, ['interrupted', 'early > wrong']);
 });
 
 t.test(

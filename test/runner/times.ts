@@ -75,7 +75,7 @@ export function usualTimes(file: string, table: ReadonlyMap<string, Times>, size
     return { ...times, timeoutSeconds, isMeasured: true };
   }
   const seconds = isLong(file) ? 60 : file.startsWith('test/') ? 20 : 5;
-  const timeoutMinutes = (isLong(file) ? 10 : 5) * (size === 'full' ? 12 : 1);
+  const timeoutMinutes = (isLong(file) ? 10 : 5) * (size === 'full' ? 6 : 1);
   return { wallSeconds: seconds, cpuSeconds: seconds, timeoutSeconds: timeoutMinutes * 60, isMeasured: false };
 }
 

@@ -139,7 +139,7 @@ export function skipWithout(tool: Tool): string | false {
 
 /**
  * Returns the tools that the given test files need. It searches their source for calls of `skipWithout`, so those calls
- * must use a string literal.
+ * must use a string literal. A support module that calls `skipWithout` itself may only ask for one of `prebuiltTools`.
  */
 export function toolsNeededBy(files: readonly string[]): readonly Tool[] {
   const sources = files.map((file) => readFileSync(resolve(toolSources, '../..', file), 'utf8'));

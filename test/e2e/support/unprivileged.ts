@@ -15,12 +15,17 @@ const nobody = 65_534;
 /**
  * Returns the `spawn` options for running as the user `uid` (default: `nobody`). Returns no options, which means the
  * current user, if the test is not running as root or if that user cannot read `command`.
+ * @throws Error instead of returning no options for root if a release is being checked, which must not skip this case
  */
 export function unprivilegedUser(command: string, uid = nobody): RunAs {
   if (process.getuid?.() !== 0) return {};
   const user = { uid, gid: uid };
   const tried = spawnSync(process.execPath, ['--check', command], { ...user, stdio: 'ignore' });
-  return tried.status === 0 ? user : {};
+  if (tried.status === 0) return user;
+  if (process.env['INSTALLED_PROJECT'] === undefined) return {};
+  throw new Error(
+    `the user ${uid} cannot run ${process.execPath}: move the clone to a directory that all users can read`,
+  );
 }
 
 /** Makes a directory private (mode 0700), and makes the given user its owner. */
