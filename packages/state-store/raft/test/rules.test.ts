@@ -13,13 +13,13 @@ function testsOf(source: string): readonly string[] {
 }
 
 /**
- * The tests listed in the right column of the tables in RULES.md. Each entry is either a test file and a test title, or
+ * The tests that RULES.md lists below its rules. Each entry is either a test file and a test title, or
  * the name of a transcript such as `x.txt`.
  */
 const named = rules
   .split('\n')
-  .filter((line) => line.startsWith('|'))
-  .flatMap((line) => [...(line.split('|')[2] ?? '').matchAll(/`([\w./-]+)`(?:: ([^<]*[^<\s]))?/g)])
+  .filter((line) => line.startsWith('  - '))
+  .flatMap((line) => [...line.matchAll(/`([\w./-]+)`(?:: (.*))?/g)])
   .map(([, file = '', test]) => ({ file, test }));
 
 const sourceOf = (file: string): URL =>
