@@ -2,13 +2,13 @@
  * Creates the objects that must exist before the API server is ready, and starts the server's background controllers.
  */
 import { setMaxListeners } from 'node:events';
-import { pods } from '@flotilla/api';
 import { createBackoff, errorMessageOf, sleep, unlessAborted } from '@flotilla/base';
 import { keepAuthenticationSettings } from '../aggregation/authentication-settings.ts';
 import { keepOwnApiServices } from '../aggregation/own-api-services.ts';
 import { advertiseServer } from '../bootstrap/kubernetes-service.ts';
 import { keepBootstrapRoles } from '../bootstrap/reconcile-roles.ts';
 import { createSystemObjects, keepSystemNamespaces } from '../bootstrap/system-objects.ts';
+import { warmUpCaches } from '../cache/warm-up.ts';
 import { followFlowConfiguration } from '../flow-control/configuration.ts';
 import { type WriteContext, systemContext } from '../registry/request.ts';
 import { toFailure } from '../request/failure.ts';
@@ -54,18 +54,6 @@ async function ensureSystemObjects(core: Core, context: WriteContext): Promise<v
   ]);
 }
 
-/**
- * Loads the pod cache at startup, whereas other caches load on first use. With 150,000 pods, the first reader would
- * otherwise wait for half a minute.
- */
-async function warmPodCache({ caches, logger }: Core, signal: AbortSignal): Promise<void> {
-  try {
-    await caches.of(pods.resource).loaded(signal);
-  } catch (error) {
-    logger.warn('failed to sync a watch cache', { resource: pods.plural, error: errorMessageOf(error) });
-  }
-}
-
 /** Starts the API server's background controllers. They run until the core is closed. */
 export function startControllers(core: Core, options: ApiServerOptions): void {
   const { kinds, registry, client, storeWatch, caches, reader, services, flow, tasks, clock, randomness, logger } =
@@ -79,7 +67,7 @@ export function startControllers(core: Core, options: ApiServerOptions): void {
   const exempt = { ...context, isConsequence: true };
   const common = { registry, storeWatch, reader, context, clock, logger };
 
-  tasks.run('pod cache warm-up', (signal) => warmPodCache(core, signal));
+  tasks.run('watch cache warm-up', (signal) => warmUpCaches(core, options.cacheWarmUpDelayMs, signal));
   tasks.run('election monitor', (signal) => core.elections.run(signal));
   tasks.run('system namespaces', () => keepSystemNamespaces({ ...common, context: exempt }));
   tasks.run('service IP repair', () => services.keep(registry, context));

@@ -29,6 +29,11 @@ export interface ApiServerOptions extends AccessOptions {
   readonly audit?: { readonly policy: AuditPolicy; readonly log: AuditLogOptions } | undefined;
   /** Interval between compactions of the store; 0 disables them on this server. Default: 5 minutes. */
   readonly compactionIntervalMs?: number;
+  /**
+   * How long after the cache of pods the server loads the watch caches of the other built-in resources, so that it can
+   * take over the watches of another API server. Default: those caches load on their first use.
+   */
+  readonly cacheWarmUpDelayMs?: number;
   /** The IP address to listen on. Default: 127.0.0.1. */
   readonly bindAddress?: string;
   /** The TLS port to listen on. 0 picks a free port. */

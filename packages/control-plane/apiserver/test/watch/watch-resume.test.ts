@@ -2,7 +2,8 @@
  * Tests watches that start at an old resourceVersion: on a newly started API server, and at versions older than the
  * watch cache retains.
  */
-import { systemClock } from '@flotilla/base';
+import { EventEmitter, once } from 'node:events';
+import { silentLogger, systemClock } from '@flotilla/base';
 import { createEtcdClient } from '@flotilla/etcd-client';
 import t from 'tap';
 import { type Json, type RestClient, startCluster } from '../support/cluster.ts';
@@ -61,6 +62,31 @@ t.test('a watch resumes on a restarted API server without losing or repeating ev
   }
   await writing;
 });
+
+t.test(
+  'an API server that has warmed up its caches resumes a watch of a kind that it has never served, without the history of the store',
+  async (t) => {
+    const log = new EventEmitter();
+    const warmedUp = once(log, 'finished warming up the watch caches');
+    const logger = { ...silentLogger, info: (message: string) => void log.emit(message) };
+    const unused = await cluster.another({ cacheWarmUpDelayMs: 0, logger });
+    await warmedUp;
+    const start = await versionNow();
+    const limitRanges = '/api/v1/namespaces/default/limitranges';
+    await steady.create(limitRanges, { metadata: { name: 'missed' }, spec: { limits: [] } });
+    const { json } = await steady.create(configMaps, configMap('later'));
+    const version = json.metadata.resourceVersion;
+    const client = cluster.client(cluster.admin, unused);
+    await client.get(`${configMaps}?resourceVersion=${version}`);
+    // In a large cluster, the history is too long to read. Here it is compacted instead.
+    const store = createEtcdClient({ endpoints: [cluster.etcd.endpoint] });
+    await store.kv.compact({ revision: Number(version) });
+    store.close();
+    const stream = client.watch(`${limitRanges}?watch=1&resourceVersion=${start}`);
+    t.match(await stream.next(), { type: 'ADDED', object: { metadata: { name: 'missed' } } });
+    stream.stop();
+  },
+);
 
 t.test('the watch cache drops old events when they exceed its byte limit', async (t) => {
   const narrow = cluster.client(cluster.admin, await cluster.another({ windowMaxBytes: 100_000 }));

@@ -28,6 +28,8 @@ export type ClusterCheck = (
 
 /** Timeout for the health checks. It is shorter than the time that `flotilla status` waits for the response. */
 const checkTimeoutMs = 12_000;
+/** The watch caches that nobody has used yet are loaded after this delay, so that they don't slow the cluster's start. */
+const cacheWarmUpDelayMs = 15_000;
 
 export function createApiServer(check: ClusterCheck): Daemon<typeof table> {
   return {
@@ -43,6 +45,7 @@ export function createApiServer(check: ClusterCheck): Daemon<typeof table> {
       const { 'cluster-state-dir': root } = flags;
       const server = await startApiServer({
         ...(await apiServerOptions(flags)),
+        cacheWarmUpDelayMs,
         dashboardDirectory: packageFiles.dashboard,
         checkCluster: root === undefined ? undefined : (signal) => checkCluster(root, signal),
         logger: logger(parseLogLevel(flags['log-level'])),
