@@ -21,6 +21,7 @@ const nodePrograms = /^(flotilla |log-process$|node -e$)/;
 export const bounds: readonly Bound[] = [
   { quantity: 'live heap', processes: withStoreOrApiServer, isForWarmUp: true, limit: { aboveLevel: 24 * mebibyte } },
   { quantity: 'live heap', processes: /^flotilla (up|control-plane)$/, limit: { aboveLevel: 8 * mebibyte } },
+  { quantity: 'live heap', processes: /^flotilla brain$/, limit: { aboveLevel: 3 * mebibyte } },
   { quantity: 'live heap', processes: /^flotilla (kubelet|agent)$/, limit: { aboveLevel: 2 * mebibyte } },
   { quantity: 'live heap', limit: { aboveLevel: mebibyte } },
   {
