@@ -6,7 +6,7 @@ export interface ResultsFile<Result> {
   readonly path: string;
   /** Returns the saved results by the names of their benchmarks, or no results if the file does not exist. */
   read(): Record<string, Result>;
-  /** Replaces the result of one benchmark. Numbers are rounded to three decimal places, since further digits are noise. */
+  /** Replaces the result of one benchmark. Its numbers are rounded with {@link roundNumber}. */
   save(benchmark: string, result: Result): void;
 }
 
@@ -22,6 +22,7 @@ export function openResultsFile<Result>(name: string): ResultsFile<Result> {
   };
 }
 
-function roundNumber(_key: string, value: unknown): unknown {
+/** A `JSON.stringify` replacer that rounds numbers to three decimal places, since further digits are noise. */
+export function roundNumber(_key: string, value: unknown): unknown {
   return typeof value === 'number' ? Math.round(value * 1000) / 1000 : value;
 }

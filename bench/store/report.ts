@@ -5,6 +5,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import type { Machine } from '../report.ts';
+import { roundNumber } from '../results-file.ts';
 import { type Summary, pairwiseRatios, summarizeSamples } from '../statistics.ts';
 import type { SideName, StoreRow } from './row.ts';
 import { type Target, meets, rowsOnNode20, findTarget, targetOnNode20 } from './targets.ts';
@@ -158,9 +159,5 @@ export function markdown(lines: readonly (readonly string[])[], rightAligned: Re
 
 export function writePass(file: string, pass: Pass): void {
   mkdirSync(dirname(file), { recursive: true });
-  writeFileSync(file, `${JSON.stringify(pass, rounded, 1)}\n`);
-}
-
-function rounded(_key: string, value: unknown): unknown {
-  return typeof value === 'number' ? Math.round(value * 1000) / 1000 : value;
+  writeFileSync(file, `${JSON.stringify(pass, roundNumber, 1)}\n`);
 }
