@@ -1,6 +1,7 @@
 /**
- * The journal of the resumable run of `make test-long`, in `.test-long/`, with the output of each failed or interrupted file beside it. An entry is a line of
- * JSON, and is synced to disk when its file has finished. So SIGKILL or a reboot loses only the files that were running.
+ * The journal of the resumable run of `make test-long`, in `.test-long/`, with the output of each failed or interrupted
+ * file beside it. An entry is a line of JSON, and is synced to disk when its file has finished. So SIGKILL or a reboot
+ * loses only the files that were running.
  */
 import { execFileSync } from 'node:child_process';
 import { appendFileSync, existsSync, mkdirSync, readFileSync, renameSync, truncateSync } from 'node:fs';

@@ -13,7 +13,10 @@ interface Dependencies {
   readonly logger: Logger;
 }
 
-/** Events are left out, as in kube-apiserver, because they are numerous and the control plane does not depend on them. */
+/**
+ * Returns the built-in resources that can be watched. Events are left out, as in kube-apiserver, because they are
+ * numerous and the control plane does not depend on them.
+ */
 function listWatchedResources(): ReadonlySet<Resource> {
   const resources = builtinKinds.kinds.filter((kind) => servesVerb(kind, '', 'watch')).map(({ resource }) => resource);
   return new Set(resources.filter(({ storagePrefix }) => storagePrefix !== events.resource.storagePrefix));
