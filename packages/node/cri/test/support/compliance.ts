@@ -312,7 +312,9 @@ export function runtimeCompliance(options: ComplianceOptions): void {
   });
 
   test('a container that a reopened runtime has adopted supports attach and exec', async (bench) => {
-    const id = await bench.create(await bench.runPod(), `${echoScript}; exit 5`, { stdin: true });
+    // The container exits only after a second line, because containerd can lose output that is written just before an
+    // exit. It disconnects an attached client from all streams when it sees the end of stderr, even if stdout has more.
+    const id = await bench.create(await bench.runPod(), `${echoScript}; read -r line; exit 5`, { stdin: true });
     await bench.runtime.startContainer({ container_id: id });
     await bench.opened.node.close();
     const node = await bench.opened.reopen();
@@ -321,7 +323,7 @@ export function runtimeCompliance(options: ComplianceOptions): void {
     const visitor = await node.streaming.attach({ container_id: id, stdin: true });
     visitor.stderr?.resume();
     let answer = '';
-    for await (const soFar of echoesOf(visitor, 'one\n')) answer = soFar;
+    for await (answer of echoesOf(visitor, 'one\n')) if (answer.endsWith('\n')) visitor.stdin?.write('two\n');
     equal(answer, 'heard one\n');
     visitor.leave();
     await createBench(options, { ...bench.opened, node }).ended(id);
