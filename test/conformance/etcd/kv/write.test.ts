@@ -25,7 +25,7 @@ conformance('Put, DeleteRange, Compact', ({ rule }) => {
       const { header, prev_kv } = await client.kv.Put({ key: key('a'), value: bytes('1') });
       t.equal(number(header?.revision), ++revision);
       t.ok(number(header?.raft_term) > 0);
-      t.not(prev_kv, undefined === prev_kv ? prev_kv : {}, 'prev_kv comes only when asked for');
+      t.notOk(prev_kv, 'the response has no prev_kv, because the request did not ask for it');
     }
   });
 
