@@ -12,7 +12,17 @@
  * after its start revision.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { type Clock, InFlightMap, type Logger, markHandled, errorMessageOf, unlessAborted } from '@flotilla/base';
+import {
+  type Clock,
+  InFlightMap,
+  type Logger,
+  type Randomness,
+  createBackoff,
+  markHandled,
+  errorMessageOf,
+  sleep,
+  unlessAborted,
+} from '@flotilla/base';
 import type { Resource } from '@flotilla/api';
 import { type EtcdClient, type KeyValue, prefixRange } from '@flotilla/etcd-client';
 import type { DecryptedKeyValue } from '../store/decrypted.ts';
@@ -32,6 +42,7 @@ export interface KindCacheOptions {
   readonly storeWatch: StoreWatch;
   readonly logger: Logger;
   readonly clock: Clock;
+  readonly randomness: Randomness;
   /** Limits of the events kept for watches that start in the past. */
   readonly window: WindowLimits;
   /** Limits of each watcher's queue of undelivered events. */
@@ -62,6 +73,12 @@ export interface Follower {
   onEvent(event: CacheEvent): void;
 }
 
+/** The objects that the store contained at one revision, by key. */
+interface Listed {
+  readonly objects: Map<string, Version>;
+  readonly revision: number;
+}
+
 const loadPageLimit = 1_000;
 
 export class KindCache implements Subscriber {
@@ -90,11 +107,13 @@ export class KindCache implements Subscriber {
   readonly #packed = new WeakMap<Version, Version>();
   #keys = new SortedKeys();
   #byNode = new MultiMap<Version>();
+  /** The revision at which the objects were listed. It is 0 before the first load, and after a load has failed. */
   #loadRevision = 0;
   /** Buffers the changes that arrive while the objects are being listed. Undefined when no load is in progress. */
   #pending: StoreChange[] | undefined;
   #loading: Promise<void> | undefined;
   #unsubscribe: (() => void) | undefined;
+  readonly #closed = new AbortController();
 
   constructor(options: KindCacheOptions) {
     this.#options = options;
@@ -151,6 +170,23 @@ export class KindCache implements Subscriber {
       if (!signal.aborted) throw error;
     }
     return this.isReady;
+  }
+
+  /**
+   * Loads the cache, and tries again with backoff after each failure, which it logs. Resolves when the cache is loaded
+   * or closed, or when the signal is aborted.
+   */
+  async loadWithRetries(signal: AbortSignal = this.#closed.signal): Promise<void> {
+    const { clock, logger, randomness, resource } = this.#options;
+    const backoff = createBackoff({ initialMs: 500, maxMs: 60_000 }, randomness);
+    while (!this.isReady && !signal.aborted && !this.#closed.signal.aborted) {
+      try {
+        await this.loaded(signal);
+      } catch (error) {
+        logger.warn('failed to sync a watch cache', { resource: resource.plural, error: errorMessageOf(error) });
+        await sleep(clock, backoff.nextMs(), signal, this.#closed.signal);
+      }
+    }
   }
 
   /**
@@ -259,27 +295,23 @@ export class KindCache implements Subscriber {
   }
 
   onChanges(changes: readonly StoreChange[]): void {
+    // After a failed load the changes are dropped, because the next load lists the objects at a later revision.
     if (this.#pending) this.#pending.push(...changes);
-    else for (const change of changes) this.#apply(change);
+    else if (this.isReady) for (const change of changes) this.#apply(change);
   }
 
   onLost(): void {
     this.#watchers.end();
     this.#drafts.clear();
     this.#pending = [];
-    // Discard the old load and start a new one. If the new load fails, waiting readers get its error, and the next
-    // reader starts another load.
-    this.#loading = undefined;
-    this.ready().catch((error: unknown) => {
-      this.#options.logger.warn('failed to sync a watch cache', {
-        resource: this.#options.resource.plural,
-        error: errorMessageOf(error),
-      });
-    });
+    // Don't wait for a reader to start the load. Followers such as the index of RBAC roles use their old state until
+    // the load succeeds.
+    void this.loadWithRetries();
   }
 
   /** Ends all watchers and unsubscribes from the store watch. The cache must not be used afterwards. */
   close(): void {
+    this.#closed.abort();
     this.#unsubscribe?.();
     this.#watchers.end();
   }
@@ -297,31 +329,44 @@ export class KindCache implements Subscriber {
     return this.#recent.after(revision).flatMap((event) => event.seenBy(selects) ?? []);
   }
 
+  /** Lists the objects and replaces the cache's contents with them. Only one load runs at a time. */
   async #load(): Promise<void> {
-    this.#pending ??= [];
     try {
       // Wait until the store watch is established before listing. Otherwise changes between the list and the start of
       // the watch would be missed.
       await this.#options.storeWatch.standing;
-      const { objects, revision } = await this.#read();
-      this.#objects = objects;
-      this.#keys = new SortedKeys();
-      for (const key of objects.keys()) this.#keys.add(key);
-      this.#byNode = new MultiMap();
-      for (const version of objects.values()) this.#byNode.add(nodeNameField(version), version);
-      this.#recent.restart(revision);
-      this.#loadRevision = revision;
-      const pending = this.#pending;
+      for (;;) {
+        const pending: StoreChange[] = [];
+        this.#pending = pending;
+        const list = await this.#read();
+        // If `onLost` has replaced the buffer meanwhile, changes after the list may be missing, so list again.
+        if (this.#pending === pending) return this.#replaceContents(list, pending);
+      }
+    } catch (error) {
       this.#pending = undefined;
-      for (const follower of this.#followers) follower.onState(objects.values());
-      for (const change of pending) this.#apply(change);
+      this.#loadRevision = 0;
+      throw error;
     } finally {
       this.#loading = undefined;
     }
   }
 
-  async #read(): Promise<{ objects: Map<string, Version>; revision: number }> {
+  #replaceContents({ objects, revision }: Listed, pending: readonly StoreChange[]): void {
+    this.#objects = objects;
+    this.#keys = new SortedKeys();
+    for (const key of objects.keys()) this.#keys.add(key);
+    this.#byNode = new MultiMap();
+    for (const version of objects.values()) this.#byNode.add(nodeNameField(version), version);
+    this.#recent.restart(revision);
+    this.#loadRevision = revision;
+    this.#pending = undefined;
+    for (const follower of this.#followers) follower.onState(objects.values());
+    for (const change of pending) this.#apply(change);
+  }
+
+  async #read(): Promise<Listed> {
     const { client, resource } = this.#options;
+    this.#unreadable.clear();
     const objects = new Map<string, Version>();
     const readPage = (key: string, revision: number) =>
       client.kv.range({ ...prefixRange(resource.storagePrefix), key, limit: loadPageLimit, revision });

@@ -4,7 +4,7 @@
  * would all have to list their objects again. With 150,000 pods, that stopped the controllers for more than a minute.
  */
 import { type Resource, builtinKinds, events, pods, servesVerb } from '@flotilla/api';
-import { type Clock, type Logger, errorMessageOf, sleep } from '@flotilla/base';
+import { type Clock, type Logger, sleep } from '@flotilla/base';
 import type { KindCaches } from './kind-caches.ts';
 
 interface Dependencies {
@@ -24,7 +24,7 @@ function listWatchedResources(): ReadonlySet<Resource> {
 
 /**
  * Loads the cache of pods at once, because it takes the longest, and then the caches of the other built-in resources,
- * one at a time. A cache that fails to load is logged, and is loaded again on its first use.
+ * one at a time. A load that fails, for example during an outage of the store, is repeated until it succeeds.
  * @param othersAfterMs the pause before the other caches are loaded. If it is undefined, they load on their first use.
  */
 export async function warmUpCaches(
@@ -32,19 +32,12 @@ export async function warmUpCaches(
   othersAfterMs: number | undefined,
   signal: AbortSignal,
 ): Promise<void> {
-  const load = async (resource: Resource): Promise<void> => {
-    try {
-      await caches.of(resource).loaded(signal);
-    } catch (error) {
-      logger.warn('failed to sync a watch cache', { resource: resource.plural, error: errorMessageOf(error) });
-    }
-  };
-  await load(pods.resource);
+  await caches.of(pods.resource).loadWithRetries(signal);
   if (othersAfterMs === undefined) return;
   await sleep(clock, othersAfterMs, signal);
   for (const resource of listWatchedResources()) {
     if (signal.aborted) return;
-    await load(resource);
+    await caches.of(resource).loadWithRetries(signal);
   }
-  logger.info('finished warming up the watch caches');
+  if (!signal.aborted) logger.info('finished warming up the watch caches');
 }

@@ -5,7 +5,7 @@
  * | resourceVersion | match               | served from                                       |
  * | --------------- | ------------------- | ------------------------------------------------- |
  * | none            |                     | the cache, once it has caught up with the store   |
- * | 0               |                     | the cache, without waiting                        |
+ * | 0               |                     | the cache, however far it is behind the store     |
  * | N               | none, no limit      | the cache, once it has reached N                  |
  * | N               | NotOlderThan        | the cache, once it has reached N                  |
  * | N               | Exact; none + limit | the store at N                                    |
@@ -15,7 +15,7 @@
  * revision N equals the store at revision N.
  */
 import { ApiError, type Target, badRequest, expired, resourceVersionTooLarge } from '@flotilla/api';
-import { errorCodeOf } from '@flotilla/base';
+import { errorCodeOf, unlessAborted } from '@flotilla/base';
 import { CompactedError, type EtcdClient, prefixRange } from '@flotilla/etcd-client';
 import type { Selects } from '../cache/cache-event.ts';
 import type { KindCache } from '../cache/kind-cache.ts';
@@ -86,7 +86,7 @@ async function unconvertedPage(
   } else if (revision > 0) {
     await freshness.notOlderThan(cache, revision, context.signal);
   } else {
-    await cache.ready();
+    await unlessAborted(cache.ready(), context.signal);
   }
   return cachedPage(cache, target, selected, limit);
 }

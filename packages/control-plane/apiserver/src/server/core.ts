@@ -213,6 +213,7 @@ function openStorage(options: ApiServerOptions, { kinds, clock, randomness, logg
     storeWatch,
     logger,
     clock,
+    randomness,
     window: {
       capacity: options.windowCapacity ?? 8_192,
       maxBytes: options.windowMaxBytes ?? 16 * 1024 * 1024,
