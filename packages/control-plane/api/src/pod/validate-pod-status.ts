@@ -39,11 +39,12 @@ function revivedErrors(status: PodStatus, old: Pod): readonly FieldError[] {
     ['ephemeralContainerStatuses', []],
   ] as const;
   return lists.flatMap(([list, restartable]) => {
-    const next = new Map(status[list]?.map((one) => [one.name, one]));
+    // A status may list a container twice, and every entry must then be terminated.
+    const notTerminated = new Set(status[list]?.filter(({ state }) => !state?.terminated).map(({ name }) => name));
     const containers = new Map(restartable.map((one) => [one.name, one]));
     return checkEach(old.status?.[list], `status.${list}`, ({ name, state, restartCount }, at) => {
-      const [now, container] = [next.get(name), containers.get(name)];
-      if (!state?.terminated || !now || now.state?.terminated) return [];
+      if (!state?.terminated || !notTerminated.has(name)) return [];
+      const container = containers.get(name);
       if (container && restartsAfter(old, container, state.terminated.exitCode, restartCount)) return [];
       return [forbidden(`${at}.state`, 'may not be transitioned to non-terminated state')];
     });
