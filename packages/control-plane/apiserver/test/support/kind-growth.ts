@@ -46,8 +46,9 @@ function wideValue(schema: Schema, size: number, index = 0, around: readonly Sch
     case 'quantity':
       return index;
     case 'time':
-    case 'microTime':
       return '2026-01-01T00:00:00Z';
+    case 'microTime':
+      return '2026-01-01T00:00:00.000000Z';
     case 'duration':
       return '1s';
     case 'bytes':
