@@ -76,7 +76,10 @@ export async function createEnvironment(options: EnvironmentOptions): Promise<En
   const { seed, controllers, nodes: count, leaseDurationSeconds, worksOutside = false } = options;
   const { through = (transport) => transport } = options;
   const everStarted: RunningControllers[] = [];
-  const isAtWork = (): boolean => everStarted.some((one) => one.health().some(({ working }) => working > 0));
+  // A deposed leader does not count. It holds back its writes until it knows whether it can lead again, and it can find
+  // that out only if the clock advances.
+  const isAtWork = (): boolean =>
+    everStarted.some((one) => one.isLeader && one.health().some(({ working }) => working > 0));
   const clock = createManualClock(undefined, async () => {
     // The in-memory server and the controllers wait only for promises, so one turn of the event loop lets them finish
     // their work.
