@@ -158,5 +158,7 @@ export async function runFile(
   else if (isCutOff) failures.unshift(`timed out after ${wallSeconds.toFixed(0)} s`);
   if (!isComplete && failures.length === 0) failures.push('ended before all its tests had run');
   if (shell.exitCode !== 0 && failures.length === 0) failures.push(`exited with ${shell.exitCode ?? shell.signalCode}`);
-  return { ...tally, wallSeconds, cpuSeconds, stdout: stdout(), stderr: stderr() };
+  // The TAP parser reports a skipped file if no top-level test has finished, which is common in an interrupted file.
+  const skips = signal?.aborted ? [] : tally.skips;
+  return { ...tally, skips, wallSeconds, cpuSeconds, stdout: stdout(), stderr: stderr() };
 }

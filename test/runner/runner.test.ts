@@ -3,6 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { timeoutSignal } from '@flotilla/base';
 import { until } from '@flotilla/brain/test/support/cluster';
 import t from 'tap';
 import { skipsWithoutBuild, toolsNeededBy } from '../tools/programs.ts';
@@ -164,6 +165,11 @@ t.test('runFile reports the assertions that failed before an interruption, but n
     interruption.signal,
   );
   t.strictSame(failures, ['interrupted', 'early > wrong']);
+});
+
+t.test('runFile does not report a file as skipped if it was interrupted before its first test', async (t) => {
+  const { failures, skips } = await runScript('setInterval(() => {}, 1000);', undefined, timeoutSignal(50));
+  t.strictSame({ failures, skips }, { failures: ['interrupted'], skips: [] });
 });
 
 t.test(
