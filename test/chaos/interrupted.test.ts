@@ -45,7 +45,9 @@ for (const { where, NAMESPACES, signal, skip } of cases) {
       chaos.kill(signal);
       t.strictSame(await exited, [130, null]);
       await until('its processes are gone', () => processes().length === 0);
-      t.strictSame(readdirSync(directory), []);
+      // Every `flotilla` command keeps its cache of compiled code, which a member may have created before the signal.
+      const leftovers = readdirSync(directory).filter((name) => name !== `flotilla-code-${process.getuid?.()}`);
+      t.strictSame(leftovers, []);
     },
   );
 }
