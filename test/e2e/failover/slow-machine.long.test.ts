@@ -5,7 +5,7 @@
 import { readFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { deployments } from '@flotilla/api';
+import { type Deployment, deployments } from '@flotilla/api';
 import { sized } from '@flotilla/base/test/support/test-run';
 import { stateDirectoryAt } from '@flotilla/cluster';
 import t from 'tap';
@@ -19,8 +19,10 @@ import { limitCpu, skipWithoutCpuLimit } from './cpu-limit.ts';
 const pauseMs = 5800;
 const pauses = sized({ small: 2, full: 20 });
 
-// With 5 % of a core, a rollout takes minutes.
-extendWaits(600_000);
+/** With 5 % of a core, a rollout takes minutes. */
+const maxWaitMs = 600_000;
+
+extendWaits(maxWaitMs);
 const cluster = await startCluster(t, { isDefault: true });
 const state = stateDirectoryAt(dirname(cluster.kubeconfig));
 const logLines = (pattern: RegExp): readonly string[] =>
@@ -31,15 +33,37 @@ const logLines = (pattern: RegExp): readonly string[] =>
   );
 const lostLeases = () => logLines(/no longer leading|leadership was interrupted/);
 
-/**
- * Returns true if all replicas of the Deployment `web` are up to date and available. It does not use kubectl, which needs a new
- * connection and allows only 10 s for its TLS handshake. The throttled cluster may take longer than that during a rollout.
- */
-async function isRolledOut(): Promise<boolean> {
-  const api = await adminClient(cluster);
-  const { metadata, status = {} } = await api.resource(deployments).get({ namespace: cluster.namespace, name: 'web' });
+/** Returns true if all three replicas of a Deployment are up to date and available. */
+function isRolledOut({ metadata, status = {} }: Deployment): boolean {
   const counts = [status.replicas, status.updatedReplicas, status.availableReplicas];
   return status.observedGeneration === metadata.generation && counts.every((count) => count === 3);
+}
+
+/**
+ * Opens a watch of the Deployment `web`, and returns a function that waits until its next rollout has finished.
+ *
+ * An open watch is the only way to follow the rollout that has no short time limit. kubectl allows 10 s for the TLS
+ * handshake of each new connection, and the API server answers a read with 504 if the store needs more than 10 s. The
+ * throttled cluster may exceed both limits while it starts pods.
+ */
+async function watchNextRollout(): Promise<() => Promise<void>> {
+  const watch = (await adminClient(cluster)).resource(deployments).watch({
+    namespace: cluster.namespace,
+    fieldSelector: 'metadata.name=web',
+    signal: AbortSignal.timeout(maxWaitMs),
+  });
+  const events = watch[Symbol.asyncIterator]();
+  const nextVersion = async (): Promise<Deployment> => {
+    const { done, value } = await events.next();
+    if (done) throw new Error('the watch ended before the rollout had finished');
+    return value.object;
+  };
+  const { generation } = (await nextVersion()).metadata;
+  return async () => {
+    let web = await nextVersion();
+    while (web.metadata.generation === generation || !isRolledOut(web)) web = await nextVersion();
+    await events.return?.();
+  };
 }
 
 await kubectlOutput(cluster, 'apply', '-f', exampleManifest);
@@ -49,11 +73,12 @@ await t.test(
   'a rollout finishes and no leader loses its lease while the whole cluster is limited to 5 % of a core',
   { skip: skipWithoutCpuLimit() },
   async (t) => {
+    const untilRolledOut = await watchNextRollout();
     const limit = limitCpu(cluster.running().pid, 0.05);
     t.teardown(() => limit.lift());
     const startedMs = performance.now();
     await kubectlOutput(cluster, 'rollout', 'restart', 'deploy/web');
-    await t.resolves(until('the rollout has finished', isRolledOut, 2_000));
+    await t.resolves(untilRolledOut());
     t.ok(limit.throttledPeriods() > 10, `it took ${((performance.now() - startedMs) / 1000).toFixed(0)} s`);
     t.same(lostLeases(), []);
   },
