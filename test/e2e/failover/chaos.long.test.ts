@@ -45,6 +45,13 @@ async function untilStatusShows(pattern: RegExp, ...flags: string[]): Promise<st
   return stdout;
 }
 
+/**
+ * Waits until the output of `flotilla up` matches. That command observes the cluster at intervals, so it may miss a state
+ * that lasts only a second, such as the time without a leader after a killed scheduler has been restarted.
+ */
+const untilPrinted = (pattern: RegExp): Promise<void> =>
+  until(`flotilla up has printed ${pattern}`, () => pattern.test(cluster.printed()));
+
 /** Starts `flotilla chaos` with `$KUBECONFIG` set to a path that does not exist. */
 function spawnChaos(args: readonly string[]) {
   const env = { ...process.env, HOME: cluster.directory, KUBECONFIG: '/nonexistent' };
@@ -108,7 +115,7 @@ await t.test(
 await t.test(
   'the output of flotilla up reports a killed leader, and flotilla status lists the leader changes',
   async (t) => {
-    t.match(cluster.printed(), /kube-scheduler is led by nobody \(scheduler-\d is disconnected\)/);
+    await t.resolves(untilPrinted(/scheduler-\d was killed \(SIGKILL\)[^]*\nkube-scheduler is led by scheduler-\d/));
     const stdout = await untilStatusShows(/^(?=[^]*\nkube-scheduler +scheduler-)(?=[^]*\nstore \(Raft\) +brain-)/);
     t.match(stdout, /\nkube-scheduler +(scheduler-\d) +[\d:]+ \1, [\d:]+ scheduler-\d/);
     t.match(stdout, /\nstore \(Raft\) +(brain-\d) +[\d:]+ \1, .*brain-\d/);
@@ -122,7 +129,7 @@ await t.test(
 );
 
 await t.test(
-  "flotilla status shows the leader elections of users' own programs, and reports a disconnected leader long before its lease expires",
+  "flotilla status shows the leader elections of users' own programs, and both it and flotilla up report a disconnected leader long before its lease expires",
   async (t) => {
     const spec = { holderIdentity: 'go-1', leaseDurationSeconds: 600, renewTime: microTimestamp(Date.now()) };
     await api.resource(leases).create({
@@ -144,6 +151,7 @@ await t.test(
     await t.resolves(untilStatusShows(/\ndefault\/operator +go-1 [^]*\nmine +me +[\d:]+ me/));
     client.close();
     await t.resolves(untilStatusShows(/! mine has no working leader: me has disconnected[^]*\nmine +nobody/));
+    await t.resolves(untilPrinted(/\nmine is led by nobody \(me is disconnected\)/));
     stop.abort();
     await running;
   },
