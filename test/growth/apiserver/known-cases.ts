@@ -143,6 +143,13 @@ export const knownCases: readonly KnownCase[] = [
       list: { type: 'array', 'x-kubernetes-list-type': 'map', 'x-kubernetes-list-map-keys': keys, items },
     });
   }),
+  known('many required fields in a CRD schema that has a validation rule', customResourceDefinitions, (size) => {
+    const properties = keyed(size, 'k', { type: 'string' });
+    const rules = [{ rule: 'has(self.k0)' }];
+    return definitionWith({
+      spec: { type: 'object', required: Object.keys(properties), properties, 'x-kubernetes-validations': rules },
+    });
+  }),
   known('a CRD default that lists all values of an enum', customResourceDefinitions, (size) => {
     const values = many(size, (id) => id);
     return definitionWith({ list: { type: 'array', default: values, items: { type: 'string', enum: values } } });

@@ -67,13 +67,14 @@ function declaredMap(schema: SchemaKeywords, values: SchemaKeywords, name: strin
 
 function declaredObject({ properties = {}, required = [] }: SchemaKeywords, name: string): Declared {
   const fields = new Map<string, Declared>();
+  const requiredKeys = new Set(required);
   let minBytes = 2;
   for (const [key, schema] of Object.entries(properties)) {
     const names = namesInExpressions(key);
     const declared = declaredIn(schema, `${name}.${names[0] ?? key}`);
     if (!declared) continue;
     for (const one of names) fields.set(one, declared);
-    const isThere = required.includes(key) && schema.default === undefined;
+    const isThere = requiredKeys.has(key) && schema.default === undefined;
     if (isThere) minBytes += Buffer.byteLength(key) + declared.minBytes + 4;
   }
   const typesOfFields = new Map(Array.from(fields, ([key, { type }]) => [key, type] as const));
