@@ -22,6 +22,18 @@ t.teardown(() => server.stop());
  */
 const size = 64;
 
+/**
+ * The body length from which the API server makes one more pass over an object, in `checkManyEmptyItems`. The pass is
+ * linear, but it would look like growth if only the larger request of a pair caused it.
+ */
+const longBodyLength = 150_000;
+
+const isLong = ({ body = '' }: Call): boolean => body.length >= longBodyLength;
+
+/** Appends spaces to a JSON or YAML body until it is long. */
+const padded = (call: Call): Call =>
+  typeof call.body === 'string' ? { ...call, body: call.body.padEnd(longBodyLength) } : call;
+
 type Task = readonly [Subject, readonly Operation[]];
 
 /**
@@ -33,8 +45,9 @@ async function placesThatGrow(tasks: readonly Task[]): Promise<readonly string[]
   const trials = tasks.map(([subject, operations]) => [startTrial(server, subject), operations] as const);
   for (const [trial, operations] of trials) {
     for (const operation of operations) {
-      small.push(await trial.prepare(operation, size));
-      large.push(await trial.prepare(operation, 4 * size));
+      const [less, more] = [await trial.prepare(operation, size), await trial.prepare(operation, 4 * size)];
+      small.push(isLong(more) ? padded(less) : less);
+      large.push(more);
     }
   }
   const send = async (calls: readonly Call[]): Promise<void> => {
