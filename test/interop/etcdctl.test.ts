@@ -28,7 +28,8 @@ function run(target: string, args: readonly string[], stdin = ''): Promise<Ended
     const child = execFile(etcdctl, [`--endpoints=${target}`, ...args], { env }, (error, stdout, stderr) => {
       resolve({ code: typeof error?.code === 'number' ? error.code : 0, stdout, stderr });
     });
-    child.stdin?.end(stdin);
+    // Ignore EPIPE: a command that does not read stdin may exit before the input is written.
+    child.stdin?.on('error', () => undefined).end(stdin);
   });
 }
 
@@ -308,11 +309,11 @@ for (const kind of [serverKinds[0], serverKinds[2]]) {
         );
 
         await t.test('etcdctl lease keep-alive renews a lease, and reports when it is revoked', async (t) => {
-          const granted = await run(target, ['lease', 'grant', '2']);
+          const granted = await run(target, ['lease', 'grant', '10']);
           const [, id = ''] = /lease (\S+) granted/.exec(granted.stdout) ?? [];
           const keeper = start(target, `lease keep-alive ${id}`);
           await until(() => keeper.lines.length >= 2);
-          t.match(keeper.lines[1], `lease ${id} keepalived with TTL(2)`);
+          t.match(keeper.lines[1], `lease ${id} keepalived with TTL(10)`);
           await run(target, ['lease', 'revoke', id]);
           await until(() => keeper.lines.some((line) => line.includes('expired or revoked')));
           await keeper.stop();

@@ -62,7 +62,8 @@ export async function createKubectl(
         const child = execFile(binary, [...args], { env, maxBuffer: 64 * 1024 * 1024 }, (error, stdout, stderr) => {
           resolve({ code: error ? (typeof error.code === 'number' ? error.code : 1) : 0, stdout, stderr });
         });
-        child.stdin?.end(input ?? '');
+        // Ignore EPIPE: a command that does not read stdin may exit before the input is written.
+        child.stdin?.on('error', () => undefined).end(input ?? '');
       }),
     start: (args) => spawn(binary, [...args], { env, stdio: ['ignore', 'pipe', 'pipe'] }),
     remove: () => rm(directory, { recursive: true, force: true }),
