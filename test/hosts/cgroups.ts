@@ -4,6 +4,7 @@
  */
 import { existsSync, mkdirSync, readFileSync, readdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { ifThere } from '../e2e/support/processes.ts';
 
 /** Returns the directories of this process's cgroups, one for each mounted hierarchy. */
 export function ownCgroups(): readonly string[] {
@@ -72,7 +73,7 @@ export function inCgroups(directories: readonly string[]): readonly string[] {
 export function pidsIn(directory: string): readonly number[] {
   const own = readFileSync(join(directory, 'cgroup.procs'), 'latin1').split('\n').filter(Boolean).map(Number);
   const children = readdirSync(directory, { withFileTypes: true }).filter((entry) => entry.isDirectory());
-  return [...own, ...children.flatMap(({ name }) => pidsIn(join(directory, name)))];
+  return [...own, ...children.flatMap(({ name }) => ifThere(() => pidsIn(join(directory, name))) ?? [])];
 }
 
 /** Returns the CPU seconds used by a cgroup (v2) and its descendants. */

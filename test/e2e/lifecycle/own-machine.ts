@@ -4,6 +4,7 @@
  */
 import { spawnSync } from 'node:child_process';
 import { readFileSync, readdirSync, readlinkSync } from 'node:fs';
+import { ifThere } from '../support/processes.ts';
 
 /**
  * Returns the `setpriv` arguments that run a program in private namespaces, so that it sees only its own processes,
@@ -37,7 +38,9 @@ export function tracesOnMachine(uid: number): Traces {
   const namespaces = ['self', ...pids].flatMap((pid) =>
     kinds.flatMap((kind) => ifThere(() => readlinkSync(`/proc/${pid}/ns/${kind}`)) ?? []),
   );
-  const owned = spawnSync('find', ['/sys/fs/cgroup', '-type', 'd', '-uid', String(uid)], { encoding: 'utf8' });
+  // The cgroups are shared with the whole machine, where the same user may be logged in to another test's host.
+  const search = ['-name', 'flotilla-hosts-*', '-prune', '-o', '-type', 'd', '-uid', String(uid), '-print'];
+  const owned = spawnSync('find', ['/sys/fs/cgroup', ...search], { encoding: 'utf8' });
   return {
     processes,
     mounts: lines(readFileSync('/proc/self/mountinfo', 'utf8')),
@@ -49,14 +52,4 @@ export function tracesOnMachine(uid: number): Traces {
 
 function lines(text: string): number {
   return text.split('\n').length - 1;
-}
-
-/** Returns the result of `read`, or undefined if the process that it reads has exited in the meantime. */
-function ifThere<T>(read: () => T): T | undefined {
-  try {
-    return read();
-  } catch (error) {
-    if (['ENOENT', 'ESRCH'].includes((error as NodeJS.ErrnoException).code ?? '')) return undefined;
-    throw error;
-  }
 }

@@ -1,11 +1,12 @@
 /** Functions that create and inspect clusters on test hosts, using `flotilla init` and `flotilla join`. */
-import { existsSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { type Node, nodes, pods } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
 import type { RunningCluster, RunningProcess } from '@flotilla/cluster';
 import type { Daemon } from '../../hosts/commands.ts';
 import type { Host } from '../../hosts/host.ts';
 import type { Hosts } from '../../hosts/hosts.ts';
+import { ifThere } from '../support/processes.ts';
 import { until } from '../support/until.ts';
 
 export const stateDirectory = '/var/lib/flotilla';
@@ -128,8 +129,8 @@ export async function startSleeper(api: ApiClient, { host }: Pick<Machine, 'host
 }
 
 export function sleeperPid({ host }: Pick<Machine, 'host'>): number | undefined {
-  const commandOf = (file: string): string => (existsSync(file) ? readFileSync(file, 'latin1') : '');
-  return host.pids().find((pid) => commandOf(`/proc/${pid}/cmdline`) === `${sleeper.join('\0')}\0`);
+  const commandOf = (pid: number) => ifThere(() => readFileSync(`/proc/${pid}/cmdline`, 'latin1'));
+  return host.pids().find((pid) => commandOf(pid) === `${sleeper.join('\0')}\0`);
 }
 
 /**

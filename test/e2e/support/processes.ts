@@ -9,6 +9,16 @@ export function childProcesses(condition: (environment: string) => boolean): num
     .filter((pid) => condition(environmentOf(pid)));
 }
 
+/** Returns the result of `read`, or undefined if the process or cgroup that it reads has gone in the meantime. */
+export function ifThere<T>(read: () => T): T | undefined {
+  try {
+    return read();
+  } catch (error) {
+    if (['ENOENT', 'ESRCH', 'ENODEV'].includes((error as NodeJS.ErrnoException).code ?? '')) return undefined;
+    throw error;
+  }
+}
+
 function environmentOf(pid: number): string {
   try {
     return readFileSync(`/proc/${pid}/environ`, 'utf8');
