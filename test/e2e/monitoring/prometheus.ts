@@ -6,13 +6,14 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { reservePort } from '@flotilla/wire/test/support/reserve-ports';
 import type { Test } from 'tap';
 import { stringify } from 'yaml';
 import { addOnProgram } from '../../tools/programs.ts';
 import { runScriptInPod, tryFetchText } from '../support/objects.ts';
 import { until } from '../support/until.ts';
 import { usedCgroupSeries, usedSeries } from './kube-prometheus.ts';
-import { type Monitored, freePorts, verifiable } from './targets.ts';
+import { type Monitored, verifiable } from './targets.ts';
 
 const jobNames: Readonly<Record<string, string>> = {
   apiserver: 'apiserver',
@@ -92,7 +93,7 @@ export async function testPrometheus(t: Test, monitored: Monitored): Promise<voi
   const recorded = [...Object.entries(rules), ...counts].map(([name, expr]) => ({ record: `check:${name}`, expr }));
   writeFileSync(rulesFile, stringify({ groups: [{ name: 'checks', rules: recorded }] }));
   writeFileSync(configFile, stringify(configOf(monitored, rulesFile)));
-  const address = `127.0.0.1:${(await freePorts(1)).join()}`;
+  const address = `127.0.0.1:${await reservePort()}`;
   const flags = [`--config.file=${configFile}`, `--storage.tsdb.path=${join(cluster.directory, 'tsdb')}`];
   const prometheus = spawn(
     addOnProgram('prometheus'),

@@ -7,12 +7,12 @@ import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import type { IncomingMessage } from 'node:http';
 import { get } from 'node:https';
-import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { nodes } from '@flotilla/api';
 import { childCgroup, createCgroup, delegatedCgroup, removeCgroup, writeCgroupFile } from '@flotilla/linux';
+import { reservePorts } from '@flotilla/wire/test/support/reserve-ports';
 import { type Cluster, type Teardown, longTimeouts, smallCluster, startCluster } from '../support/cluster.ts';
 import { apply, adminClient, kubectlOutput, serviceUrl } from '../support/objects.ts';
 
@@ -118,7 +118,7 @@ function job(name: string, script: string, volumeMounts: readonly object[] = [])
 export async function startMonitored(t: Teardown, kind: 'process' | 'sandbox' | 'sandbox of root'): Promise<Monitored> {
   const hasCgroups = kind === 'sandbox of root';
   const disk = hasCgroups ? mountCountedDisk(t) : undefined;
-  const [scheduler = 0, controllers = 0, proxy = 0] = await freePorts(3);
+  const [scheduler = 0, controllers = 0, proxy = 0] = await reservePorts(3);
   const dns = 9153;
   const isSandbox = kind !== 'process';
   const metricsPorts = { 'scheduler-1': scheduler, 'controllers-1': controllers, 'node-1-proxy': proxy };
@@ -171,14 +171,6 @@ async function publish(
     },
   );
   return new URL(await serviceUrl(cluster, name)).host;
-}
-
-export async function freePorts(count: number): Promise<readonly number[]> {
-  const servers = Array.from({ length: count }, () => createServer().listen(0, '127.0.0.1'));
-  await Promise.all(servers.map((server) => once(server, 'listening')));
-  const ports = servers.map((server) => (server.address() as AddressInfo).port);
-  await Promise.all(servers.map((server) => once(server.close(), 'close')));
-  return ports;
 }
 
 /**
