@@ -160,6 +160,11 @@ t.test(
         }
         await first.machine.ready();
         await untilReplicas(first, shares);
+        // All children have reconnected now. If one of them was late, `shop` may still have that child's replica.
+        await eventually('no child is tainted', async () =>
+          (await listChildren(first.api)).every(({ spec }) => !spec.taints?.length),
+        );
+        await untilReplicas(first, shares);
         // This check runs only in the full-size suite, because on an overloaded machine an agent may reconnect after the
         // grace period.
         await t.test('no child cluster is tainted because of an outage of the whole parent', fullSizeOnly, async (t) =>

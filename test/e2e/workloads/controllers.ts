@@ -137,6 +137,9 @@ export async function testCronJob(t: Test, cluster: Cluster): Promise<void> {
   const kubectl = (...args: string[]): Promise<string> => kubectlOutput(cluster, ...args);
   await apply(cluster, cronJobOf('often', '@every 1s'), cronJobOf('never', '0 0 30 2 *'));
   await kubectl('create', 'job', 'by-hand', '--from=cronjob/never');
+  // kubectl creates the Job without `blockOwnerDeletion`, so the CronJob's deletion would not wait for it.
+  const blocking = [{ op: 'add', path: '/metadata/ownerReferences/0/blockOwnerDeletion', value: true }];
+  await kubectl('patch', 'job/by-hand', '--type=json', '-p', JSON.stringify(blocking));
   await kubectl('wait', 'job/by-hand', '--for=condition=Complete', timeout);
   const lines = (await kubectl('logs', '-l', 'job-name=by-hand')).trim().split('\n');
   t.same(lines.sort(), ['index 0', 'index 1', 'index 2']);
