@@ -38,7 +38,8 @@ t.test(
   'a custom metrics layout controls bucket labels, the separator between metrics, and whether unused series are exported',
   async (t) => {
     const metrics = new Metrics({
-      bucketLabels: (labels, bound) => ({ le: String(bound), ...labels }),
+      boundText: String,
+      isBoundFirst: true,
       servesUnusedSeries: false,
       metricSeparator: '\n',
     });

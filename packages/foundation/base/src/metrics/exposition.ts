@@ -6,6 +6,8 @@ export interface Sample {
   /** A suffix for the metric's name, such as `_bucket`. */
   readonly suffix?: string;
   readonly labels?: Labels;
+  /** For a bucket of a histogram, the value of the label `le`, which is not part of `labels`. */
+  readonly bound?: string;
   readonly value: number;
   /** The sample's timestamp, in milliseconds since the epoch. Default: the time of the scrape. */
   readonly atMs?: number;
@@ -32,13 +34,26 @@ export function buildCounter(name: string, help: string, samples: number | reado
   return { ...buildGauge(name, help, samples), type: 'counter' };
 }
 
-export function formatExposition(metrics: readonly Metric[]): string {
-  return metrics
-    .map(({ name, help, type, samples }) => {
-      const lines = samples.map((sample) => lineOf(name, sample));
-      return `# HELP ${name} ${help}\n# TYPE ${name} ${type}\n${lines.join('')}`;
-    })
-    .join('');
+/**
+ * Returns the text of the metrics.
+ * @param options.isBoundFirst if true, a bucket's `le` label is written before the other labels instead of after them
+ */
+export function formatExposition(metrics: readonly Metric[], { isBoundFirst = false } = {}): string {
+  return metrics.map((metric) => formatMetric(metric, isBoundFirst)).join('');
+}
+
+function formatMetric({ name, help, type, samples }: Metric, isBoundFirst: boolean): string {
+  let text = `# HELP ${name} ${help}\n# TYPE ${name} ${type}\n`;
+  // The samples of a histogram's series share one object of labels, and formatting it for each of them would take most
+  // of a scrape's time.
+  let last: { readonly labels: Labels | undefined; readonly text: string } = { labels: undefined, text: '' };
+  for (const { suffix = '', labels, bound, value, atMs } of samples) {
+    if (labels !== last.labels) last = { labels, text: formatLabels(labels) };
+    const pairs = bound === undefined ? last.text : withBound(last.text, bound, isBoundFirst);
+    const series = pairs === '' ? name + suffix : `${name}${suffix}{${pairs}}`;
+    text += `${series} ${value === Infinity ? '+Inf' : value}${atMs === undefined ? '' : ` ${atMs}`}\n`;
+  }
+  return text;
 }
 
 /**
@@ -51,10 +66,15 @@ export function boundText(bound: number): string {
   return bound.toExponential().replace(/(?<=e[+-])\d$/u, '0$&');
 }
 
-function lineOf(name: string, { suffix = '', labels = {}, value, atMs }: Sample): string {
-  const pairs = Object.entries(labels).map(([label, text]) => `${label}="${escaped(text)}"`);
-  const series = pairs.length === 0 ? name + suffix : `${name}${suffix}{${pairs.join(',')}}`;
-  return `${series} ${value === Infinity ? '+Inf' : value}${atMs === undefined ? '' : ` ${atMs}`}\n`;
+function formatLabels(labels: Labels = {}): string {
+  return Object.entries(labels)
+    .map(([label, value]) => `${label}="${escaped(value)}"`)
+    .join(',');
+}
+
+function withBound(pairs: string, bound: string, isFirst: boolean): string {
+  if (pairs === '') return `le="${bound}"`;
+  return isFirst ? `le="${bound}",${pairs}` : `${pairs},le="${bound}"`;
 }
 
 function escaped(value: string): string {

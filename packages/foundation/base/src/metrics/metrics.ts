@@ -10,10 +10,12 @@ import { type Labels, type Metric, type Sample, boundText, formatExposition } fr
  */
 export interface Layout {
   /**
-   * Returns the labels for one bucket of a histogram.
+   * Returns the value of the label `le` for one bucket of a histogram.
    * @param bound the bucket's upper bound, which is `Infinity` for the last bucket
    */
-  bucketLabels(labels: Labels, bound: number): Labels;
+  boundText(bound: number): string;
+  /** If true, the label `le` is written before the other labels instead of after them. */
+  readonly isBoundFirst: boolean;
   /** If true, a labeled counter or histogram series is exported even before it has recorded anything. */
   readonly servesUnusedSeries: boolean;
   /** The text that is written between two metrics in the scrape output. */
@@ -22,7 +24,8 @@ export interface Layout {
 
 /** The layout of the Prometheus Go client, which Kubernetes components use. */
 const goLayout: Layout = {
-  bucketLabels: (labels, bound) => ({ ...labels, le: boundText(bound) }),
+  boundText,
+  isBoundFirst: false,
   servesUnusedSeries: true,
   metricSeparator: '',
 };
@@ -80,7 +83,7 @@ export class Distribution {
     let count = 0;
     const buckets = [...this.#bounds, Infinity].map((bound, i) => {
       count += this.#counts[i] ?? 0;
-      return { suffix: '_bucket', labels: layout.bucketLabels(labels, bound), value: count };
+      return { suffix: '_bucket', labels, bound: layout.boundText(bound), value: count };
     });
     return [...buckets, { suffix: '_sum', labels, value: this.#sum }, { suffix: '_count', labels, value: count }];
   }
@@ -154,7 +157,7 @@ export class Metrics {
     const collected = await Promise.all(this.#collectors.map(async (collect) => collect()));
     return collected
       .flat()
-      .map((metric) => formatExposition([metric]))
+      .map((metric) => formatExposition([metric], this.#layout))
       .join(this.#layout.metricSeparator);
   }
 

@@ -109,7 +109,8 @@ interface ClientMetrics {
  * and has no exponent, and a method that was never called has no series.
  */
 const layout: Layout = {
-  bucketLabels: (labels, bound) => ({ le: bound === Infinity ? '+Inf' : String(bound), ...labels }),
+  boundText: (bound) => (bound === Infinity ? '+Inf' : String(bound)),
+  isBoundFirst: true,
   servesUnusedSeries: false,
   metricSeparator: '\n',
 };
