@@ -7,6 +7,7 @@ import { setImmediate as yieldTurn } from 'node:timers/promises';
 import { type Kind, type KubeObject, builtinKinds, forbidden } from '@flotilla/api';
 import { type ApiClient, type MemoryServer, createMemoryServer, keyOf } from '@flotilla/api-client';
 import { type ManualClock, createManualClock, seededRandomness } from '@flotilla/base';
+import { collectGarbage } from '@flotilla/base/test/support/retained-bytes';
 import { admitObject } from '../grow-object.ts';
 import { type GrowthOptions, findExcessGrowth, processCpuMs } from '../measure.ts';
 import { customKindsOfAddons } from './addon-kinds.ts';
@@ -252,6 +253,10 @@ function runScenario(consumer: Consumer, text: string): Promise<number> {
     };
   });
   return withSharedSession(consumer, async ({ bench, running }) => {
+    // Two collections move the parsed objects to the old generation. Otherwise the time that the garbage collector needs
+    // to move them could be attributed to the component.
+    collectGarbage({ type: 'minor' });
+    collectGarbage({ type: 'minor' });
     const startMs = processCpuMs();
     for (const object of objects) bench.put(object);
     await bench.clock.advance(stayMs);

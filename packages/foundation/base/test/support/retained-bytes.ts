@@ -3,7 +3,8 @@ import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 
 setFlagsFromString('--expose-gc');
-const collectGarbage = runInNewContext('gc') as () => void;
+/** Runs the garbage collector on the whole heap, or with the type `minor` only on the young generation. */
+export const collectGarbage = runInNewContext('gc') as (options?: { readonly type: 'minor' }) => void;
 
 /** Runs the garbage collector, and returns the bytes that the heap and array buffers still use. */
 export function retainedBytes(): number {
