@@ -118,7 +118,8 @@ await t.test(
         let log = '';
         for (const stream of [tilt.stdout, tilt.stderr])
           stream.setEncoding('utf8').on('data', (text: string) => (log += text));
-        await until('Tilt has deployed', () => /hello:deployment|error/i.test(log));
+        // A "Reconciler error" is a conflict among Tilt's own controllers, from which Tilt recovers by itself.
+        await until('Tilt has deployed', () => /hello:deployment|^(?!.*"Reconciler error").*error/im.test(log));
         if (!t.match(log, /pushed localhost:\d+\/hello:[^]*hello:deployment/)) return;
         await untilPrints('url hello', /^http:/);
         const [url = ''] = (await flotilla('url hello')).split(/\s/);
