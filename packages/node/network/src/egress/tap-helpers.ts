@@ -3,15 +3,16 @@
  * sockets on the host. Their sockets do not count against this process's file descriptor limit; nftables rules limit
  * the connections of each pod.
  */
+import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
-import { closeSync, existsSync, mkdtempSync, openSync, readFileSync, rmSync } from 'node:fs';
+import { closeSync, existsSync, mkdirSync, openSync, readFileSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { assert, endAfter, sleep, systemClock, timeoutSignal, findTemporaryDirectory } from '@flotilla/base';
 import { readScript } from '@flotilla/base/child-process';
-import { isInstalled } from '@flotilla/linux';
+import { isInstalled, registerCleanupHook } from '@flotilla/linux';
 import { type ProviderChild, startChild } from './child.ts';
 import type { GatewayNamespace, Provider, ProviderContext } from './provider.ts';
 
@@ -53,9 +54,12 @@ export const startSlirp: Provider = async (context) => {
 };
 
 export const startPasta: Provider = async (context) => {
-  const directory = mkdtempSync(join(findTemporaryDirectory(), 'flotilla-pasta-'));
+  // Register the cleanup before making the directory, so that a kill at any moment leaves no directory behind.
+  const directory = join(findTemporaryDirectory(), `flotilla-pasta-${randomUUID()}`);
+  const cleanup = registerCleanupHook('rm -rf "$1"', [directory]);
   const pidFile = join(directory, 'pid');
   try {
+    mkdirSync(directory, { mode: 0o700 });
     const helper = await startHelper(context, 'pasta', [
       '--foreground',
       '--quiet',
@@ -81,7 +85,7 @@ export const startPasta: Provider = async (context) => {
     await checkForwards(context.gateway).catch((error: unknown) => endAfter(error, [() => helper.close()]));
     return helper;
   } finally {
-    rmSync(directory, { recursive: true, force: true });
+    await cleanup.execute();
   }
 };
 

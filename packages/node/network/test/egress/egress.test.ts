@@ -210,6 +210,18 @@ t.test(
   },
 );
 
+t.test('startEgress leaves no temporary directory behind if it is killed while pasta starts', options, async (t) => {
+  const temporary = createDirectory(t);
+  standIn(t, 'pasta', 'kill -KILL $PPID');
+  const program = `import { startPasta } from '${new URL('../../dist/egress/tap-helpers.js', import.meta.url).href}';
+    const gateway = { network: '/proc/self/ns/net', enterUser: [], run: async () => undefined };
+    await startPasta({ gateway, internal: [], limits: {} });`;
+  const env = { ...process.env, TMPDIR: temporary };
+  const owner = execFile(process.execPath, ['--input-type=module', '-e', program], { env });
+  t.same(await once(owner, 'exit'), [null, 'SIGKILL']);
+  await until(() => readdirSync(temporary).length === 0);
+});
+
 async function createPodBehindGateway(t: Test) {
   const start = () => startScript(t, `exec unshare --net sh -c '${idleScript}'`);
   const [gateway, pod] = [await start(), await start()];
