@@ -2,11 +2,12 @@
 import { rmSync } from 'node:fs';
 import { type Node, internalAddressOf, isReady, nodeVolumesPath, nodes, probeAddressIn } from '@flotilla/api';
 import { type ApiClient, createApiClient, loadKubeconfig } from '@flotilla/api-client';
-import { type Dial, OperatingError, systemClock } from '@flotilla/base';
+import { type Dial, OperatingError, dialTcp, errorCodeOf, systemClock, timeoutSignal } from '@flotilla/base';
 import { type Round, type WaitContext, findLastingProblem, waitUntil } from '@flotilla/cluster';
 import { createSocketFactory } from '@flotilla/linux';
 import { answersProbe, cniConfigFile, probeNamespace, removeMachineNetwork } from '@flotilla/network';
 import { cniDirectory, dataPlanePorts, policiesLoadedFile } from '../requirements.ts';
+import { machinePorts } from '../spec.ts';
 
 export interface PodNetworkCheck extends Omit<WaitContext, 'clock'> {
   /** Path of the node's kubeconfig. */
@@ -19,11 +20,12 @@ export interface PodNetworkCheck extends Omit<WaitContext, 'clock'> {
  * node that has just died to become NotReady.
  */
 const stallMs = 20_000;
+const kubeletDialTimeoutMs = 1_000;
 
 /**
  * Checks the pod network by sending a packet from this node's probe namespace to the probe namespace of every other
  * Ready node, and waiting for the reply. Probe namespaces are connected like pods, but need no image. Call it once the
- * node is Ready.
+ * node is Ready. Nodes on which Flotilla is stopped are skipped, and the status line names them.
  * @returns a status line for the user
  * @throws OperatingError `POD_NETWORK_BLOCKED` if a node does not reply. The message names the nodes and the port to
  *   open.
@@ -35,18 +37,21 @@ export async function checkPodNetwork({ kubeconfig, nodeName, ...waiting }: PodN
   const sockets = createSocketFactory([`--net=/run/netns/${probeNamespace}`]);
   const context = { ...waiting, clock: systemClock };
   let peers: readonly Node[] = [];
+  let stopped: readonly Node[] = [];
   const whoIsSilent = async ({ measure }: Round): Promise<string | undefined> => {
     // The time of this call is measured to extend the wait, so that a slow cluster is not mistaken for a blocked port.
     const all = await measure(listNodes(client, context));
     peers = all.filter((node) => node.metadata.name !== nodeName && isReadyHost(node));
     const silent = await silentAmong(peers, sockets.dial);
-    return silent.length === 0 ? undefined : blocked(nodeName, silent);
+    const areStopped = await Promise.all(silent.map(isKubeletStopped));
+    stopped = silent.filter((_, i) => areStopped[i]);
+    const cutOff = silent.filter((_, i) => !areStopped[i]);
+    return cutOff.length === 0 ? undefined : blocked(nodeName, cutOff);
   };
   try {
     const problem = await findLastingProblem(context, whoIsSilent, { stallMs, pollMs: 100, retries: () => false });
     if (problem !== undefined) throw new OperatingError('POD_NETWORK_BLOCKED', problem);
-    if (peers.length === 0) return 'no other node is Ready, so the pod network was not checked';
-    return `pods reach the pods of ${peers.map(({ metadata }) => metadata.name).join(', ')}`;
+    return describeSuccess(peers, stopped);
   } finally {
     sockets.close();
     client.close();
@@ -79,6 +84,32 @@ async function silentAmong(peers: readonly Node[], dial: Dial): Promise<readonly
     peers.map(({ spec }) => answersProbe(probeAddressIn(spec.podCIDRs) ?? '', dial, systemClock)),
   );
   return peers.filter((_, i) => !answers[i]);
+}
+
+/**
+ * Returns true if the node's machine refuses connections to the kubelet's port. A node on which Flotilla has been stopped
+ * stays Ready for two minutes, but it adds no route to a new node, and so cannot answer that node's probes.
+ */
+async function isKubeletStopped(node: Node): Promise<boolean> {
+  const target = { host: internalAddressOf(node) ?? '', port: machinePorts.kubelet };
+  try {
+    (await dialTcp(target, { signal: timeoutSignal(kubeletDialTimeoutMs) })).destroy();
+    return false;
+  } catch (error) {
+    return errorCodeOf(error) === 'ECONNREFUSED';
+  }
+}
+
+function describeSuccess(peers: readonly Node[], stopped: readonly Node[]): string {
+  if (peers.length === 0) return 'no other node is Ready, so the pod network was not checked';
+  const namesOf = (some: readonly Node[]): string => some.map(({ metadata }) => metadata.name).join(', ');
+  const reached = peers.filter((peer) => !stopped.includes(peer));
+  return [
+    ...(reached.length > 0 ? [`pods reach the pods of ${namesOf(reached)}`] : []),
+    ...(stopped.length > 0
+      ? [`the pod network to ${namesOf(stopped)} was not checked, because the kubelet there refuses connections`]
+      : []),
+  ].join('; ');
 }
 
 function blocked(nodeName: string, silent: readonly Node[]): string {

@@ -112,6 +112,12 @@ t.test("checkPodNetwork probes only the other Ready nodes that run Flotilla's ku
   t.equal(await check(), 'no other node is Ready, so the pod network was not checked');
   items = [...ignored, node('a', '127.0.1.0/24'), node('b', '127.0.2.0/24')];
   t.equal(await check(), 'pods reach the pods of a, b');
+  // Nothing listens on the kubelet's port of this address, as on a machine on which Flotilla has just been stopped.
+  items = [...items, node('s', '10.6.0.0/24', { address: '127.0.0.1' })];
+  t.equal(
+    await check(),
+    'pods reach the pods of a, b; the pod network to s was not checked, because the kubelet there refuses connections',
+  );
   items = [
     ...items,
     node('c', '10.4.0.0/24', { address: '192.0.2.7' }),
