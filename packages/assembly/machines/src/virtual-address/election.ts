@@ -42,10 +42,12 @@ export function createElection(options: ElectionOptions): Election {
   let failedMs = -Infinity;
   let ownUntilMs = -Infinity;
   let isForeign = false;
+  let isRevocable = false;
 
   const view = (): LeaseView => {
     if (isForeign) return 'foreign';
-    return clock.monotonicMs() < ownUntilMs ? 'own' : 'unknown';
+    if (clock.monotonicMs() >= ownUntilMs) return 'unknown';
+    return isRevocable ? 'revocable' : 'own';
   };
   const round = async (signal: AbortSignal): Promise<void> => {
     const lease = await unlessNotFound(resource.get(virtualAddressLease, { signal }));
@@ -56,6 +58,8 @@ export function createElection(options: ElectionOptions): Election {
     const ages = { unchangedForMs: nowMs - seen.sinceMs, readableForMs: nowMs - failedMs };
     if (!mayWriteLease(lease, { nodeName, isHealthy, ...ages })) return;
     const next = renewedLease(lease, { nodeName, isHealthy, rival: options.rival(), wallMs: clock.wallMs() });
+    // A write may mark the Lease as degraded even if its response never arrives.
+    isRevocable ||= !isHealthy;
     try {
       await (lease ? resource.update(next, { signal }) : resource.create(next, { signal }));
     } catch (error) {
@@ -64,7 +68,7 @@ export function createElection(options: ElectionOptions): Election {
     }
     // This expiry is safe because other servers measure the Lease's duration from a later moment, when they first see
     // this write.
-    [ownUntilMs, isForeign] = [nowMs + leaseDurationMs, false];
+    [ownUntilMs, isForeign, isRevocable] = [nowMs + leaseDurationMs, false, !isHealthy];
   };
 
   return {

@@ -8,6 +8,7 @@
  *   unanswered.
  * - A server that cannot renew the Lease keeps the address, because the store may merely have lost its quorum. It drops
  *   the address as soon as another machine claims it or answers for it.
+ * - A degraded server can lose the Lease at any moment without noticing, so it gives way to other machines too.
  * - The address has a limited lifetime in the kernel. A server that fails to refresh it in time starts over without the
  *   address.
  */
@@ -21,7 +22,8 @@ export const holderTimings = {
   lifetimeMs: 4_000,
   refreshEveryMs: 1_000,
   /**
-   * The interval between ARP claims, and between the ARP probes of a server that holds the address without the Lease.
+   * The interval between ARP claims, and between the ARP probes of a server that holds the address but may have lost
+   * the Lease.
    */
   probeEveryMs: 250,
   /**
@@ -45,10 +47,16 @@ export type HolderState =
     };
 
 /**
- * This server's view of the Lease. `own`: this server holds it, and its last renewal has not expired. `foreign`:
- * another server held it at the last read. `unknown`: the Lease cannot be read or renewed.
+ * This server's view of the Lease:
+ * - `own`: this server holds it, and its last renewal has not expired.
+ * - `revocable`: like `own`, but this server has marked itself as degraded, so a healthy server may have taken the Lease
+ *   since.
+ * - `foreign`: another server held it at the last read.
+ * - `unknown`: the Lease cannot be read or renewed.
  */
-export type LeaseView = 'own' | 'foreign' | 'unknown';
+export type LeaseView = 'own' | 'revocable' | 'foreign' | 'unknown';
+
+export const holdsLease = (view: LeaseView): boolean => view === 'own' || view === 'revocable';
 
 export interface HolderInput {
   /** The current time on the monotonic clock, in milliseconds. */
@@ -82,12 +90,13 @@ const idle = { state: { type: 'idle' }, waitMs: refreshEveryMs } as const;
 
 export function stepHolder(state: HolderState, input: HolderInput): HolderStep {
   if (state.type === 'holding') return stepHolding(state, input);
-  const { nowMs, lease, heardAnswer } = input;
-  if (lease !== 'own') return { ...idle, actions: [] };
+  const { nowMs, lease, heardAnswer, heardClaim } = input;
+  if (!holdsLease(lease)) return { ...idle, actions: [] };
   const sinceClaimMs = state.type === 'idle' ? Infinity : nowMs - state.claimedMs;
+  const isContested = heardAnswer || (lease === 'revocable' && heardClaim);
   // The count of unanswered claims restarts after a long pause, because old claims do not show that the address is
   // still free.
-  const silentClaims = state.type === 'idle' || heardAnswer || sinceClaimMs > lifetimeMs ? 0 : state.silentClaims;
+  const silentClaims = state.type === 'idle' || isContested || sinceClaimMs > lifetimeMs ? 0 : state.silentClaims;
   if (state.type === 'claiming' && sinceClaimMs < probeEveryMs)
     return { state: { ...state, silentClaims }, actions: [], waitMs: probeEveryMs - sinceClaimMs };
   if (silentClaims < silentClaimsNeeded) {
@@ -101,7 +110,7 @@ export function stepHolder(state: HolderState, input: HolderInput): HolderStep {
 function stepHolding(state: Extract<HolderState, { type: 'holding' }>, input: HolderInput): HolderStep {
   const { nowMs, lease, heardAnswer, heardClaim } = input;
   const hasLapsed = nowMs - state.refreshedMs >= lifetimeMs;
-  const givesWay = lease === 'foreign' || (lease === 'unknown' && (heardAnswer || heardClaim));
+  const givesWay = lease === 'foreign' || (lease !== 'own' && (heardAnswer || heardClaim));
   if (hasLapsed || givesWay) return { ...idle, actions: ['drop'], waitMs: 0 };
   const isRefreshDue = nowMs - state.refreshedMs >= refreshEveryMs;
   const refreshed = isRefreshDue ? { ...state, refreshedMs: nowMs } : state;
@@ -110,9 +119,10 @@ function stepHolding(state: Extract<HolderState, { type: 'holding' }>, input: Ho
   // side of a partition, and announcements would draw traffic away from it.
   if (lease === 'unknown') return { state: refreshed, actions: [...refresh, 'probe'], waitMs: probeEveryMs };
   const isNew = state.announcements < firstAnnouncements;
-  const waitMs = isNew ? probeEveryMs : refreshed.refreshedMs + refreshEveryMs - nowMs;
+  const isRevocable = lease === 'revocable';
+  const waitMs = isNew || isRevocable ? probeEveryMs : refreshed.refreshedMs + refreshEveryMs - nowMs;
   if (nowMs - state.announcedMs < (isNew ? probeEveryMs : announceEveryMs))
-    return { state: refreshed, actions: refresh, waitMs };
+    return { state: refreshed, actions: isRevocable ? [...refresh, 'probe'] : refresh, waitMs };
   const announced = { ...refreshed, announcedMs: nowMs, announcements: state.announcements + 1 };
   return { state: announced, actions: [...refresh, 'claim', 'announce'], waitMs };
 }

@@ -4,7 +4,7 @@
  */
 import { createTaskGroup, errorMessageOf, sleep, timeoutSignal } from '@flotilla/base';
 import { type ElectionOptions, createElection } from './election.ts';
-import { type HolderState, stepHolder } from './holder.ts';
+import { type HolderState, holdsLease, stepHolder } from './holder.ts';
 import { releaseLease } from './lease.ts';
 import { type Heard, findLink, openLink } from './link.ts';
 
@@ -63,7 +63,7 @@ async function campaign(options: KeeperOptions, signal: AbortSignal): Promise<vo
     // While another server holds the Lease, its ARP announcements are expected, and are ignored.
     if (view === 'foreign') return;
     heard.add(type);
-    if (type === 'answer' && view === 'own') rival = { mac, firstMs: recentRival()?.firstMs ?? nowMs, lastMs: nowMs };
+    if (type === 'answer' && holdsLease(view)) rival = { mac, firstMs: recentRival()?.firstMs ?? nowMs, lastMs: nowMs };
     wake();
   };
   const link = await openLink({ name, address, onHeard, clock });
@@ -87,7 +87,7 @@ async function campaign(options: KeeperOptions, signal: AbortSignal): Promise<vo
     signal.removeEventListener('abort', wake);
     await Promise.all([link.close(), group.close()]);
     if (state.type !== 'idle') logger.info(stateMessages.idle, { address, link: name });
-    if (election.view() === 'own') {
+    if (holdsLease(election.view())) {
       await releaseLease(api, nodeName, timeoutSignal(releaseTimeoutMs)).catch((error: unknown) =>
         logger.warn('failed to release the Lease of the virtual address', { reason: errorMessageOf(error) }),
       );

@@ -41,6 +41,20 @@ t.test(
         'holding hold',
       ],
       ['a holder drops the address when another server has the Lease', holding, { lease: 'foreign' }, 'idle drop'],
+      ['a degraded server with the Lease claims the address', idle, { lease: 'revocable' }, 'claiming claim'],
+      [
+        "a degraded server lets another server's claim go first",
+        claiming(3),
+        { lease: 'revocable', heardClaim: true },
+        'claiming claim',
+      ],
+      ['a degraded holder keeps probing for another holder', holding, { lease: 'revocable' }, 'holding hold probe'],
+      [
+        'a degraded holder drops the address when another machine answers for it',
+        holding,
+        { lease: 'revocable', heardAnswer: true },
+        'idle drop',
+      ],
       [
         'without a quorum, a holder keeps the address but does not announce it',
         holding,
@@ -187,6 +201,7 @@ function createServer(nodeName: string) {
     failedMs: -Infinity,
     ownUntilMs: 0,
     isForeign: false,
+    isRevocable: false,
   };
 }
 
@@ -214,7 +229,7 @@ function createSimulation(random: () => number) {
     server.isForeign = !mayWriteLease(lease, { nodeName, isHealthy, ...ages });
     if (server.isForeign) return;
     lease = renewedLease(lease, { nodeName, isHealthy, rival: undefined, wallMs: nowMs });
-    server.ownUntilMs = nowMs + leaseDurationMs;
+    [server.ownUntilMs, server.isRevocable] = [nowMs + leaseDurationMs, !isHealthy];
   };
   const perform = (server: Server, action: HolderAction): void => {
     if (action === 'hold') return void (server.addressUntilMs = nowMs + holderTimings.lifetimeMs + random() * 1_250);
@@ -225,10 +240,13 @@ function createSimulation(random: () => number) {
     }
   };
   const run = (server: Server): void => {
+    // A server that starts again removes the address, in case its killed predecessor has left it on the interface.
+    if (server.nextRoundMs === 0) perform(server, 'drop');
     if (nowMs >= server.nextRoundMs) campaign(server);
     if (nowMs < server.nextStepMs && server.heard.size === 0) return;
     const [heardAnswer, heardClaim] = [server.heard.delete('answer'), server.heard.delete('claim')];
-    const view = nowMs < server.ownUntilMs ? 'own' : 'unknown';
+    const held = server.isRevocable ? 'revocable' : 'own';
+    const view = nowMs < server.ownUntilMs ? held : 'unknown';
     const step = stepHolder(server.state, {
       nowMs,
       lease: server.isForeign ? 'foreign' : view,
@@ -264,7 +282,11 @@ function simulate(runSeed: number): string | undefined {
   let sharedUntilMs = 0;
   for (let round = 0, nowMs = 0; round < 40; round++) {
     const before = holders();
-    const wasSettled = before.length === 1 && servers.every(({ fault }) => fault === 'none');
+    // During a handover, the address is free for a moment whether or not the store has a quorum.
+    const isHandedOver = servers.some(
+      (server) => server !== before[0] && server.ownUntilMs > nowMs && !server.isForeign,
+    );
+    const wasSettled = before.length === 1 && !isHandedOver && servers.every(({ fault }) => fault === 'none');
     const isHealing = servers.some(({ fault }) => fault === 'isolated');
     for (const server of servers) server.fault = 'none';
     const victim = pick([...before, ...before, pick(servers)]);
@@ -291,7 +313,7 @@ function simulate(runSeed: number): string | undefined {
 t.test(
   'under random faults, servers that can reach each other do not share the virtual address, and a healthy server takes it over',
   async (t) => {
-    const seeds = Array.from({ length: sized({ small: 30, full: 1_000 }) }, (_, i) => seed + i);
+    const seeds = Array.from({ length: sized({ small: 100, full: 1_000 }) }, (_, i) => seed + i);
     t.strictSame(seeds.flatMap((one) => simulate(one) ?? []).slice(0, 3), []);
   },
 );
