@@ -6,6 +6,7 @@ import { readFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { type Deployment, deployments } from '@flotilla/api';
+import { timeoutSignal } from '@flotilla/base';
 import { sized } from '@flotilla/base/test/support/test-run';
 import { stateDirectoryAt } from '@flotilla/cluster';
 import t from 'tap';
@@ -50,13 +51,13 @@ async function watchNextRollout(): Promise<() => Promise<void>> {
   const watch = (await adminClient(cluster)).resource(deployments).watch({
     namespace: cluster.namespace,
     fieldSelector: 'metadata.name=web',
-    signal: AbortSignal.timeout(maxWaitMs),
+    signal: timeoutSignal(maxWaitMs),
   });
   const events = watch[Symbol.asyncIterator]();
   const nextVersion = async (): Promise<Deployment> => {
-    const { done, value } = await events.next();
-    if (done) throw new Error('the watch ended before the rollout had finished');
-    return value.object;
+    const next = await events.next();
+    if (next.done) throw new Error('the watch ended before the rollout had finished');
+    return next.value.object;
   };
   const { generation } = (await nextVersion()).metadata;
   return async () => {
