@@ -4,8 +4,8 @@
  *
  * The amd64 guest uses this machine's file system as its root, so it has the same containerd, runc and Perl. The arm64
  * guest has its own small root. Both can read the repository, and all their changes are discarded when they stop.
- * Without KVM, Node.js runs about 30 times slower in a guest, so tests run everything that does not depend on the
- * kernel outside the guest.
+ * Guests are emulated, and Node.js runs about 30 times slower in them, so tests run everything that does not depend on
+ * the kernel outside the guest.
  *
  * The guest's root shell requires no password. For that reason, a guest boots only in a network namespace that has no
  * route to other machines.
@@ -67,6 +67,7 @@ export function guestsUnsupported(): string | false {
 }
 
 function describeMachine(architecture: Architecture) {
+  // KVM is not used even where it exists, because a guest with KVM never finished booting inside a virtual machine.
   const emulation = ['-accel', 'tcg,tb-size=512'];
   if (architecture === 'arm64') {
     const root = programPath('debian-root-arm64');
@@ -76,9 +77,8 @@ function describeMachine(architecture: Architecture) {
       node: join(programPath('node-arm64'), 'bin/node'),
     };
   }
-  const processor = existsSync('/dev/kvm') ? ['-accel', 'kvm', ...emulation] : emulation;
   return {
-    command: ['qemu-system-x86_64', ...processor, '-cpu', 'Westmere'],
+    command: ['qemu-system-x86_64', ...emulation, '-cpu', 'Westmere'],
     variables: { KERNEL: programPath('debian-kernel-amd64'), ROOT: '/', CONSOLE: 'ttyS0' },
     node: nodeBinaryPath('24'),
   };
@@ -124,6 +124,8 @@ export async function bootGuest(t: Teardown, architecture: Architecture): Promis
       printed += text;
       if (printed.includes('the guest is ready')) resolve();
     });
+    const giveUp = (): void => reject(new Error(`the guest did not boot in time; its console says:\n${printed}`));
+    setTimeout(giveUp, maxWaitMs).unref();
     qemu.once('close', () => {
       const error = new Error(`the guest has ended; its console says:\n${printed}`);
       ended.abort(error);
