@@ -111,7 +111,10 @@ void t.test(
     );
     const limited = wait(1);
     t.strictSame([wait(0).kill.aborted, limited.kill.aborted, limited.killHint], [true, false, undefined]);
+    // The timer of `--timeout` does not keep the process alive, so this test needs a timer that does.
+    const keepAlive = setInterval(() => undefined, 1_000);
     await once(limited.kill, 'abort');
+    clearInterval(keepAlive);
     t.equal(patient.kill.aborted, false);
     second.abort();
     t.equal(patient.kill.aborted, true);
