@@ -283,10 +283,10 @@ function simulate(runSeed: number): string | undefined {
   for (let round = 0, nowMs = 0; round < 40; round++) {
     const before = holders();
     // During a handover, the address is free for a moment whether or not the store has a quorum.
-    const isHandedOver = servers.some(
+    const isInHandover = servers.some(
       (server) => server !== before[0] && server.ownUntilMs > nowMs && !server.isForeign,
     );
-    const wasSettled = before.length === 1 && !isHandedOver && servers.every(({ fault }) => fault === 'none');
+    const wasSettled = before.length === 1 && !isInHandover && servers.every(({ fault }) => fault === 'none');
     const isHealing = servers.some(({ fault }) => fault === 'isolated');
     for (const server of servers) server.fault = 'none';
     const victim = pick([...before, ...before, pick(servers)]);

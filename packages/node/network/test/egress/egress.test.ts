@@ -210,7 +210,7 @@ t.test(
   },
 );
 
-t.test('startEgress leaves no temporary directory behind if it is killed while pasta starts', options, async (t) => {
+t.test('startPasta leaves no temporary directory behind if it is killed while pasta starts', options, async (t) => {
   const temporary = createDirectory(t);
   standIn(t, 'pasta', 'kill -KILL $PPID');
   const program = `import { startPasta } from '${new URL('../../dist/egress/tap-helpers.js', import.meta.url).href}';
