@@ -15,18 +15,24 @@ t.test('iterating over an InFlightMap sees the entries that are added and delete
 });
 
 t.test('entries deleted from an InFlightMap are freed by a minor garbage collection', async (t) => {
+  // Only the spaces that hold objects are measured. The space for compiled code grows by whole pages of 256 KiB, and
+  // their number depends on when the background compiler finishes.
   const program = `
+    import { getHeapSpaceStatistics } from 'node:v8';
     import { InFlightMap } from ${JSON.stringify(new URL('../dist/cache/in-flight-map.js', import.meta.url))};
+    const objectBytes = () => getHeapSpaceStatistics()
+      .filter((space) => ['new_space', 'old_space'].includes(space.space_name))
+      .reduce((sum, space) => sum + space.space_used_size, 0);
     const map = new InFlightMap();
     gc();
     gc();
-    const before = process.memoryUsage().heapUsed;
+    const before = objectBytes();
     for (let key = 0; key < 5000; key++) {
       map.set(key, new Array(128).fill(0));
       map.delete(key - 10);
     }
     gc({ type: 'minor' });
-    console.log(String(process.memoryUsage().heapUsed - before), map.size);`;
+    console.log(String(objectBytes() - before), map.size);`;
   const flags = ['--expose-gc', '--min-semi-space-size=16', '--input-type=module'];
   const keptBytes = Number.parseInt(
     execFileSync(process.execPath, [...flags, '-e', program], { encoding: 'utf8' }),
