@@ -88,7 +88,8 @@ async function silentAmong(peers: readonly Node[], dial: Dial): Promise<readonly
 
 /**
  * Returns true if the node's machine refuses connections to the kubelet's port. A node on which Flotilla has been stopped
- * stays Ready for two minutes, but it adds no route to a new node, and so cannot answer that node's probes.
+ * stays Ready for two minutes, but it adds no route to a new node, and so cannot answer that node's probes. A
+ * firewall that rejects packets causes the same error, so the status line names both causes.
  */
 async function isKubeletStopped(node: Node): Promise<boolean> {
   const target = { host: internalAddressOf(node) ?? '', port: machinePorts.kubelet };
@@ -106,10 +107,15 @@ function describeSuccess(peers: readonly Node[], stopped: readonly Node[]): stri
   const reached = peers.filter((peer) => !stopped.includes(peer));
   return [
     ...(reached.length > 0 ? [`pods reach the pods of ${namesOf(reached)}`] : []),
-    ...(stopped.length > 0
-      ? [`the pod network to ${namesOf(stopped)} was not checked, because the kubelet there refuses connections`]
-      : []),
+    ...(stopped.length > 0 ? [describeStopped(namesOf(stopped))] : []),
   ].join('; ');
+}
+
+function describeStopped(names: string): string {
+  return (
+    `pods do not reach the pods of ${names}, where Flotilla seems to be stopped. If it is running there, a firewall ` +
+    `rejects this machine: open UDP port ${dataPlanePorts.vxlan} (VXLAN) between the machines, in both directions`
+  );
 }
 
 function blocked(nodeName: string, silent: readonly Node[]): string {

@@ -116,7 +116,8 @@ t.test("checkPodNetwork probes only the other Ready nodes that run Flotilla's ku
   items = [...items, node('s', '10.6.0.0/24', { address: '127.0.0.1' })];
   t.equal(
     await check(),
-    'pods reach the pods of a, b; the pod network to s was not checked, because the kubelet there refuses connections',
+    'pods reach the pods of a, b; pods do not reach the pods of s, where Flotilla seems to be stopped. If it is running there, ' +
+      'a firewall rejects this machine: open UDP port 4789 (VXLAN) between the machines, in both directions',
   );
   items = [
     ...items,
