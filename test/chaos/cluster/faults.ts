@@ -139,4 +139,6 @@ async function startOver({ kind, machine: name }: Disaster, fleet: Fleet, worklo
   for (const server of others) await first.run(['node', 'remove', server.name, '--force', '--yes']);
   if (kind === 'recover') await Promise.all(lost.map(wipe));
   await joinAll(others, first);
+  // A restore pauses the backups that an earlier round has scheduled, until an administrator resumes them.
+  if (kind === 'restore') await first.run(['backup', 'schedule', '--interval=24h'], /has no backup repository/);
 }

@@ -67,7 +67,6 @@ async function scheduleBackups({ hosts }: Fleet, server: ChaosMachine): Promise<
   const password = `${hosts.directory}/repository-password`;
   writeFileSync(password, 'chaos\n', { mode: 0o600 });
   const repository = [`--repository=${hosts.directory}/repository`, `--password-file=${password}`];
-  // Passing `--interval` resumes the scheduled backups, in case an earlier restore of the cluster has paused them.
   await server.run(['backup', 'schedule', ...repository, '--interval=24h']);
 }
 
