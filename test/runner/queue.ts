@@ -31,11 +31,17 @@ const minIdleCores = 0.6;
 const isTimingSensitive = ({ file }: Job): boolean => /^test\/(e2e|chaos|guests|upgrade)\//.test(file);
 
 /**
- * Returns true for the cluster chaos tests. Their five test hosts need about two cores, which the table of times does
- * not show. With only one core, their leaders lose their leases before they can do any work, so on a small machine
- * nothing else runs at the same time.
+ * The test files that need about two cores for their test hosts, which the table of times does not show. On a small
+ * machine, nothing else runs at the same time as one of them.
  */
-const needsTwoCores = ({ file }: Job): boolean => file.startsWith('test/chaos/cluster/');
+const twoCoreFiles = new Set([
+  // With only one core, the leaders lose their leases before they can do any work.
+  'test/chaos/cluster/chaos.long.test.ts',
+  // This file checks how soon a dead node's pods move, and on an overloaded machine the controllers wait longer on
+  // purpose.
+  'test/e2e/machines/failover.long.test.ts',
+]);
+const needsTwoCores = ({ file }: Job): boolean => twoCoreFiles.has(file);
 
 /**
  * Returns true for the test of a cluster of five test hosts. It tolerates one light file next to it, but next to three

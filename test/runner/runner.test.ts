@@ -57,12 +57,14 @@ t.test(
 );
 
 t.test(
-  'the test queue starts the cluster chaos test first, and runs nothing next to it on a machine with two cores',
+  'the test queue starts the files that need two cores first, and runs nothing next to them on a machine with two cores',
   async (t) => {
     const [chaos, longer] = [job('test/chaos/cluster/chaos.long.test.ts', 10, 1), job('longer', 20, 1)];
     const machine = { running: [chaos], idleCores: 2, maxJobs: 4 };
     t.equal(nextJob([longer], { ...machine, cores: 2 }), undefined);
     t.equal(nextJob([longer], { ...machine, cores: 4 }), longer);
+    const failover = job('test/e2e/machines/failover.long.test.ts', 10, 1);
+    t.equal(nextJob([longer], { ...machine, running: [failover], cores: 2 }), undefined);
     const started: Job[] = [];
     await runQueue([longer, chaos], { cores: 1, maxJobs: 2 }, async (job) => void started.push(job));
     t.same(started, [chaos, longer]);
