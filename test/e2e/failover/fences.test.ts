@@ -31,6 +31,12 @@ const storeKey = '/registry/endpointslices/default/guarded';
 /** The cluster has only the store and one API server, because the test runs its own candidates. */
 const shape = { brains: 1, apiServers: 1, schedulers: 0, controllers: 0, kubelets: 0 };
 
+/**
+ * The environment in which the API server leaves the compares of its guards out of each transaction. It is created at
+ * every test size, so that CI notices when the mutation no longer matches the code.
+ */
+const withoutFencing = mutatedEnvironment({ find: String.raw`\.\.\.guard\d*\.compares`, replace: '' });
+
 async function openClient(t: Teardown, cluster: Cluster, address: string): Promise<ApiClient> {
   const credential = await loadKubeconfig(join(cluster.state, 'kubeconfigs/controllers'));
   const client = createApiClient({ ...credential, server: `https://${address}`, transport: 'grpc' });
@@ -114,8 +120,7 @@ t.test(
   "a deposed leader's write succeeds once the fencing check is removed from the API server, which shows that this check is what stops it",
   fullSizeOnly,
   async (t) => {
-    const mutation = { find: 'guards\\.flatMap\\(\\(\\{compares:?\\w*\\}\\)=>compares\\d*\\)', replace: '[]' };
-    const cluster = await startCluster(t, { ...shape, env: mutatedEnvironment(mutation) });
+    const cluster = await startCluster(t, { ...shape, env: withoutFencing });
     const { result, revisionBefore, revisionAfter } = await writeAfterLosing(t, cluster);
     t.equal(result, 'written', 'so it is the compare that stops it');
     t.ok(revisionAfter > revisionBefore);

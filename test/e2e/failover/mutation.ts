@@ -15,8 +15,12 @@ export interface Mutation {
 /**
  * Returns the environment variables that make a process and its children load the mutated code. The compile cache is
  * disabled, so that the mutated code is not reused by other processes.
+ * @throws Error if the API server's script no longer contains the code to find
  */
 export function mutatedEnvironment(mutation: Mutation): NodeJS.ProcessEnv {
+  const script = new URL('../../../packages/cli/dist/bundle/apiserver-process.cjs', import.meta.url);
+  if (!new RegExp(mutation.find).test(fs.readFileSync(script, 'utf8')))
+    throw new Error(`the API server's script does not match /${mutation.find}/: adapt the mutation to the new code`);
   const options = `--import=${fileURLToPath(import.meta.url)}`;
   return {
     NODE_OPTIONS: options,
