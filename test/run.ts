@@ -30,30 +30,25 @@ import { toolsNeededBy } from './tools/programs.ts';
 
 const [first, ...named] = process.argv.slice(2);
 const suite = suites.find((suite) => suite === first);
-const files = suite
-  ? selectFiles(allTestFiles(), { suite, only: process.env['ONLY'] })
-  : named.map((file) => relative(root, resolve(root, file)));
+const allUnits = suite
+  ? allTestFiles().flatMap(suite === 'full' ? splitIntoParts : wholeFile)
+  : named.map((file) => wholeFile(relative(root, resolve(root, file))));
+const allNames = allUnits.map(({ name }) => name);
+const chosenNames = new Set(suite ? selectFiles(allNames, { suite, only: process.env['ONLY'] }) : allNames);
 const cores = availableParallelism();
 // Run at most two files per core. With more, the tests' clusters miss deadlines on a slow machine.
 const maxJobs = suite ? 2 * cores : Number(first);
-if (!(maxJobs >= 1) || files.length === 0) throw new Error('usage: run.js short|all|full, or run.js JOBS FILE…');
+if (!(maxJobs >= 1) || chosenNames.size === 0) throw new Error('usage: run.js short|all|full, or run.js JOBS FILE…');
 
 const { SIZE, SEED: newSeed } = sizeAndSeed(suite, process.env);
 const budgetSeconds = parseBudget(suite && process.env['BUDGET']);
 const isRecorded = suite === 'full' && (!process.env['ONLY'] || process.env['RESUME'] === '1');
-const allNames = isRecorded
-  ? allTestFiles()
-      .flatMap(splitIntoParts)
-      .map(({ name }) => name)
-  : [];
 const journal = isRecorded
   ? await openJournal({ root, names: allNames, seed: newSeed, variables: process.env }).catch(refuse)
   : undefined;
 const recorded = journal && replay(journal.entries);
 const SEED = recorded?.seed ?? newSeed;
-const units = files
-  .flatMap(suite === 'full' ? splitIntoParts : wholeFile)
-  .filter(({ name }) => recorded?.results.has(name) !== true);
+const units = allUnits.filter(({ name }) => chosenNames.has(name) && recorded?.results.has(name) !== true);
 const settings = `SIZE=${SIZE} SEED=${SEED}`;
 const environment = testEnvironment({ SIZE, SEED });
 const slowdown = new Slowdown();
