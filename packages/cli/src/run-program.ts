@@ -17,10 +17,12 @@ import { createCommandWaits } from './terminal/waits.ts';
 import { requestCommands } from './timeout-flag.ts';
 
 /**
- * The commands that exit with 130 when a signal interrupts them, because an interrupted run must not look like a
- * success. Other commands exit with 0.
+ * Returns true for a command whose normal end is a signal, and which then exits with 0. Every other command exits with
+ * 130 when it is interrupted, so that a script does not mistake unfinished work, such as a backup, for a success.
  */
-const mustFinish = ['chaos', 'image', 'volume', 'compose', 'clusters', 'status'];
+function runsUntilStopped(args: readonly string[]): boolean {
+  return ['up', 'resume', 'logs', 'dashboard'].includes(args[0] ?? '') || args.includes('--foreground');
+}
 
 /**
  * Maps commands of minikube, kind and k3d to the Flotilla equivalent to suggest. Commander's spelling-based suggestion
@@ -106,7 +108,7 @@ export async function runCommand(args: readonly string[], context: ProgramContex
     // After Ctrl-C, exit without an error message. The exceptions are `init` and `join`, which report what they rolled
     // back, and a build, which reports the step that it had reached.
     if (signal.aborted && !['SET_UP_FAILED', 'BUILD_FAILED'].includes(errorCodeOf(error) ?? ''))
-      return mustFinish.includes(word) ? 130 : 0;
+      return runsUntilStopped(args) ? 0 : 130;
     const message = failureText(error);
     process.stderr.write(`flotilla: ${message}\n`);
     await tellParent({ type: 'failed', message });

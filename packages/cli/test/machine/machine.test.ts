@@ -2,7 +2,7 @@
  * Tests the commands for multi-machine clusters as far as they can run without changing this machine: the requests that
  * they build, the input that they reject, and the text that they print.
  */
-import { type Options, failure, flotilla, output, rows, withStreams } from '../support/flotilla.ts';
+import { type Options, failure, flotilla, output, rows, start, withStreams } from '../support/flotilla.ts';
 import { copyFileSync } from 'node:fs';
 import type { OperatingError } from '@flotilla/base';
 import { stateDirectoryAt } from '@flotilla/cluster';
@@ -388,5 +388,15 @@ void t.test(
       (await flotilla(`status --state-dir ${addMachine('worker').root}`)).stdout,
       /^! Flotilla does not run on this machine/,
     );
+  },
+);
+
+void t.test(
+  'a command that fails after Ctrl-C exits with 130, unless it is meant to run until it is stopped',
+  async (t) => {
+    const codeOf = async (line: string) => (await start(`${line} ${nowhere}`).pressCtrlC()).code;
+    for (const line of ['backup now', 'backup out.age', 'snapshot save', 'token create', 'recover'])
+      t.equal(await codeOf(line), 130, line);
+    for (const line of ['resume', 'recover --foreground']) t.equal(await codeOf(line), 0, line);
   },
 );
