@@ -9,6 +9,7 @@ export const serverUnavailable = 'SERVER_UNAVAILABLE';
 
 const transientCodes: ReadonlySet<string | undefined> = new Set([
   serverUnavailable,
+  'CERTIFICATE_REQUEST_GONE',
   'CLUSTER_UNREACHABLE',
   'ECONNRESET',
   'ETCD_NO_LEADER',

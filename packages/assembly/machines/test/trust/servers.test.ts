@@ -215,6 +215,7 @@ t.test(
     const passing = [
       serviceUnavailable('busy'),
       ...['API_UNREACHABLE', 'ETCD_TIMEOUT', 'ETCD_UNKNOWN_OUTCOME', 'CLUSTER_UNREACHABLE'].map(coded),
+      coded('CERTIFICATE_REQUEST_GONE'),
     ];
     const lasting = [unauthorized(), ...['ETIMEDOUT', 'ECONNREFUSED', 'NOT_READY', 'MEMBER_EXISTS'].map(coded)];
     const failOnce = (error: Error) => {

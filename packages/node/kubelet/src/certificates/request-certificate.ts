@@ -52,13 +52,16 @@ async function issued(client: ApiClient, name: string, signal: AbortSignal): Pro
       abort = () => fail('ABORTED', `the request ${name} was aborted`);
       signal.addEventListener('abort', abort, { once: true });
       if (signal.aborted) abort();
-      informer.onChange({
-        added: inspect,
-        updated: (_, request) => inspect(request),
-        deleted: () =>
-          fail('CERTIFICATE_REQUEST_GONE', `the request ${name} was deleted before it was approved or denied`),
-      });
+      const failAsGone = (): void =>
+        fail('CERTIFICATE_REQUEST_GONE', `the request ${name} was deleted before it was approved or denied`);
+      informer.onChange({ added: inspect, updated: (_, request) => inspect(request), deleted: failAsGone });
       informer.start(group);
+      // A request that was deleted before the informer's first list causes no event. The controllers delete it that
+      // quickly if an API server with a wrong clock has given it an old creation time.
+      group.run('first list', async (listing) => {
+        await informer.waitForSync(listing);
+        if (informer.list().length === 0) failAsGone();
+      });
     });
   } finally {
     signal.removeEventListener('abort', abort);

@@ -4,7 +4,7 @@ import { type ApiClient, createInformer, createMemoryServer } from '@flotilla/ap
 import { createManualClock, createTaskGroup, seededRandomness, silentLogger } from '@flotilla/base';
 import { type KeyPair, makeCertificate } from '@flotilla/base/certificate';
 import { signCertificate } from '@flotilla/base/certificate-signing';
-import { clientCertificate, keepRenewed, keptCertificate } from '@flotilla/kubelet';
+import { clientCertificate, keepRenewed, keptCertificate, requestCertificate } from '@flotilla/kubelet';
 import t from 'tap';
 import { until } from '@flotilla/runtime/test/support/runtime-bench';
 
@@ -56,6 +56,22 @@ t.test(
     await group.close();
   },
 );
+
+t.test('requestCertificate fails if its request is deleted before it has begun to watch that request', async (t) => {
+  const client = createMemoryServer().client();
+  const requests = client.resource(certificateSigningRequests);
+  const create = requests.create.bind(requests);
+  const createAndDelete: typeof create = async (request) => {
+    const created = await create(request);
+    await requests.delete({ name: created.metadata.name });
+    return created;
+  };
+  t.intercept(client, 'resource', { value: () => Object.assign(requests, { create: createAndDelete }) });
+  const wanted = clientCertificate({ nodeName: 'n1', directory: '' });
+  await t.rejects(requestCertificate(client, wanted, new AbortController().signal), {
+    code: 'CERTIFICATE_REQUEST_GONE',
+  });
+});
 
 interface Signer {
   readonly authority: KeyPair;
