@@ -76,7 +76,8 @@ async function replace(plan: Replacement, fleet: Fleet): Promise<void> {
   // A server's join token is bound to a file in /run, which a power cut or a completed join removes. In those cases a
   // new token is needed.
   const isSpent = plan.join.by === 'power' || (plan.undoesJoin && machine.hasJoined);
-  if (plan.undoesJoin && machine.hasRecord) await machine.run(['leave', '--yes']);
+  const left = plan.undoesJoin && machine.hasRecord ? await machine.run(['leave', '--yes']) : '';
+  if (left.includes('reserved')) await server.run(['node', 'remove', machine.name, '--yes'], /there is no node/);
   if (isSpent && machine.role === 'server') token = await tokenFor(machine, server);
   await machine.stopSupervisor();
   await machine.setUp('join', token);

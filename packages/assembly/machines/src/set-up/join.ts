@@ -34,7 +34,7 @@ import { chooseAddress, overlappingRanges } from '../system/addresses.ts';
 import { type ClusterInfo, flotillaConfig } from '../trust/cluster-info.ts';
 import { fetchClusterKeys } from '../trust/cluster-keys.ts';
 import { discoverCluster, mayBeFirewalled } from '../trust/discovery.ts';
-import { enrollNode } from '../trust/enrollment.ts';
+import { enrollJoiningNode } from '../trust/enrollment.ts';
 import { httpsCall } from '../trust/https-call.ts';
 import { apiServers } from '../trust/tokens.ts';
 import { checkBesideVirtualAddress } from './addresses.ts';
@@ -154,7 +154,7 @@ export async function obtainCredentials(
   rememberApiServers(state.apiServers, join.servers);
   if (record.role === 'worker') {
     await writeKeyFile(certificateFiles(state.pki, 'ca').certificate, cluster.authority);
-    await enrollNode({ ...node, credential: { token: join.token } });
+    await enrollJoiningNode({ ...node, credential: { token: join.token } });
     report(`node ${record.nodeName} has its certificate`);
     return record;
   }
@@ -171,7 +171,7 @@ export async function obtainCredentials(
     const advice = closed.length > 0 ? adviseOpeningServer(record.address) : [];
     throwOnProblems([...(await portProblems(memberPorts)), ...closed, ...advice]);
   }
-  await enrollNode({ ...node, credential: adminCredential(state) });
+  await enrollJoiningNode({ ...node, credential: adminCredential(state) });
   return { ...record, settings };
 }
 

@@ -24,7 +24,7 @@ import { readDatastore } from '../datastore.ts';
 import { checkRemoval, listMembers, removeLearner, removeMember } from '../membership/members.ts';
 import { ownMember } from '../supervisor/read-spec.ts';
 import { stopMachine, stopMachinePods } from '../supervisor/service.ts';
-import { revokeOwnNode } from '../trust/enrollment.ts';
+import { pendingKeyFile, revokeOwnNode } from '../trust/enrollment.ts';
 import { releaseLease } from '../virtual-address/lease.ts';
 import { cleanMachine } from './clean.ts';
 import { emptyDatastore } from './init.ts';
@@ -200,7 +200,7 @@ export async function undoSetUp(interrupted: MachineContext): Promise<string | u
     { stallMs: undoStallMs },
   );
   const left = await undone.then(
-    () => undefined,
+    () => describeReservedName(record, context),
     (error: unknown) =>
       record.origin === 'join'
         ? notToldText(record, error)
@@ -208,6 +208,13 @@ export async function undoSetUp(interrupted: MachineContext): Promise<string | u
   );
   await cleanMachine(context, record);
   return left;
+}
+
+/** Returns a warning if a join has requested the node's certificate without getting it, and so can't free its name. */
+function describeReservedName({ origin, nodeName }: MachineRecord, { state }: MachineContext): string | undefined {
+  if (origin !== 'join' || existsSync(nodeCertificateFile(state, nodeName))) return undefined;
+  if (!existsSync(pendingKeyFile(state, nodeName))) return undefined;
+  return `The changes to this machine were undone, but the cluster may keep the node name "${nodeName}" reserved for 10 minutes.`;
 }
 
 async function undoInit({ state }: MachineContext): Promise<void> {
@@ -221,8 +228,8 @@ async function undoInit({ state }: MachineContext): Promise<void> {
  */
 async function undoJoin(record: MachineRecord, context: MachineContext): Promise<void> {
   const { state } = context;
-  // Without a node certificate there is nothing to undo, because enrollment is the first change that a join makes to
-  // the cluster.
+  // Without a node certificate nothing can be undone. Enrollment is the first change that a join makes to the cluster,
+  // so at most the node's name is reserved.
   if (!existsSync(nodeCertificateFile(state, record.nodeName))) return;
   const hasStoreAccess = existsSync(certificateFiles(state.storePki, 'admin').certificate);
   await endAll([

@@ -6,7 +6,7 @@ import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { isReason, nodes } from '@flotilla/api';
 import { type ApiClient, createApiClient, isUnreachable, unlessNotFound } from '@flotilla/api-client';
-import { OperatingError, errorCodeOf, errorMessageOf, sleep, systemClock } from '@flotilla/base';
+import { OperatingError, errorCodeOf, errorMessageOf, sleep, systemClock, timeoutSignal } from '@flotilla/base';
 import { makeKey } from '@flotilla/base/certificate-signing-request';
 import { type StateDirectory, type WaitMonitor, writeKeyFile } from '@flotilla/cluster';
 import { revokeNode } from '@flotilla/cluster/node-lifecycle';
@@ -33,6 +33,8 @@ export interface Enrollment extends ClusterInfo {
 const notIssued = "the controllers have not issued the node's certificate: see `flotilla status` and `kubectl get csr`";
 const revokeAttempts = 4;
 const revokePauseMs = 200;
+/** How long an interrupted `join` still waits for the certificate that it has requested. */
+const interruptGraceMs = 10_000;
 
 /**
  * Binds the node's name to a private key, and saves the key and its certificate in
@@ -42,6 +44,28 @@ const revokePauseMs = 200;
  */
 export function enrollNode(enrollment: Enrollment): Promise<void> {
   return retryWhileUnavailable({ ...enrollment, clock: systemClock }, () => enrollOnce(enrollment));
+}
+
+/**
+ * Like `enrollNode`, but goes on for up to 10 s after the signal is aborted. The cluster binds the name to the key when
+ * it approves the request, and a rollback can free that name only with the certificate.
+ */
+export async function enrollJoiningNode(enrollment: Enrollment): Promise<void> {
+  const { signal } = enrollment;
+  signal.throwIfAborted();
+  const graceOver = new AbortController();
+  const beginGrace = (): void => timeoutSignal(interruptGraceMs).addEventListener('abort', () => graceOver.abort());
+  signal.addEventListener('abort', beginGrace);
+  try {
+    await enrollNode({ ...enrollment, signal: graceOver.signal });
+  } finally {
+    signal.removeEventListener('abort', beginGrace);
+  }
+}
+
+/** Returns the file that holds a node's new key while the cluster may have bound it, but has not yet certified it. */
+export function pendingKeyFile(state: StateDirectory, nodeName: string): string {
+  return join(state.node(nodeName), 'pki', 'kubelet-client.key.tmp');
 }
 
 async function enrollOnce(enrollment: Enrollment): Promise<void> {
@@ -57,7 +81,7 @@ async function enrollOnce(enrollment: Enrollment): Promise<void> {
   )
     return;
 
-  const keyFile = join(place.directory, 'kubelet-client.key.tmp');
+  const keyFile = pendingKeyFile(state, nodeName);
   const obtain = async (client: ApiClient): Promise<void> => {
     // If the node is still registered, its expired certificate is renewed for the same key. If the node was removed,
     // its old key is never reused.
@@ -77,7 +101,10 @@ async function enrollOnce(enrollment: Enrollment): Promise<void> {
   };
   await withClient(enrollment, credential, obtain).catch((error: unknown) => {
     signal.throwIfAborted();
-    throw explained(error, enrollment);
+    const failure = explained(error, enrollment);
+    // The name is bound to another machine's key, so this key reserves nothing.
+    if (errorCodeOf(failure) === 'NODE_NAME_TAKEN') rmSync(keyFile, { force: true });
+    throw failure;
   });
 }
 

@@ -4,7 +4,8 @@
  */
 import { onOwnSystem } from '../support/own-system.ts';
 import { existsSync, mkdirSync, readFileSync, readdirSync, statSync, writeFileSync } from 'node:fs';
-import { addressSettings, configMaps, nodeIdentityPlace, nodes } from '@flotilla/api';
+import { dirname } from 'node:path';
+import { addressSettings, certificateSigningRequests, configMaps, nodeIdentityPlace, nodes } from '@flotilla/api';
 import { unlessNotFound } from '@flotilla/api-client';
 import { OperatingError, createManualClock, systemClock } from '@flotilla/base';
 import {
@@ -28,6 +29,7 @@ import {
 } from '../../dist/index.js';
 import { machineStatus } from '../../dist/maintenance/status.js';
 import type { JoinRequest } from '../../dist/set-up/request.js';
+import { pendingKeyFile } from '../../dist/trust/enrollment.js';
 import { createJoinString } from '../../dist/trust/tokens.js';
 import { addNode, createSteppedClock, merge, serverRecord, signal, startKind } from '../support/bench.ts';
 import { type TestMachine, createMachine, founder } from '../support/machine.ts';
@@ -141,6 +143,37 @@ await t.test(
         );
         t.strictSame([await nodeNames(), existsSync(worker.state.root)], [['one'], false]);
         worker.said();
+      },
+    );
+
+    await t.test("a join that is interrupted while it awaits its certificate frees the node's name", async (t) => {
+      const requests = founder().api.resource(certificateSigningRequests);
+      const { resourceVersion } = await requests.list();
+      const interrupt = new AbortController();
+      const failure = describeFailure(setUpMachine(asWorker, { ...worker, signal: interrupt.signal }));
+      for await (const { type } of requests.watch({ resourceVersion })) if (type === 'ADDED') break;
+      interrupt.abort();
+      t.equal(await failure, 'SET_UP_FAILED: join was interrupted\nAll changes were undone.');
+      t.ok(worker.said().includes('node worker has its certificate'));
+      t.notOk(await hasIdentity('worker'));
+    });
+
+    await t.test(
+      'leave warns that a join which was killed before it got its certificate may hold the name',
+      async (t) => {
+        const keyFile = pendingKeyFile(worker.state, 'worker');
+        mkdirSync(dirname(keyFile), { recursive: true, mode: 0o700 });
+        writeFileSync(keyFile, '');
+        const record = readMachineRecord(one.state) ?? serverRecord;
+        writeMachineRecord(worker.state, {
+          ...record,
+          role: 'worker',
+          origin: 'join',
+          nodeName: 'worker',
+          isComplete: false,
+        });
+        await leave(worker);
+        t.match(worker.said().at(-1), 'the cluster may keep the node name "worker" reserved for 10 minutes');
       },
     );
 
