@@ -2,13 +2,14 @@
 import type { IncomingHttpHeaders, Server as HttpServer } from 'node:http';
 import { type Server, createServer } from 'node:https';
 import type { AddressInfo, Socket } from 'node:net';
-import type { TLSSocket } from 'node:tls';
+import type { PeerCertificate, TLSSocket } from 'node:tls';
 import {
   type Logger,
   OperatingError,
   apiListenBacklog,
   limitConnections,
   errorMessageOf,
+  systemClock,
   tlsHandshakeTimeoutMs,
 } from '@flotilla/base';
 import {
@@ -65,6 +66,9 @@ export interface SecurePort {
  */
 const limitsWithoutCertificate = { maxConcurrentStreams: 1000 };
 
+/** How often a connection's certificate is checked again after it was rejected for its dates. */
+const validityCheckMs = 2_000;
+
 /**
  * Starts listening on the API server's TLS port.
  * @throws OperatingError `LISTEN_FAILED` if the address cannot be bound.
@@ -95,8 +99,9 @@ export async function openSecurePort(options: SecurePortOptions): Promise<Secure
   server.on('secureConnection', (socket: TLSSocket) => {
     options.onConnection(socket);
     if (socket.authorized) connections.trust(socket);
-    // A failed verification leaves an error in OpenSSL's queue, which would fail the next read. This call clears the queue.
-    else socket.getPeerCertificate();
+    // A failed verification leaves an error in OpenSSL's queue, which would fail the next read. `getPeerCertificate`
+    // clears the queue.
+    else closeOnceValid(socket, socket.getPeerCertificate());
     socket.on('error', (error) => options.logger.debug('a connection failed', { error: errorMessageOf(error) }));
     if (socket.alpnProtocol !== 'h2') for (const listener of http1) listener.call(server, socket);
     else options.http2.accept(socket, socket.authorized ? undefined : limitsWithoutCertificate);
@@ -137,6 +142,22 @@ export async function openSecurePort(options: SecurePortOptions): Promise<Secure
       clearTimeout(timer);
     },
   };
+}
+
+/**
+ * Closes a connection whose client certificate was rejected for its dates, as soon as those dates include the present.
+ * A certificate is verified only in the handshake. A client that has connected while this machine's clock was wrong
+ * would otherwise be answered with 401 for as long as it keeps its connection.
+ */
+function closeOnceValid(socket: TLSSocket, certificate: PeerCertificate): void {
+  if (!['CERT_NOT_YET_VALID', 'CERT_HAS_EXPIRED'].includes(String(socket.authorizationError))) return;
+  const [fromMs, toMs] = [Date.parse(certificate.valid_from), Date.parse(certificate.valid_to)];
+  const closeIfValid = (): void => {
+    const nowMs = systemClock.wallMs();
+    if (fromMs <= nowMs && nowMs < toMs) socket.destroy();
+  };
+  const timer = systemClock.every(validityCheckMs, closeIfValid, { unref: true });
+  socket.once('close', () => timer.cancel());
 }
 
 function listen(server: Server, { bindAddress, port }: SecurePortOptions): Promise<void> {

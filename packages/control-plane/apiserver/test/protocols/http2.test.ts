@@ -1,6 +1,7 @@
 /** Tests the REST API over HTTP/2: multiplexing, large bodies, watches and clients that disconnect. */
 import { once } from 'node:events';
 import { type ClientHttp2Session, type IncomingHttpHeaders, connect } from 'node:http2';
+import { systemClock } from '@flotilla/base';
 import t from 'tap';
 import { type Identity, createAuthority } from '../support/certificates.ts';
 import { type Json, parseJson, startCluster } from '../support/cluster.ts';
@@ -124,3 +125,15 @@ t.test('an HTTP/2 client with a certificate from an untrusted CA gets 401', asyn
   const { code, text } = await send(session(stranger), configMaps);
   t.match({ code, text }, { code: 401, text: /"reason":"Unauthorized"/ });
 });
+
+t.test(
+  'a connection whose client certificate is not yet valid is closed once the clock reaches its dates',
+  async (t) => {
+    const validFromMs = Date.now() + 3_600_000;
+    const early = session(await cluster.authority.client('early', ['system:masters'], new Date(validFromMs)));
+    t.equal((await send(early, configMaps)).code, 401);
+    const closed = new Promise((resolve) => early.on('error', resolve).on('close', resolve));
+    t.intercept(systemClock, 'wallMs', { value: () => validFromMs });
+    await t.resolves(closed);
+  },
+);

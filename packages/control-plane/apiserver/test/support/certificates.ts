@@ -14,7 +14,7 @@ export interface Authority {
   /** The CA certificate, in PEM. */
   readonly ca: string;
   server(hosts: readonly { type: 'dns' | 'ip'; value: string }[]): Promise<Identity>;
-  client(commonName: string, organizations?: readonly string[]): Promise<Identity>;
+  client(commonName: string, organizations?: readonly string[], notBefore?: Date): Promise<Identity>;
 }
 
 const algorithm = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' } as const;
@@ -41,7 +41,11 @@ export async function createAuthority(commonName = 'test authority'): Promise<Au
     extensions: [new x509.BasicConstraintsExtension(true, undefined, true)],
   });
   let serial = 1;
-  const issue = async (subject: string, extensions: x509.Extension[]): Promise<Identity> => {
+  const issue = async (
+    subject: string,
+    extensions: x509.Extension[],
+    notBefore = validity.notBefore,
+  ): Promise<Identity> => {
     const own = await keyPair();
     const certificate = await x509.X509CertificateGenerator.create({
       serialNumber: (++serial).toString(16).padStart(4, '0'),
@@ -50,6 +54,7 @@ export async function createAuthority(commonName = 'test authority'): Promise<Au
       publicKey: own.publicKey,
       signingKey: keys.privateKey,
       ...validity,
+      notBefore,
       signingAlgorithm: algorithm,
       extensions,
     });
@@ -58,7 +63,7 @@ export async function createAuthority(commonName = 'test authority'): Promise<Au
   return {
     ca: root.toString('pem'),
     server: (hosts) => issue('CN=server', [new x509.SubjectAlternativeNameExtension([...hosts])]),
-    client: (commonName, organizations = []) =>
-      issue([`CN=${commonName}`, ...organizations.map((o) => `O=${o}`)].join(', '), []),
+    client: (commonName, organizations = [], notBefore) =>
+      issue([`CN=${commonName}`, ...organizations.map((o) => `O=${o}`)].join(', '), [], notBefore),
   };
 }
