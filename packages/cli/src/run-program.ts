@@ -17,11 +17,13 @@ import { createCommandWaits } from './terminal/waits.ts';
 import { requestCommands } from './timeout-flag.ts';
 
 /**
- * Returns true for a command whose normal end is a signal, and which then exits with 0. Every other command exits with
- * 130 when it is interrupted, so that a script does not mistake unfinished work, such as a backup, for a success.
+ * Returns true for a command whose normal end is a signal, and which then exits with 0. Every other command fails when
+ * it is interrupted, so that a script does not mistake unfinished work, such as a backup, for a success.
  */
-function runsUntilStopped(args: readonly string[]): boolean {
-  return ['up', 'resume', 'logs', 'dashboard'].includes(args[0] ?? '') || args.includes('--foreground');
+function runsUntilStopped([word, ...flags]: readonly string[]): boolean {
+  if (word === 'up') return !flags.includes('--detach') && !flags.includes('--service');
+  if (word === 'logs') return flags.includes('--follow') || flags.includes('-f');
+  return word === 'resume' || word === 'dashboard' || flags.includes('--foreground');
 }
 
 /**

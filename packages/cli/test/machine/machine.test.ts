@@ -395,8 +395,17 @@ void t.test(
   'a command that fails after Ctrl-C exits with 130, unless it is meant to run until it is stopped',
   async (t) => {
     const codeOf = async (line: string) => (await start(`${line} ${nowhere}`).pressCtrlC()).code;
-    for (const line of ['backup now', 'backup out.age', 'snapshot save', 'token create', 'recover'])
+    for (const line of [
+      'backup now',
+      'backup out.age',
+      'snapshot save',
+      'token create',
+      'recover',
+      'logs a',
+      'up --service --config absent',
+    ])
       t.equal(await codeOf(line), 130, line);
-    for (const line of ['resume', 'recover --foreground']) t.equal(await codeOf(line), 0, line);
+    for (const line of ['resume', 'recover --foreground', 'logs -f a', 'up --config absent'])
+      t.equal(await codeOf(line), 0, line);
   },
 );
