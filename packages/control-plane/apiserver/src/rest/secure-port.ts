@@ -150,13 +150,13 @@ export async function openSecurePort(options: SecurePortOptions): Promise<Secure
  * would otherwise be answered with 401 for as long as it keeps its connection.
  */
 function closeOnceValid(socket: TLSSocket, certificate: PeerCertificate): void {
-  if (!['CERT_NOT_YET_VALID', 'CERT_HAS_EXPIRED'].includes(String(socket.authorizationError))) return;
+  const reason = String(socket.authorizationError);
+  if (reason !== 'CERT_NOT_YET_VALID' && reason !== 'CERT_HAS_EXPIRED') return;
   const [fromMs, toMs] = [Date.parse(certificate.valid_from), Date.parse(certificate.valid_to)];
-  const closeIfValid = (): void => {
-    const nowMs = systemClock.wallMs();
-    if (fromMs <= nowMs && nowMs < toMs) socket.destroy();
-  };
-  const timer = systemClock.every(validityCheckMs, closeIfValid, { unref: true });
+  const isValid = (): boolean => fromMs <= systemClock.wallMs() && systemClock.wallMs() < toMs;
+  // If the certificate itself is valid, then its CA has expired. That will last, and the client may be using a token.
+  if (reason === 'CERT_HAS_EXPIRED' && isValid()) return;
+  const timer = systemClock.every(validityCheckMs, () => void (isValid() && socket.destroy()), { unref: true });
   socket.once('close', () => timer.cancel());
 }
 
