@@ -27,6 +27,7 @@ import {
 import { isAlreadyExists, isNotFound, isUnreachable, keyOf, nameKey } from '@flotilla/api-client';
 import { errorMessageOf } from '@flotilla/base';
 import type { Index } from '../caches/caches.ts';
+import { readLive } from '../caches/live-read.ts';
 import { type ControllerContext, type ControllerDefinition, nothingToDo } from '../framework/controller.ts';
 import { removeFinalizer } from '../ownership/finalizer.ts';
 import { type VolumeLocation, type VolumePlace, hostnameOf, selectedNode, sharedMachine } from './places.ts';
@@ -125,6 +126,9 @@ async function provision(
   if (disabled !== undefined)
     return recorder.record(claim, { type: 'Warning', reason: 'ProvisioningFailed', message: disabled });
   const name = `pvc-${claim.metadata.uid}`;
+  // A claim stays unbound until the volume binder has seen its volume, which the cache may not show yet. A second attempt
+  // on a slow disk could outlast the claim and the volume, and would then bring the deleted volume back.
+  if (await readLive(client.resource(persistentVolumes), { name }, signal)) return;
   try {
     const problem = problemOf(claim.spec);
     if (problem !== undefined) throw new Error(problem);
@@ -135,8 +139,7 @@ async function provision(
     );
     await client.resource(persistentVolumes).create(volumeFor({ claim, storageClass, name, ...location }), { signal });
   } catch (error) {
-    // The volume was already provisioned. The claim is still unbound only because the volume binder has not seen the
-    // volume yet.
+    // An earlier request, whose response was lost, has created the volume in the meantime.
     if (isAlreadyExists(error)) return;
     if (isUnreachable(error) || signal.aborted) throw error;
     const message = `failed to provision volume with StorageClass "${storageClass.metadata.name}": ${errorMessageOf(error)}`;

@@ -103,6 +103,27 @@ t.test(
   },
 );
 
+t.test('the local provisioner does not try again to create a volume that already exists', async (t) => {
+  const { client, server, until, claim, bound } = await environment(t, { standard: {} });
+  let creations = 0;
+  server.intercept = async ({ verb, ref }) => {
+    if (verb !== 'create' || ref.resource !== persistentVolumes.plural || ++creations > 1) return;
+    // A change of the claim during provisioning queues the claim again, while it is still unbound.
+    const body = { metadata: { labels: { changed: 'true' } } };
+    await client.resource(persistentVolumeClaims).patch(at, { type: 'application/merge-patch+json', body });
+    await setImmediate();
+  };
+  await claim('standard');
+  await until(async () => (await bound()).status?.phase === 'Bound');
+  // A second attempt would be busy with the disk by now. The provisioner finishes with a claim before it handles the
+  // next claim of the same name, so that attempt has ended when the next claim is bound.
+  await client.resource(persistentVolumeClaims).delete(at);
+  await until(async () => (await client.resource(persistentVolumeClaims).list()).items.length === 0);
+  await claim('standard');
+  await until(async () => (await bound()).status?.phase === 'Bound');
+  t.equal(creations, 2, 'one creation for each of the two claims');
+});
+
 t.test(
   'the local provisioner never removes a path that is not a volume directory, even if a forged PersistentVolume names it',
   async (t) => {
