@@ -10,6 +10,7 @@ export const nodeReport = {
 } as const;
 
 export interface MemberReport {
+  /** The member's name. A joining member has none until it starts, and is named by its address until then. */
   readonly name: string;
   readonly address: string;
   readonly isLearner: boolean;

@@ -60,7 +60,8 @@ function reportOf(
   status: MemberStatus | undefined,
   furthest: number,
 ): MemberReport {
-  const member = { name, address: new URL(peerUrls[0] ?? '').hostname, isLearner };
+  const address = new URL(peerUrls[0] ?? '').hostname;
+  const member = { name: name || address, address, isLearner };
   if (!status) return { ...member, state: 'down', lag: 0, errors: [] };
   const lag = furthest - status.raftAppliedIndex;
   if (status.leader === 0n) return { ...member, state: 'no leader', lag, errors: [] };

@@ -211,6 +211,11 @@ t.test(
   },
 );
 
+t.test('a store member that has not started yet has no name, so it is reported by its address', async (t) => {
+  const { store } = await storeWith('a -b?');
+  t.match(await observeMembers(store), [{ name: 'a' }, { name: 'b.example', state: 'down' }]);
+});
+
 t.test(
   'the store-report component publishes the members, sorted by name, only on the server whose member is the leader',
   async (t) => {
