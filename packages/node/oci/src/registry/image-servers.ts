@@ -14,6 +14,12 @@ interface Context {
 }
 
 /**
+ * How long a server may send nothing before its connection is given up. A server that loses power does not close its
+ * connections, and the other servers have the same images.
+ */
+const idleTimeoutMs = 15_000;
+
+/**
  * Calls `use` with a registry client for each API server in turn, until one call succeeds.
  * @throws OperatingError `IMAGE_PULL_FAILED` if all calls fail; the message lists the error of each server
  */
@@ -71,5 +77,5 @@ function clientOf(address: string, tls: ImageServers['tls'], clock: Clock): Regi
   };
   // The environment is empty so that the machine's HTTP proxy, which is meant for external hosts, is not used for API
   // servers.
-  return createRegistryClient({ settings, gatewaySocket: undefined, env: {}, clock });
+  return createRegistryClient({ settings, gatewaySocket: undefined, env: {}, clock, idleTimeoutMs });
 }

@@ -44,6 +44,11 @@ export interface TransportOptions {
   /** The environment variables that configure HTTP proxies and CA files. */
   readonly env: Environment;
   readonly clock: Clock;
+  /**
+   * How long a server may send nothing, before or during its response, until the request fails, in milliseconds.
+   * Default: five minutes.
+   */
+  readonly idleTimeoutMs?: number;
 }
 
 export interface Request {
@@ -114,7 +119,7 @@ async function checkProxied(url: URL, reach: Reach, gatewaySocket: string | unde
 }
 
 export function createTransport(options: TransportOptions): Transport {
-  const { env, clock } = options;
+  const { env, clock, idleTimeoutMs = 300_000 } = options;
   const open = createConnector(options);
   /**
    * One HTTP agent for each address restriction, so that a pooled connection is never reused under a different
@@ -131,6 +136,8 @@ export function createTransport(options: TransportOptions): Transport {
     const agent =
       agents.get(reach) ??
       new Agent({
+        headersTimeout: idleTimeoutMs,
+        bodyTimeout: idleTimeoutMs,
         connect: ({ protocol, host }, done) =>
           void open(new URL(`${protocol}//${host}`), reach).then(
             (socket) => done(null, socket),

@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { gunzipSync } from 'node:zlib';
 import t, { type Test } from 'tap';
-import { createManualClock, joinSockets } from '@flotilla/base';
+import { createManualClock, joinSockets, timeoutSignal } from '@flotilla/base';
 import { createDirectory, describeFailure, onLinux, until } from '@flotilla/linux/test/support/bench';
 import { dialForPull, openImageLibrary, readRegistrySettings, serversWithout } from '@flotilla/oci';
 import { createTransport } from '../../dist/registry/transport.js';
@@ -408,6 +408,29 @@ t.test(
     const shared = { name: 'app:1', digest: image.digest, id: image.id, size: 1 };
     t.strictSame(await serversWithout(shared, servers, { clock, signal }), [empty.host]);
     await t.rejects(serversWithout(shared, servers, { clock, signal: AbortSignal.abort() }), { name: 'AbortError' });
+  },
+);
+
+t.test(
+  'a node turns to the next API server if one falls silent before or during the download of an image',
+  async (t) => {
+    const { ca, server, client } = await testCertificates();
+    const start = () => startRegistry(t, image.blobs, { ...server, ca, requestCert: true });
+    const [silent, stalling, healthy] = [await start(), await start(), await start()];
+    silent.script = () => 'no response';
+    stalling.script = (request, response) => {
+      if (!isLayer(request)) return undefined;
+      // Like a machine that has lost power, the server stops in the middle of the layer and serves no further request.
+      stalling.script = ({ socket }) => socket.destroy();
+      return response.writeHead(200, { 'content-length': layer.length }).write(layer.subarray(0, 10));
+    };
+    const pulls = [silent, stalling].map(({ host }) => {
+      const servers = { addresses: [host, healthy.host], tls: { ca, ...client } };
+      const { library } = openLibrary(t, { clock: createHurriedClock() });
+      // An external registry may stay silent for five minutes, which is longer than this limit.
+      return library.pull('app:1', { shared: { digest: image.digest, servers }, signal: timeoutSignal(120_000) });
+    });
+    t.strictSame(await Promise.all(pulls), [image.id, image.id]);
   },
 );
 
