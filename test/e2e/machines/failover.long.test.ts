@@ -84,7 +84,8 @@ async function testFaults(t: Test): Promise<void> {
   await t.test(
     "after the leader's machine loses power, a Service recovers within 5 s and the pods are Ready elsewhere within 30 s",
     async (t) => {
-      const { errorSeconds, movedSeconds } = await testPowerLoss(t, cluster);
+      const { errorSeconds, movedSeconds, stages } = await testPowerLoss(t, cluster);
+      t.comment(stages);
       t.ok(errorSeconds < 5, `the Service answers without errors after ${errorSeconds.toFixed(1)} s`);
       t.ok(movedSeconds < 30, `the Deployment's pods are Ready elsewhere after ${movedSeconds.toFixed(1)} s`);
     },

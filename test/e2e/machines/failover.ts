@@ -3,7 +3,7 @@
  * benchmark both use it.
  */
 import { setTimeout as delay } from 'node:timers/promises';
-import { leases, pods } from '@flotilla/api';
+import { findCondition, leases, nodes, pods } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
 import type { Test } from 'tap';
 import { startHttpLoad } from './http-load.ts';
@@ -87,6 +87,29 @@ export interface PowerLoss {
   readonly errorSeconds: number;
   /** Seconds from the power loss until all pods of the `web` Deployment were Ready on the surviving machines. */
   readonly movedSeconds: number;
+  /** A text that says when each stage of the failover was reached, which shows where a slow failover lost its time. */
+  readonly stages: string;
+}
+
+/** Describes a failover with the times that the cluster has recorded, in whole seconds after `cutAtMs`. */
+async function describeStages(api: ApiClient, victim: Machine, cutAtMs: number): Promise<string> {
+  const electedAt = async (name: string) =>
+    (await api.resource(leases).get({ namespace: 'kube-system', name })).spec?.acquireTime;
+  const node = await api.resource(nodes).get({ name: victim.host.name });
+  const pod = (await readyPods(api, 'web')).find(
+    ({ metadata }) => Date.parse(metadata.creationTimestamp ?? '') > cutAtMs,
+  );
+  const stages = {
+    'controllers elected': await electedAt('kube-controller-manager'),
+    'scheduler elected': await electedAt('kube-scheduler'),
+    'node unreachable': findCondition(node, 'Ready')?.lastTransitionTime,
+    'pod created': pod?.metadata.creationTimestamp,
+    'pod scheduled': pod && findCondition(pod, 'PodScheduled')?.lastTransitionTime,
+    'pod Ready': pod && findCondition(pod, 'Ready')?.lastTransitionTime,
+  };
+  return Object.entries(stages)
+    .map(([stage, time]) => `${stage} at ${Math.round((Date.parse(time ?? '') - cutAtMs) / 1000)} s`)
+    .join(', ');
 }
 
 /**
@@ -99,7 +122,7 @@ export async function cutLeadersPower(cluster: MachineCluster): Promise<PowerLos
   const survivors = machines.filter((machine) => machine !== victim);
   const [survivor = victim] = survivors;
   const api = await adminClient(cluster.hosts, survivor);
-  const startMs = performance.now();
+  const [startMs, cutAtMs] = [performance.now(), Date.now()];
   const load = startHttpLoad(cluster.hosts, { addresses: machineAddresses(survivors) });
   try {
     await victim.host.powerOff();
@@ -110,7 +133,7 @@ export async function cutLeadersPower(cluster: MachineCluster): Promise<PowerLos
     const movedSeconds = (performance.now() - startMs) / 1000;
     await load.stop();
     const errorSeconds = (Math.max(startMs, ...load.failures.map(({ atMs }) => atMs)) - startMs) / 1000;
-    return { victim, survivor, errorSeconds, movedSeconds };
+    return { victim, survivor, errorSeconds, movedSeconds, stages: await describeStages(api, victim, cutAtMs) };
   } finally {
     await load.stop();
   }
