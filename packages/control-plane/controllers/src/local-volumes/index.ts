@@ -126,8 +126,8 @@ async function provision(
   if (disabled !== undefined)
     return recorder.record(claim, { type: 'Warning', reason: 'ProvisioningFailed', message: disabled });
   const name = `pvc-${claim.metadata.uid}`;
-  // A claim stays unbound until the volume binder has seen its volume, which the cache may not show yet. A second attempt
-  // on a slow disk could outlast the claim and the volume, and would then bring the deleted volume back.
+  // Don't provision the claim twice. On a slow disk, a second attempt could end after the volume has been deleted, and
+  // would then create it again. The API server is asked because the cache may not show a new volume yet.
   if (await readLive(client.resource(persistentVolumes), { name }, signal)) return;
   try {
     const problem = problemOf(claim.spec);

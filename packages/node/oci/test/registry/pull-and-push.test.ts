@@ -427,7 +427,7 @@ t.test(
     const pulls = [silent, stalling].map(({ host }) => {
       const servers = { addresses: [host, healthy.host], tls: { ca, ...client } };
       const { library } = openLibrary(t, { clock: createHurriedClock() });
-      // An external registry may stay silent for five minutes, which is longer than this limit.
+      // The test fails at this limit if the node waits five minutes, as it does for an external registry.
       return library.pull('app:1', { shared: { digest: image.digest, servers }, signal: timeoutSignal(120_000) });
     });
     t.strictSame(await Promise.all(pulls), [image.id, image.id]);
