@@ -104,9 +104,9 @@ export const nodeLifecycleController: ControllerDefinition = {
       const hasFailed = silent || findCondition(node, 'Ready')?.status === 'False';
       const waitMs = await writeTaints(context, { node, hasFailed, zones }, signal);
       if (findCondition(node, 'Ready') && !isReady(node)) await markPodsNotReady(context, node, signal);
-      const graceMs = graceMsOf(cached);
-      const silenceInMs = graceMs - silenceMsOf(cached);
-      const lookInMs = Math.min(silenceInMs > 0 ? silenceInMs : graceMs, recheckMs);
+      // The grace period may have ended since `isSilent` read the clock, because a timer can fire slightly early. The
+      // remaining time is then negative, and the node is checked again after the minimum delay.
+      const lookInMs = silent ? recheckMs : Math.min(graceMsOf(cached) - silenceMsOf(cached), recheckMs);
       // A long delay is rounded down to end on a whole second, so that one timer wake-up handles many nodes.
       const earlyMs = lookInMs > 2000 ? (clock.monotonicMs() + lookInMs) % 1000 : 0;
       return { requeueAfterMs: Math.max(50, Math.min(waitMs, lookInMs - earlyMs)) };

@@ -3,6 +3,7 @@
  * node that has recovered.
  */
 import { type Pod, deployments, isTerminating, nodes, pods } from '@flotilla/api';
+import type { Clock } from '@flotilla/base';
 import t, { type Test } from 'tap';
 import { type Cluster, startCluster, webDeployment } from '../support/cluster.ts';
 
@@ -16,11 +17,23 @@ const controllers = [
   'rebalance-controller',
 ];
 
-/** Starts a cluster with `count` nodes and a Deployment that runs one pod on each node. */
-async function openCluster(t: Test, count: number): Promise<Cluster & { pass(ms: number): Promise<void> }> {
+/**
+ * Starts a cluster with `count` nodes and a Deployment that runs one pod on each node.
+ * @param wrapClock derives the controllers' clock from the cluster's manual clock
+ */
+async function openCluster(
+  t: Test,
+  count: number,
+  wrapClock = (clock: Clock): Clock => clock,
+): Promise<Cluster & { pass(ms: number): Promise<void> }> {
   const cluster = await startCluster({ nodes: count });
   t.teardown(() => cluster.close());
-  await cluster.startControllers({ controllers, nodeMonitorGraceSeconds: graceMs / 1000, podEvictionSeconds: 0 });
+  await cluster.startControllers({
+    controllers,
+    clock: wrapClock(cluster.clock),
+    nodeMonitorGraceSeconds: graceMs / 1000,
+    podEvictionSeconds: 0,
+  });
   await cluster.client.resource(deployments).create(webDeployment({ replicas: count }));
   const pass = (ms: number): Promise<void> => cluster.run(ms, stepMs);
   await pass(3_000);
@@ -45,6 +58,33 @@ t.test(
       t.same(await places(cluster), ['n1', 'n2']);
       await cluster.pass(4 * stepMs);
       t.same(await places(cluster), ['n1', 'n1']);
+    }
+  },
+);
+
+/**
+ * Makes a manual clock as imprecise as the system's clock. Each reading is a microsecond later than the previous one,
+ * and a timer fires `earlyMicroseconds` before it is due.
+ */
+function impreciseClock(manual: Clock, earlyMicroseconds: number): Clock {
+  let lastMs = 0;
+  const monotonicMs = (): number => (lastMs = Math.max(lastMs + 0.001, manual.monotonicMs()));
+  return {
+    ...manual,
+    monotonicMs,
+    after: (delayMs, callback) =>
+      manual.after(monotonicMs() - manual.monotonicMs() + delayMs - earlyMicroseconds / 1000, callback),
+  };
+}
+
+t.test(
+  "a failed node's pods are replaced promptly if its grace period ends while the controller is reconciling the node",
+  async (t) => {
+    for (let earlyMicroseconds = 0; earlyMicroseconds <= 30; earlyMicroseconds += 3) {
+      const cluster = await openCluster(t, 2, (clock) => impreciseClock(clock, earlyMicroseconds));
+      silence(cluster, 'n2');
+      await cluster.pass(graceMs + 2 * stepMs);
+      t.same(await places(cluster), ['n1', 'n1'], `timers fire ${earlyMicroseconds} microseconds early`);
     }
   },
 );
