@@ -74,7 +74,7 @@ t.test('the packed npm package installs and works in a new project', async (t) =
         components: { name: string; version?: string }[];
       };
       const names = components.map(({ name }) => name);
-      const ofEachKind = ['yaml', '@grpc/grpc-js', 'preact', 'ts-algebra', 'classic-level', 'leveldb'];
+      const ofEachKind = ['yaml', '@grpc/grpc-js', 'preact', 'ts-algebra', 'classic-level', 'leveldb', 'llhttp'];
       t.strictSame(
         [...ofEachKind, 'esbuild', 'tap'].filter((name) => names.includes(name)),
         ofEachKind,

@@ -5,10 +5,15 @@
 import { readFileSync, readdirSync } from 'node:fs';
 
 const levelSources = 'node_modules/classic-level/deps';
-/** These C++ libraries are compiled into the binaries of `classic-level`. Its copy of Snappy does not state a reliable version. */
+/**
+ * The C and C++ libraries that are compiled into npm packages. LevelDB and Snappy are in the binaries of `classic-level`.
+ * llhttp is in `undici` as WebAssembly, without its license text. The copies of Snappy and llhttp state no reliable
+ * version.
+ */
 const nativeLibraries = [
   { name: 'leveldb', version: '1.20', license: 'BSD-3-Clause', directory: `${levelSources}/leveldb/leveldb-1.20` },
   { name: 'snappy', license: 'BSD-3-Clause', directory: `${levelSources}/snappy/snappy` },
+  { name: 'llhttp', license: 'MIT', directory: 'packages/cli/scripts/licenses/llhttp' },
 ];
 
 /** The descriptions of Kubernetes' fields, which `kubectl explain` shows, are generated from this package. */
