@@ -261,7 +261,8 @@ t.test(
     t.same(selectFiles(files, { suite: 'short' }), files.slice(0, 1));
     t.same(selectFiles(files, { suite: 'all' }), files);
     t.same(selectFiles(files, { suite: 'full', only: 'chaos, b.long' }), files.slice(1));
-    t.throws(() => selectFiles(files, { suite: 'full', only: 'raft kaos' }), /"kaos"/);
+    t.throws(() => selectFiles(files, { suite: 'full', only: 'raft kaos' }), /"kaos" in its path$/);
+    t.throws(() => selectFiles(files, { suite: 'short', only: 'b.long' }), /ALL=1/);
     t.same(toolsNeededBy(['test/interop/helm.test.ts', 'test/interop/envtest.test.ts']), ['envtest', 'kubernetes']);
     const short = selectFiles(allTestFiles(), { suite: 'short' }).filter((file) => !file.startsWith('test/runner/'));
     t.same(toolsNeededBy(short), [], 'make test needs no tools');

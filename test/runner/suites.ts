@@ -49,7 +49,10 @@ export function selectFiles(
   const inSuite = suite === 'short' ? files.filter(isShort) : files;
   const parts = splitWords(only);
   const unmatched = parts.find((part) => !inSuite.some((file) => file.includes(part)));
-  if (unmatched !== undefined) throw new Error(`ONLY: no test file of this run has "${unmatched}" in its path`);
+  if (unmatched !== undefined) {
+    const hint = files.some((file) => file.includes(unmatched)) ? '. To run such files, use make test ALL=1' : '';
+    throw new Error(`ONLY: no test file of this run has "${unmatched}" in its path${hint}`);
+  }
   return parts.length === 0 ? inSuite : inSuite.filter((file) => parts.some((part) => file.includes(part)));
 }
 
