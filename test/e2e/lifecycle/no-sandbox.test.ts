@@ -24,6 +24,6 @@ t.test(
     t.match(stdout, sentence);
     await until('up has said the same', () => cluster.printed().includes(said));
     const nodes = await cluster.kubectl('get', 'nodes', '-o', 'wide');
-    t.match(nodes.stdout, /process:\/\/0\.1\.0 \(for a sandbox, .+\)\n/);
+    t.match(nodes.stdout, /process:\/\/\d\S+ \(for a sandbox, .+\)\n/);
   },
 );
