@@ -72,6 +72,27 @@ async function whileLeaseIsExtended(client: ApiClient, name: string, restart: ()
   await restart().finally(() => clearInterval(timer));
 }
 
+/**
+ * Waits until `flotilla status` finds no problem, as docs/upgrading.md advises before the next machine is upgraded. While
+ * some nodes run the previous release, the command must report that it cannot check them.
+ */
+async function untilStatusIsClean(
+  t: Test,
+  server: Host,
+  { hasOlderNodes }: { readonly hasOlderNodes: boolean },
+): Promise<void> {
+  const isClean = async (): Promise<boolean> => {
+    const status = await server.sh('flotilla status 2>&1 || true');
+    // A lack of CPU time is a property of the machine that runs the test, and says nothing about the upgrade.
+    const findings = status.split('\n').filter((line) => /^[!?] /.test(line) && !line.includes('starved of CPU'));
+    for (const finding of findings) t.comment(finding);
+    if (!status.includes('MEMBER')) return false;
+    if (!hasOlderNodes) return findings.length === 0;
+    return findings.length > 0 && findings.every((finding) => finding.includes('runs an older Flotilla'));
+  };
+  await until(`flotilla status finds no problem on ${server.name}`, isClean, 5_000);
+}
+
 /** Creates ConfigMaps through each client until it is stopped. A write may fail while its server restarts, and is then not counted. */
 function startWriters(clients: readonly ApiClient[]) {
   const acknowledged = clients.map((): string[] => []);
@@ -135,6 +156,7 @@ void t.test('three machines of the previous release are upgraded one at a time, 
         const restart = (): Promise<void> => switchBuild(server, build);
         if (running !== builds.previous) await restart();
         else await whileLeaseIsExtended(clients[server === first ? 1 : 0], server.name, restart);
+        if (build === builds.current) await untilStatusIsClean(t, server, { hasOlderNodes: server !== servers.at(-1) });
         // The cluster must work while its machines run different builds.
         await writers.untilEachHasWritten();
         await workload.exercise();
@@ -152,17 +174,7 @@ void t.test('three machines of the previous release are upgraded one at a time, 
     t.strictSame(await describeMembers({ host: first }), ['a voter', 'b voter', 'c voter']);
   };
 
-  await t.test('the upgrade to this build loses no data and restarts no pod', async (t) => {
-    await switchAll(t, builds.current);
-    const isHealthy = async (): Promise<boolean> => {
-      const status = await first.sh('flotilla status 2>&1 || true');
-      // A lack of CPU time is a property of the machine that runs the test, and says nothing about the upgrade.
-      const findings = status.split('\n').filter((line) => /^[!?] /.test(line) && !line.includes('starved of CPU'));
-      for (const finding of findings) t.comment(finding);
-      return findings.length === 0 && status.includes('MEMBER');
-    };
-    await until('flotilla status finds no problem', isHealthy, 5_000);
-  });
+  await t.test('the upgrade to this build loses no data and restarts no pod', (t) => switchAll(t, builds.current));
   await t.test('the upgrade to another build of this release restarts no pod', (t) => switchAll(t, builds.other));
   await t.test('going back to the previous release loses no data and restarts no pod', (t) =>
     switchAll(t, builds.previous),
