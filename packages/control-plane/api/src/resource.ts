@@ -125,6 +125,11 @@ export interface Strategy<T extends KubeObject = KubeObject> {
   /** Fills in the fields whose default is the time of the write. `now` is RFC 3339. */
   defaultTimes?(object: T, now: string): T;
   /**
+   * Removes the fields whose feature gate is off. `prepareForCreate` and `prepareForUpdate` begin with this step. It
+   * therefore runs after `managedFields` are computed, and a client owns a dropped field, as it does in Kubernetes.
+   */
+  dropDisabledFields?(object: T): T;
+  /**
    * Prepares a new object: clears the fields that clients may not set, and sets `metadata.generation` to 1 if the
    * resource uses it.
    */

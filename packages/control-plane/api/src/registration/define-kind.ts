@@ -152,6 +152,7 @@ function strategyOf<T extends KubeObject>(definition: KindDefinition<T>): Strate
   const { model, strategy = {}, raisesGeneration, isCreatedWithStatus = false } = definition;
   const hasStatus = 'status' in model.fields;
   const firstGeneration = raisesGeneration && 1;
+  const withoutDisabled = (object: T): T => strategy.dropDisabledFields?.(object) ?? object;
   return {
     allowUnconditionalUpdate: true,
     allowCreateOnUpdate: false,
@@ -162,12 +163,12 @@ function strategyOf<T extends KubeObject>(definition: KindDefinition<T>): Strate
     prepareForDelete: (object) => object,
     ...strategy,
     prepareForCreate: (object) => {
-      const fresh = freshMetadata(object, firstGeneration);
+      const fresh = freshMetadata(withoutDisabled(object), firstGeneration);
       const unreported = hasStatus && !isCreatedWithStatus ? { ...fresh, status: emptyStatusOf(model) } : fresh;
       return strategy.prepareForCreate?.(unreported) ?? unreported;
     },
     prepareForUpdate: (object, old) => {
-      const kept = metadataFromOld(hasStatus ? withStatusOf(object, old) : object, old);
+      const kept = metadataFromOld(withoutDisabled(hasStatus ? withStatusOf(object, old) : object), old);
       const prepared = strategy.prepareForUpdate?.(kept, old) ?? kept;
       const raised = raisesGeneration?.(prepared, old) === true;
       return raised ? withMetadata(prepared, { generation: (old.metadata.generation ?? 0) + 1 }) : prepared;

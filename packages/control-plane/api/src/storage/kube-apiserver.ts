@@ -45,5 +45,6 @@ export function fromKubeApiserver(value: Buffer): KubeObject {
   const type = { apiVersion: servedVersion(String(json['apiVersion']), name), kind: name };
   const kind = builtinKinds.byType(type);
   if (!kind) return json as unknown as KubeObject;
-  return kind.resource.defaults(kind.toStored(kind.codec.decode({ ...json, ...type }).object));
+  const object = kind.resource.defaults(kind.toStored(kind.codec.decode({ ...json, ...type }).object));
+  return kind.resource.strategy.dropDisabledFields?.(object) ?? object;
 }

@@ -69,7 +69,7 @@ export async function followStaticPods(options: StaticPodsOptions, signal: Abort
 export function readStaticPod(text: string, { nodeName, clock }: Pick<StaticPodsOptions, 'nodeName' | 'clock'>): Pod {
   const { object } = decodeObject(pods, parse(text));
   const hash = createHash('sha256').update(nodeName).update(text).digest('hex').slice(0, 32);
-  const { metadata, spec } = pods.resource.defaults(object);
+  const { metadata, spec } = pods.resource.defaults(pods.resource.strategy.dropDisabledFields?.(object) ?? object);
   const pod: Pod = {
     ...object,
     metadata: {

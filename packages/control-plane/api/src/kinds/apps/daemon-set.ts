@@ -6,7 +6,7 @@ import { parsePercent } from '../../int-or-percent.ts';
 import type { DaemonSet, DaemonSetUpdateStrategy, RollingUpdateDaemonSet } from '../../object.ts';
 import { whenFieldChanged, deepEqual } from '../../object-rules.ts';
 import { templateColumns } from '../../pod/pod-columns.ts';
-import { defaultPodTemplate, withDefaults } from '../../pod/pod-defaults.ts';
+import { defaultPodTemplate, withDefaults, dropDisabledWorkloadFields } from '../../pod/pod-defaults.ts';
 import { validateWorkloadTemplate } from '../../pod/validate-template.ts';
 import { type Codec, compiledCodec } from '../../schema/codec.ts';
 import { loadModel } from '../../schema/model-of.ts';
@@ -177,6 +177,7 @@ export const daemonSets = defineKind<DaemonSet>({
   warnings: workloadWarnings('spec.template', ({ spec }) => spec.template, { namesPods: false }),
   raisesGeneration: whenFieldChanged('spec'),
   strategy: {
+    dropDisabledFields: dropDisabledWorkloadFields,
     prepareForCreate: (object) => withTemplateGeneration(object, templateGenerationOf(object)),
     prepareForUpdate: countTemplates,
     prepareForStatusUpdate: countTemplates,

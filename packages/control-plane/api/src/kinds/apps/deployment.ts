@@ -6,7 +6,7 @@ import { forbidden, invalidField, requiredField, notSupported, type FieldError }
 import { parsePercent } from '../../int-or-percent.ts';
 import { deepEqual } from '../../object-rules.ts';
 import { templateColumns } from '../../pod/pod-columns.ts';
-import { defaultPodTemplate, withDefaults } from '../../pod/pod-defaults.ts';
+import { defaultPodTemplate, withDefaults, dropDisabledWorkloadFields } from '../../pod/pod-defaults.ts';
 import { validateWorkloadTemplate } from '../../pod/validate-template.ts';
 import { atMostAll, countOrPercent, nonNegative } from '../../validation/checks.ts';
 import { checkImmutable } from '../../validation/metadata.ts';
@@ -119,6 +119,7 @@ export const deployments = defineKind<Deployment>({
   raisesGeneration: (object, old) =>
     !deepEqual(object.spec, old.spec) || !deepEqual(object.metadata.annotations, old.metadata.annotations),
   strategy: {
+    dropDisabledFields: dropDisabledWorkloadFields,
     statusKeeps: [['metadata', 'labels']],
     prepareForStatusUpdate: (object, { metadata }) => ({
       ...object,

@@ -5,7 +5,7 @@ import { ageColumn, integerColumn, nameColumn } from '../../columns.ts';
 import type { FieldError } from '../../field-error.ts';
 import { whenFieldChanged } from '../../object-rules.ts';
 import { templateColumns } from '../../pod/pod-columns.ts';
-import { defaultPodTemplate, withDefaults } from '../../pod/pod-defaults.ts';
+import { defaultPodTemplate, withDefaults, dropDisabledWorkloadFields } from '../../pod/pod-defaults.ts';
 import { validateWorkloadTemplate } from '../../pod/validate-template.ts';
 import { nonNegative } from '../../validation/checks.ts';
 import { checkImmutable } from '../../validation/metadata.ts';
@@ -62,5 +62,8 @@ export const replicaSets = defineKind<ReplicaSet>({
   validateStatusUpdate: ({ status }) => replicaCountErrors(status),
   warnings: workloadWarnings('spec.template', ({ spec }) => spec.template, { namesPods: true }),
   raisesGeneration: whenFieldChanged('spec'),
-  strategy: { prepareForCreate: (object) => ({ ...object, status: { replicas: 0 } }) },
+  strategy: {
+    dropDisabledFields: dropDisabledWorkloadFields,
+    prepareForCreate: (object) => ({ ...object, status: { replicas: 0 } }),
+  },
 });

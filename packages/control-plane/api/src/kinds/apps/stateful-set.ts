@@ -6,7 +6,7 @@ import { parsePercent } from '../../int-or-percent.ts';
 import type { PersistentVolumeClaim, PodTemplateSpec, StatefulSet, StatefulSetSpec } from '../../object.ts';
 import { whenFieldChanged, deepEqual } from '../../object-rules.ts';
 import { templateColumns } from '../../pod/pod-columns.ts';
-import { defaultPodTemplate, withDefaults } from '../../pod/pod-defaults.ts';
+import { defaultPodTemplate, withDefaults, dropDisabledWorkloadFields } from '../../pod/pod-defaults.ts';
 import { validateWorkloadTemplate } from '../../pod/validate-template.ts';
 import { loadModel } from '../../schema/model-of.ts';
 import {
@@ -182,4 +182,5 @@ export const statefulSets = defineKind<StatefulSet>({
       : []),
   ],
   raisesGeneration: whenFieldChanged('spec'),
+  strategy: { dropDisabledFields: dropDisabledWorkloadFields },
 });

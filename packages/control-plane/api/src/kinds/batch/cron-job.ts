@@ -6,7 +6,7 @@ import { type FieldError, invalidField, requiredField, notSupported } from '../.
 import type { CronJob } from '../../object.ts';
 import { whenFieldChanged } from '../../object-rules.ts';
 import { selectorText } from '../../pod/pod-columns.ts';
-import { defaultPodTemplate, withDefaults } from '../../pod/pod-defaults.ts';
+import { defaultPodTemplate, withDefaults, dropDisabledWorkloadFields } from '../../pod/pod-defaults.ts';
 import { loadModel } from '../../schema/model-of.ts';
 import { nonNegative, requireOneOf } from '../../validation/checks.ts';
 import { dnsSubdomainProblems } from '../../validation/names.ts';
@@ -146,4 +146,10 @@ export const cronJobs = defineKind<CronJob>({
     namesPods: true,
   }),
   raisesGeneration: whenFieldChanged('spec'),
+  strategy: {
+    dropDisabledFields: (object) => ({
+      ...object,
+      spec: { ...object.spec, jobTemplate: dropDisabledWorkloadFields(object.spec.jobTemplate) },
+    }),
+  },
 });

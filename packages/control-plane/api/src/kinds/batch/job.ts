@@ -6,7 +6,7 @@ import { humanDuration } from '../../units/duration.ts';
 import type { Job } from '../../object.ts';
 import { whenFieldChanged } from '../../object-rules.ts';
 import { templateColumns } from '../../pod/pod-columns.ts';
-import { withTemplateLabels } from '../../pod/pod-defaults.ts';
+import { withTemplateLabels, dropDisabledWorkloadFields } from '../../pod/pod-defaults.ts';
 import { loadModel } from '../../schema/model-of.ts';
 import { dnsSubdomainProblems } from '../../validation/names.ts';
 import { defaultJobSpec, withSelector } from './job-defaults.ts';
@@ -75,6 +75,7 @@ export const jobs = defineKind<Job>({
   warnings: workloadWarnings('spec.template', ({ spec }) => spec.template, { namesPods: true }),
   raisesGeneration: whenFieldChanged('spec'),
   strategy: {
+    dropDisabledFields: dropDisabledWorkloadFields,
     dependents: 'orphaned',
     deleteWarnings: (options) => (askedPropagation(options) === undefined ? [orphanWarning] : []),
     prepareForCreate: withSelector,

@@ -4,6 +4,7 @@
  */
 import type { Pod } from '../../object.ts';
 import { isMirrorPod } from '../../pod/annotations.ts';
+import { dropDisabledPodFields } from '../../pod/pod-defaults.ts';
 import { forbidden, type FieldError } from '../../field-error.ts';
 import { deepEqual } from '../../object-rules.ts';
 import type { Part } from '../../resource.ts';
@@ -26,7 +27,7 @@ export const ephemeralContainersPart: Part = {
   merged: (sent) => sent,
   rules: {
     prepare: (object: Pod, old: Pod) => {
-      const { ephemeralContainers } = object.spec;
+      const { ephemeralContainers } = dropDisabledPodFields(object).spec;
       return replaceOnlySpec(object, old, { ...old.spec, ephemeralContainers });
     },
     validate: (object: Pod, old: Pod) =>

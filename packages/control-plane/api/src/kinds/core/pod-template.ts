@@ -3,7 +3,7 @@ import { joinOrNone, labelsText, nameColumn, textColumn } from '../../columns.ts
 import { defineKind } from '../../registration/define-kind.ts';
 import type { PodTemplate } from '../../object.ts';
 import { whenFieldChanged } from '../../object-rules.ts';
-import { defaultPodTemplate } from '../../pod/pod-defaults.ts';
+import { defaultPodTemplate, dropDisabledTemplateFields } from '../../pod/pod-defaults.ts';
 import { validatePodTemplate } from '../../pod/validate-pod-spec.ts';
 import { loadModel } from '../../schema/model-of.ts';
 import { dnsSubdomainProblems } from '../../validation/names.ts';
@@ -35,5 +35,5 @@ export const podTemplates = defineKind<PodTemplate>({
   validate: ({ template }) => (template ? validatePodTemplate(template, 'template') : []),
   warnings: workloadWarnings('template', ({ template }) => template, { namesPods: false }),
   raisesGeneration: whenFieldChanged('template'),
-  strategy: { deleteAnswer: 'object' },
+  strategy: { dropDisabledFields: dropDisabledTemplateFields, deleteAnswer: 'object' },
 });

@@ -1,7 +1,7 @@
 /** Defines the Pod kind, a group of containers that run together on one node. */
 import type { Pod, PodStatus } from '../../object.ts';
 import { loadModel } from '../../schema/model-of.ts';
-import { defaultPodOnly, defaultPodSpec, defaultPodStatus } from '../../pod/pod-defaults.ts';
+import { defaultPodOnly, defaultPodSpec, defaultPodStatus, dropDisabledPodFields } from '../../pod/pod-defaults.ts';
 import { isFinished } from '../../pod/lifecycle.ts';
 import { podColumns } from '../../pod/pod-columns.ts';
 import { qosClassOf } from '../../pod/qos.ts';
@@ -161,6 +161,7 @@ export const pods = defineKind<Pod>({
   ],
   raisesGeneration: whenFieldChanged('spec'),
   strategy: {
+    dropDisabledFields: dropDisabledPodFields,
     deleteAnswer: 'object',
     preparationWarnings: copiedAppArmorWarnings,
     prepareForCreate: (object) => ({ ...withAppArmorFields(withSelectedLabels(object)), status: firstStatus(object) }),

@@ -15,7 +15,7 @@ import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, forbidden, invalidField, requiredField, notSupported } from '../../field-error.ts';
 import type { ReplicationController } from '../../object.ts';
 import { whenFieldChanged } from '../../object-rules.ts';
-import { defaultPodTemplate, withTemplateLabels } from '../../pod/pod-defaults.ts';
+import { defaultPodTemplate, withTemplateLabels, dropDisabledWorkloadFields } from '../../pod/pod-defaults.ts';
 import { validatePodTemplate } from '../../pod/validate-pod-spec.ts';
 import { loadModel } from '../../schema/model-of.ts';
 import { matchesLabels, requirementsOfMap } from '../../selector/label-selector.ts';
@@ -117,5 +117,5 @@ export const replicationControllers = defineKind<ReplicationController>({
   validateStatusUpdate: ({ status }) => replicaCountErrors(status),
   warnings: workloadWarnings('spec.template', ({ spec }) => spec.template, { namesPods: true }),
   raisesGeneration: whenFieldChanged('spec'),
-  strategy: { dependents: 'orphaned' },
+  strategy: { dropDisabledFields: dropDisabledWorkloadFields, dependents: 'orphaned' },
 });
