@@ -50,7 +50,7 @@ function write(kind: Kind, stored: KubeObject | undefined, { verb, subresource =
   return { ...object, metadata: { ...object.metadata, resourceVersion: '1' } };
 }
 
-function objectOf(type: string, rest: object) {
+function objectOf<T extends object>(type: string, rest: T) {
   const [apiVersion = '', kind = ''] = type.split(' ');
   return { apiVersion, kind, metadata: { name: 'a' }, ...rest };
 }
@@ -73,11 +73,15 @@ const definition = objectOf('apiextensions.k8s.io/v1 CustomResourceDefinition', 
 });
 
 function kindOf(object: ReturnType<typeof objectOf>): Kind {
-  const builtin = builtinKinds.byType(object);
-  if (builtin) return builtin;
-  const stored = created(definition) as CustomResourceDefinition;
+  return builtinKinds.byType(object) ?? (widgetKinds(definition.spec.versions)[0] as Kind);
+}
+
+/** Returns the kinds of the custom resource Widget, if its definition has the given versions. */
+function widgetKinds(versions: readonly object[]): readonly Kind[] {
+  const body = { ...definition, spec: { ...definition.spec, versions } };
+  const stored = created(body) as CustomResourceDefinition;
   const accepted = { ...stored, status: { ...stored.status, acceptedNames: stored.spec.names } } as typeof stored;
-  return customKinds(definitionSource(accepted, () => accepted))[0] as Kind;
+  return customKinds(definitionSource(accepted, () => accepted));
 }
 
 const created = (body: ReturnType<typeof objectOf>): KubeObject =>
@@ -493,3 +497,17 @@ t.test('a container keeps its lifecycle hooks when its stopSignal is dropped', a
   const stored = created(objectOf('v1 Pod', { spec: { containers: [{ ...signaled, lifecycle }] } }));
   t.match(JSON.stringify(stored), '"lifecycle":{"preStop":{"sleep":{"seconds":1}}}');
 });
+
+t.test(
+  'server-side apply accepts only an object for a custom resource field of type object without properties',
+  async (t) => {
+    const untyped = { 'x-kubernetes-preserve-unknown-fields': true };
+    const openAPIV3Schema = { type: 'object', properties: { untyped, free: { ...untyped, type: 'object' } } };
+    const [kind] = widgetKinds([{ name: 'v1', served: true, storage: true, schema: { openAPIV3Schema } }]) as [Kind];
+    const apply = (fields: object) => write(kind, created(widget), { verb: 'apply', body: { ...widget, ...fields } });
+    t.throws(() => apply({ free: 'x' }), /typed patch object .*\.free: expected map, got &\{x\}/u);
+    t.throws(() => apply({ free: [] }), /\.free: expected map/u);
+    const valid = { untyped: 'x', free: { a: [1], b: 'x' } };
+    t.has(apply(valid), valid);
+  },
+);

@@ -3,7 +3,7 @@
  * recursive.
  */
 import { type CelType, types, unescapeName } from '@flotilla/cel';
-import { type ScalarType, type Schema, anything } from '../schema/schema.ts';
+import { type ScalarType, type Schema, anyObject, anything } from '../schema/schema.ts';
 
 const scalarTypes: Readonly<Record<ScalarType, CelType>> = {
   string: types.string,
@@ -25,7 +25,7 @@ const scalarTypes: Readonly<Record<ScalarType, CelType>> = {
  * @param place the path of the value, which is used as the type name if the model has no name
  */
 export function typeOfSchema(schema: Schema, place: string): CelType {
-  if (schema === anything) return types.dyn;
+  if (schema === anything || schema === anyObject) return types.dyn;
   switch (schema.type) {
     case 'list':
       return types.list(typeOfSchema(schema.items, `${place}.@idx`));

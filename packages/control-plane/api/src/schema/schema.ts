@@ -123,3 +123,6 @@ export const anything: Schema = {
     return anything;
   },
 };
+
+/** The schema of a value that must be an object, but whose fields are untyped. */
+export const anyObject: Schema = { type: 'map', values: anything };

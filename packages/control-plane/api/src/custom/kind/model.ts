@@ -10,6 +10,7 @@ import {
   type Model,
   type PublishedSchema,
   type Schema,
+  anyObject,
   anything,
 } from '../../schema/schema.ts';
 import { type JsonSchema, entrySchema, isEmbedded, keepsUnknownFields } from '../schema/json-schema.ts';
@@ -69,7 +70,8 @@ function schemaOf(schema: JsonSchema, above: Unknown): Schema {
   // field, list or map that contains it.
   if (!schema.properties && !isEmbedded(schema)) {
     if (entries) return { type: 'map', values: schemaOf(entries, unknown), merging: mergingOf(entries) };
-    return isOpen ? { type: 'map', values: anything } : anything;
+    if (isOpen) return { type: 'map', values: anything };
+    return type === 'object' ? anyObject : anything;
   }
   return lazyModel('', () => ({
     atomic: schema['x-kubernetes-map-type'] === 'atomic',
