@@ -30,9 +30,15 @@ interface Write {
   readonly verb: 'create' | keyof typeof patchTypes;
   readonly subresource?: string;
   readonly body: object;
+  /** The name of the field manager. Default: the verb. */
+  readonly manager?: string;
 }
 
-function write(kind: Kind, stored: KubeObject | undefined, { verb, subresource = '', body }: Write): KubeObject {
+function write(
+  kind: Kind,
+  stored: KubeObject | undefined,
+  { verb, subresource = '', body, manager = verb }: Write,
+): KubeObject {
   const isCreate = verb === 'create';
   const request = {
     operation: isCreate ? 'create' : 'patch',
@@ -40,7 +46,7 @@ function write(kind: Kind, stored: KubeObject | undefined, { verb, subresource =
     subresource,
     body: JSON.stringify(body),
     contentType: isCreate ? '' : patchTypes[verb],
-    fieldManager: verb,
+    fieldManager: manager,
     force: false,
     fieldValidation: 'Strict',
     warn: () => undefined,
@@ -509,5 +515,24 @@ t.test(
     t.throws(() => apply({ free: [] }), /\.free: expected map/u);
     const valid = { untyped: 'x', free: { a: [1], b: 'x' } };
     t.has(apply(valid), valid);
+  },
+);
+
+t.test(
+  'a manager of another API version still owns the labels map after an apply removes the last label',
+  async (t) => {
+    const [version] = definition.spec.versions;
+    const kinds = widgetKinds([{ ...version }, { ...version, name: 'v2', storage: false }]);
+    const [v1, v2] = ['v1', 'v2'].map((name) => kinds.find((kind) => kind.version === name)) as [Kind, Kind];
+    const apply = (kind: Kind, stored: KubeObject, labels: object): KubeObject => {
+      const body = objectOf(`${kind.apiVersion} Widget`, { metadata: { name: 'a', labels } });
+      return write(kind, stored, { verb: 'apply', manager: kind.version, body });
+    };
+    const shared = apply(v2, apply(v1, created(widget), labels), {});
+    const { metadata } = apply(v1, shared, {});
+    t.equal(metadata.labels, undefined);
+    t.same(metadata.managedFields?.find(({ manager }) => manager === 'v2')?.fieldsV1, {
+      'f:metadata': { 'f:labels': {} },
+    });
   },
 );

@@ -84,6 +84,15 @@ function unmanagedPart(object: KubeObject): KubeObject {
 }
 
 /**
+ * Converts an object to the API version of another manager. A custom resource without a conversion webhook keeps its
+ * metadata unchanged. The conversion would drop an empty map such as `labels: {}`, and its owners would lose the map.
+ */
+function convertForComparison(object: KubeObject, { from, to }: Readonly<Record<'from' | 'to', Kind>>): KubeObject {
+  const converted = to.fromStored(from.toStored(object));
+  return from.conversion?.strategy === 'None' ? { ...converted, metadata: object.metadata } : converted;
+}
+
+/**
  * Returns a function that compares the live object with the new object in a given API version, and caches the result.
  * Each manager's fields are checked against the differences in that manager's version.
  */
@@ -96,7 +105,7 @@ function comparisons(
     if (known.has(apiVersion)) return known.get(apiVersion);
     const version = kind.resource.versions.find((one) => one.apiVersion === apiVersion);
     const shown = (one: KubeObject): KubeObject =>
-      version && version !== kind ? version.fromStored(kind.toStored(one)) : one;
+      version && version !== kind ? convertForComparison(one, { from: kind, to: version }) : one;
     const form = writer.operation === 'Apply' && version === kind ? 'applied' : 'decoded';
     const all =
       version &&
