@@ -536,3 +536,17 @@ t.test(
     });
   },
 );
+
+t.test(
+  'server-side apply treats the rules of a ClusterRole without rules as null, and not as an empty list',
+  async (t) => {
+    const role = objectOf('rbac.authorization.k8s.io/v1 ClusterRole', {});
+    const kind = kindOf(role);
+    const withRule = { ...role, rules: [{ nonResourceURLs: ['/a'], verbs: ['get'] }] };
+    const emptied = write(kind, created(withRule), { verb: 'merge', body: { rules: null } });
+    const apply = (fields: object) => write(kind, emptied, { verb: 'apply', body: { ...role, ...fields } });
+    t.throws(() => apply({ rules: [] }), /conflict with "merge".*\.rules/u);
+    t.doesNotThrow(() => apply({ rules: null }));
+    t.doesNotThrow(() => apply({}));
+  },
+);

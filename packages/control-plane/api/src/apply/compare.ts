@@ -116,7 +116,9 @@ class Parts {
       if (one === other && one !== undefined) return;
       const place = fieldPlace(shape, key);
       const unset = isLiteral ? undefined : (place as Partial<Field>).unset;
-      const difference = compareFieldByField(place, orUnset(one, unset, before), orUnset(other, unset, after), form);
+      const previous = orUnset(one, unset, before);
+      const isNull = form === 'applied' && other !== undefined && isNullInGo(place, previous);
+      const difference = compareFieldByField(place, isNull ? null : previous, orUnset(other, unset, after), form);
       if (difference !== nothing) this.#add(shape.type === 'struct' ? fieldElement(key) : `f:${key}`, difference);
     };
     for (const key in now) if (now[key] !== undefined) visit(key, getOwnEntry(old, key), now[key]);
@@ -150,6 +152,14 @@ class Parts {
  */
 function orUnset(value: unknown, unset: unknown, around: unknown): unknown {
   return value === undefined && around !== undefined && around !== null ? unset : value;
+}
+
+/**
+ * Returns true if a stored value is an empty list that Go serializes as null, such as the `rules` of a Role. To
+ * apply null to such a list changes nothing, whereas to apply `[]` counts as a change.
+ */
+function isNullInGo({ unset }: Partial<Field>, value: unknown): boolean {
+  return unset !== undefined && Array.isArray(value) && value.length === 0;
 }
 
 /**
