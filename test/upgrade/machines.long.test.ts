@@ -88,7 +88,9 @@ async function untilStatusIsClean(
     for (const finding of findings) t.comment(finding);
     if (!status.includes('MEMBER')) return false;
     if (!hasOlderNodes) return findings.length === 0;
-    return findings.length > 0 && findings.every((finding) => finding.includes('runs an older Flotilla'));
+    // The command may also be connected to an API server of the previous release, which does not list the leaders.
+    const expected = /^\? did not check .*(runs an older Flotilla|does not serve \/flotilla\/elections)/;
+    return findings.length > 0 && findings.every((finding) => expected.test(finding));
   };
   await until(`flotilla status finds no problem on ${server.name}`, isClean, 5_000);
 }

@@ -3,7 +3,14 @@
  * kubelet's final result frame has arrived.
  */
 import { createHash } from 'node:crypto';
-import { type VolumeAnswers, decodeVolumeFrames, isForbidden, maxPieceBytes, postOver } from '@flotilla/api-client';
+import {
+  ApiError,
+  type VolumeAnswers,
+  decodeVolumeFrames,
+  isForbidden,
+  maxPieceBytes,
+  postOver,
+} from '@flotilla/api-client';
 import { OperatingError, errorMessageOf } from '@flotilla/base';
 import type { QuietContext } from './context.ts';
 
@@ -23,6 +30,14 @@ interface KubeletCall<Operation> {
    * every 5 s.
    */
   readonly silenceMs?: number;
+}
+
+/** The end of the error message for a node that has not been upgraded yet, and whose kubelet rejects every POST. */
+export const olderNodeReason = 'it runs an older Flotilla, which has no volume operations';
+
+function explainFailure(error: unknown): string {
+  if (error instanceof ApiError && error.status.code === 405) return olderNodeReason;
+  return errorMessageOf(error) + (isForbidden(error) ? "; use an administrator's kubeconfig" : '');
 }
 
 /**
@@ -55,9 +70,8 @@ async function* stream<Operation extends keyof VolumeAnswers>(
     return result;
   } catch (error) {
     signal.throwIfAborted();
-    const why = call.signal.aborted ? `no answer for ${silenceMs / 1000} s` : errorMessageOf(error);
-    const hint = isForbidden(error) ? "; use an administrator's kubeconfig" : '';
-    throw new OperatingError('VOLUME_TRANSFER_FAILED', `node ${node}: ${why}${hint}`, { cause: error });
+    const why = call.signal.aborted ? `no answer for ${silenceMs / 1000} s` : explainFailure(error);
+    throw new OperatingError('VOLUME_TRANSFER_FAILED', `node ${node}: ${why}`, { cause: error });
   } finally {
     silence.cancel();
     signal.removeEventListener('abort', abort);
