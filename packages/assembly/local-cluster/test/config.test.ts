@@ -10,6 +10,7 @@ import { stateDirectoryAt } from '@flotilla/cluster';
 import t from 'tap';
 import { loadClusterConfig, parseClusterConfig } from '../dist/config/load.js';
 import { drawPorts } from '../dist/config/ports.js';
+import { createSocketLocks } from '../dist/config/socket-locks.js';
 import { claimRanges } from '../dist/config/ranges.js';
 
 const configs = fileURLToPath(new URL('../../../../cluster-configs/', import.meta.url));
@@ -136,7 +137,9 @@ void t.test(
   async (t) => {
     t.same(parseClusterConfig(`${small}frontDoor: { port: 7 }`, 'test.yaml').apiLoadBalancer, { port: 7 });
     const drawn = join(t.testdir({ 'drawn.json': '{ "frontDoor.port": 8 }' }), 'drawn.json');
-    const config = await drawPorts(parseClusterConfig(small, 'test.yaml'), drawn, systemRandomness);
+    const options = { randomness: systemRandomness, portLocks: createSocketLocks() };
+    t.teardown(options.portLocks.releaseAll);
+    const config = await drawPorts(parseClusterConfig(small, 'test.yaml'), drawn, options);
     t.same(config.apiLoadBalancer, { port: 8 });
   },
 );

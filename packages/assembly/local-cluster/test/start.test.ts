@@ -17,6 +17,7 @@ import { portUses } from '../dist/config/cluster-config.js';
 import { parseClusterConfig } from '../dist/config/load.js';
 import { drawPorts } from '../dist/config/ports.js';
 import { claimRanges, freeNodeRange } from '../dist/config/ranges.js';
+import { createSocketLocks } from '../dist/config/socket-locks.js';
 import { SandboxUnavailableError } from '../dist/spec.js';
 import { failWhenMoved } from '../dist/state/moved-state.js';
 import { settleRuntime } from '../dist/supervisor/choose-runtime.js';
@@ -34,19 +35,24 @@ async function occupy(t: Test, port: number): Promise<void> {
 function setUp(t: Test) {
   const [base, clock] = [createDirectory(t), createHurriedClock()];
   let draws = 0;
-  const randomness = { next: () => (draws++ + 0.5) / 12_000 } as never;
+  const randomness = { next: () => (draws++ + 0.5) / 10_000 } as never;
+  const portLocks = createSocketLocks();
+  t.teardown(portLocks.releaseAll);
   const prepare = (text = '', name = 'c') =>
-    prepareStart({ config: parse(text), configFile: 'c.yaml', clock, randomness }, stateDirectory(name, base));
+    prepareStart(
+      { config: parse(text), configFile: 'c.yaml', clock, randomness, portLocks },
+      stateDirectory(name, base),
+    );
   const ports = async (...args: Parameters<typeof prepare>) =>
     portUses(await prepare(...args)).map(({ port }) => port - 20_000);
-  return { base, clock, prepare, ports, state: stateDirectory('c', base) };
+  return { base, clock, prepare, ports, portLocks, state: stateDirectory('c', base) };
 }
 
 void t.test(
   'randomly chosen ports are reused at each start until another program takes them, and a copied cluster chooses new ports',
   onOwnMachine(),
   async (t) => {
-    const { base, clock, ports, state } = setUp(t);
+    const { base, clock, ports, portLocks, state } = setUp(t);
     await occupy(t, 20_000);
     t.strictSame(await ports('apiServers: [{ port: 20002 }]'), [1, 3, 4, 2, 5]);
     t.strictSame([await ports(), clock.monotonicMs()], [[1, 3, 4, 6, 5], 0]);
@@ -77,11 +83,54 @@ void t.test(
       [{ pods: '10.1.0.0/16' }, false, false, true, true],
     );
     t.equal(
-      await describeFailure(drawPorts(parse(''), `${base}/ports`, steady(0))),
-      'NO_FREE_PORT: no free port found from 20000 to 31999',
+      await describeFailure(drawPorts(parse(''), `${base}/ports`, { randomness: steady(0), portLocks })),
+      'NO_FREE_PORT: no free port found from 20000 to 29999',
     );
   },
 );
+
+void t.test(
+  'a cluster does not choose a port that another cluster has chosen but does not listen on yet',
+  onOwnMachine(),
+  async (t) => {
+    // Each call of `setUp` draws the same sequence of ports.
+    t.strictSame(await setUp(t).ports(), [0, 1, 2, 3, 4]);
+    t.strictSame(await setUp(t).ports(), [5, 6, 7, 8, 9]);
+  },
+);
+
+void t.test(
+  'a restarted cluster locks its saved ports, and replaces those that another cluster has locked',
+  onOwnMachine(),
+  async (t) => {
+    const [first, second, third] = [setUp(t), setUp(t), setUp(t)];
+    await first.ports();
+    first.portLocks.releaseAll();
+    t.strictSame(await first.ports(), [0, 1, 2, 3, 4]);
+    t.strictSame(await second.ports(), [5, 6, 7, 8, 9]);
+    first.portLocks.releaseAll();
+    t.strictSame(await third.ports(), [0, 1, 2, 3, 4]);
+    t.strictSame(await first.ports(), [10, 11, 12, 13, 14]);
+  },
+);
+
+void t.test(
+  'a cluster keeps no lock on a port that it has skipped because a program listens on it',
+  onOwnMachine(),
+  async (t) => {
+    await occupy(t, 20_000);
+    await setUp(t).ports();
+    t.ok(await setUp(t).portLocks.take('127.0.0.1', 20_000));
+  },
+);
+
+void t.test('a saved port in the NodePort range is kept, but is not locked', onOwnMachine(), async (t) => {
+  const { prepare, state } = setUp(t);
+  await prepare();
+  writeFileSync(state.drawn, '{ "apiLoadBalancer.port": 30000 }');
+  t.equal((await prepare()).apiLoadBalancer.port, 30_000);
+  t.ok(await setUp(t).portLocks.take('127.0.0.1', 30_000));
+});
 
 void t.test(
   'prepareStart refuses to start a cluster with an error that gives the reason and the remedy',

@@ -1,7 +1,9 @@
 /**
  * Chooses a free port for every port that a config does not specify. The chosen ports are saved in the cluster's state
- * directory and reused as long as they are free, so that kubeconfigs stay valid. They are taken from below the
- * operating system's ephemeral port range.
+ * directory and reused as long as they are free, so that kubeconfigs stay valid.
+ *
+ * A component listens on its port only seconds after the port was chosen, and not at all while it restarts. A cluster
+ * therefore holds a lock on each chosen port until it stops, so that no other cluster chooses the same port.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { type Server, createServer } from 'node:net';
@@ -9,15 +11,23 @@ import { type Clock, OperatingError, type Randomness, errorCodeOf, isRecord, sle
 import { pathText } from '@flotilla/base/schema';
 import { type StateDirectory, isCopy, loopback, replaceFile } from '@flotilla/cluster';
 import { type ClusterConfig, type PortUse, formerLoadBalancerField, portUses } from './cluster-config.ts';
+import type { SocketLocks } from './socket-locks.ts';
 
-const firstPort = 20_000;
-const portCount = 12_000;
+/** The range from which ports are chosen. It lies below the NodePort range and the kernel's ephemeral port range. */
+const [firstPort, portCount] = [20_000, 10_000];
 
 /**
  * How long to wait for busy ports to become free, and how often to check. The processes of a cluster that was just
  * killed may still hold its ports.
  */
 const [releaseTimeoutMs, releasePollMs] = [3_000, 100];
+
+/** The dependencies of the functions that choose ports. */
+export interface PortOptions {
+  readonly randomness: Randomness;
+  /** The locks on the chosen ports. The caller releases them when the cluster has stopped or has failed to start. */
+  readonly portLocks: SocketLocks;
+}
 
 /**
  * Assigns ports like `drawPorts`, but also replaces saved ports that another program now uses. In a copied state
@@ -26,15 +36,16 @@ const [releaseTimeoutMs, releasePollMs] = [3_000, 100];
 export async function settlePorts(
   config: ClusterConfig,
   state: StateDirectory,
-  { clock, randomness }: { readonly clock: Clock; readonly randomness: Randomness },
+  options: PortOptions & { readonly clock: Clock },
 ): Promise<ClusterConfig> {
-  const kept = await drawPorts(config, state.drawn, randomness);
+  const kept = await drawPorts(config, state.drawn, options);
   const first = readFirstPeerPorts(state);
   const hasData = kept.brain.members.some(({ name }) => existsSync(state.brain(name)));
   for (const { name, peerPort } of kept.brain.members) if (!hasData || !first.has(name)) first.set(name, peerPort);
   writePorts(state.firstPeerPorts, first);
   const drawn = [...readPorts(state.drawn).values()];
-  return drawPorts(config, state.drawn, randomness, isCopy(state) ? drawn : await stayTaken(drawn, clock));
+  const lost = isCopy(state) ? drawn : await reserveSavedPorts(drawn, options.portLocks, options.clock);
+  return drawPorts(config, state.drawn, options, lost);
 }
 
 /**
@@ -45,10 +56,16 @@ export function readFirstPeerPorts(state: StateDirectory): Map<string, number> {
   return readPorts(state.firstPeerPorts);
 }
 
-async function stayTaken(ports: readonly number[], clock: Clock): Promise<readonly number[]> {
+/** Reserves the given ports, and returns those that are still in use after `releaseTimeoutMs`. */
+async function reserveSavedPorts(
+  ports: readonly number[],
+  locks: SocketLocks,
+  clock: Clock,
+): Promise<readonly number[]> {
   const deadlineMs = clock.monotonicMs() + releaseTimeoutMs;
   for (;;) {
-    const taken = await takenPorts(ports);
+    const reserved = await Promise.all(ports.map((port) => reservePort(port, locks)));
+    const taken = ports.filter((_, i) => reserved[i] === false);
     if (taken.length === 0 || clock.monotonicMs() > deadlineMs) return taken;
     await sleep(clock, releasePollMs);
   }
@@ -68,7 +85,7 @@ export async function takenPorts(ports: readonly number[]): Promise<readonly num
 export async function drawPorts(
   config: ClusterConfig,
   file: string,
-  randomness: Randomness,
+  options: PortOptions,
   lost: readonly number[] = [],
 ): Promise<ClusterConfig> {
   const drawn = readPorts(file);
@@ -78,7 +95,7 @@ export async function drawPorts(
   for (const { path, port } of portUses(config)) {
     const key = pathText(path);
     if (port !== 0 || drawn.has(key)) continue;
-    const free = await freePort(taken, randomness);
+    const free = await reserveRandomPort(taken, options);
     drawn.set(key, free);
     taken.add(free);
     changed = true;
@@ -137,12 +154,23 @@ function readPorts(file: string): Map<string, number> {
   return new Map(entries.flatMap(([key, port]) => (typeof port === 'number' ? [[current(key), port]] : [])));
 }
 
-async function freePort(taken: ReadonlySet<number>, randomness: Randomness): Promise<number> {
+async function reserveRandomPort(taken: ReadonlySet<number>, { randomness, portLocks }: PortOptions): Promise<number> {
   for (let attempt = 0; attempt < 1000; attempt++) {
     const port = firstPort + Math.floor(randomness.next() * portCount);
-    if (!taken.has(port) && (await isFree(port))) return port;
+    if (!taken.has(port) && (await reservePort(port, portLocks))) return port;
   }
   throw new OperatingError('NO_FREE_PORT', `no free port found from ${firstPort} to ${firstPort + portCount - 1}`);
+}
+
+/** Locks a TCP port for this cluster. Resolves to false if another cluster has locked it, or a program listens on it. */
+async function reservePort(port: number, locks: SocketLocks): Promise<boolean> {
+  // An older version may have saved a port of the NodePort range. A lock on it would block a Service's UDP node port.
+  if (port >= firstPort + portCount) return isFree(port);
+  // The lock is taken first, because `isFree` briefly listens on the port, which could disturb the lock's holder.
+  if (!(await locks.take(loopback, port))) return false;
+  if (await isFree(port)) return true;
+  locks.release(loopback, port);
+  return false;
 }
 
 function isFree(port: number): Promise<boolean> {

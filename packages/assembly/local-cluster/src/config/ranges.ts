@@ -7,13 +7,12 @@
  * - The sandbox runtime's ranges exist only inside the cluster namespaces. If one overlapped a network of the machine,
  *   pods could not reach that network.
  */
-import { type Socket, createSocket } from 'node:dgram';
-import { once } from 'node:events';
 import { existsSync } from 'node:fs';
-import { type Randomness, errorCodeOf, endAfter, isRecord, parseIpv4Range } from '@flotilla/base';
+import { type Randomness, endAfter, isRecord, parseIpv4Range } from '@flotilla/base';
 import { type StateDirectory, cidrsOverlap, replaceFile, routedNetworks } from '@flotilla/cluster';
 import { readJson } from '@flotilla/linux';
 import type { ClusterConfig } from './cluster-config.ts';
+import { type SocketLocks, createSocketLocks } from './socket-locks.ts';
 
 /**
  * Maps each address range to the field under `network` in the config that sets it. Ranges are chosen for both runtimes,
@@ -83,9 +82,10 @@ export async function claimRanges(
   const [configured, kept] = [configuredRanges(config), keptRanges(config, state)];
   const routes = config.runtime === 'process' ? [] : await routedNetworks();
   const hasKeptPods = config.nodes.keepPods && existsSync(state.keptNamespaces);
-  const locks = createLocks();
+  const locks = createSocketLocks();
   const conflictOf = async (cidr: string): Promise<string | undefined> => {
-    if (isLoopbackRange(cidr)) return (await locks.take(cidr)) ? undefined : "is in another running cluster's /16";
+    if (isLoopbackRange(cidr))
+      return (await lockRange(cidr, locks)) ? undefined : "is in another running cluster's /16";
     const route = routes.find((one) => cidrsOverlap(cidr, one));
     return route && `overlaps this machine's route to ${route}`;
   };
@@ -123,9 +123,9 @@ export async function claimRanges(
     for (const name of names) chosen[name] = await choose(name);
     keepRanges(chosen, state);
   } catch (error) {
-    return await endAfter(error, [locks.release]);
+    return await endAfter(error, [locks.releaseAll]);
   }
-  return { ranges: { ...usual, ...chosen }, notices, release: locks.release };
+  return { ranges: { ...usual, ...chosen }, notices, release: locks.releaseAll };
 }
 
 /**
@@ -184,28 +184,7 @@ function sandboxCandidates(name: RangeName): readonly string[] {
 
 const lockPort = 10_127;
 
-/**
- * Creates the locks for loopback ranges. The lock for 127.N.0.0/16 is a UDP socket bound to the range's first address.
- * It also excludes other users, and is released when the process exits.
- */
-function createLocks() {
-  const held = new Map<string, Socket>();
-  return {
-    async take(cidr: string): Promise<boolean> {
-      const address = `127.${cidr.split('.')[1]}.0.0`;
-      if (held.has(address)) return true;
-      const socket = createSocket('udp4').unref();
-      try {
-        await once(socket.bind({ address, port: lockPort, exclusive: true }), 'listening');
-        held.set(address, socket);
-        return true;
-      } catch (error) {
-        socket.close();
-        // Only EADDRINUSE means that the range is taken. Other errors occur on macOS, where these addresses do not
-        // exist and so nobody competes for them.
-        return errorCodeOf(error) !== 'EADDRINUSE';
-      }
-    },
-    release: (): void => held.forEach((socket) => socket.close()),
-  };
+/** Locks the network 127.N.0.0/16 that contains `cidr`. Resolves to false if another cluster has locked it. */
+function lockRange(cidr: string, locks: SocketLocks): Promise<boolean> {
+  return locks.take(`127.${cidr.split('.')[1]}.0.0`, lockPort);
 }

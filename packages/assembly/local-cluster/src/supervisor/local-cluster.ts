@@ -5,7 +5,7 @@
  */
 import { closeSync, existsSync, openSync, readFileSync } from 'node:fs';
 import { setImmediate } from 'node:timers/promises';
-import { type EndStep, createLogger, endAll, errorMessageOf, unlessAborted } from '@flotilla/base';
+import { type EndStep, createLogger, endAfter, endAll, errorMessageOf, unlessAborted } from '@flotilla/base';
 import {
   type AdminClients,
   type Assembly,
@@ -38,6 +38,7 @@ import {
 import { drawPorts, readFirstPeerPorts } from '../config/ports.ts';
 import { type Ranges, claimRanges } from '../config/ranges.ts';
 import { withNodes } from '../config/resize.ts';
+import { type SocketLocks, createSocketLocks } from '../config/socket-locks.ts';
 import { localCatalog } from '../plan/catalog.ts';
 import { localSpec } from '../plan/local-spec.ts';
 import type { LocalSpec } from '../spec.ts';
@@ -97,6 +98,7 @@ interface Launched {
   readonly options: LocalClusterOptions;
   readonly state: StateDirectory;
   readonly ranges: Ranges;
+  readonly portLocks: SocketLocks;
   readonly startedAtMs: number;
   /** The config with all ports assigned. It excludes the nodes that were added with `flotilla node add`. */
   readonly startConfig: ClusterConfig;
@@ -122,7 +124,10 @@ export async function withLocalCluster(
   whileUp: (cluster: LocalCluster) => Promise<void>,
 ): Promise<void> {
   const ending = new AbortController();
-  const cluster = await launchCluster(options, ending.signal);
+  const portLocks = createSocketLocks();
+  const cluster = await launchCluster(options, portLocks, ending.signal).catch((error: unknown) =>
+    endAfter(error, [portLocks.releaseAll]),
+  );
   const { state, assembly } = cluster;
   const stopFollowing = followNodeChanges(cluster);
   try {
@@ -136,12 +141,17 @@ export async function withLocalCluster(
   }
 }
 
-async function launchCluster(options: LocalClusterOptions, ended: AbortSignal): Promise<Launched> {
+async function launchCluster(
+  options: LocalClusterOptions,
+  portLocks: SocketLocks,
+  ended: AbortSignal,
+): Promise<Launched> {
   const { configFile, onProgress, simulatedNodes, grpcEngine, resetsNodes = false } = options;
   const startedAtMs = options.clock.wallMs();
   const state = stateDirectory(options.config.name, options.stateBase);
   const nodeChanges = resetsNodes ? noNodeChanges : readNodeChanges(state);
-  const config = await prepareStart({ ...options, config: withNodes(options.config, nodeChanges.added) }, state);
+  const requested = withNodes(options.config, nodeChanges.added);
+  const config = await prepareStart({ ...options, portLocks, config: requested }, state);
   // A cluster that was killed may have left behind its copy of the Node.js executable, possibly of a different version.
   removeNodeCopy(state);
   if (resetsNodes) writeNodeChanges(state, nodeChanges);
@@ -184,6 +194,7 @@ async function launchCluster(options: LocalClusterOptions, ended: AbortSignal): 
     // A kubelet that was killed, or took too long to stop, leaves its pods' Secrets in the memory-backed directories.
     () => (config.nodes.keepPods ? undefined : removeMemoryDirectoriesBelow(state.root)),
     release,
+    portLocks.releaseAll,
     () => removeNodeCopy(state),
     () => removeRunning(state.running),
     () => closeSync(fd),
@@ -192,6 +203,7 @@ async function launchCluster(options: LocalClusterOptions, ended: AbortSignal): 
     options,
     state,
     ranges,
+    portLocks,
     startedAtMs,
     startConfig,
     assembly,
@@ -251,7 +263,7 @@ async function serve(cluster: Launched, whileUp: (cluster: LocalCluster) => Prom
  * @returns a function that stops listening for changes
  */
 function followNodeChanges(cluster: Launched): () => void {
-  const { options, state, startConfig, assembly, status } = cluster;
+  const { options, state, startConfig, assembly, status, portLocks } = cluster;
   const showStoppedNodes = (): void => {
     const {
       config,
@@ -269,7 +281,7 @@ function followNodeChanges(cluster: Launched): () => void {
     const nodeChanges = readNodeChanges(state);
     const absent = [...nodeChanges.stopped, ...nodeChanges.removed].map((name) => state.node(name));
     await stopPodsIn(absent, cluster);
-    const config = await drawPorts(withNodes(startConfig, nodeChanges.added), state.drawn, options.randomness);
+    const config = await drawPorts(withNodes(startConfig, nodeChanges.added), state.drawn, { ...options, portLocks });
     if (cluster.ended.aborted) return;
     cluster.change({ config, nodeChanges });
     showStoppedNodes();

@@ -1,6 +1,6 @@
 /** Runs the checks, and makes the changes to the state directory, that are needed before a local cluster starts. */
 import { existsSync } from 'node:fs';
-import { type Clock, OperatingError, type Randomness } from '@flotilla/base';
+import { type Clock, OperatingError } from '@flotilla/base';
 import {
   type RunningCluster,
   type StateDirectory,
@@ -11,17 +11,16 @@ import {
   readRunning,
 } from '@flotilla/cluster';
 import { type ClusterConfig, controlPlanePorts, kubeletPorts } from '../config/cluster-config.ts';
-import { checkPortsFree, settlePorts } from '../config/ports.ts';
+import { type PortOptions, checkPortsFree, settlePorts } from '../config/ports.ts';
 import { disownRanges } from '../config/ranges.ts';
 import { disownPods } from '../state/moved-state.ts';
 import { pinMembers } from '../state/store-members.ts';
 
-export interface Preparation {
+export interface Preparation extends PortOptions {
   readonly config: ClusterConfig;
   /** The origin of the config, such as a file path. Used in messages. */
   readonly configFile: string;
   readonly clock: Clock;
-  readonly randomness: Randomness;
 }
 
 /** Thrown when the cluster's supervisor is already running. */
