@@ -74,16 +74,17 @@ export const nodeLifecycleController: ControllerDefinition = {
     atEnd(caches.of(leases).onChange({ added: hear, updated: (_, lease) => hear(lease) }));
 
     /**
-     * Returns true if the node has sent no heartbeat for its whole grace period. The cache may be stale, so this is
-     * confirmed by reading the Node and its Lease from the API server.
+     * Returns `silent` if the node has sent no heartbeat for its whole grace period. The cache may be stale, so this is
+     * confirmed by reading the Node and its Lease from the API server, which may show that the Node was deleted.
      */
-    const isSilent = async (node: Node, signal: AbortSignal): Promise<boolean> => {
+    const checkLiveness = async (node: Node, signal: AbortSignal): Promise<'alive' | 'silent' | 'deleted'> => {
       const { name } = node.metadata;
-      if (silenceMsOf(node) < graceMsOf(node)) return false;
+      if (silenceMsOf(node) < graceMsOf(node)) return 'alive';
       const [fresh, lease] = await outages.read(() =>
         Promise.all([freshNode(context, name, signal), freshLease(context, name, signal)]),
       );
-      return fresh !== undefined && silenceMsWith(fresh, lease) >= graceMsOf(node);
+      if (fresh === undefined) return 'deleted';
+      return silenceMsWith(fresh, lease) >= graceMsOf(node) ? 'silent' : 'alive';
     };
 
     return async (name, signal) => {
@@ -97,15 +98,17 @@ export const nodeLifecycleController: ControllerDefinition = {
       const areAllDown = zones.allAreDown();
       if (wereAllDown && !areAllDown) heartbeats.restart();
       wereAllDown = areAllDown;
-      const silent = await isSilent(cached, signal);
+      const liveness = await checkLiveness(cached, signal);
+      if (liveness === 'deleted') return { requeueAfterMs: recheckMs };
+      const silent = liveness === 'silent';
       const node = silent ? await asUnknown(context, cached, signal) : cached;
       // Ready=Unknown alone does not count as a failure. If such a node is not silent, it has just resumed its
       // heartbeats or has been given a new grace period.
       const hasFailed = silent || findCondition(node, 'Ready')?.status === 'False';
       const waitMs = await writeTaints(context, { node, hasFailed, zones }, signal);
       if (findCondition(node, 'Ready') && !isReady(node)) await markPodsNotReady(context, node, signal);
-      // The grace period may have ended since `isSilent` read the clock, because a timer can fire slightly early. The
-      // remaining time is then negative, and the node is checked again after the minimum delay.
+      // The grace period may have ended since `checkLiveness` read the clock, because a timer can fire slightly early.
+      // The remaining time is then negative, and the node is checked again after the minimum delay.
       const lookInMs = silent ? recheckMs : Math.min(graceMsOf(cached) - silenceMsOf(cached), recheckMs);
       // A long delay is rounded down to end on a whole second, so that one timer wake-up handles many nodes.
       const earlyMs = lookInMs > 2000 ? (clock.monotonicMs() + lookInMs) % 1000 : 0;

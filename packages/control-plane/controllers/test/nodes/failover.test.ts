@@ -89,6 +89,20 @@ t.test(
   },
 );
 
+t.test('a deleted node that is still in the cache is read only once per grace period', async (t) => {
+  const cluster = await openCluster(t, 2);
+  silence(cluster, 'n2');
+  let reads = 0;
+  cluster.server.intercept = async ({ verb, ref }) => {
+    if (verb !== 'get' || ref.resource !== 'nodes' || ref.name !== 'n2') return;
+    reads++;
+    // This read fails with NotFound, and so does the intercepted call.
+    await cluster.client.resource(nodes).get({ name: 'deleted' });
+  };
+  await cluster.pass(1.5 * graceMs);
+  t.equal(reads, 1);
+});
+
 t.test("a node's grace period is extended to the duration of its Lease", async (t) => {
   const cluster = await openCluster(t, 2);
   cluster.kubelet.leaseSeconds = (name) => (name === 'n2' ? 40 : 4);
