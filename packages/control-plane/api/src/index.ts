@@ -183,7 +183,7 @@ export { fromKubeApiserver, isProtobuf } from './storage/kube-apiserver.ts';
 export { protobufMaxFields } from './protobuf/wire-reader.ts';
 export { batchResources, isBatchPod, productionPriority, qosClassOf } from './pod/qos.ts';
 export type { QosClass } from './pod/qos.ts';
-export { envFieldPaths, fieldPathSubscript } from './pod/validate-env.ts';
+export { envFieldPaths, fieldPathSubscript } from './pod/validation/env.ts';
 export {
   parseQuantity,
   formatQuantity,

@@ -6,8 +6,9 @@ import { forbidden, invalidField, requiredField, notSupported, type FieldError }
 import { parsePercent } from '../../int-or-percent.ts';
 import { deepEqual } from '../../object-rules.ts';
 import { templateColumns } from '../../pod/pod-columns.ts';
-import { defaultPodTemplate, withDefaults, dropDisabledWorkloadFields } from '../../pod/pod-defaults.ts';
-import { validateWorkloadTemplate } from '../../pod/validate-template.ts';
+import { dropDisabledWorkloadFields } from '../../pod/disabled-fields.ts';
+import { defaultPodTemplate, withDefaults } from '../../pod/pod-defaults.ts';
+import { validateWorkloadTemplate } from '../../pod/validation/template.ts';
 import { atMostAll, countOrPercent, nonNegative } from '../../validation/checks.ts';
 import { checkImmutable } from '../../validation/metadata.ts';
 import { scaleSubresource } from '../../write/scale.ts';

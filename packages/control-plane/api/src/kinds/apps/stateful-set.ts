@@ -6,8 +6,9 @@ import { parsePercent } from '../../int-or-percent.ts';
 import type { PersistentVolumeClaim, PodTemplateSpec, StatefulSet, StatefulSetSpec } from '../../object.ts';
 import { whenFieldChanged, deepEqual } from '../../object-rules.ts';
 import { templateColumns } from '../../pod/pod-columns.ts';
-import { defaultPodTemplate, withDefaults, dropDisabledWorkloadFields } from '../../pod/pod-defaults.ts';
-import { validateWorkloadTemplate } from '../../pod/validate-template.ts';
+import { dropDisabledWorkloadFields } from '../../pod/disabled-fields.ts';
+import { defaultPodTemplate, withDefaults } from '../../pod/pod-defaults.ts';
+import { validateWorkloadTemplate } from '../../pod/validation/template.ts';
 import { loadModel } from '../../schema/model-of.ts';
 import {
   atMostAll,

@@ -6,7 +6,8 @@ import { type FieldError, invalidField, requiredField, notSupported } from '../.
 import type { CronJob } from '../../object.ts';
 import { whenFieldChanged } from '../../object-rules.ts';
 import { selectorText } from '../../pod/pod-columns.ts';
-import { defaultPodTemplate, withDefaults, dropDisabledWorkloadFields } from '../../pod/pod-defaults.ts';
+import { dropDisabledWorkloadFields } from '../../pod/disabled-fields.ts';
+import { defaultPodTemplate, withDefaults } from '../../pod/pod-defaults.ts';
 import { loadModel } from '../../schema/model-of.ts';
 import { nonNegative, requireOneOf } from '../../validation/checks.ts';
 import { dnsSubdomainProblems } from '../../validation/names.ts';

@@ -2,7 +2,7 @@
 import { type FieldError, invalidField, requiredField, notSupported, tooLong } from '../../field-error.ts';
 import type { Job, JobSpec, PodSpec } from '../../object.ts';
 import { deepEqual } from '../../object-rules.ts';
-import { validatePodTemplate } from '../../pod/validate-pod-spec.ts';
+import { validatePodTemplate } from '../../pod/validation/pod-spec.ts';
 import { matchesLabels, compileLabelSelector } from '../../selector/label-selector.ts';
 import { domainPrefixedPath, knownValue, nonNegative } from '../../validation/checks.ts';
 import { validateLabelSelector } from '../../validation/label-selector.ts';

@@ -5,7 +5,7 @@ import { ageColumn, nameColumn, none, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, requiredField } from '../../field-error.ts';
 import type { EndpointAddress, EndpointSubset, Endpoints } from '../../object.ts';
-import { protocols } from '../../pod/validate-container.ts';
+import { protocols } from '../../pod/validation/container.ts';
 import { loadModel } from '../../schema/model-of.ts';
 import { endpointIpErrors, ipErrors, ipWarnings } from '../../validation/addresses.ts';
 import { checkEach, requireFormat, givenFormatted, requireOneOf, optionalFormatted } from '../../validation/checks.ts';

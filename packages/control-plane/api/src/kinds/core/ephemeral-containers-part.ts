@@ -4,7 +4,7 @@
  */
 import type { Pod } from '../../object.ts';
 import { isMirrorPod } from '../../pod/annotations.ts';
-import { dropDisabledPodFields } from '../../pod/pod-defaults.ts';
+import { dropDisabledPodFields } from '../../pod/disabled-fields.ts';
 import { forbidden, type FieldError } from '../../field-error.ts';
 import { deepEqual } from '../../object-rules.ts';
 import type { Part } from '../../resource.ts';

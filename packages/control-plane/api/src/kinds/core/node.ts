@@ -10,7 +10,7 @@ import { ageColumn, joinOrNone, nameColumn, none, textColumn, wideOnlyColumn } f
 import { duplicateField, forbidden, invalidField, type FieldError } from '../../field-error.ts';
 import type { Column } from '../../kind.ts';
 import { deepEqual } from '../../object-rules.ts';
-import { taintEffects } from '../../pod/validate-scheduling.ts';
+import { taintEffects } from '../../pod/validation/scheduling.ts';
 import { parseRange, rangeErrors, rangeWarnings } from '../../validation/addresses.ts';
 import { checkEach, requireOneOf, checkPositive, findRepeatedIndexes } from '../../validation/checks.ts';
 import { invalidAll } from '../../validation/metadata.ts';

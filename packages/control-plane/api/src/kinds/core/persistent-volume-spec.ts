@@ -2,7 +2,7 @@
 import { normalize } from 'node:path/posix';
 import { type FieldError, forbidden, requiredField } from '../../field-error.ts';
 import type { PersistentVolumeSource, PersistentVolumeSpec, SecretReference } from '../../object.ts';
-import { nodeSelectorErrors } from '../../pod/validate-scheduling.ts';
+import { nodeSelectorErrors } from '../../pod/validation/scheduling.ts';
 import { requireFormat, knownValue, notEmpty, optionalFormatted } from '../../validation/checks.ts';
 import { dnsLabelProblems, dnsSubdomainProblems } from '../../validation/names.ts';
 import { staysInside } from '../../validation/paths.ts';

@@ -5,7 +5,7 @@
 import type { Pod, PodSpec } from '../../object.ts';
 import type { FieldError } from '../../field-error.ts';
 import { deepEqual, withMetadata, withResetMetadata } from '../../object-rules.ts';
-import { validatePodSpec } from '../../pod/validate-pod-spec.ts';
+import { validatePodSpec } from '../../pod/validation/pod-spec.ts';
 import { validateMetadataUpdate } from '../../validation/metadata.ts';
 import { dnsSubdomainProblems } from '../../validation/names.ts';
 

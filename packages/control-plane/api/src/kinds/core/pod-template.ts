@@ -3,8 +3,9 @@ import { joinOrNone, labelsText, nameColumn, textColumn } from '../../columns.ts
 import { defineKind } from '../../registration/define-kind.ts';
 import type { PodTemplate } from '../../object.ts';
 import { whenFieldChanged } from '../../object-rules.ts';
-import { defaultPodTemplate, dropDisabledTemplateFields } from '../../pod/pod-defaults.ts';
-import { validatePodTemplate } from '../../pod/validate-pod-spec.ts';
+import { dropDisabledTemplateFields } from '../../pod/disabled-fields.ts';
+import { defaultPodTemplate } from '../../pod/pod-defaults.ts';
+import { validatePodTemplate } from '../../pod/validation/pod-spec.ts';
 import { loadModel } from '../../schema/model-of.ts';
 import { dnsSubdomainProblems } from '../../validation/names.ts';
 import { workloadWarnings } from '../../pod/warnings.ts';

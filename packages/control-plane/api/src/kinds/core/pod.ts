@@ -1,14 +1,15 @@
 /** Defines the Pod kind, a group of containers that run together on one node. */
 import type { Pod, PodStatus } from '../../object.ts';
 import { loadModel } from '../../schema/model-of.ts';
-import { defaultPodOnly, defaultPodSpec, defaultPodStatus, dropDisabledPodFields } from '../../pod/pod-defaults.ts';
+import { dropDisabledPodFields } from '../../pod/disabled-fields.ts';
+import { defaultPodOnly, defaultPodSpec, defaultPodStatus } from '../../pod/pod-defaults.ts';
 import { isFinished } from '../../pod/lifecycle.ts';
 import { podColumns } from '../../pod/pod-columns.ts';
 import { qosClassOf } from '../../pod/qos.ts';
 import { withSelectedLabels } from '../../pod/label-keys.ts';
-import { validatePodSpec } from '../../pod/validate-pod-spec.ts';
-import { validatePodStatusUpdate } from '../../pod/validate-pod-status.ts';
-import { validatePodUpdate } from '../../pod/validate-pod-update.ts';
+import { validatePodSpec } from '../../pod/validation/pod-spec.ts';
+import { validatePodStatusUpdate } from '../../pod/validation/pod-status.ts';
+import { validatePodUpdate } from '../../pod/validation/pod-update.ts';
 import { forbidden, type FieldError } from '../../field-error.ts';
 import { whenFieldChanged } from '../../object-rules.ts';
 import { bindingPart } from './binding-part.ts';

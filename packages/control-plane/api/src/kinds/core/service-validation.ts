@@ -14,7 +14,7 @@ import {
   type FieldError,
 } from '../../field-error.ts';
 import { deepEqual } from '../../object-rules.ts';
-import { protocols } from '../../pod/validate-container.ts';
+import { protocols } from '../../pod/validation/container.ts';
 import { endpointIpErrors, ipErrors, isDualStack, rangeErrors } from '../../validation/addresses.ts';
 import {
   checkEach,

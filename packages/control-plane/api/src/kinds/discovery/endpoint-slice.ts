@@ -8,7 +8,7 @@ import { ageColumn, nameColumn, textColumn } from '../../columns.ts';
 import { duplicateField, invalidField, requiredField, tooMany, type FieldError } from '../../field-error.ts';
 import type { Column } from '../../kind.ts';
 import { deepEqual } from '../../object-rules.ts';
-import { protocols } from '../../pod/validate-container.ts';
+import { protocols } from '../../pod/validation/container.ts';
 import { withDefaults } from '../../pod/pod-defaults.ts';
 import { endpointIpErrors, ipErrors } from '../../validation/addresses.ts';
 import {

@@ -5,7 +5,7 @@
 import { type FieldError, duplicateField, forbidden, invalidField, tooLong, tooMany } from '../../field-error.ts';
 import type { resourceV1 as v1 } from '../../object.ts';
 import { deepEqual } from '../../object-rules.ts';
-import { nodeSelectorErrors } from '../../pod/validate-scheduling.ts';
+import { nodeSelectorErrors } from '../../pod/validation/scheduling.ts';
 import { parseRange, rangeText } from '../../validation/addresses.ts';
 import { checkEach, notEmpty, requireOneOf, findRepeatedIndexes } from '../../validation/checks.ts';
 import { validateConditions } from '../../validation/conditions.ts';

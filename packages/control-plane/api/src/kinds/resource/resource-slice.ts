@@ -4,7 +4,7 @@ import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, invalidField, requiredField, tooLong, tooMany } from '../../field-error.ts';
 import type { resourceV1 as v1 } from '../../object.ts';
 import { whenFieldChanged } from '../../object-rules.ts';
-import { nodeSelectorErrors } from '../../pod/validate-scheduling.ts';
+import { nodeSelectorErrors } from '../../pod/validation/scheduling.ts';
 import { loadModel } from '../../schema/model-of.ts';
 import { requireFormat, requireOneOf } from '../../validation/checks.ts';
 import { checkImmutable, invalidAll } from '../../validation/metadata.ts';

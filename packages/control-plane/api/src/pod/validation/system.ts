@@ -1,5 +1,5 @@
 /** Validation of the host namespace settings of a pod, and of the fields that are specific to Linux or Windows. */
-import type { PodSpec, WindowsSecurityContextOptions } from '../object.ts';
+import type { PodSpec, WindowsSecurityContextOptions } from '../../object.ts';
 import {
   collectErrors,
   forbidden,
@@ -7,10 +7,10 @@ import {
   requiredField,
   notSupported,
   type FieldError,
-} from '../field-error.ts';
-import { givenFormatted } from '../validation/checks.ts';
-import { dnsSubdomainProblems } from '../validation/names.ts';
-import { allContainers, hasHostUsers } from './context.ts';
+} from '../../field-error.ts';
+import { givenFormatted } from '../../validation/checks.ts';
+import { dnsSubdomainProblems } from '../../validation/names.ts';
+import { allContainers, hasHostUsers } from '../context.ts';
 
 /** Checks that a pod with its own user namespace (`hostUsers: false`) uses no host namespaces and no block devices. */
 export function validateHostUsers(spec: PodSpec, path: string): readonly FieldError[] {

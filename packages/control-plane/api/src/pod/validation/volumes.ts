@@ -11,7 +11,7 @@ import type {
   Volume,
   VolumeProjection,
   VolumeSource,
-} from '../object.ts';
+} from '../../object.ts';
 import {
   type FieldError,
   collectErrors,
@@ -19,8 +19,8 @@ import {
   forbidden,
   invalidField,
   requiredField,
-} from '../field-error.ts';
-import { parseQuantity } from '../units/quantity.ts';
+} from '../../field-error.ts';
+import { parseQuantity } from '../../units/quantity.ts';
 import {
   checkEach,
   requireFormat,
@@ -29,13 +29,13 @@ import {
   optionalFormatted,
   findRepeatedIndexes,
   tokenLifeErrors,
-} from '../validation/checks.ts';
-import { validateAnnotations, validateLabels } from '../validation/metadata.ts';
-import { dnsLabelProblems, dnsSubdomainProblems } from '../validation/names.ts';
-import { modeErrors, relativePathErrors, writtenPathErrors } from '../validation/paths.ts';
-import { pullPolicies } from './validate-container.ts';
-import { fileFieldPaths, validateFieldRef, validateResourceRef } from './validate-env.ts';
-import { validateClaimSpec } from '../volume/claim-spec.ts';
+} from '../../validation/checks.ts';
+import { validateAnnotations, validateLabels } from '../../validation/metadata.ts';
+import { dnsLabelProblems, dnsSubdomainProblems } from '../../validation/names.ts';
+import { modeErrors, relativePathErrors, writtenPathErrors } from '../../validation/paths.ts';
+import { pullPolicies } from './container.ts';
+import { fileFieldPaths, validateFieldRef, validateResourceRef } from './env.ts';
+import { validateClaimSpec } from '../../volume/claim-spec.ts';
 import {
   type SourceChecks,
   driverNameErrors,
@@ -43,8 +43,8 @@ import {
   nfsErrors,
   requireSourceFields,
   sourceErrors,
-} from '../volume/sources.ts';
-import { iscsiInterfaceErrors, vendorChecks } from '../volume/vendor-sources.ts';
+} from '../../volume/sources.ts';
+import { iscsiInterfaceErrors, vendorChecks } from '../../volume/vendor-sources.ts';
 
 interface KeyedSource {
   readonly items?: readonly KeyToPath[] | undefined;

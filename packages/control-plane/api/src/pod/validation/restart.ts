@@ -2,9 +2,9 @@
  * Validation of the `restartPolicy` and `restartPolicyRules` of a container, which override the restart policy of the
  * pod.
  */
-import type { Container } from '../object.ts';
-import { forbidden, requiredField, tooMany, type FieldError } from '../field-error.ts';
-import { checkEach, knownValue } from '../validation/checks.ts';
+import type { Container } from '../../object.ts';
+import { forbidden, requiredField, tooMany, type FieldError } from '../../field-error.ts';
+import { checkEach, knownValue } from '../../validation/checks.ts';
 
 const policies = ['Always', 'Never', 'OnFailure'];
 const actions = ['Restart', 'RestartAllContainers'];

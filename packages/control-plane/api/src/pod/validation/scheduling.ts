@@ -14,7 +14,7 @@ import type {
   PodSpec,
   Toleration,
   TopologySpreadConstraint,
-} from '../object.ts';
+} from '../../object.ts';
 import {
   type FieldError,
   collectErrors,
@@ -23,16 +23,16 @@ import {
   invalidField,
   requiredField,
   notSupported,
-} from '../field-error.ts';
-import { checkEach, knownValue, notEmpty, checkPositive, findRepeatedIndexes } from '../validation/checks.ts';
-import { validateLabelSelector } from '../validation/label-selector.ts';
-import { invalidAll } from '../validation/metadata.ts';
+} from '../../field-error.ts';
+import { checkEach, knownValue, notEmpty, checkPositive, findRepeatedIndexes } from '../../validation/checks.ts';
+import { validateLabelSelector } from '../../validation/label-selector.ts';
+import { invalidAll } from '../../validation/metadata.ts';
 import {
   dnsLabelProblems,
   dnsSubdomainProblems,
   labelValueProblems,
   qualifiedNameProblems,
-} from '../validation/names.ts';
+} from '../../validation/names.ts';
 
 export const taintEffects: readonly string[] = ['NoSchedule', 'PreferNoSchedule', 'NoExecute'];
 

@@ -1,5 +1,5 @@
 /** Validation of pod status updates. */
-import type { Container, Pod, PodStatus, ResourceStatus } from '../object.ts';
+import type { Container, Pod, PodStatus, ResourceStatus } from '../../object.ts';
 import {
   duplicateField,
   forbidden,
@@ -7,14 +7,14 @@ import {
   requiredField,
   notSupported,
   type FieldError,
-} from '../field-error.ts';
-import { getOwnEntry } from '../object-rules.ts';
-import { ipErrors, isDualStack } from '../validation/addresses.ts';
-import { checkEach, givenFormatted, findRepeatedIndexes, checkRange } from '../validation/checks.ts';
-import { checkImmutable, invalidAll } from '../validation/metadata.ts';
-import { dnsLabelProblems, dnsSubdomainProblems, qualifiedNameProblems } from '../validation/names.ts';
-import { restartsAfter } from './lifecycle.ts';
-import { userIds } from './validate-security.ts';
+} from '../../field-error.ts';
+import { getOwnEntry } from '../../object-rules.ts';
+import { ipErrors, isDualStack } from '../../validation/addresses.ts';
+import { checkEach, givenFormatted, findRepeatedIndexes, checkRange } from '../../validation/checks.ts';
+import { checkImmutable, invalidAll } from '../../validation/metadata.ts';
+import { dnsLabelProblems, dnsSubdomainProblems, qualifiedNameProblems } from '../../validation/names.ts';
+import { restartsAfter } from '../lifecycle.ts';
+import { userIds } from './security.ts';
 
 const ownConditions = ['PodScheduled', 'Ready', 'Initialized'];
 const healths = ['Healthy', 'Unhealthy', 'Unknown'];

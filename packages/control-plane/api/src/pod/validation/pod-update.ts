@@ -2,10 +2,10 @@
  * Validation of pod updates. An update may change images and deadlines and add tolerations. While the pod has
  * scheduling gates, it may also narrow the choice of nodes.
  */
-import type { Affinity, NodeSelectorTerm, Pod, PodSpec, Toleration } from '../object.ts';
-import { forbidden, invalidField, type FieldError } from '../field-error.ts';
-import { deepEqual } from '../object-rules.ts';
-import { checkEach } from '../validation/checks.ts';
+import type { Affinity, NodeSelectorTerm, Pod, PodSpec, Toleration } from '../../object.ts';
+import { forbidden, invalidField, type FieldError } from '../../field-error.ts';
+import { deepEqual } from '../../object-rules.ts';
+import { checkEach } from '../../validation/checks.ts';
 
 const changeable = [
   '`spec.containers[*].image`',

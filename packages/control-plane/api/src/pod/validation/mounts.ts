@@ -2,11 +2,11 @@
  * Validation of the `volumeMounts` and `volumeDevices` of a container. As in Kubernetes, some errors point at the list
  * instead of the offending item.
  */
-import type { Container, Volume, VolumeDevice, VolumeMount } from '../object.ts';
-import { forbidden, invalidField, requiredField, notFound, type FieldError } from '../field-error.ts';
-import { checkEach, knownValue, notEmpty, findRepeatedIndexes } from '../validation/checks.ts';
-import type { PodContext } from './context.ts';
-import { relativePathErrors } from '../validation/paths.ts';
+import type { Container, Volume, VolumeDevice, VolumeMount } from '../../object.ts';
+import { forbidden, invalidField, requiredField, notFound, type FieldError } from '../../field-error.ts';
+import { checkEach, knownValue, notEmpty, findRepeatedIndexes } from '../../validation/checks.ts';
+import type { PodContext } from '../context.ts';
+import { relativePathErrors } from '../../validation/paths.ts';
 
 function propagationErrors(
   { mountPropagation }: VolumeMount,

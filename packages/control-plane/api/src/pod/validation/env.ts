@@ -7,19 +7,19 @@ import type {
   FileKeySelector,
   ObjectFieldSelector,
   ResourceFieldSelector,
-} from '../object.ts';
-import { invalidField, requiredField, notSupported, type FieldError } from '../field-error.ts';
-import { canonicalQuantity } from '../units/quantity.ts';
-import { checkEach, requireFormat, notEmpty, optionalFormatted } from '../validation/checks.ts';
-import { invalidAll } from '../validation/metadata.ts';
+} from '../../object.ts';
+import { invalidField, requiredField, notSupported, type FieldError } from '../../field-error.ts';
+import { canonicalQuantity } from '../../units/quantity.ts';
+import { checkEach, requireFormat, notEmpty, optionalFormatted } from '../../validation/checks.ts';
+import { invalidAll } from '../../validation/metadata.ts';
 import {
   configKeyProblems,
   dnsLabelProblems,
   dnsSubdomainProblems,
   envNameProblems,
   qualifiedNameProblems,
-} from '../validation/names.ts';
-import { staysInside } from '../validation/paths.ts';
+} from '../../validation/names.ts';
+import { staysInside } from '../../validation/paths.ts';
 
 /** The pod fields that the downward API offers to environment variables, besides single labels and annotations. */
 export const envFieldPaths: readonly string[] = [

@@ -1,9 +1,9 @@
 /** Validation of probes and lifecycle hooks. */
-import type { Container, HTTPGetAction, LifecycleHandler, PodSpec, Probe } from '../object.ts';
-import { type FieldError, collectErrors, forbidden, invalidField, requiredField } from '../field-error.ts';
-import { knownValue, nonNegative, notEmpty, portReference } from '../validation/checks.ts';
-import { invalidAll } from '../validation/metadata.ts';
-import { httpHeaderProblems } from '../validation/names.ts';
+import type { Container, HTTPGetAction, LifecycleHandler, PodSpec, Probe } from '../../object.ts';
+import { type FieldError, collectErrors, forbidden, invalidField, requiredField } from '../../field-error.ts';
+import { knownValue, nonNegative, notEmpty, portReference } from '../../validation/checks.ts';
+import { invalidAll } from '../../validation/metadata.ts';
+import { httpHeaderProblems } from '../../validation/names.ts';
 
 type Handler = Pick<Probe, 'exec' | 'httpGet' | 'tcpSocket' | 'grpc'> & Pick<LifecycleHandler, 'sleep'>;
 

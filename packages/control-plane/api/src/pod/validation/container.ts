@@ -1,5 +1,5 @@
 /** Validation of regular, init and ephemeral containers. */
-import type { Container, ContainerPort, EphemeralContainer, PodSpec } from '../object.ts';
+import type { Container, ContainerPort, EphemeralContainer, PodSpec } from '../../object.ts';
 import {
   type FieldError,
   collectErrors,
@@ -8,23 +8,23 @@ import {
   invalidField,
   requiredField,
   notFound,
-} from '../field-error.ts';
+} from '../../field-error.ts';
 import {
   checkEach,
   requireFormat,
   requireOneOf,
   optionalFormatted,
   findRepeatedIndexes,
-} from '../validation/checks.ts';
-import { invalidAll } from '../validation/metadata.ts';
-import { dnsLabelProblems, portNameProblems, portNumberProblems } from '../validation/names.ts';
-import type { PodContext } from './context.ts';
-import { validateEnvironment } from './validate-env.ts';
-import { validateVolumeUse } from './validate-mounts.ts';
-import { validateLifecycle, validateProbes } from './validate-probe.ts';
-import { validateResources } from './validate-resources.ts';
-import { validateRestart } from './validate-restart.ts';
-import { validateSecurityContext } from './validate-security.ts';
+} from '../../validation/checks.ts';
+import { invalidAll } from '../../validation/metadata.ts';
+import { dnsLabelProblems, portNameProblems, portNumberProblems } from '../../validation/names.ts';
+import type { PodContext } from '../context.ts';
+import { validateEnvironment } from './env.ts';
+import { validateVolumeUse } from './mounts.ts';
+import { validateLifecycle, validateProbes } from './probe.ts';
+import { validateResources } from './resources.ts';
+import { validateRestart } from './restart.ts';
+import { validateSecurityContext } from './security.ts';
 
 export const protocols: readonly string[] = ['SCTP', 'TCP', 'UDP'];
 export const pullPolicies: readonly string[] = ['Always', 'IfNotPresent', 'Never'];

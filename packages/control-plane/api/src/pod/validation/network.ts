@@ -1,10 +1,10 @@
 /** Validation of a pod's host name and DNS settings. */
-import type { PodSpec } from '../object.ts';
-import { forbidden, invalidField, requiredField, tooLong, type FieldError } from '../field-error.ts';
-import { ipErrors } from '../validation/addresses.ts';
-import { checkEach, requireOneOf, optionalFormatted } from '../validation/checks.ts';
-import { invalidAll } from '../validation/metadata.ts';
-import { dnsLabelProblems, dnsSubdomainProblems, searchDomainProblems } from '../validation/names.ts';
+import type { PodSpec } from '../../object.ts';
+import { forbidden, invalidField, requiredField, tooLong, type FieldError } from '../../field-error.ts';
+import { ipErrors } from '../../validation/addresses.ts';
+import { checkEach, requireOneOf, optionalFormatted } from '../../validation/checks.ts';
+import { invalidAll } from '../../validation/metadata.ts';
+import { dnsLabelProblems, dnsSubdomainProblems, searchDomainProblems } from '../../validation/names.ts';
 
 const dnsPolicies = ['ClusterFirstWithHostNet', 'ClusterFirst', 'Default', 'None'];
 

@@ -2,8 +2,8 @@
  * Validation of pod specs and pod templates, with the same field paths and messages as `pkg/apis/core/validation` in
  * Kubernetes.
  */
-import type { ObjectMeta, PodResourceClaim, PodSpec, PodTemplateSpec } from '../object.ts';
-import { duplicateField, forbidden, invalidField, notFound, type FieldError } from '../field-error.ts';
+import type { ObjectMeta, PodResourceClaim, PodSpec, PodTemplateSpec } from '../../object.ts';
+import { duplicateField, forbidden, invalidField, notFound, type FieldError } from '../../field-error.ts';
 import {
   checkEach,
   requireFormat,
@@ -13,20 +13,20 @@ import {
   allowOneOf,
   findRepeatedIndexes,
   checkRange,
-} from '../validation/checks.ts';
+} from '../../validation/checks.ts';
 
-import { invalidAll, validateAnnotations, validateLabels } from '../validation/metadata.ts';
-import { dnsLabelProblems, dnsSubdomainProblems, qualifiedNameProblems } from '../validation/names.ts';
-import { validatePodAnnotations } from './annotations.ts';
-import type { PodContext } from './context.ts';
-import { profileMismatchErrors } from './profile-annotations.ts';
-import { validateContainers } from './validate-container.ts';
-import { validateHostPorts, validateNetworking } from './validate-network.ts';
-import { validateOverhead, validatePodResources } from './validate-resources.ts';
-import { validateScheduling } from './validate-scheduling.ts';
-import { validatePodSecurity } from './validate-security.ts';
-import { validateHostUsers, validateSystem, validateWindowsOptions } from './validate-system.ts';
-import { checkVolumes } from './validate-volumes.ts';
+import { invalidAll, validateAnnotations, validateLabels } from '../../validation/metadata.ts';
+import { dnsLabelProblems, dnsSubdomainProblems, qualifiedNameProblems } from '../../validation/names.ts';
+import { validatePodAnnotations } from '../annotations.ts';
+import type { PodContext } from '../context.ts';
+import { profileMismatchErrors } from '../profile-annotations.ts';
+import { validateContainers } from './container.ts';
+import { validateHostPorts, validateNetworking } from './network.ts';
+import { validateOverhead, validatePodResources } from './resources.ts';
+import { validateScheduling } from './scheduling.ts';
+import { validatePodSecurity } from './security.ts';
+import { validateHostUsers, validateSystem, validateWindowsOptions } from './system.ts';
+import { checkVolumes } from './volumes.ts';
 
 const int32Max = 2 ** 31 - 1;
 

@@ -2,96 +2,9 @@
  * Regression tests for writes where `make differential` found that Flotilla differed from Kubernetes. The expected
  * values are the responses of kube-apiserver 1.34.
  */
-import { createManualClock, seededRandomness } from '@flotilla/base';
 import t from 'tap';
-import {
-  ApiError,
-  type CustomResourceDefinition,
-  type Kind,
-  type KubeObject,
-  builtinKinds,
-  configMaps,
-  customKinds,
-  definitionSource,
-  decideDeletion,
-  fromKubeApiserver,
-  isConflict,
-  objectWrite,
-  secrets,
-} from '@flotilla/api';
-
-const patchTypes = {
-  merge: 'application/merge-patch+json',
-  strategic: 'application/strategic-merge-patch+json',
-  apply: 'application/apply-patch+yaml',
-} as const;
-
-interface Write {
-  readonly verb: 'create' | keyof typeof patchTypes;
-  readonly subresource?: string;
-  readonly body: object;
-  /** The name of the field manager. Default: the verb. */
-  readonly manager?: string;
-}
-
-function write(
-  kind: Kind,
-  stored: KubeObject | undefined,
-  { verb, subresource = '', body, manager = verb }: Write,
-): KubeObject {
-  const isCreate = verb === 'create';
-  const request = {
-    operation: isCreate ? 'create' : 'patch',
-    target: { kind, namespace: kind.namespaced ? 'default' : '', name: isCreate ? '' : (stored?.metadata.name ?? '') },
-    subresource,
-    body: JSON.stringify(body),
-    contentType: isCreate ? '' : patchTypes[verb],
-    fieldManager: manager,
-    force: false,
-    fieldValidation: 'Strict',
-    warn: () => undefined,
-  } as const;
-  const rules = objectWrite(request, { clock: createManualClock(), randomness: seededRandomness(1) });
-  const { object } = rules.settle(stored, rules.propose(stored));
-  return { ...object, metadata: { ...object.metadata, resourceVersion: '1' } };
-}
-
-function objectOf<T extends object>(type: string, rest: T) {
-  const [apiVersion = '', kind = ''] = type.split(' ');
-  return { apiVersion, kind, metadata: { name: 'a' }, ...rest };
-}
-
-const definition = objectOf('apiextensions.k8s.io/v1 CustomResourceDefinition', {
-  metadata: { name: 'widgets.a.example' },
-  spec: {
-    group: 'a.example',
-    scope: 'Cluster',
-    names: { plural: 'widgets', kind: 'Widget' },
-    versions: [
-      {
-        name: 'v1',
-        served: true,
-        storage: true,
-        schema: { openAPIV3Schema: { type: 'object', 'x-kubernetes-preserve-unknown-fields': true } },
-      },
-    ],
-  },
-});
-
-function kindOf(object: ReturnType<typeof objectOf>): Kind {
-  return builtinKinds.byType(object) ?? (widgetKinds(definition.spec.versions)[0] as Kind);
-}
-
-/** Returns the kinds of the custom resource Widget, if its definition has the given versions. */
-function widgetKinds(versions: readonly object[]): readonly Kind[] {
-  const body = { ...definition, spec: { ...definition.spec, versions } };
-  const stored = created(body) as CustomResourceDefinition;
-  const accepted = { ...stored, status: { ...stored.status, acceptedNames: stored.spec.names } } as typeof stored;
-  return customKinds(definitionSource(accepted, () => accepted));
-}
-
-const created = (body: ReturnType<typeof objectOf>): KubeObject =>
-  write(kindOf(body), undefined, { verb: 'create', body });
+import { ApiError, type Kind, type KubeObject, configMaps, decideDeletion, isConflict, secrets } from '@flotilla/api';
+import { type Write, created, definition, kindOf, objectOf, widgetKinds, write } from '../support/writes.ts';
 
 const labels = { a: 'b' };
 const containers = [{ name: 'c', image: 'i', resources: { requests: { cpu: '1' } } }];
@@ -460,49 +373,6 @@ t.test(
     t.has(write(kindOf(body), stored, { verb: 'apply', body: objectOf('v1 Service', {}) }), body);
   },
 );
-
-const signaled = { name: 'c', image: 'i', lifecycle: { stopSignal: 'SIGHUP' } };
-
-/** Returns an object of each kind that contains a pod spec, with `container` as a container and an init container. */
-function objectsWithContainer(container: object): readonly ReturnType<typeof objectOf>[] {
-  const spec = { containers: [container], initContainers: [{ ...container, name: 'init' }] };
-  const template = { metadata: { labels }, spec };
-  const job = { spec: { template: { spec: { ...spec, restartPolicy: 'Never' } } } };
-  return [
-    objectOf('v1 Pod', { spec }),
-    objectOf('v1 PodTemplate', { template }),
-    objectOf('v1 ReplicationController', { spec: { template } }),
-    ...['DaemonSet', 'Deployment', 'ReplicaSet', 'StatefulSet'].map((kind) =>
-      objectOf(`apps/v1 ${kind}`, { spec: { selector: { matchLabels: labels }, template } }),
-    ),
-    objectOf('batch/v1 Job', job),
-    objectOf('batch/v1 CronJob', { spec: { schedule: '@daily', jobTemplate: job } }),
-  ];
-}
-
-for (const body of objectsWithContainer(signaled)) {
-  t.test(`a stopSignal in a ${body.kind} is dropped, but its writer is recorded in managedFields`, async (t) => {
-    const stored = created(body);
-    const patched = write(kindOf(body), stored, { verb: 'strategic', body });
-    const imported = fromKubeApiserver(Buffer.from(JSON.stringify(body)));
-    t.notMatch(JSON.stringify([stored, patched, imported]), /"lifecycle"/u);
-    t.equal(patched.metadata.generation, 1);
-    const entry = patched.metadata.managedFields?.find(({ manager }) => manager === 'strategic');
-    t.match(JSON.stringify(entry), /"f:stopSignal"/u);
-  });
-}
-
-t.test('the stopSignal of a new ephemeral container is dropped', async (t) => {
-  const body = { spec: { ephemeralContainers: [{ ...signaled, name: 'debug' }] } };
-  const patched = write(kindOf(pod), created(pod), { verb: 'strategic', subresource: 'ephemeralcontainers', body });
-  t.notMatch(JSON.stringify(patched), /"lifecycle"/u);
-});
-
-t.test('a container keeps its lifecycle hooks when its stopSignal is dropped', async (t) => {
-  const lifecycle = { preStop: { sleep: { seconds: 1 } }, stopSignal: 'SIGHUP' };
-  const stored = created(objectOf('v1 Pod', { spec: { containers: [{ ...signaled, lifecycle }] } }));
-  t.match(JSON.stringify(stored), '"lifecycle":{"preStop":{"sleep":{"seconds":1}}}');
-});
 
 t.test(
   'server-side apply accepts only an object for a custom resource field of type object without properties',

@@ -2,8 +2,8 @@
  * Validation of container and pod-level resources. For example, resource names must be valid, and a request may not
  * exceed its limit.
  */
-import { getOwnEntry } from '../object-rules.ts';
-import type { PodSpec, ResourceClaim, ResourceRequirements } from '../object.ts';
+import { getOwnEntry } from '../../object-rules.ts';
+import type { PodSpec, ResourceClaim, ResourceRequirements } from '../../object.ts';
 import {
   collectErrors,
   duplicateField,
@@ -13,18 +13,18 @@ import {
   notFound,
   notSupported,
   type FieldError,
-} from '../field-error.ts';
-import { compareQuantities, parseQuantity } from '../units/quantity.ts';
-import { checkEach, optionalFormatted } from '../validation/checks.ts';
-import { dnsLabelProblems } from '../validation/names.ts';
+} from '../../field-error.ts';
+import { compareQuantities, parseQuantity } from '../../units/quantity.ts';
+import { checkEach, optionalFormatted } from '../../validation/checks.ts';
+import { dnsLabelProblems } from '../../validation/names.ts';
 import {
   amountErrors,
   containerResourceErrors,
   isHugePages,
   isOvercommitAllowed,
   resourceNameErrors,
-} from '../validation/resource-names.ts';
-import { totalLimits, totalRequests } from './total-requests.ts';
+} from '../../validation/resource-names.ts';
+import { totalLimits, totalRequests } from '../total-requests.ts';
 
 type NameCheck = (field: string, name: string) => readonly FieldError[];
 

@@ -1,9 +1,9 @@
 /** Validation of the selector and the pod template of a workload, which must match each other. */
-import type { LabelSelector, PodTemplateSpec } from '../object.ts';
-import { forbidden, invalidField, notSupported, requiredField, type FieldError } from '../field-error.ts';
-import { matchesLabels, compileLabelSelector } from '../selector/label-selector.ts';
-import { isEmptySelector, validateLabelSelector } from '../validation/label-selector.ts';
-import { validatePodTemplate } from './validate-pod-spec.ts';
+import type { LabelSelector, PodTemplateSpec } from '../../object.ts';
+import { forbidden, invalidField, notSupported, requiredField, type FieldError } from '../../field-error.ts';
+import { matchesLabels, compileLabelSelector } from '../../selector/label-selector.ts';
+import { isEmptySelector, validateLabelSelector } from '../../validation/label-selector.ts';
+import { validatePodTemplate } from './pod-spec.ts';
 
 interface Workload {
   /** The pod selector of the workload. It may be absent, because the object has not been validated yet. */

@@ -6,11 +6,18 @@ import type {
   SeccompProfile,
   SecurityContext,
   Sysctl,
-} from '../object.ts';
-import { duplicateField, invalidField, requiredField, notSupported, tooLong, type FieldError } from '../field-error.ts';
-import { checkEach, knownValue, findRepeatedIndexes, checkRange } from '../validation/checks.ts';
-import { hasHostUsers } from './context.ts';
-import { relativePathErrors } from '../validation/paths.ts';
+} from '../../object.ts';
+import {
+  duplicateField,
+  invalidField,
+  requiredField,
+  notSupported,
+  tooLong,
+  type FieldError,
+} from '../../field-error.ts';
+import { checkEach, knownValue, findRepeatedIndexes, checkRange } from '../../validation/checks.ts';
+import { hasHostUsers } from '../context.ts';
+import { relativePathErrors } from '../../validation/paths.ts';
 
 /** The range of valid user and group IDs. */
 export const userIds = { min: 0, max: 2 ** 31 - 1 };
