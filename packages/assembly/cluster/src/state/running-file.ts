@@ -95,8 +95,8 @@ export function readRunning(file: string): RunningCluster | undefined {
 function isCopy(file: string, { kubeconfig, directoryId }: RunningCluster): boolean {
   const own = readDirectoryId(file);
   try {
-    // The recorded directory ID is compared too, because after a rename a kubelet may have recreated the directory at
-    // the old path.
+    // A copy differs both from the directory whose ID was recorded, and from the directory now at the recorded path.
+    // The path alone is not enough, because a kubelet may recreate it after the state directory was renamed.
     return own !== directoryId && own !== readDirectoryId(kubeconfig);
   } catch {
     // The recorded path no longer exists, so the directory was moved while its cluster was running, not copied.

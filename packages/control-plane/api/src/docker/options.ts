@@ -54,8 +54,8 @@ export interface DockerOptions {
   /** Additional mount flags for the first container, by mount path. */
   readonly mountFlags?: Readonly<Record<string, readonly MountFlag[]>> | undefined;
   /**
-   * The mount paths of those hostPath volumes of the first container that are devices. The container is allowed to open
-   * these devices.
+   * The devices that the pod's first container is allowed to open. Each device is a hostPath volume, and is listed here
+   * by its mount path.
    */
   readonly devices?: readonly string[] | undefined;
   /**

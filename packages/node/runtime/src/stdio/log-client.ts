@@ -165,8 +165,8 @@ export class LogClient {
   }
 
   /**
-   * Resends the open logs and pending requests on a new connection to the log process, and handles its replies.
-   * Resolves when the connection closes.
+   * Serves a new connection to the log process: asks the process to open each log again, resends the unanswered
+   * requests, and handles the replies. Resolves when the connection closes.
    */
   #serve(socket: Socket): Promise<void> {
     this.#socket = socket.unref();

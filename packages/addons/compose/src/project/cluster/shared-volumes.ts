@@ -192,8 +192,8 @@ export async function removeUnusedLinks(site: Site): Promise<void> {
 }
 
 /**
- * Returns the names of the PersistentVolumes that other projects share through links. Returns an empty set if the user
- * may not list PersistentVolumes.
+ * Returns the names of the PersistentVolumes whose directories are also used by another Compose project. Returns an
+ * empty set if the user may not list PersistentVolumes.
  */
 export async function listLinkedVolumes(api: ApiClient): Promise<ReadonlySet<string | undefined>> {
   const listing = api.resource(persistentVolumes).list({ labelSelector: sharedVolumeLabel });
