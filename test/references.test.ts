@@ -20,21 +20,24 @@ t.test('the pages in docs/reference are those that `make references` generates',
     t.equal(committedPage(name), content, `${name} is current; if not, run make references`);
 });
 
-t.test('the references have a section for every command, with every flag that its help shows', async (t) => {
-  const below = (command: Command): readonly Command[] => command.commands.flatMap((one) => [one, ...below(one)]);
-  const helps = [
-    ...below(inspectProgram()).map((command) => [fullName(command), helpText(command)] as const),
-    ...(await loadComponentCommands()).map(({ usage, flags }) => [usage, describeOptions(flags)] as const),
-  ];
-  const sections = (committedPage('commands.md') + committedPage('components.md')).split(/^#+ /m);
-  const missing = helps.flatMap(([name, help]) => {
-    const section = sections.filter((one) => one.startsWith(`${name}\n`)).join('');
-    const flags = help.match(/(?<=^ {2}(-\w, )?)--(?!help )[\w-]+/gm) ?? [];
-    const isListed = (flag: string): boolean => new RegExp(`^- \`(-\\w, )?${flag}[ \`]`, 'm').test(section);
-    return section === '' ? [name] : flags.filter((flag) => !isListed(flag)).map((flag) => `${name} ${flag}`);
-  });
-  t.strictSame(missing, ['flotilla __complete'], 'only the hidden command for shell completion is left out');
-});
+t.test(
+  "the reference pages have a section for every command, which lists every flag in that command's help",
+  async (t) => {
+    const below = (command: Command): readonly Command[] => command.commands.flatMap((one) => [one, ...below(one)]);
+    const helps = [
+      ...below(inspectProgram()).map((command) => [fullName(command), helpText(command)] as const),
+      ...(await loadComponentCommands()).map(({ usage, flags }) => [usage, describeOptions(flags)] as const),
+    ];
+    const sections = (committedPage('commands.md') + committedPage('components.md')).split(/^#+ /m);
+    const missing = helps.flatMap(([name, help]) => {
+      const section = sections.filter((one) => one.startsWith(`${name}\n`)).join('');
+      const flags = help.match(/(?<=^ {2}(-\w, )?)--(?!help )[\w-]+/gm) ?? [];
+      const isListed = (flag: string): boolean => new RegExp(`^- \`(-\\w, )?${flag}[ \`]`, 'm').test(section);
+      return section === '' ? [name] : flags.filter((flag) => !isListed(flag)).map((flag) => `${name} ${flag}`);
+    });
+    t.strictSame(missing, ['flotilla __complete'], 'only the hidden command for shell completion is left out');
+  },
+);
 
 t.test('schemaKeys finds the keys in nested mappings and in list entries, with their defaults', async (t) => {
   const bounds = { min: 0, max: 2 };

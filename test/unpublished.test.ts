@@ -20,7 +20,7 @@ function filesIn(directory: string): readonly string[] {
 }
 
 t.test(
-  'the pattern for registry installs matches the package name flotilla, but not a tarball or the plain command',
+  'the regex that detects fetching flotilla from an npm registry matches `npx flotilla`, but not a tarball install or `flotilla up`',
   (t) => {
     for (const command of [
       'npx flotilla up',

@@ -96,7 +96,7 @@ function createWatching(client: ApiClient, group: TaskGroup): (condition: () => 
 
 for (const [transport, sample] of sampledTests(['rest', 'grpc'] as const, 2)) {
   t.test(
-    `${transport}: the controllers run, roll out and delete a Deployment on a real API server, across a change of leader`,
+    `${transport}: the controllers manage a Deployment's creation, rollout and deletion on a real API server, even when their leader changes`,
     sample,
     async (t) => {
       const server = await startTestApiServer();

@@ -272,7 +272,7 @@ t.test(
     );
 
     await t.test(
-      'a pod whose IP address is not yet in its status is denied ingress, or egress, if any NetworkPolicy of that type exists',
+      "until a pod's status shows its IP address, its traffic is denied in each direction (ingress or egress) for which any NetworkPolicy exists",
       async (t) => {
         const [drawn] = scenes;
         if (!drawn) throw new Error('there is no scene');

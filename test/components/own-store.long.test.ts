@@ -43,7 +43,7 @@ t.test("the API server's write and watch-resume tests pass with Flotilla's store
 });
 
 t.test(
-  "the remaining tests of the API server and its clients pass with Flotilla's store in place of etcd",
+  "the API server and client tests, other than the write and watch-resume tests, pass with Flotilla's store in place of etcd",
   fullSizeOnly,
   async (t) => {
     const others = sources.filter((file) => !core.test(file));

@@ -84,7 +84,7 @@ await t.test(
 );
 
 await t.test(
-  'a StackService replica keeps using a named volume whose mount was removed, if the image declares that path as a VOLUME',
+  "after a named volume is removed from a StackService's mounts, its replica keeps using the volume if the image declares the mount path as a VOLUME",
   async (t) => {
     const stack = await startStack(t);
     await deploy(

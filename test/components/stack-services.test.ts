@@ -11,7 +11,7 @@ for (const condition of ['any', 'on-failure'] as const) {
   const specOf = (image: string, update = {}) => ({ task: { image, restart: { condition } }, replicas: 3, update });
 
   await t.test(
-    `with restart condition ${condition}, a StackService update honors start-first or stop-first, and rolls back or pauses if it fails`,
+    `with restart condition ${condition}, a StackService update follows its configured order (start-first or stop-first) and failure action`,
     async (t) => {
       const stack = await startStack(t);
       await stack.write('web', specOf('web:1'));
@@ -203,7 +203,7 @@ await t.test(
 );
 
 await t.test(
-  "a StackService's DNS name is assigned to the Service with its virtual IP, or in DNS round-robin mode to the Service that lists its pods",
+  "a StackService's DNS name points to its virtual IP Service in endpoint mode vip, and to the Service that lists its pods in mode dnsrr",
   async (t) => {
     const stack = await startStack(t);
     for (const [endpointMode, owner] of [

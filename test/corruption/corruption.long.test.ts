@@ -106,7 +106,7 @@ t.test(
 );
 
 t.test(
-  'a store member with a damaged file rejoins a cluster that has moved on, or exits with an error that explains why it cannot',
+  'a store member that restarts with a damaged file either catches up with the cluster or exits with an explanatory error',
   (t) => damagedMembersComeBack(t, past),
 );
 

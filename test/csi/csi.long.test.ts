@@ -126,7 +126,7 @@ void t.test('the kubelet mounts and unmounts volumes through CSI drivers', { ski
     );
   });
 
-  await t.test('the kubelet makes the same calls to CSI drivers as the recorded real kubelet', async (t) => {
+  await t.test("the kubelet's calls to CSI drivers match a recording of the upstream kubelet's calls", async (t) => {
     await createDriverObjects(api);
     t.strictSame(await runScenario(t, node), recordedTranscript());
     t.same(mounts(), []);

@@ -22,7 +22,7 @@ const seen: Observation = {
 };
 
 t.test(
-  'a pattern for an accepted difference from Kubernetes matches only if the kind, the request and the whole text of the difference match',
+  'a row in the table of accepted differences from Kubernetes covers an observed difference only if its kind, request and full description all match',
   async (t) => {
     const matches = (row: string, change: Partial<Observation>) => parse(row)[0]?.matches({ ...seen, ...change });
     const cases: [Partial<Observation>, boolean][] = [
@@ -44,7 +44,7 @@ t.test(
 );
 
 t.test(
-  'parsePatterns rejects an accepted difference from Kubernetes that names no kinds, no field or message, or no maximum frequency',
+  'parsePatterns rejects an incomplete or overly broad row in the table of accepted differences from Kubernetes',
   async (t) => {
     const cases: [string, RegExp][] = [
       ['| | `rejects spec.type Invalid` | | 1 % | |', /must list its kinds/],
@@ -66,7 +66,7 @@ t.test(
 );
 
 t.test(
-  'the differential test reports an accepted difference that no hand-written case reproduces, even if random requests do',
+  'the differential test reports a row in the table of accepted differences from Kubernetes if no hand-written test case reproduces that difference',
   async (t) => {
     const tally = createTally(parse(nodePort));
     t.equal(tally.accept(seen, { case: 1, step: 1 }), true);
@@ -80,7 +80,7 @@ t.test(
 );
 
 t.test(
-  "the differential test's tolerance for random variation in how often a difference occurs shrinks relative to a growing sample",
+  'allowedCount, which limits how often a known difference from Kubernetes may occur, allows a smaller relative margin for a larger sample',
   async (t) => {
     t.strictSame(
       [0, 1000, 100_000, 10_000_000].map((size) => allowedCount(0.001, size)),
@@ -90,7 +90,7 @@ t.test(
 );
 
 t.test(
-  'the differential test reports an accepted difference that occurs in more of the random requests than its declared maximum',
+  'the differential test reports when random requests hit a known difference from Kubernetes more often than its declared maximum frequency',
   async (t) => {
     /**
      * Records the given number of matches for each case, and returns the reported excesses. The sample is 100 requests,
@@ -114,7 +114,7 @@ t.test(
 );
 
 t.test(
-  'every accepted difference in docs/divergence/accepted.md names its kinds, a specific field or message, and a maximum frequency',
+  'the tables of accepted differences from Kubernetes in docs/divergence/accepted.md are valid and not empty',
   async (t) => {
     for (const subject of ['requests', 'histories'])
       t.ok(readPatterns(`Accepted differences in ${subject}`).length > 0, subject);

@@ -23,7 +23,7 @@ t.ok(releases.length >= 4, `releases: ${releases.join(', ')}`);
 // The newest release is always tested. CI does not need the others here, because `oldest-node.test.ts` starts a cluster
 // on the oldest one.
 await testRelease(t, releases.at(-1) ?? '');
-await t.test('the packed package works on all older supported releases of Node', fullSizeOnly, async (t) => {
+await t.test('the packed npm package works on all older supported releases of Node', fullSizeOnly, async (t) => {
   for (const release of releases.slice(0, -1)) await testRelease(t, release);
 });
 

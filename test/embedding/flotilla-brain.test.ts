@@ -10,7 +10,7 @@ import { installPackage, repository } from './installed-package.ts';
 
 const run = promisify(execFile);
 
-t.test('a program can embed the store through flotilla/brain of the packed package', async (t) => {
+t.test('a program that installs the npm package can embed the store by importing flotilla/brain', async (t) => {
   const { directory, remove } = await installPackage(['etcd3', '@types/node']);
   t.teardown(remove);
   const runProgram = async (text: string): Promise<string> => {

@@ -87,7 +87,7 @@ t.test('the example code of the guides works against a cluster', async (t) => {
   );
 
   await t.test(
-    'a second scheduler runs with its own leader election, and `flotilla why` explains why its pod is unschedulable',
+    'a second scheduler runs with its own leader election, and `flotilla why` explains why that scheduler cannot schedule a pod',
     async (t) => {
       const { client } = cluster;
       const at = { namespace: 'default', name: 'second' };

@@ -66,7 +66,7 @@ t.test('the packed npm package installs and works in a new project', async (t) =
   });
 
   await t.test(
-    'has a bill of materials and a license text for each bundled library, and lists no build tool',
+    "the npm package's bill of materials lists bundled libraries but no build tools, and each listed library has a license text",
     async (t) => {
       const read = (name: string) =>
         readFile(join(directory, 'node_modules/flotilla/packages/cli/dist/bundle', name), 'utf8');

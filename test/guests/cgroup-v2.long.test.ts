@@ -34,46 +34,53 @@ const skip =
   skipWithout('debian-qemu') ||
   skipWithout('debian-kernel-amd64');
 
-await t.test('pods behave correctly on both runtimes in a virtual machine with cgroup v2', { skip }, async (t) => {
-  const guest = await bootGuest(t, 'amd64');
-  t.match(await guest.run('cat /sys/fs/cgroup/cgroup.controllers'), /\bcpu .*memory .*pids/);
-  await openOutside(t);
-  // Turn off the ICMP rate limit, so that every packet to an unreachable address gets its ICMP error.
-  await guest.run(`ip route add ${outsideAddress} via ${hostAddress}; echo 0 > /proc/sys/net/ipv4/icmp_ratemask`);
-  const image = await serveImage(t, guest, probingImage());
-  const conditions = [...containerdConditions(), 'systemd'];
-  let containerd: Observations = new Map();
+await t.test(
+  'pods behave correctly on containerd and the sandbox runtime in a virtual machine with cgroup v2',
+  { skip },
+  async (t) => {
+    const guest = await bootGuest(t, 'amd64');
+    t.match(await guest.run('cat /sys/fs/cgroup/cgroup.controllers'), /\bcpu .*memory .*pids/);
+    await openOutside(t);
+    // Turn off the ICMP rate limit, so that every packet to an unreachable address gets its ICMP error.
+    await guest.run(`ip route add ${outsideAddress} via ${hostAddress}; echo 0 > /proc/sys/net/ipv4/icmp_ratemask`);
+    const image = await serveImage(t, guest, probingImage());
+    const conditions = [...containerdConditions(), 'systemd'];
+    let containerd: Observations = new Map();
 
-  await t.test('containerd enforces pod limits on cgroup v2', async (t) => {
-    const runtime = await startGuestContainerd(t, guest);
-    const cluster = await startGuestNode(t, guest, { flags: { ...runtime, ...kubernetesDefaults, ...limited } });
-    await checkLimits(t, cluster, image);
+    await t.test('containerd enforces pod limits on cgroup v2', async (t) => {
+      const runtime = await startGuestContainerd(t, guest);
+      const cluster = await startGuestNode(t, guest, { flags: { ...runtime, ...kubernetesDefaults, ...limited } });
+      await checkLimits(t, cluster, image);
+      await t.test(
+        'a container on containerd observes the expected environment, which is the baseline for checking the sandbox runtime',
+        async (t) => {
+          containerd = await observe(cluster, image, { oneByOne: true });
+          checkReference(t, containerd);
+        },
+      );
+    });
+
+    await t.test('the sandbox runtime, run as root, enforces pod limits on cgroup v2', async (t) => {
+      const cluster = await startGuestNode(t, guest, { flags: sandbox });
+      await checkLimits(t, cluster, image);
+      await t.test(
+        'the sandbox runtime, run as root, differs from containerd only in the documented ways',
+        async (t) => {
+          compare(t, { containerd, sandbox: await observe(cluster, image, { oneByOne: true }) }, conditions);
+        },
+      );
+    });
+
     await t.test(
-      'the test image that inspects its container reports known values under containerd, the baseline for comparing runtimes',
+      'the rootless sandbox runtime without a cgroup differs from containerd only in the documented ways',
       async (t) => {
-        containerd = await observe(cluster, image, { oneByOne: true });
-        checkReference(t, containerd);
+        const cluster = await startGuestNode(t, guest, { flags: { runtime: 'sandbox' }, user: 'nobody' });
+        const found = {
+          containerd: withoutEgress(containerd),
+          sandbox: withoutEgress(await observe(cluster, image, { oneByOne: true })),
+        };
+        compare(t, found, [...conditions, 'rootless', 'rootless v2']);
       },
     );
-  });
-
-  await t.test('the sandbox runtime, run as root, enforces pod limits on cgroup v2', async (t) => {
-    const cluster = await startGuestNode(t, guest, { flags: sandbox });
-    await checkLimits(t, cluster, image);
-    await t.test('the sandbox runtime, run as root, differs from containerd only in the documented ways', async (t) => {
-      compare(t, { containerd, sandbox: await observe(cluster, image, { oneByOne: true }) }, conditions);
-    });
-  });
-
-  await t.test(
-    'the rootless sandbox runtime without a cgroup differs from containerd only in the documented ways',
-    async (t) => {
-      const cluster = await startGuestNode(t, guest, { flags: { runtime: 'sandbox' }, user: 'nobody' });
-      const found = {
-        containerd: withoutEgress(containerd),
-        sandbox: withoutEgress(await observe(cluster, image, { oneByOne: true })),
-      };
-      compare(t, found, [...conditions, 'rootless', 'rootless v2']);
-    },
-  );
-});
+  },
+);

@@ -98,18 +98,21 @@ const skip =
   skipWithout('debian-kernel-amd64') ||
   skipWithout('debian-nfs');
 
-await t.test('NFS volumes work on both runtimes in a virtual machine', { skip }, async (t) => {
+await t.test('NFS volumes work on containerd and the sandbox runtime in a virtual machine', { skip }, async (t) => {
   const guest = await bootGuest(t, 'amd64');
   await startNfsServer(guest);
   const image = await serveImage(t, guest, { layers: [busyboxEntries()] });
 
-  await t.test('a pod on containerd mounts inline and claimed NFS volumes', async (t) => {
+  await t.test('a pod on containerd mounts NFS volumes, both inline and through a PersistentVolumeClaim', async (t) => {
     const cluster = await startGuestNode(t, guest, { flags: await startGuestContainerd(t, guest) });
     await checkVolumes(t, { guest, cluster, image });
   });
 
-  await t.test('a pod in the sandbox runtime mounts inline and claimed NFS volumes', async (t) => {
-    const cluster = await startGuestNode(t, guest, { flags: { runtime: 'sandbox', 'pod-cidr': '10.244.0.0/24' } });
-    await checkVolumes(t, { guest, cluster, image });
-  });
+  await t.test(
+    'a pod in the sandbox runtime mounts NFS volumes, both inline and through a PersistentVolumeClaim',
+    async (t) => {
+      const cluster = await startGuestNode(t, guest, { flags: { runtime: 'sandbox', 'pod-cidr': '10.244.0.0/24' } });
+      await checkVolumes(t, { guest, cluster, image });
+    },
+  );
 });

@@ -15,7 +15,7 @@ const suites = [
 ];
 
 t.test(
-  "an operator's envtest suite passes on flotilla envtest with no, some and all controllers enabled",
+  "an operator's envtest suite passes on flotilla envtest, whether the built-in controllers are disabled, partly enabled or all enabled",
   { skip: skipWithout('envtest') },
   (t) => {
     const assets = execFileSync(process.execPath, [flotillaCommand, 'envtest'], { encoding: 'utf8' }).trim();

@@ -58,14 +58,14 @@ export const allowedSkips: readonly AllowedSkips[] = [
         'pods with hostUsers: false run in their own user namespace on containerd 2',
       ],
       'components/own-store.long.test.ts': [
-        "the remaining tests of the API server and its clients pass with Flotilla's store in place of etcd",
+        "the API server and client tests, other than the write and watch-resume tests, pass with Flotilla's store in place of etcd",
       ],
       'components/small-disk.test.ts': [
         "a three-member store loses nothing when one member's disk suddenly fills up during writes to its state database",
       ],
       'containers/comparison.long.test.ts': [
         'a container in the sandbox runtime, run as root, differs from one in containerd only as docs/pods.md lists',
-        'a container in the rootless sandbox without subordinate ids differs from containerd only as docs/pods.md lists',
+        'for a user without subordinate UIDs, a container in the rootless sandbox runtime differs from a containerd container only as docs/pods.md lists',
       ],
       'containers/real-programs.long.test.ts': ['real server programs run in the pods of a rootless sandbox cluster'],
       'pods/pods.long.test.ts': ['pods behave as Kubernetes specifies on the containerd runtime'],
@@ -134,7 +134,7 @@ export const allowedSkips: readonly AllowedSkips[] = [
       ],
       'e2e/lifecycle/ssh-login.long.test.ts': [
         "logging out of SSH stops the cluster's pods gracefully",
-        'the cluster survives a logout after loginctl enable-linger, and also a reboot when it is installed as a service',
+        'a cluster survives a logout after `loginctl enable-linger`, and survives a reboot after `flotilla up --service`',
         'without a user D-Bus session, flotilla up warns that pods get no cgroups and that logind will kill the cluster',
       ],
       'e2e/lifecycle/user-service.long.test.ts': [
@@ -156,8 +156,8 @@ export const allowedSkips: readonly AllowedSkips[] = [
         'flotilla leave removes a server from the store, and requires --force on the last server',
       ],
       'e2e/failover/slow-set-up.long.test.ts': [
-        'init, the join of a worker and a rollout succeed with 5 % of a core',
-        'init, the joins of two more servers and a rollout succeed with 500 ms disk syncs',
+        'flotilla init, joining a worker and a rollout all succeed when the CPU is limited to 5 % of a core',
+        'flotilla init, joining two more servers and a rollout all succeed when each disk sync takes 500 ms',
         'flotilla up and a rollout succeed with 5 % of a core',
         'flotilla up and a rollout succeed with 500 ms disk syncs',
       ],
@@ -192,14 +192,14 @@ export const allowedSkips: readonly AllowedSkips[] = [
       'e2e/machines/volumes.long.test.ts': [
         'after the source node loses power during a volume move, the database restarts on that node with all its data',
         'when the target node loses power during a volume move, the database stays on the source node with all its data',
-        'a moved volume survives a power loss, and volume move and volume reset refuse a volume on an unreachable node',
+        'a moved volume survives a power loss on its new node, and cannot be moved or reset while that node is down',
       ],
       'e2e/monitoring/monitoring.test.ts': [
         'a real Prometheus scrapes all components, and rules modeled on kube-prometheus return results',
         'when pods run in cgroups, Prometheus also collects their CPU throttling and block I/O metrics',
       ],
       'e2e/multicluster/deploying.test.ts': [
-        'a multicluster parent limits the templates of one namespace to 32 MiB',
+        'a multicluster parent stores at most 32 MiB of templates (objects to deploy to child clusters) per namespace',
         "the multicluster agent's periodic poll repairs drift in a Helm release without any trigger",
       ],
       'e2e/multicluster/fleet.long.test.ts': [
@@ -211,7 +211,7 @@ export const allowedSkips: readonly AllowedSkips[] = [
       ],
       'e2e/multicluster/hostile.test.ts': ['the multicluster hub and agent reconnect after the cluster restarts'],
       'e2e/lifecycle/hostile-profile.long.test.ts': [
-        'the end-to-end tests of local clusters pass when started from a shell with deliberately awkward settings, with their state on ramfs',
+        'the end-to-end tests of local clusters pass with an unusual umask, ulimits and environment variables, and with cluster state on ramfs',
       ],
       'e2e/lifecycle/hostile-shell.long.test.ts': [
         '`flotilla up` waits for a `down` in progress, and two concurrent `destroy` commands run one after the other',
@@ -272,7 +272,7 @@ export const allowedSkips: readonly AllowedSkips[] = [
       'embedding/ci-jobs.long.test.ts': [
         'the commands of the example GitLab job start a cluster without the sandbox, deploy to it and stop it',
       ],
-      'embedding/every-node.long.test.ts': ['the packed package works on all older supported releases of Node'],
+      'embedding/every-node.long.test.ts': ['the packed npm package works on all older supported releases of Node'],
       'embedding/flotilla-brain.test.ts': [
         'the failover example in docs/testing.md works, and its process exits by itself',
         'the type declarations of flotilla/brain are complete and compile in strict mode',
@@ -280,8 +280,10 @@ export const allowedSkips: readonly AllowedSkips[] = [
       'embedding/installed-package.test.ts': ['npx flotilla up runs a pod on a system that imitates macOS'],
       'embedding/test-runners.test.ts': ['the example test for Vitest passes'],
       'guests/arm64.long.test.ts': ['the sandbox runtime and the store work in a virtual machine with an arm64 kernel'],
-      'guests/cgroup-v2.long.test.ts': ['pods behave correctly on both runtimes in a virtual machine with cgroup v2'],
-      'guests/nfs.long.test.ts': ['NFS volumes work on both runtimes in a virtual machine'],
+      'guests/cgroup-v2.long.test.ts': [
+        'pods behave correctly on containerd and the sandbox runtime in a virtual machine with cgroup v2',
+      ],
+      'guests/nfs.long.test.ts': ['NFS volumes work on containerd and the sandbox runtime in a virtual machine'],
       'interop/helm.test.ts': [
         'Helm installs the default chart from `helm create`, with autoscaling and ingress enabled',
       ],
@@ -386,7 +388,7 @@ export const allowedSkips: readonly AllowedSkips[] = [
         'a client that uses controller-runtime and a CRD that envtest installs works against a cluster',
       ],
       'interop/envtest.test.ts': [
-        "an operator's envtest suite passes on flotilla envtest with no, some and all controllers enabled",
+        "an operator's envtest suite passes on flotilla envtest, whether the built-in controllers are disabled, partly enabled or all enabled",
       ],
     },
   },

@@ -33,7 +33,7 @@ function resume(entries: readonly JournalEntry[], commit: string, variables: Res
 }
 
 t.test(
-  'a resumed long test run keeps earlier results, but reruns files that RERUN names and, on a new commit, files that failed or changed',
+  "a resumed long test run keeps a file's earlier result unless RERUN names the file, or the commit is new and the file failed or changed",
   async (t) => {
     const cases = [
       ['old', {}, '', 'raft store swap#1/2'],
@@ -106,7 +106,7 @@ t.test(
 );
 
 t.test(
-  'the test runner budgets more time for a test file than both its usual duration and its longest interrupted attempt',
+  "the test runner's time budget for a file exceeds both the file's usual duration and its longest interrupted run",
   async (t) => {
     t.strictSame(['', '110m', '1h30m'].map(parseBudget), [Infinity, 6600, 5400]);
     t.throws(() => parseBudget('110'), /such as 110m/);

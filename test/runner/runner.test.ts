@@ -150,24 +150,27 @@ t.test("runFile stops a file when its signal aborts, even if the file's thread i
   t.equal(failures[0], 'interrupted');
 });
 
-t.test('runFile reports the assertions that failed before an interruption, but none that it caused', async (t) => {
-  const marker = join(t.testdir(), 'has-failed');
-  const interruption = new AbortController();
-  let sightings = 0;
-  // The timeout is polled. The second poll after the marker exists comes after the file's output has been read.
-  const abortAfterFailure = (): number => {
-    if (existsSync(marker) && ++sightings === 2) interruption.abort();
-    return Infinity;
-  };
-  const { failures } = await runScript(
-    `import { writeFileSync } from 'node:fs';
+t.test(
+  'when a test file is interrupted, runFile reports the earlier failed assertions, but not those caused by the interruption',
+  async (t) => {
+    const marker = join(t.testdir(), 'has-failed');
+    const interruption = new AbortController();
+    let sightings = 0;
+    // The timeout is polled. The second poll after the marker exists comes after the file's output has been read.
+    const abortAfterFailure = (): number => {
+      if (existsSync(marker) && ++sightings === 2) interruption.abort();
+      return Infinity;
+    };
+    const { failures } = await runScript(
+      `import { writeFileSync } from 'node:fs';
     await t.test('early', async (t) => t.fail('wrong'));
     t.test('hangs', () => new Promise(() => setInterval(() => writeFileSync(${JSON.stringify(marker)}, ''), 50)));`,
-    abortAfterFailure,
-    interruption.signal,
-  );
-  t.strictSame(failures, ['interrupted', 'early > wrong']);
-});
+      abortAfterFailure,
+      interruption.signal,
+    );
+    t.strictSame(failures, ['interrupted', 'early > wrong']);
+  },
+);
 
 t.test('runFile does not report a file as skipped if it was interrupted before its first test', async (t) => {
   const { failures, skips } = await runScript('setInterval(() => {}, 1000);', undefined, timeoutSignal(50));
@@ -175,7 +178,7 @@ t.test('runFile does not report a file as skipped if it was interrupted before i
 });
 
 t.test(
-  'the test runner passes the suite size and seed to tests, and fails on a skip that is not in allowed-skips.ts only if CI=true',
+  'the test runner passes the suite size and seed to tests, and a skip missing from allowed-skips.ts fails the run only when CI=true',
   async (t) => {
     const run = (env: NodeJS.ProcessEnv) =>
       spawnSync(process.execPath, [join(root, 'dist-test/run.js'), '1', 'test/runner/fixtures/skipping.ts'], {
@@ -197,7 +200,7 @@ t.test('findUnlistedSkips allows a skip only if its file, title and reason all m
   const [file, listed] = [
     'test/interop/envtest.test.ts',
     {
-      test: "an operator's envtest suite passes on flotilla envtest with no, some and all controllers enabled",
+      test: "an operator's envtest suite passes on flotilla envtest, whether the built-in controllers are disabled, partly enabled or all enabled",
       reason: skipsWithoutBuild,
     },
   ];
@@ -227,14 +230,14 @@ t.test(
     t.strictSame(
       findStaleEntries(file, [
         {
-          test: "an operator's envtest suite passes on flotilla envtest with no, some and all controllers enabled",
+          test: "an operator's envtest suite passes on flotilla envtest, whether the built-in controllers are disabled, partly enabled or all enabled",
           reason: skipsWithoutBuild,
         },
       ]),
       [],
     );
     t.strictSame(findStaleEntries(file, []), [
-      "test/runner/allowed-skips.ts lists a skip that did not happen: an operator's envtest suite passes on flotilla envtest with no, some and all controllers enabled",
+      "test/runner/allowed-skips.ts lists a skip that did not happen: an operator's envtest suite passes on flotilla envtest, whether the built-in controllers are disabled, partly enabled or all enabled",
     ]);
     t.equal(findStaleEntries('test/build/buildah.long.test.ts', []).length, 1);
     t.strictSame(findStaleEntries('test/components/dataplanes.test.ts', []), []);

@@ -14,7 +14,7 @@ const program = `
 `;
 
 t.test(
-  'with untraced-promises loaded, an uncaught error fails and tears down the running test, and later tests still run',
+  'with untraced-promises loaded, an uncaught error causes the running test to fail and be torn down, and later tests still run',
   async (t) => {
     const preload = new URL('untraced-promises.js', import.meta.url);
     const args = ['--import', preload.href, '--input-type=module', '-e', program];

@@ -115,7 +115,7 @@ t.test(
 );
 
 t.test(
-  "the strace check reports every put as acknowledged too early when the members' syncs are disabled",
+  'when store members run with fsync disabled, the analysis of their strace output flags every put as acknowledged before it was durable',
   { skip },
   async (t) => {
     const { checked, early } = await trace(t, withoutSync);

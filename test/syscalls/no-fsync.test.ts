@@ -49,7 +49,7 @@ async function syncsOf(t: Test, flags: readonly string[]): Promise<readonly stri
 const skip = missingTools('strace');
 
 t.test(
-  'by default, a store member fsyncs its Raft log, the file that records its identity, its database, its large values and their directories',
+  'by default, a store member fsyncs the files and directories that hold its Raft log, identity, database and large values',
   { skip },
   async (t) => {
     const synced = new Set(await syncsOf(t, []));

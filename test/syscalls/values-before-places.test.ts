@@ -105,7 +105,7 @@ t.test(
 );
 
 t.test(
-  "the strace check reports every value location as written too early when the member's syncs are disabled",
+  'when a store member runs with fsync disabled, the strace analysis flags every large value as referenced in LevelDB before it was synced',
   { skip },
   async (t) => {
     const { places, early } = await trace(t, withoutSync);

@@ -48,7 +48,7 @@ void t.test('flotilla destroy does not search for a cluster above the root of th
 });
 
 void t.test(
-  'flotilla finds its project from a subdirectory, and suggested commands use the path by which it was run',
+  'flotilla finds its project from a subdirectory, and suggests commands with the executable path that the user invoked',
   (t) => {
     const script = `home=$(mktemp -d); cd "$home"; export XDG_STATE_HOME=$home; cluster mine
     mkdir -p src/deep src/.bin; ln -s "${command}" src/.bin/flotilla; cd src

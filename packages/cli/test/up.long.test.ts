@@ -278,7 +278,7 @@ void t.test(
 );
 
 void t.test(
-  'with separate processes, a killed API server is restarted while the API stays available, and all exit with the supervisor',
+  'a multi-process cluster restarts a killed API server without an API outage, and all of its processes exit when the supervisor is killed',
   async (t) => {
     const place = freshPlace(t);
     place.write('test.yaml', config('separate'));

@@ -11,7 +11,7 @@ const entryPoint = fileURLToPath(new URL('../../cli/dist/bundle/cluster.cjs', im
 const { startCluster } = createRequire(import.meta.url)(entryPoint) as { readonly startCluster: typeof StartCluster };
 
 t.test(
-  'a replicated test cluster keeps scheduling after its store and scheduler leaders are killed, and they can be restarted',
+  "a replicated test cluster keeps scheduling pods after the state store's leader and the scheduler leader are killed, and can restart both processes",
   async (t) => {
     const cluster = await startCluster({ replicated: true });
     t.teardown(() => cluster.close());

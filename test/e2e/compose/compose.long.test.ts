@@ -44,13 +44,13 @@ await t.test(
       (t) => testData(t, cluster),
     );
     await t.test(
-      'the service settings in the compose files of two projects take effect in their containers',
+      'compose applies service settings such as init, tmpfs and DNS servers, and lets two projects share a volume and a network',
       { skip: missingTools('nft') },
       (t) => testKeys(t, cluster),
     );
     const withoutRange = missingTools('newuidmap') || (!hasOtherUsers() && 'this user has no range in /etc/subuid');
     await t.test(
-      "a compose service that runs with the user's uid creates files in bind mounts that the user owns",
+      "when a compose service runs with the host user's uid, the files that it creates in bind mounts belong to that user",
       { skip: withoutRange },
       (t) => testOwnFiles(t, cluster),
     );
@@ -68,7 +68,7 @@ await t.test(
       testAttached(t, cluster),
     );
     await t.test(
-      'compose up fails with the reason when a secret, an image or a dependency is missing or has failed',
+      'compose up fails and reports the cause when a secret or image is missing, or when a dependency has failed',
       (t) => testFailures(t, cluster),
     );
     await t.test(

@@ -23,7 +23,7 @@ export async function testData(t: Test, cluster: Cluster): Promise<void> {
     testRedis(t, cluster),
   );
   await t.test(
-    "compose keeps PostgreSQL's anonymous volumes across restarts and updates, until the user asks for new ones and prunes the old ones",
+    "compose keeps PostgreSQL's anonymous volumes across restarts and updates, and keeps volumes replaced by --renew-anon-volumes until they are pruned",
     (t) => testPostgres(t, cluster),
   );
 }

@@ -37,7 +37,7 @@ export async function testFilesAtRisk(t: Test, cluster: Cluster): Promise<void> 
     testUpgrade(t, cluster),
   );
   await t.test(
-    'compose cp works for a container without capabilities, and after its image tag points to another image',
+    'compose cp works for a container that has dropped all capabilities, and for a stopped container whose image tag now points to another image',
     (t) => testCopies(t, cluster),
   );
 }

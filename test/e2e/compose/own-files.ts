@@ -146,7 +146,7 @@ export async function testExistingFiles(t: Test, cluster: Cluster): Promise<void
   await project.output('down -v');
 
   await t.test(
-    "flotilla files rm keeps files that the host's root owns, and refuses the cluster's state directory and the home directory",
+    "flotilla files rm keeps files owned by the host's root user, and refuses to remove the cluster's state directory or the home directory",
     { skip: process.getuid?.() !== 0 && 'needs root' },
     async (t) => {
       const directory = join(project.directory, 'shared');

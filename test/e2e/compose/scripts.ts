@@ -173,7 +173,7 @@ export async function testMaintenance(t: Test, cluster: Cluster): Promise<void> 
   });
 
   await t.test(
-    'compose kill sends the given signal, or by default kills the services immediately and does not restart them',
+    'compose kill sends services the signal given with -s, and without -s stops them with SIGKILL',
     async (t) => {
       t.match(await project.run('kill -s WHAT db'), { code: 1, stderr: /"WHAT" is not a signal/ });
       await project.output('kill -s HUP db');

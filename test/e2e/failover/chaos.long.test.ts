@@ -129,7 +129,7 @@ await t.test(
 );
 
 await t.test(
-  "flotilla status shows the leader elections of users' own programs, and both it and flotilla up report a disconnected leader long before its lease expires",
+  'flotilla status lists user-defined leader elections, and both flotilla status and flotilla up report a disconnected leader before its lease expires',
   async (t) => {
     const spec = { holderIdentity: 'go-1', leaseDurationSeconds: 600, renewTime: microTimestamp(Date.now()) };
     await api.resource(leases).create({
@@ -183,7 +183,7 @@ await t.test('Ctrl-C makes flotilla chaos resume the paused leader and delete it
 });
 
 await t.test(
-  'if flotilla chaos is killed with SIGKILL, the paused leader is still resumed and the namespace is deleted',
+  'if flotilla chaos is killed with SIGKILL, the leader that it paused is still resumed, and its test namespace is deleted',
   async (t) => {
     const run = await startChaos('scheduler', '--pause', '--rounds', '100');
     const pid = await untilPaused(run);

@@ -15,15 +15,17 @@ const unlessFullSize = fullSizeOnly.skip || unavailable;
 t.jobs = 8;
 
 void t.test(
-  'init, the join of a worker and a rollout succeed with a fifth of a core and 500 ms disk syncs',
+  'flotilla init, joining a worker and a rollout all succeed when the CPU is limited to 20 % of a core and each disk sync takes 500 ms',
   { skip: unavailable },
   (t) => testSlowMachines(t, { cores: 0.2, slowSyncs: true, joins: ['worker'] }),
 );
-void t.test('init, the join of a worker and a rollout succeed with 5 % of a core', { skip: unlessFullSize }, (t) =>
-  testSlowMachines(t, { cores: 0.05, joins: ['worker'] }),
+void t.test(
+  'flotilla init, joining a worker and a rollout all succeed when the CPU is limited to 5 % of a core',
+  { skip: unlessFullSize },
+  (t) => testSlowMachines(t, { cores: 0.05, joins: ['worker'] }),
 );
 void t.test(
-  'init, the joins of two more servers and a rollout succeed with 500 ms disk syncs',
+  'flotilla init, joining two more servers and a rollout all succeed when each disk sync takes 500 ms',
   { skip: unlessFullSize },
   (t) => testSlowMachines(t, { slowSyncs: true, joins: ['server', 'server'] }),
 );

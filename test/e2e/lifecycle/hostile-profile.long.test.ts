@@ -29,7 +29,7 @@ const preload = `NODE_OPTIONS=--import=${new URL('../support/hostile-preload.js'
 const skip = fullSizeOnly.skip || (process.getuid?.() !== 0 && 'only root can mount the file system');
 
 await t.test(
-  'the end-to-end tests of local clusters pass when started from a shell with deliberately awkward settings, with their state on ramfs',
+  'the end-to-end tests of local clusters pass with an unusual umask, ulimits and environment variables, and with cluster state on ramfs',
   { skip },
   async (t) => {
     for (const file of files) {

@@ -48,7 +48,7 @@ function pod(name: string, spec: object, container: object): string {
 }
 
 await t.test(
-  'a cluster works when started from a shell with deliberately awkward settings, and survives the removal of files that it depends on',
+  'a cluster starts from a shell with an unusual umask, ulimits and environment variables, and survives the removal of files that it uses',
   { skip: hostsMissing() || missingTools('kubectl', 'newuidmap') },
   async (t) => {
     const hosts = await openHosts(t);
@@ -72,7 +72,7 @@ await t.test(
     await sh(prepare);
 
     await t.test(
-      'other commands wait for the first `flotilla up` to finish, which warns about a low open-files limit and missing overlayfs support',
+      '`flotilla up` makes concurrent flotilla commands wait for it, and warns about a low open-files limit and missing overlayfs support',
       async (t) => {
         // The manifest is a named pipe, so the first `up` cannot finish until the test writes to it.
         await sh('mkfifo manifest');

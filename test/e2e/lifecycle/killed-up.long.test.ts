@@ -123,7 +123,7 @@ t.test(
 const trial = await trySandbox();
 
 t.test(
-  'with keepPods, sandbox pods outlive a killed or stopped `flotilla up`, until the cluster starts without keepPods',
+  'with the keepPods setting, sandbox pods keep running after `flotilla up` is killed or stopped, until the cluster starts without that setting',
   { skip: skip || (!trial.works && trial.reason) },
   async (t) => {
     const cluster = await startCluster(t, { ...smallCluster, runtime: 'sandbox', keepPods: true });

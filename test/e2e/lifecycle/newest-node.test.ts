@@ -13,7 +13,7 @@ import { nodeBinaryPath } from '../support/tools.ts';
 const node = nodeBinaryPath('26');
 const skip = !existsSync(node) && process.env['CI'] !== 'true' && '`make other-nodes` installs the newest Node';
 
-t.test('the newest Node.js bundles a working flotilla command', { skip }, async (t) => {
+t.test('the flotilla command works when its bundle is built and run with the newest Node.js', { skip }, async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'flotilla-newest-'));
   t.teardown(() => rmSync(directory, { recursive: true }));
   const bundle = join(directory, 'bundle');

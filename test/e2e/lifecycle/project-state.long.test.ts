@@ -80,7 +80,7 @@ await t.test(
     await sql('create table orders as select 42');
 
     await t.test(
-      "flotilla up moves an older version's stopped cluster out of the project directory, and preserves file owners",
+      'flotilla up moves the cluster state that an older version kept in the project directory out of the project, and preserves file owners',
       async (t) => {
         await t.rejects(
           sh('shop', 'flotilla up --detach'),

@@ -200,7 +200,7 @@ await t.test(
     );
 
     await t.test(
-      "closing a cluster from the startCluster test API removes all its files, including those owned by its containers' subordinate uids",
+      "close() on a cluster created by startCluster removes all its files, including those owned by its containers' subordinate uids",
       async (t) => {
         const temporary = join(home, 'tmp');
         mkdirSync(temporary);

@@ -51,7 +51,7 @@ void t.test(
     });
 
     await t.test(
-      'the cluster survives a logout after loginctl enable-linger, and also a reboot when it is installed as a service',
+      'a cluster survives a logout after `loginctl enable-linger`, and survives a reboot after `flotilla up --service`',
       fullSizeOnly,
       async (t) => {
         t.match(await login('flotilla doctor'), /^! +logout: .*\n.*\n +loginctl enable-linger$/m);

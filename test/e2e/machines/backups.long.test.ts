@@ -192,7 +192,7 @@ async function testBackups(t: Test): Promise<void> {
   const backups = await listBackups(a);
 
   await t.test(
-    'backup retention with --keep 2 keeps the last two runs, and the repository password is in no state file of either machine',
+    "backups with --keep 2 retain only the last two runs, and leave no plaintext repository password in any machine's state directory",
     async (t) => {
       t.same(backups.map(({ run }) => run).join(''), `${'3'.repeat(6)}${'4'.repeat(6)}`);
       for (const host of [a, w])

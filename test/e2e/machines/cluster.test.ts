@@ -14,7 +14,7 @@ import { testOperations } from './operations.ts';
 import { kubectlOn } from './web-workload.ts';
 
 void t.test(
-  'a cluster of three servers and a worker assembles, carries traffic, survives a power loss and can be administered',
+  'three servers and a worker form a cluster that routes traffic, survives a power loss and can be administered',
   { skip: hostsMissing() },
   async (t) => {
     const cluster = await startMachineCluster(await openHosts(t));
@@ -23,7 +23,7 @@ void t.test(
     await testDataPlane(t, cluster);
     await testTrust(t, cluster);
     await t.test(
-      "when the leader's machine loses power, its pods move to other machines, and pods run on it again after it returns",
+      "when the leader's machine loses power, its pods move to other machines, and the machine runs pods again after it restarts",
       async (t) => {
         await deployOnAllMachines(cluster);
         await testPowerLoss(t, cluster);

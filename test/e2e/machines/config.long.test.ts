@@ -116,7 +116,7 @@ void t.test(
     );
 
     await t.test(
-      "a container and its exec commands get the pod's OOM score, and the host's `search .` is left out of the pod's resolv.conf",
+      "a container and its exec commands get the pod's oom_score_adj, and the pod's resolv.conf omits the host's \".\" search domain",
       async (t) => {
         const exec =
           'kubectl --kubeconfig "$1/kubeconfig" exec from-folder -- cat /proc/1/oom_score_adj /proc/self/oom_score_adj /etc/resolv.conf';

@@ -240,7 +240,7 @@ async function testLoadBalancers(t: Test, bench: Bench): Promise<void> {
   });
 
   await t.test(
-    'a LoadBalancer gets a warning Event instead of a port that another Service, Flotilla or a host program already uses',
+    'a LoadBalancer Service gets a warning Event if its port is already used by another Service, by Flotilla or by a host program',
     async (t) => {
       const program = worker.host.start(['busybox', 'httpd', '-f', '-p', '2222', '-h', '/etc']);
       t.teardown(() => program.stop().then(() => undefined));

@@ -108,7 +108,7 @@ export async function testRecovery(t: Test, { hosts, servers, worker, api }: Mac
   const [firstId, lastRevision] = [await clusterId(a), await mark(api, 'after-the-backup')];
 
   await t.test(
-    'after the quorum is lost, flotilla recover continues on one server, and the old servers cannot rejoin the new cluster',
+    'after the store loses its quorum, flotilla recover turns one server into a new cluster, which the other servers cannot rejoin',
     async (t) => {
       t.match((await a.host.flotilla('recover', '--foreground')).stderr, /the cluster serves at/);
       await eventually('a has the write', async () =>

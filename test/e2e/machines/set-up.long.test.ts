@@ -195,13 +195,16 @@ scenario(
     const host = await hosts.add('a', { movableClock: true });
     await host.sh('flotilla image load "$1"', await hosts.busyboxArchive());
 
-    await t.test('rolling back an interrupted flotilla init keeps the images that were loaded before it', async (t) => {
-      const { daemon } = startMachine(host, 'init');
-      await daemon.printed(/member is ready/);
-      await daemon.stop('SIGINT');
-      t.match(daemon.output(), 'All changes were undone');
-      t.match(await host.sh('flotilla image ls'), 'busybox');
-    });
+    await t.test(
+      'rolling back an interrupted flotilla init keeps the images that were already on the machine',
+      async (t) => {
+        const { daemon } = startMachine(host, 'init');
+        await daemon.printed(/member is ready/);
+        await daemon.stop('SIGINT');
+        t.match(daemon.output(), 'All changes were undone');
+        t.match(await host.sh('flotilla image ls'), 'busybox');
+      },
+    );
 
     const a = await started(host, 'init');
     await startSleeper(await adminClient(hosts, a), a, busyboxImage);

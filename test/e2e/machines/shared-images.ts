@@ -91,7 +91,7 @@ export async function testSharedImages(t: Test, cluster: MachineCluster, onConta
   });
 
   await t.test(
-    "a node can download the layers of images shared across the cluster, but not a server's private images, and cannot change what is shared",
+    "a node's credential allows downloading shared images, but not downloading a server's private images or editing the list of shared images",
     async (t) => {
       const curl = `curl -s -o /dev/null -w '%{http_code}' --cacert ${stateDirectory}/pki/ca.crt`;
       const asNode = `${curl} --cert ${stateDirectory}/nodes/${worker.host.name}/pki/kubelet-client-current.pem`;

@@ -74,7 +74,7 @@ async function testSickMachines(t: Test): Promise<void> {
   ];
   for (const sickness of sicknesses) {
     await t.test(
-      `flotilla status lists the root cause of a fault first, and nothing after it is fixed: ${Object.values(sickness).join(' ')}`,
+      `flotilla status lists the root cause of a fault first, and reports no problem once the fault is fixed: ${Object.values(sickness).join(' ')}`,
       async (t) => {
         const heal = await beginSickness(sickness, sickness.machine === 'a' ? a : w, hosts);
         const cause = `${expectedCode(sickness)} node/${sickness.machine}`;

@@ -45,7 +45,7 @@ export async function dropPodInput(host: Host): Promise<() => Promise<string>> {
 
 export async function testStatus(t: Test, server: Machine, worker: Machine): Promise<void> {
   await t.test(
-    'flotilla status on a server and on a worker, and the metrics, report a firewall that blocks pods from reaching DNS',
+    'a firewall that blocks pods from reaching DNS is reported in the metrics, and by flotilla status on both a server and a worker',
     async (t) => {
       t.match(worker.daemon.output(), /checking the cluster\n[^]*^(All is well|[!?] )/m, 'join ends with the checks');
       await untilFindings(server.host);

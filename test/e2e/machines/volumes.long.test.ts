@@ -205,7 +205,7 @@ void t.test(
     );
 
     await t.test(
-      'a moved volume survives a power loss, and volume move and volume reset refuse a volume on an unreachable node',
+      'a moved volume survives a power loss on its new node, and cannot be moved or reset while that node is down',
       fullSizeOnly,
       async (t) => {
         await a.sh(`flotilla volume move ${claim} --to w`);
@@ -221,7 +221,7 @@ void t.test(
     );
 
     await t.test(
-      'a local volume whose disk is missing fails to mount instead of starting empty, even if its PersistentVolume has no record of its directories',
+      'a local volume whose disk is missing fails to mount instead of starting empty, even if its PV lacks the annotation that lists its directories',
       async (t) => {
         await a.sh(`flotilla volume move ${claim} --to w`);
         await expectAllRowsOn('w');
@@ -262,7 +262,7 @@ void t.test(
     );
 
     await t.test(
-      'flotilla volume import restores a claim on another node after its node has left, and the old copy is kept but never mounted',
+      "after a claim's node leaves the cluster, flotilla volume import restores the data on another node, and the old copy stays unused",
       async (t) => {
         t.match(await a.flotilla('volume', 'import', claim, '/var/lib/db.tar.gz'), { code: 0, stderr: /on node a/ });
         await expectAllRowsOn('a');

@@ -218,8 +218,10 @@ t.test(
               data: { text: 'x'.repeat(1e6) },
             });
         };
-        await t.test('a multicluster parent limits the templates of one namespace to 32 MiB', fullSizeOnly, (t) =>
-          t.rejects(fill(), /may have 32 MiB/),
+        await t.test(
+          'a multicluster parent stores at most 32 MiB of templates (objects to deploy to child clusters) per namespace',
+          fullSizeOnly,
+          (t) => t.rejects(fill(), /may have 32 MiB/),
         );
         const { apiVersion, kind, spec } = await addon.findChild(admin, 'self');
         await t.rejects(write({ apiVersion, kind, metadata: web, spec }), /may write this kind/);
@@ -239,7 +241,7 @@ t.test(
     );
 
     await t.test(
-      "a child cluster's credential can write only status in the parent, and cannot read templates",
+      "a child cluster's credential cannot change what the parent deploys, or read the object templates stored in the parent",
       async (t) => {
         const { token = '', namespace } = (await addon.readMembership(admin)) ?? {};
         const child = createApiClient({ ...access, tls: { ca: access.tls?.ca ?? '' }, token });

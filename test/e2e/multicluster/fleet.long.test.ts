@@ -86,7 +86,7 @@ t.test(
     }
 
     await t.test(
-      'a Helm chart is installed in a child by running helm through the parent, and in all children by their agents',
+      "helm can install a chart in a child cluster through the parent's proxy, and `flotilla clusters apply` installs a chart in all children",
       async (t) => {
         const repository = `${hosts.directory}/charts`;
         await first.sh(

@@ -267,7 +267,7 @@ t.test(
     );
 
     await t.test(
-      "a child cluster verifies the certificate of the parent, and its agent verifies that of the child's own API server",
+      "a child cluster refuses to join a parent with an untrusted certificate, and the child's agent rejects an untrusted local API server",
       async (t) => {
         const validity = { notBefore: new Date(0), notAfter: new Date('2049-01-01') };
         const { certificate: ca } = await makeCertificate({
@@ -293,7 +293,7 @@ t.test(
     );
 
     await t.test(
-      'removing a child cluster revokes its credential and closes its tunnel, and a new child may reuse its name but not its namespace',
+      'removing a child cluster revokes its credential and closes its tunnel, and frees its name, but not its namespace, for reuse',
       async (t) => {
         const { signal } = new AbortController();
         const ignore = () => undefined;

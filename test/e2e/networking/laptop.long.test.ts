@@ -161,7 +161,7 @@ t.test(
     );
 
     await t.test(
-      'a copy of a project that another user starts gets different addresses, and the original keeps its URLs',
+      "when another user starts a copy of a project, the copy's cluster gets different addresses, and the original cluster keeps its URLs",
       async (t) => {
         t.match(restarted, `Service web: ${webUrl}`);
         t.match(restarted, 'Ingress shop: http://shop.localhost:');
@@ -183,7 +183,7 @@ t.test(
     );
 
     await t.test(
-      "the pod range moves to avoid the machine's routes, and the Service and node ranges can be configured",
+      'flotilla up picks another pod CIDR if the default overlaps a route of the machine, and uses the configured Service and node CIDRs',
       async (t) => {
         t.match(
           moved,

@@ -31,7 +31,7 @@ export async function testPodNetwork(t: Test, cluster: Cluster, others: Promise<
   const host = machineAddress();
 
   await t.test(
-    "pods listen on the same port, get addresses from their node's range, and can be reached from another pod",
+    "pods that all listen on port 8080 get addresses from their node's pod CIDR, and each can be reached from another pod",
     async (t) => {
       const places = pods.map(({ spec, status }) => `${spec.nodeName} ${status?.podIP?.replace(/\.\d+$/, '')}`);
       t.same(new Set(places), new Set(['node-1 10.244.0', 'node-2 10.244.1']));

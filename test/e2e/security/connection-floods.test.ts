@@ -105,7 +105,7 @@ t.test('a cluster with few file descriptors keeps serving during floods of idle 
 
   const needsAddress = { skip: host === undefined && 'this machine has only loopback addresses' };
   await t.test(
-    'the cluster keeps serving while a pod floods its egress, the API server, DNS and its kubelet with idle connections',
+    'the cluster keeps serving while a pod opens a flood of idle connections to an outside host, the API server, DNS and the kubelet',
     needsAddress,
     async (t) => {
       let held = 0;

@@ -163,7 +163,7 @@ void t.test('the pod network of two machines blocks attacks by pods and repairs 
   const forged = '10.244.1.99';
 
   await t.test(
-    "a machine drops forged and malicious packets from a pod's network interface that existed before the kubelet started",
+    'a machine drops forged and malicious packets from a pod whose network interface was created before the kubelet started',
     async (t) => {
       for (const one of both) t.same(await attackMachine(one.pod, one.neighbor, ipv6Router(one)), [], one.linkMaker);
     },
@@ -270,7 +270,7 @@ void t.test('the pod network of two machines blocks attacks by pods and repairs 
   });
 
   await t.test(
-    "attacks from a pod's network interface and on the VXLAN tunnel succeed without Flotilla's firewall rules, so the rules are what stops them",
+    "a pod's attacks on its machine and on the VXLAN tunnel succeed once Flotilla's firewall rules are removed, which shows that the rules stop them",
     async (t) => {
       await Promise.all(both.map(({ actor }) => actor.stop()));
       const unguard = `nft delete table inet flotilla-links; nft delete table arp flotilla-links

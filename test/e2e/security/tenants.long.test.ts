@@ -18,7 +18,7 @@ import { testServices } from './tenants/services.ts';
 const skip = hostsMissing() || missingTools('containerd', 'runc', 'cc', 'python3');
 
 void t.test(
-  'tenants cannot escape their namespaces in a cluster with a sandbox server and a containerd worker',
+  'tenants cannot escape their namespaces in a cluster whose server uses the sandbox runtime and whose worker uses containerd',
   { skip },
   async (t) => {
     const cluster = await startTenantCluster(await openHosts(t));

@@ -113,7 +113,7 @@ export async function testStackServices(t: Test, cluster: Cluster): Promise<void
   });
 
   await t.test(
-    "a StackService's name resolves to a stable virtual IP for other pods, and to the pod's own IP inside the service's pod",
+    "a StackService's name resolves to a stable virtual IP, except in the StackService's own pod, where it resolves to the pod IP",
     async (t) => {
       const addressOf = async (from: string, name: string) =>
         /\(([\d.]+):80\)/.exec(await sh(from, `busybox wget -O /dev/null ${name} 2>&1`))?.[1];

@@ -63,7 +63,7 @@ function testInBatches(tasks: readonly Task[], batchSize: number): void {
     const batch = tasks.slice(start, start + batchSize);
     const names = batch.map(([{ name }]) => name).join('; ');
     t.test(
-      `the API server's executed code steps and allocated memory grow about linearly with request size for ${names}`,
+      `the amount of code that the API server executes and the memory that it allocates grow about linearly with request size for ${names}`,
       async (t) => t.same(await placesThatGrow(batch), []),
     );
   }

@@ -107,7 +107,10 @@ const valueCases: readonly ValueCase[] = [
 ];
 
 for (const [title, consumer, scenarioOf] of valueCases) {
-  await t.test(`${title} costs the ${consumer.name} component about as much CPU time as an ordinary one`, async (t) => {
-    t.equal(await findExcessWork(consumer, (size) => scenarioOf(size > 1), { size: 1, maxSize: 8 }), undefined);
-  });
+  await t.test(
+    `the ${consumer.name} component uses about as much CPU time for ${title} as for an ordinary object of that kind`,
+    async (t) => {
+      t.equal(await findExcessWork(consumer, (size) => scenarioOf(size > 1), { size: 1, maxSize: 8 }), undefined);
+    },
+  );
 }

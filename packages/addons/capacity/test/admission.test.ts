@@ -47,7 +47,7 @@ t.before(async () => {
 });
 
 t.test(
-  'the batch pod admission policy requires limits for both batch resources and rejects cpu, memory and production priority',
+  'admission rejects a batch pod that lacks a batch-cpu or batch-memory limit, asks for regular cpu or memory, or has a priority of 9000 or more',
   async (t) => {
     const [cpu, memory] = ['kubernetes.io/batch-cpu', 'kubernetes.io/batch-memory'];
     const limits = { [cpu]: '500', [memory]: '1Gi' };

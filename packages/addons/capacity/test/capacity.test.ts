@@ -183,7 +183,7 @@ t.test(
 );
 
 t.test(
-  'the capacity controller does not restart pods of two workloads in a namespace at once, as they may share a disruption budget',
+  'the capacity controller restarts pods of two workloads in the same namespace one after the other, because they may share a PodDisruptionBudget',
   async (t) => {
     const cell = await startCell(t);
     const resizePolicy = [{ resourceName: 'memory', restartPolicy: 'RestartContainer' }];
@@ -330,7 +330,7 @@ t.test(
 );
 
 t.test(
-  'reclamation still evicts the remaining batch pods when patching the Node or one of the victims fails',
+  'the capacity controller still evicts other batch pods from an overloaded node when it fails to patch the Node and the first batch pod',
   async (t) => {
     const cell = await startCell(t);
     await cell.addPod('production', production);

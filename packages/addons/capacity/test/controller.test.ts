@@ -217,7 +217,7 @@ const offered = (cpu: string, memory: string) => ({
 });
 
 await t.test(
-  'the capacity that a Node offers to batch pods is rounded down to steps of 1 % and to whole MiB, and withdrawOffers sets it to zero',
+  'the capacity that a Node offers to batch pods is rounded down to 1 % steps and whole MiB, and drops to zero when withdrawOffers is called',
   async (t) => {
     const cell = await startCell(t);
     const resource = cell.client.resource(nodes);

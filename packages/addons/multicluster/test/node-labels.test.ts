@@ -33,7 +33,7 @@ t.test('commonNodeLabels reports a node label if at least 80 % of the worker nod
 });
 
 t.test(
-  "reported node labels are added to and removed from the ManagedCluster, and never overwrite an administrator's labels",
+  "a ManagedCluster's labels follow the node labels that its agent reports, but labels set by an administrator are never overwritten",
   async (t) => {
     const { parent, clock, children, subscribe, replicas } = await startFleet(t);
     const [{ client: child, at }] = children;

@@ -54,7 +54,7 @@ function deferred() {
 }
 
 void t.test(
-  "assembleCluster passes a component's outputs to the components that depend on it, and restarts those after a certificate renewal or config change",
+  "assembleCluster passes a component's outputs to a dependent component, and restarts the dependent after a certificate renewal or spec change",
   async (t) => {
     const [ready, renewed, stopped, steps, admin] = [deferred(), deferred(), deferred(), [] as unknown[], {} as never];
     const directory = createDirectory(t, { 'logs/': '' });

@@ -69,7 +69,7 @@ void t.test('ensureClusterCertificates issues server and client certificates tha
 });
 
 void t.test(
-  'ensureClusterCertificates reuses certificates unless a host is added, the subject changes, or they are old or not yet valid',
+  'ensureClusterCertificates reuses a certificate unless it lacks a host, has the wrong subject, is due for renewal or is not yet valid',
   async (t) => {
     const directory = freshDirectory(t);
     t.same(await ensure(directory), ['ca', 'server', 'admin']);
@@ -128,7 +128,7 @@ void t.test(
 );
 
 void t.test(
-  'ensureClusterCertificates reissues certificates after a damaged file, a mismatched key or a missing CA',
+  'ensureClusterCertificates reissues a certificate if its file is damaged, its key does not match or its CA certificate is missing',
   async (t) => {
     const directory = freshDirectory(t);
     await ensure(directory);

@@ -140,7 +140,7 @@ t.test(
 );
 
 t.test(
-  "runScript caches a script's compiled code only if the script's first line is a hash comment, and names the cache file after the script's purpose",
+  "runScript caches a script's compiled code only if the script's first line is a comment that contains just a 32-character digest",
   async (t) => {
     const base = createDirectory(t);
     override(t, process.env, 'TMPDIR', base);

@@ -50,7 +50,7 @@ function scripted(plans: readonly Plan[]) {
 }
 
 void t.test(
-  'the component manager starts a component once all components of the kinds that it waits for are ready',
+  'the component manager starts a component only when every component of a kind in its waitsFor list is ready',
   async (t) => {
     const members = [plan('m1', { kind: 'member' }), plan('m2', { kind: 'member' })];
     const { finish } = scripted([
@@ -65,7 +65,7 @@ void t.test(
 );
 
 void t.test(
-  'the component manager stops components in reverse order, continues after a failed stop, and gives unused shutdown time to the next component',
+  "the component manager stops components in reverse order even if one fails to stop, and adds a component's unused grace period to that of the next",
   async (t) => {
     const { manager, clock, finish } = scripted([
       plan('store', { stopGraceMs: 400 }),

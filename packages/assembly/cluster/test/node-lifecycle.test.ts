@@ -52,7 +52,7 @@ void t.test('drainNode evicts all pods of the node except DaemonSet pods and mir
 });
 
 void t.test(
-  'removeNode asks for confirmation if the node holds volume data, then drains the node and removes its store member and remaining pods',
+  'removeNode asks for confirmation if a node holds volume data, then drains the node, removes it from the store cluster and deletes its remaining pods',
   async (t) => {
     const { api, context, reports: steps } = await createVolumeCluster('a');
     const step = (text: string) => Promise.resolve(void steps.push(text));
@@ -128,7 +128,7 @@ async function startShutdown(t: Test, failure?: Error) {
 }
 
 void t.test(
-  'while a cluster stops its pods, the progress output lists the pods that are still running after a second, and finally those that were killed',
+  'during a cluster shutdown, the progress output lists the pods still running after one second, and ends with the pods that had to be killed',
   async (t) => {
     const s = await startShutdown(t);
     const shutdown = await s.open();

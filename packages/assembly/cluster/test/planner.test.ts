@@ -72,7 +72,7 @@ void t.test('extendEntry overrides planned options of the same name, and appends
 });
 
 void t.test(
-  'a daemon runs as a separate process unless the cluster is in single-process mode, and always if it must enter other Linux namespaces',
+  'each daemon runs in its own process, but in single-process mode only a daemon that must enter Linux namespaces does',
   (t) => {
     const entries = [job('job'), daemon('plain'), extendEntry(daemon('inside'), () => ({ enter: ['--net=x'] }))];
     const placements = (spec: ClusterSpec) => planComponents(spec, { entries }).map(({ placement }) => placement);

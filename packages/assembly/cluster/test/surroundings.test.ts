@@ -46,7 +46,7 @@ void t.test('cidrsOverlap is true for nested CIDRs, and false for adjacent or in
 });
 
 void t.test(
-  "followElections returns no elections if the API server responds with 404, and uses the administrator's newest credential",
+  'followElections treats a 404 response as an empty list of leader elections, and uses the current admin credential for each request',
   async (t) => {
     const server = createServer(({ url, headers }, response) =>
       response.writeHead(Number(headers.authorization?.slice(-3))).end(JSON.stringify({ elections: [url] })),
@@ -96,7 +96,7 @@ void t.test(
 );
 
 void t.test(
-  'a daemon in other Linux namespaces is started through nsenter, and its failed start is retried only with retriesStart',
+  'a daemon that must enter Linux namespaces is started through nsenter, and is retried after a failed start only if retriesStart is set',
   onLinux,
   async (t) => {
     const directory = createDirectory(t, { 'logs/': '' });

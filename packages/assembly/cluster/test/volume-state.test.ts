@@ -71,7 +71,7 @@ function pod(owner: string | undefined, spec: Partial<Pod['spec']> = {}, more: P
 }
 
 void t.test(
-  "whyNotReplaceable allows stopping a claim's pod only if a controller would safely recreate it",
+  'whyNotReplaceable allows stopping a pod that uses a PersistentVolumeClaim only if a controller would safely recreate the pod',
   async (t) => {
     t.equal(whyNotReplaceable(pod('StatefulSet'), 'db-data'), undefined);
     t.match(whyNotReplaceable(pod(undefined), 'db-data'), /no controller would recreate/);

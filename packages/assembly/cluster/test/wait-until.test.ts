@@ -111,7 +111,7 @@ void t.test(
 );
 
 void t.test(
-  'a wait under withoutInterruption ignores interrupts and --timeout, but still gives up when there is no progress',
+  'waitUntil ignores interrupts and --timeout if its context comes from withoutInterruption, but still gives up when there is no progress',
   async (t) => {
     const { context, interrupt, secondsOf } = setUp({ hasTimeout: true });
     interrupt.abort();

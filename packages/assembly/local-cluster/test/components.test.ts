@@ -280,7 +280,7 @@ void t.test('findLeader returns the store member that is the leader in the highe
 });
 
 void t.test(
-  "findLeader looks for a component's leader under another election name only if the component's default election has never had a leader",
+  "findLeader searches other elections for a component's leader only if the component's default election has never had a leader",
   async (t) => {
     const election = (name: string, holder: string, state = 'leading', changes: object[] = []) =>
       ({ name, holder, state, changes, term: name.length }) as unknown as ElectionStatus;

@@ -184,7 +184,7 @@ void t.test('examples/web.yaml contains a Deployment and a Service', (t) => {
 });
 
 void t.test(
-  'claimRanges gives a cluster from an older version, which recorded no IP address ranges, the fixed ranges that this version used',
+  'claimRanges keeps the legacy fixed IP address ranges for an existing cluster that has no recorded ranges',
   async (t) => {
     const state = stateDirectoryAt(t.testdir({ brain: {} }));
     const config = parseClusterConfig(small.replace(/^network.*/m, 'runtime: process'), 'cell.yaml');

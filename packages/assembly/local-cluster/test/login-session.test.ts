@@ -6,7 +6,7 @@ import t from 'tap';
 import { findCgroupPlace } from '../dist/user/login-session.js';
 
 void t.test(
-  "findCgroupPlace distinguishes the user's own login session from the user's systemd units and from all other cgroups",
+  "findCgroupPlace classifies a cgroup as the user's login session, one of the user's systemd units, or neither",
   async (t) => {
     const slice = '/user.slice/user-1000.slice';
     const cases = {

@@ -49,7 +49,7 @@ await t.test(
 );
 
 await t.test(
-  "isCopy does not treat a state directory as a copy just because the file that records its identity lacks the directory's path",
+  'isCopy does not report a state directory as a copy if no original path is recorded for that directory',
   async (t) => {
     const { first } = marked(t);
     writeFileSync(first.origin, readFileSync(first.origin, 'utf8').replace(/\n.*/, ''));

@@ -97,21 +97,24 @@ for (const [title, spec] of Object.entries(specs)) {
     },
   );
 
-  void t.test(`${title}: adding a catalog entry adds its component and its credentials to the plan`, (t) => {
-    const identity = { id: 'auditor', user: 'system:auditor' };
-    const auditor: CatalogEntry = {
-      kind: 'auditor',
-      load: () => Promise.resolve({ start: () => Promise.resolve({}) }),
-      identities: () => [identity],
-      plan: ({ machine }) => (machine.server?.controllers ? [{ options: {}, waitsFor: ['kubeconfigs'] }] : []),
-    };
-    const plans = planComponents(spec, { entries: [...localCatalog.entries, auditor] });
-    const optionsText = (...kinds: string[]) => JSON.stringify(plans.filter(({ kind }) => kinds.includes(kind)));
-    t.equal(plans.filter(({ kind }) => kind === 'auditor').length, 1);
-    t.match(optionsText('certificates', 'tokens'), identity.user);
-    t.match(optionsText('kubeconfigs'), `${stateDirectory}/kubeconfigs/auditor`);
-    t.end();
-  });
+  void t.test(
+    `${title}: planComponents plans a component that is added to the component catalog, along with that component's credentials`,
+    (t) => {
+      const identity = { id: 'auditor', user: 'system:auditor' };
+      const auditor: CatalogEntry = {
+        kind: 'auditor',
+        load: () => Promise.resolve({ start: () => Promise.resolve({}) }),
+        identities: () => [identity],
+        plan: ({ machine }) => (machine.server?.controllers ? [{ options: {}, waitsFor: ['kubeconfigs'] }] : []),
+      };
+      const plans = planComponents(spec, { entries: [...localCatalog.entries, auditor] });
+      const optionsText = (...kinds: string[]) => JSON.stringify(plans.filter(({ kind }) => kinds.includes(kind)));
+      t.equal(plans.filter(({ kind }) => kind === 'auditor').length, 1);
+      t.match(optionsText('certificates', 'tokens'), identity.user);
+      t.match(optionsText('kubeconfigs'), `${stateDirectory}/kubeconfigs/auditor`);
+      t.end();
+    },
+  );
 }
 
 void t.test('the plan gives each node its own pod CIDR', async (t) => {

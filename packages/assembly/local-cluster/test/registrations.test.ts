@@ -78,7 +78,7 @@ await t.test(
 );
 
 await t.test(
-  'mergeKubeconfig adds a working context to empty, partial and JSON kubeconfigs, which picks up a renewed certificate',
+  'mergeKubeconfig adds a working context to an empty, partial or JSON kubeconfig, and that context picks up a renewed certificate',
   async (t) => {
     for (const content of [theirs, '', '# nothing\n', 'clusters: null\nusers: []\ncontexts:\n', '{"kind":"Config"}']) {
       const { state, file, merge, text } = setUp(t, content);

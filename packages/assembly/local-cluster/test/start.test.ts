@@ -124,13 +124,17 @@ void t.test(
   },
 );
 
-void t.test('a saved port in the NodePort range is kept, but is not locked', onOwnMachine(), async (t) => {
-  const { prepare, state } = setUp(t);
-  await prepare();
-  writeFileSync(state.drawn, '{ "apiLoadBalancer.port": 30000 }');
-  t.equal((await prepare()).apiLoadBalancer.port, 30_000);
-  t.ok(await setUp(t).portLocks.take('127.0.0.1', 30_000));
-});
+void t.test(
+  'a restarted cluster reuses a saved port that is in the NodePort range, but does not lock that port against other clusters',
+  onOwnMachine(),
+  async (t) => {
+    const { prepare, state } = setUp(t);
+    await prepare();
+    writeFileSync(state.drawn, '{ "apiLoadBalancer.port": 30000 }');
+    t.equal((await prepare()).apiLoadBalancer.port, 30_000);
+    t.ok(await setUp(t).portLocks.take('127.0.0.1', 30_000));
+  },
+);
 
 void t.test(
   'prepareStart refuses to start a cluster with an error that gives the reason and the remedy',

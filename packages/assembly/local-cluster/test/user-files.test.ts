@@ -134,7 +134,7 @@ void t.test('userService reloads the launchd agent on macOS each time it is star
 });
 
 void t.test(
-  "a cluster's systemd user unit and its entry in the user's cluster list follow a moved state directory, and removeRegistrations removes both",
+  "refreshRegistrations updates the systemd unit and the user's cluster list after a state directory moves, and removeRegistrations unregisters the cluster",
   onLinux,
   async (t) => {
     const { home, calls } = setUp(t);
@@ -167,7 +167,7 @@ void t.test(
 );
 
 void t.test(
-  "the saved settings of a cluster's last start still point to the project's files after the project is renamed, and a damaged file is reported",
+  "readLastStart adjusts the paths in a cluster's saved settings after the project directory is renamed, and reports a damaged settings file",
   async (t) => {
     const { home } = setUp(t);
     const path = `${home}/shop`;

@@ -6,7 +6,7 @@ import t from 'tap';
 import { ensureExternalIpList } from '../dist/components/external-ip-list.js';
 
 t.test(
-  'after an upgrade, ensureExternalIpList puts the externalIPs of existing Services on the allow list, but recreates a deleted list as empty',
+  'ensureExternalIpList initializes the allow list with the externalIPs of existing Services, but creates an empty list if the list is later deleted',
   async (t) => {
     const api = createMemoryServer().client();
     await api

@@ -21,7 +21,7 @@ function list(revision: number, digests: readonly string[], uid = 'first'): Conf
 }
 
 void t.test(
-  'findWithdrawnDigests reports a shared image as removed only if a later version of the same ConfigMap drops it',
+  'findWithdrawnDigests reports an image that is removed from the ConfigMap of shared images, unless that ConfigMap was rolled back or recreated',
   async (t) => {
     const cases = [
       ['the image is removed', list(6, []), [one]],

@@ -20,7 +20,7 @@ function setting(t: { teardown(end: () => void): void }) {
 }
 
 void t.test(
-  'certs generates a CA, a server and a peer certificate per member, and one per client, each with the right names',
+  'flotilla certs generates a CA, server and peer certificates for each store member, and a certificate for each client',
   async (t) => {
     const { directory, make, read, names } = setting(t);
     const said = await make({ members: ['a=10.0.0.1,a.example', 'b'], clients: ['alice', 'root'] });

@@ -69,22 +69,25 @@ t.test('the chaos report names the acknowledged writes that were lost', async (t
   t.strictSame(lines, ['Acknowledged writes that are not in the store: 2 (b, c)']);
 });
 
-t.test('the chaos report has a line for each kind of violation, with at most ten names', async (t) => {
-  const names = (length: number) => Array.from({ length }, (_, i) => String(i));
-  const found = {
-    lostWrites: [],
-    missingEvents: names(10),
-    duplicateEvents: names(11),
-    reorderedEvents: ['a'],
-    phantomEvents: ['b'],
-  };
-  t.strictSame(verificationLines({ ...found, ok: false, acknowledgedWrites: 0, watchEvents: 0 }), [
-    'Watch events that never arrived: 10 (0, 1, 2, 3, 4, 5, 6, 7, 8, 9)',
-    'Watch events that arrived twice: 11 (0, 1, 2, 3, 4, 5, 6, 7, 8, 9, …)',
-    'Watch events that arrived out of order: 1 (a)',
-    'Watch events of writes that are not in the store: 1 (b)',
-  ]);
-});
+t.test(
+  'the chaos report has a line for each kind of consistency violation, which lists at most ten affected objects',
+  async (t) => {
+    const names = (length: number) => Array.from({ length }, (_, i) => String(i));
+    const found = {
+      lostWrites: [],
+      missingEvents: names(10),
+      duplicateEvents: names(11),
+      reorderedEvents: ['a'],
+      phantomEvents: ['b'],
+    };
+    t.strictSame(verificationLines({ ...found, ok: false, acknowledgedWrites: 0, watchEvents: 0 }), [
+      'Watch events that never arrived: 10 (0, 1, 2, 3, 4, 5, 6, 7, 8, 9)',
+      'Watch events that arrived twice: 11 (0, 1, 2, 3, 4, 5, 6, 7, 8, 9, …)',
+      'Watch events that arrived out of order: 1 (a)',
+      'Watch events of writes that are not in the store: 1 (b)',
+    ]);
+  },
+);
 
 t.test("chaos waits for a recovery for three minutes plus the cluster's leader election TTL", async (t) => {
   t.strictSame([waitLimitMs({}), waitLimitMs({ config: { electionTtlSeconds: 15 } })], [180_000, 195_000]);
@@ -139,7 +142,7 @@ t.test(
 );
 
 t.test(
-  "findDegradations reports the cluster's own unhealthy members, processes, nodes and elections, but ignores users' elections",
+  'findDegradations reports unhealthy store members, processes, nodes and control plane elections, but ignores the leader elections of user workloads',
   async (t) => {
     const leading = { method: 'fenced', state: 'leading', term: 1, candidates: 2, changes: [] } as const;
     const scheduler: ElectionStatus = { ...leading, name: 'kube-scheduler', holder: 'scheduler-1' };

@@ -11,7 +11,7 @@ import { startProcess } from '../support/clusters.ts';
 const { startGuard } = await import('../../dist/chaos/guard.js');
 
 void t.test(
-  'the chaos watchdog resumes a paused process after a time limit, and also resumes it and deletes the test namespace if flotilla chaos exits',
+  'the chaos watchdog resumes a paused process after a time limit or when flotilla chaos exits, and deletes the test namespace on that exit',
   async (t) => {
     const { pid = 0 } = startProcess(t);
     const paused = { pid, identity: processIdentity(pid) ?? '' };

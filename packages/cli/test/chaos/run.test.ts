@@ -278,7 +278,7 @@ void t.test(
 );
 
 void t.test(
-  'after Ctrl-C, flotilla chaos injects no more faults but still verifies the data and cleans up, which it skips if the cluster is down',
+  'flotilla chaos still verifies the data and cleans up after Ctrl-C, but skips the verification if the cluster is down',
   async (t) => {
     const cluster = await createCluster(t);
     cluster.onFault = () => cluster.interrupt.abort();

@@ -77,7 +77,7 @@ void t.test(
 );
 
 void t.test(
-  'a command that finds no running cluster, or several, fails with the command or flag that solves the problem',
+  "if no cluster or several clusters are running, a command's error suggests how to start or select a cluster",
   async (t) => {
     t.equal(await failure('endpoints'), `no cluster is up in the project ${project}: \`flotilla up\` starts one`);
     t.equal(
@@ -354,7 +354,7 @@ void t.test('flotilla destroy removes only the cluster that the user has named a
 });
 
 void t.test(
-  "flotilla destroy refuses a cluster whose project directory is gone, even if the current directory's .flotilla/project-id names that project",
+  "flotilla destroy requires --state-dir for a cluster whose project directory is gone, even if the current directory has that project's ID",
   async (t) => {
     const base = dirname(addCluster('a', recordProject(`${home}/gone`)).root);
     write('.flotilla/project-id', base.slice(-16));

@@ -140,7 +140,7 @@ void t.test(
 );
 
 void t.test(
-  "the clusters subcommands list a parent's child clusters, print their kubeconfigs, delete templates and remove a child",
+  "the `flotilla clusters` subcommands list and remove child clusters, print a child's kubeconfig, and delete object templates from the parent cluster",
   async (t) => {
     const { routes, url, sent } = await serveParent(t);
     t.equal(

@@ -39,7 +39,7 @@ async function buildWith(file: object, { services = [] as string[], lines = [] a
 }
 
 void t.test(
-  "compose build passes each service's build settings to the builder, and its flags override them",
+  "compose build passes each service's build settings to the builder, and command-line flags override those settings",
   async (t) => {
     const settings = {
       context: 'app',

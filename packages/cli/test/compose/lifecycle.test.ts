@@ -67,7 +67,7 @@ void t.test(
 );
 
 void t.test(
-  'compose up rejects ports that are in use, reports ports and orphans, and removes orphans only with --remove-orphans',
+  'compose up fails if a port to publish is in use, and removes orphan services only with --remove-orphans',
   async (t) => {
     const { api, writeFile } = await serveProject(t, { old: {}, older: {}, debug: {} });
     await reports('up -d');
@@ -207,7 +207,7 @@ void t.test(
 );
 
 void t.test(
-  'compose stop, start and restart act only on services that have been created, and follow their dependencies',
+  'compose stop, start and restart act only on services that have been created, and start and restart honor depends_on',
   async (t) => {
     const { started, exit } = await serveProject(t, { ...shop, extra: {} });
     t.strictSame(await reports('stop'), []);

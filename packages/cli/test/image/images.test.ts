@@ -213,7 +213,7 @@ void t.test(
 );
 
 void t.test(
-  "a built image affects a running cluster only if it is in that cluster's image store, and an image built on a worker is not shared",
+  'a built image is available only to clusters that use its image store, and an image built on a worker is not shared with other machines',
   async (t) => {
     const [local, server, worker] = [markUp(addCluster('a')), addMachine('server'), addMachine('worker')];
     const context = { env: {} } as never;

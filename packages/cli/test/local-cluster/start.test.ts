@@ -190,7 +190,7 @@ async function startProject(name: string): Promise<string> {
 }
 
 void t.test(
-  'flotilla up rejects --adopt and --new unless it is unclear which existing clusters belong to the project',
+  'flotilla up rejects --adopt and --new if there is no existing cluster whose ownership needs to be decided',
   async (t) => {
     t.equal(await failure(up('a')), `there is no project ${home}/a: create it first`);
     await startProject('a');
@@ -264,7 +264,7 @@ void t.test(
 );
 
 void t.test(
-  'flotilla up requires --adopt to use cluster state in the project directory that the user never started, as an attacker may have planted it',
+  'flotilla up requires --adopt to use unrecognized cluster state in the project directory, because an attacker may have planted that state',
   async (t) => {
     const planted = markUp(addCluster('old', `${home}/a/.flotilla`));
     const message = `${planted.root} looks like a cluster of an older Flotilla, but there is no record that you started it here. If a container or a cloned repository has put it there, its author knows its keys.${ways('a', 'trusts it, and moves it out of the project')}`;
@@ -383,7 +383,7 @@ void t.test(
 );
 
 void t.test(
-  'up --service uninstalls a new service whose first start fails, unless only the --apply manifest was rejected',
+  'up --service uninstalls a new systemd unit if the cluster fails to start, but keeps the unit if only applying a manifest fails',
   onLinux,
   async (t) => {
     const line = 'up --service --state-dir st';

@@ -108,7 +108,7 @@ void t.test(
 );
 
 void t.test(
-  'flotilla url waits for a new Service or Ingress to get an address, and quotes the last Warning event of a broken one',
+  'flotilla url waits for a new Service or Ingress to get an address, and quotes the latest Warning event of an unreachable Ingress',
   async (t) => {
     const { put, port, memory, setStatus, client } = await serveApi(t);
     await put(service('new'), ingress('fresh'), ingress('broken', at(1)));

@@ -172,7 +172,7 @@ t.test('simulate does not use the capacity that is reserved for a pending pod on
 });
 
 t.test(
-  "simulate rejects a pod with an unknown schedulerName instead of using the first pod's scheduler profile",
+  'simulate rejects a pod with an unknown schedulerName, even if an earlier pod in the manifest uses the default scheduler',
   async (t) => {
     const other = `{apiVersion: v1, kind: Pod, metadata: {name: p}, spec: {schedulerName: other, containers: [{name: c, image: c}]}}`;
     await t.rejects(simulated(`${manifest(1)}---\n${other}`), /the pod is for the scheduler other/);

@@ -49,7 +49,7 @@ void t.test(
 );
 
 void t.test(
-  'a second signal exits flotilla at once, unless it comes within 500 ms of the first or the command uses a second Ctrl-C to kill pods',
+  'a repeated Ctrl-C is ignored for 500 ms, and after that either exits flotilla or, if the command is stopping pods, kills those pods',
   async (t) => {
     /**
      * Each case has whether the command claims the second Ctrl-C, the signals as `PAUSE_MS SIGNAL`, and the expected

@@ -51,22 +51,25 @@ void t.test(
   },
 );
 
-void t.test('the --timeout error names a nested wait only if that wait has lasted at least 5 s', async (t) => {
-  for (const [innerMs, expected] of [
-    [1_000, 'no node'],
-    [6_000, 'no answer'],
-  ] as const) {
-    const clock = createManualClock();
-    const waits = createCommandWaits(clock);
-    waits.printWith(() => undefined);
-    waits.startTimeout(20_000);
-    waits.show(() => 'no node');
-    await clock.advance(20_000 - innerMs);
-    waits.show(() => 'no answer');
-    await clock.advance(innerMs);
-    t.match(waits.timedOut.reason, { message: `timed out after 20 s: ${expected}` });
-  }
-});
+void t.test(
+  "if one wait is nested in another, the --timeout error gives the inner wait's reason only if that wait has lasted at least 5 s",
+  async (t) => {
+    for (const [innerMs, expected] of [
+      [1_000, 'no node'],
+      [6_000, 'no answer'],
+    ] as const) {
+      const clock = createManualClock();
+      const waits = createCommandWaits(clock);
+      waits.printWith(() => undefined);
+      waits.startTimeout(20_000);
+      waits.show(() => 'no node');
+      await clock.advance(20_000 - innerMs);
+      waits.show(() => 'no answer');
+      await clock.advance(innerMs);
+      t.match(waits.timedOut.reason, { message: `timed out after 20 s: ${expected}` });
+    }
+  },
+);
 
 void t.test('only commands that never wait, or that run until they are stopped, lack a --timeout flag', async (t) => {
   const lacking = (command: Command, path: string): readonly string[] => {

@@ -226,7 +226,7 @@ void t.test(
 );
 
 void t.test(
-  'followManifestFolder retries only the objects that failed, with backoff, and reports a problem from the second failure on',
+  'followManifestFolder retries only the objects that it failed to apply, with backoff, and reports a problem once an object has failed twice',
   async (t) => {
     const api = await serveApi(t);
     write('in/a.json', { apiVersion: 'v1', kind: 'List', items: [map('good'), map('late')] });

@@ -6,7 +6,7 @@ import t from 'tap';
 const at = (...ingress: readonly object[]) => ({ loadBalancer: { ingress } });
 
 t.test(
-  "serviceUrls returns a LoadBalancer Service's URLs, and for a loopback address takes them from the Service's flotilla.dev/Served condition",
+  "serviceUrls builds URLs from a LoadBalancer Service's non-loopback addresses, and reads loopback URLs from its flotilla.dev/Served condition",
   async (t) => {
     const spec = { ports: [{ port: 443 }, { port: 53, protocol: 'UDP' }] };
     const urlsOf = (status: object) => serviceUrls({ spec, status } as unknown as Service);

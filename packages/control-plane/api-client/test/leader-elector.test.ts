@@ -120,7 +120,7 @@ t.test('a leader keeps its term when its keep-alive stream repeatedly breaks and
 });
 
 t.test(
-  'the leader elector revokes a lease that it gave up on because the grant was slow, so that the lease does not delay its next attempt',
+  'the leader elector revokes a lease that was granted too late to use, so that the lease does not delay the next election attempt',
   async (t) => {
     const clock = createManualClock();
     const server = createMemoryServer({ clock });

@@ -189,7 +189,7 @@ t.test(
 );
 
 t.test(
-  "without fencing tokens, a component's only replica holds a 90 s Lease, and is elected again with a short Lease when a second replica appears",
+  'without fencing tokens, a sole replica holds a 90 s Lease, and starts a new term with a 5 s Lease when a second replica appears',
   async (t) => {
     const { clock, server, start } = setUp(t);
     const seconds = async () => (await server.client().resource(leases).get(leaseName)).spec?.leaseDurationSeconds;
@@ -204,7 +204,7 @@ t.test(
 );
 
 t.test(
-  'a restarted replica takes over immediately from a dead leader with the same identity, but not from one with another identity',
+  'a restarted replica takes over from a dead leader immediately only if the two have the same identity',
   async (t) => {
     for (const [dead, takesOver] of [
       ['a', true],

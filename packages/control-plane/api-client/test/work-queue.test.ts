@@ -128,19 +128,22 @@ t.test("the work queue doubles a key's backoff until forget resets it, without a
   t.equal(await delayOf('a'), 100);
 });
 
-t.test('the work queue processes backlog keys after normal keys, but does not starve the backlog', async (t) => {
-  const queue = createWorkQueue();
-  for (const key of ['new-1', 'new-2', 'hurried']) queue.addToBacklog(key);
-  queue.add('hurried');
-  queue.add('busy');
-  queue.addToBacklog('busy');
-  const taken: string[] = [];
-  for (let i = 0; i < 150; i++) {
-    const key = (await queue.next()) ?? '';
-    taken.push(key);
-    if (key === 'busy') queue.add(key);
-    queue.done(key);
-  }
-  t.same(taken.slice(0, 3), ['hurried', 'busy', 'busy']);
-  t.same([taken.indexOf('new-1'), taken.indexOf('new-2'), queue.size], [100, -1, 2]);
-});
+t.test(
+  'the work queue returns low-priority keys from addToBacklog after normal keys, but does not starve the low-priority keys',
+  async (t) => {
+    const queue = createWorkQueue();
+    for (const key of ['new-1', 'new-2', 'hurried']) queue.addToBacklog(key);
+    queue.add('hurried');
+    queue.add('busy');
+    queue.addToBacklog('busy');
+    const taken: string[] = [];
+    for (let i = 0; i < 150; i++) {
+      const key = (await queue.next()) ?? '';
+      taken.push(key);
+      if (key === 'busy') queue.add(key);
+      queue.done(key);
+    }
+    t.same(taken.slice(0, 3), ['hurried', 'busy', 'busy']);
+    t.same([taken.indexOf('new-1'), taken.indexOf('new-2'), queue.size], [100, -1, 2]);
+  },
+);

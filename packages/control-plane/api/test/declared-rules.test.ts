@@ -20,21 +20,24 @@ const rules = facts.split(/^# (?=\w+\/v\w+$)/mu).flatMap((text) => {
   );
 });
 
-void t.test('no served API type has a +k8s: validation marker, which Flotilla would not enforce', (t) => {
-  const unserved = 'scheduling/v1alpha2';
-  const prefix = publishedNames[unserved] ?? '';
-  t.notOk(
-    builtinKinds.kinds.some(({ model }) => model.name.startsWith(prefix)),
-    `${unserved} is not served`,
-  );
-  t.ok(
-    rules.some(({ section }) => section === unserved),
-    'the markers are found',
-  );
-  t.same(
-    rules.filter(({ section }) => section !== unserved),
-    [],
-    'write such a rule by hand, with cases in test/rules/',
-  );
-  t.end();
-});
+void t.test(
+  'no served API type has a +k8s: validation marker, because Flotilla does not enforce these markers',
+  (t) => {
+    const unserved = 'scheduling/v1alpha2';
+    const prefix = publishedNames[unserved] ?? '';
+    t.notOk(
+      builtinKinds.kinds.some(({ model }) => model.name.startsWith(prefix)),
+      `${unserved} is not served`,
+    );
+    t.ok(
+      rules.some(({ section }) => section === unserved),
+      'the markers are found',
+    );
+    t.same(
+      rules.filter(({ section }) => section !== unserved),
+      [],
+      'write such a rule by hand, with cases in test/rules/',
+    );
+    t.end();
+  },
+);

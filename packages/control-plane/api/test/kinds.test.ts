@@ -91,17 +91,20 @@ void t.test('a new Namespace is Active and has the name label and the kubernetes
   t.end();
 });
 
-void t.test('a new Node keeps its status, defaults allocatable to its capacity, and may not have a namespace', (t) => {
-  const node = created(nodes, {
-    status: { capacity: { cpu: '2' } },
-    spec: { taints: [{ key: 'a', effect: 'NoSchedule' }] },
-  });
-  t.match(node.status, { capacity: { cpu: '2' }, allocatable: { cpu: '2' } });
-  t.same(problems(nodes, { metadata: { name: 'x', namespace: 'y' } }), [
-    'metadata.namespace: Forbidden: not allowed on this type',
-  ]);
-  t.end();
-});
+void t.test(
+  'creating a Node keeps the submitted status and defaults allocatable to the capacity, but fails if the Node has a namespace',
+  (t) => {
+    const node = created(nodes, {
+      status: { capacity: { cpu: '2' } },
+      spec: { taints: [{ key: 'a', effect: 'NoSchedule' }] },
+    });
+    t.match(node.status, { capacity: { cpu: '2' }, allocatable: { cpu: '2' } });
+    t.same(problems(nodes, { metadata: { name: 'x', namespace: 'y' } }), [
+      'metadata.namespace: Forbidden: not allowed on this type',
+    ]);
+    t.end();
+  },
+);
 
 void t.test(
   "the stringData of a Secret is stored in data as base64, and the Secret's type is validated and immutable",

@@ -40,17 +40,20 @@ void t.test('patchObject rejects a JSON patch with more than 10,000 operations',
   t.end();
 });
 
-void t.test('a JSON patch may replace and test missing keys, and use negative list indexes, as in Kubernetes', (t) => {
-  const { metadata } = patch('application/json-patch+json', [
-    { op: 'test', path: '/metadata/finalizers', value: null },
-    { op: 'replace', path: '/metadata/finalizers', value: ['a', 'b', 'c'] },
-    { op: 'remove', path: '/metadata/finalizers/-1' },
-    { op: 'replace', path: '/metadata/finalizers/-2', value: 'd' },
-    { op: 'add', path: '/metadata/finalizers/-1', value: 'e' },
-  ]);
-  t.same(metadata.finalizers, ['d', 'b', 'e']);
-  t.end();
-});
+void t.test(
+  'as in Kubernetes, a JSON patch may use negative list indexes, and its replace and test operations accept a missing key',
+  (t) => {
+    const { metadata } = patch('application/json-patch+json', [
+      { op: 'test', path: '/metadata/finalizers', value: null },
+      { op: 'replace', path: '/metadata/finalizers', value: ['a', 'b', 'c'] },
+      { op: 'remove', path: '/metadata/finalizers/-1' },
+      { op: 'replace', path: '/metadata/finalizers/-2', value: 'd' },
+      { op: 'add', path: '/metadata/finalizers/-1', value: 'e' },
+    ]);
+    t.same(metadata.finalizers, ['d', 'b', 'e']);
+    t.end();
+  },
+);
 
 void t.test('JSON patch operations follow RFC 6902, and fail with 422 if their path does not exist', (t) => {
   const operations = [
@@ -129,7 +132,7 @@ void t.test('patchObject selects the patch format by content type, and rejects o
   t.end();
 });
 
-void t.test('patchObject reports a result that cannot be decoded as an invalid field named patch', (t) => {
+void t.test('patchObject fails with a 422 error for the field "patch" if the patched object cannot be decoded', (t) => {
   const type = 'application/merge-patch+json';
   t.throws(() => patch(type, { dat: {} }), {
     message: /^ "" is invalid: patch: Invalid value: .*strict decoding error: unknown field "dat"$/u,

@@ -118,22 +118,25 @@ void t.test('encodeProtobuf writes non-pointer fields even when they are zero, i
   t.end();
 });
 
-void t.test('decodeProtobuf decodes the CRD schema keywords that accept either a schema or another type', (t) => {
-  const inner = field(5, 'string');
-  const tag = (number: number, content: Buffer): Buffer =>
-    Buffer.concat([Buffer.from([...varint(number * 8 + 2), content.length]), content]);
-  const schema = Buffer.concat([
-    tag(24, field(1, inner)),
-    tag(30, Buffer.concat([Buffer.from([8, 1]), field(2, inner)])),
-    tag(33, Buffer.from([8, 0])),
-  ]);
-  const spec = field(2, field(7, field(4, field(1, schema))));
-  const openAPIV3Schema = { items: text, additionalProperties: text, additionalItems: false };
-  t.strictSame(decodeProtobuf(body('CustomResourceDefinition', spec, 'apiextensions.k8s.io/v1'))['spec'], {
-    versions: [{ schema: { openAPIV3Schema } }],
-  });
-  t.end();
-});
+void t.test(
+  'decodeProtobuf decodes the union-typed CRD schema keywords items, additionalProperties and additionalItems',
+  (t) => {
+    const inner = field(5, 'string');
+    const tag = (number: number, content: Buffer): Buffer =>
+      Buffer.concat([Buffer.from([...varint(number * 8 + 2), content.length]), content]);
+    const schema = Buffer.concat([
+      tag(24, field(1, inner)),
+      tag(30, Buffer.concat([Buffer.from([8, 1]), field(2, inner)])),
+      tag(33, Buffer.from([8, 0])),
+    ]);
+    const spec = field(2, field(7, field(4, field(1, schema))));
+    const openAPIV3Schema = { items: text, additionalProperties: text, additionalItems: false };
+    t.strictSame(decodeProtobuf(body('CustomResourceDefinition', spec, 'apiextensions.k8s.io/v1'))['spec'], {
+      versions: [{ schema: { openAPIV3Schema } }],
+    });
+    t.end();
+  },
+);
 
 void t.test('hasProtobuf is true only for types that have a protobuf message in Kubernetes', (t) => {
   t.ok(hasProtobuf({ apiVersion: 'rbac.authorization.k8s.io/v1', kind: 'Role' }));

@@ -40,7 +40,7 @@ void t.test(
 );
 
 void t.test(
-  'assessReadiness uses the Ready condition for a kind without its own rule, and reports an object without conditions as ready',
+  'assessReadiness uses the Ready condition of a custom resource, and reports a ConfigMap, which has no conditions, as ready',
   (t) => {
     const conditions = [{ type: 'Ready', status: 'False', reason: 'Starting' }];
     t.strictSame(assessReadiness({ kind: 'Boat', status: { conditions } }), {

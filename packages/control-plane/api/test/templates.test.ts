@@ -31,7 +31,7 @@ function create(changes: Partial<WriteRequest> = {}): { object: KubeObject; warn
 }
 
 t.test(
-  'pods created from identical requests share one managedFields value in memory, but each gets its own name, UID and warnings',
+  'pods created from identical requests share their managedFields field set in memory, but have distinct names and UIDs',
   async (t) => {
     const [a, b] = [create(), create()];
     const [one, other] = [a, b].map(({ object }) => object.metadata.managedFields?.[0]?.fieldsV1);
@@ -43,7 +43,7 @@ t.test(
 );
 
 t.test(
-  'the create cache gives no stale result for a different field manager, namespace, fieldValidation or time',
+  'the cache for repeated create requests returns no stale result when the field manager, namespace, fieldValidation or current time changes',
   async (t) => {
     const after = (changes: Partial<WriteRequest>) => create() && create(changes).object.metadata;
     t.match(after({ fieldManager: 'second' }).managedFields, [{ manager: 'second' }]);

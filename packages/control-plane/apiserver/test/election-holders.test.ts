@@ -20,7 +20,7 @@ t.test(
 );
 
 t.test(
-  "leaseHolder reports a Lease's holder until the Lease expires, and no holder for a Lease that only mirrors an election held in the store",
+  'leaseHolder reports the holder of a Lease, unless the Lease has expired or has the flotilla.dev/fenced-renew-time annotation',
   async (t) => {
     const spec = { holderIdentity: 'a', leaseDurationSeconds: 15, renewTime: '2030-01-01T00:00:00.000000Z' };
     const lease: Lease = {

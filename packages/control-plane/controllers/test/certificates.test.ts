@@ -168,7 +168,7 @@ t.test(
 );
 
 t.test(
-  'the CSR cleaner deletes a request an hour after denial, after a day without a certificate, or when its certificate expires',
+  'the CSR cleaner deletes denied CSRs after an hour, unissued CSRs after a day, and issued CSRs when their certificates expire',
   async (t) => {
     const { cluster } = await startSigning(hourMs / 2);
     const client = { of: 'user', signer: 'kube-apiserver-client', usages: ['client auth'] } as const;

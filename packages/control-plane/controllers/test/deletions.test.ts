@@ -232,7 +232,7 @@ t.test(
 );
 
 t.test(
-  'a deleted PVC in use gets a DeletionBlocked condition, and is released later even if status writes are rejected',
+  'a deleted PVC gets a DeletionBlocked condition while in use, and loses its protection finalizer once unused even if status writes fail',
   async (t) => {
     const cluster = await clusterWith(t, ['pvc-protection']);
     const { client, clock, server } = cluster;

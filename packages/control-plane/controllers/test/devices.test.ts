@@ -117,7 +117,7 @@ t.test('a shared ResourceClaim stays allocated until the last pod that reserved 
 });
 
 t.test(
-  'the ResourceClaim controller does not remove a reservation by a non-pod consumer, or deallocate a claim that lacks its finalizer',
+  'the ResourceClaim controller keeps the reservations of non-pod consumers, and does not deallocate a claim without the protection finalizer',
   async (t) => {
     const cluster = await withClaims(t);
     const { client } = cluster;
@@ -225,7 +225,7 @@ for (const [what, tolerations, seconds] of tolerated) {
 }
 
 t.test(
-  'device taint eviction ignores other effects, taints on other devices, and taints removed before the toleration expires',
+  'a device taint does not evict a pod if the taint is not NoExecute, is on a device that the pod does not use, or is removed while still tolerated',
   async (t) => {
     const cluster = await withUser(t, [forSeconds(60)]);
     const { client } = cluster;

@@ -59,7 +59,7 @@ t.test('a resource that cannot be listed does not delay controllers that do not 
 });
 
 t.test(
-  'a new leader yields to the event loop while starting its controllers, so that early requests are not delayed',
+  'a controller manager that becomes the leader yields to the event loop repeatedly while it starts its controllers',
   async (t) => {
     const cluster = await startCluster({ nodes: 0 });
     t.teardown(() => cluster.close());
@@ -76,32 +76,35 @@ t.test(
   },
 );
 
-t.test('a standby controller manager takes over without listing pods, and makes no pod twice', async (t) => {
-  const cluster = await startCluster();
-  t.teardown(() => cluster.close());
-  const leader = await cluster.startControllers();
-  await cluster.clock.advance(100);
-  const { transport } = cluster.server.client();
-  let podLists = 0;
-  const list: Transport['list'] = (ref, options) => {
-    if (ref.resource === 'pods') podLists++;
-    return transport.list(ref, options);
-  };
-  const client = clientOver({ ...transport, list }, { fieldManager: 'test', fence: undefined });
-  const standby = await cluster.startControllers({ client });
-  await cluster.client.resource(deployments).create(webDeployment());
-  await cluster.run(1000);
-  const before = await cluster.pods();
-  podLists = 0;
-  await leader.close();
-  await cluster.run(1000);
-  t.same([standby.isLeader, podLists], [true, 0]);
-  t.same(await cluster.pods(), before);
-  const patch = { type: 'application/merge-patch+json', body: { spec: { replicas: 4 } } } as const;
-  await cluster.client.resource(deployments).patch({ namespace: 'default', name: 'web' }, patch);
-  await cluster.run(1000);
-  t.equal((await cluster.pods()).length, 4);
-});
+t.test(
+  'a standby controller manager takes over as leader without relisting pods or creating duplicate pods',
+  async (t) => {
+    const cluster = await startCluster();
+    t.teardown(() => cluster.close());
+    const leader = await cluster.startControllers();
+    await cluster.clock.advance(100);
+    const { transport } = cluster.server.client();
+    let podLists = 0;
+    const list: Transport['list'] = (ref, options) => {
+      if (ref.resource === 'pods') podLists++;
+      return transport.list(ref, options);
+    };
+    const client = clientOver({ ...transport, list }, { fieldManager: 'test', fence: undefined });
+    const standby = await cluster.startControllers({ client });
+    await cluster.client.resource(deployments).create(webDeployment());
+    await cluster.run(1000);
+    const before = await cluster.pods();
+    podLists = 0;
+    await leader.close();
+    await cluster.run(1000);
+    t.same([standby.isLeader, podLists], [true, 0]);
+    t.same(await cluster.pods(), before);
+    const patch = { type: 'application/merge-patch+json', body: { spec: { replicas: 4 } } } as const;
+    await cluster.client.resource(deployments).patch({ namespace: 'default', name: 'web' }, patch);
+    await cluster.run(1000);
+    t.equal((await cluster.pods()).length, 4);
+  },
+);
 
 const idleKeys = Array.from({ length: 300 }, (_, i) => `default/idle-${i}`);
 
@@ -133,7 +136,7 @@ async function setUpFeed(t: Test) {
 }
 
 t.test(
-  'a starting controller queues existing objects in small batches, and handles new changes and recently active owners first',
+  'a starting controller queues existing objects in batches, and gives priority to new objects and to objects whose pods changed recently',
   async (t) => {
     const { caches, queue, feed, createConfigMap } = await setUpFeed(t);
     feed.enqueueOn(configMaps, (configMap) => [keyOf(configMap)]);
@@ -151,11 +154,14 @@ t.test(
   },
 );
 
-t.test("an error that a controller's event handler throws for a pod that existed at startup is reported", async (t) => {
-  const { feed } = await setUpFeed(t);
-  const bug = new Error('a bug');
-  feed.enqueueOn(pods, () => {
-    throw bug;
-  });
-  t.equal(await new Promise((resolve) => feed.start(resolve)), bug);
-});
+t.test(
+  "when a controller's event handler throws for a pod that existed at startup, the error is passed to the error callback",
+  async (t) => {
+    const { feed } = await setUpFeed(t);
+    const bug = new Error('a bug');
+    feed.enqueueOn(pods, () => {
+      throw bug;
+    });
+    t.equal(await new Promise((resolve) => feed.start(resolve)), bug);
+  },
+);

@@ -83,7 +83,7 @@ t.test('a controller manager whose caches do not sync fails /readyz after two mi
 });
 
 t.test(
-  'a controller whose reconciles all fail stays ready, and controller_failing_seconds reports for how long',
+  'a controller stays ready when every reconcile fails, and the controller_failing_seconds metric reports how long it has been failing',
   async (t) => {
     const cluster = await startCluster();
     const ask = await serve(t, cluster);

@@ -116,26 +116,31 @@ t.test(
   },
 );
 
-t.test('a ServiceCIDR is marked Ready, and after its deletion is kept until no IPAddress uses it', async (t) => {
-  const { client, clock } = await clusterWith(t, ['service-cidr-controller']);
-  const readiness = async (): Promise<readonly unknown[]> => {
-    await clock.advance(11_000);
-    return (await client.resource(serviceCidrs).list()).items.map(({ status }) => status?.conditions?.[0]?.status);
-  };
-  const apiVersion = 'networking.k8s.io/v1';
-  const range = { name: 'extra' };
-  const address = { name: '10.7.0.5', labels: { 'ipaddress.kubernetes.io/managed-by': 'ipallocator.k8s.io' } };
-  const parentRef = { resource: 'services', ...outside };
-  await client
-    .resource(serviceCidrs)
-    .create({ apiVersion, kind: 'ServiceCIDR', metadata: range, spec: { cidrs: ['10.7.0.0/24'] } });
-  await client.resource(ipAddresses).create({ apiVersion, kind: 'IPAddress', metadata: address, spec: { parentRef } });
-  t.same(await readiness(), ['True']);
-  await client.resource(serviceCidrs).delete(range);
-  t.same(await readiness(), ['False']);
-  await client.resource(ipAddresses).delete(address);
-  t.same(await readiness(), []);
-});
+t.test(
+  'a new ServiceCIDR is marked Ready, and a deleted ServiceCIDR is kept until no IPAddress in its range remains',
+  async (t) => {
+    const { client, clock } = await clusterWith(t, ['service-cidr-controller']);
+    const readiness = async (): Promise<readonly unknown[]> => {
+      await clock.advance(11_000);
+      return (await client.resource(serviceCidrs).list()).items.map(({ status }) => status?.conditions?.[0]?.status);
+    };
+    const apiVersion = 'networking.k8s.io/v1';
+    const range = { name: 'extra' };
+    const address = { name: '10.7.0.5', labels: { 'ipaddress.kubernetes.io/managed-by': 'ipallocator.k8s.io' } };
+    const parentRef = { resource: 'services', ...outside };
+    await client
+      .resource(serviceCidrs)
+      .create({ apiVersion, kind: 'ServiceCIDR', metadata: range, spec: { cidrs: ['10.7.0.0/24'] } });
+    await client
+      .resource(ipAddresses)
+      .create({ apiVersion, kind: 'IPAddress', metadata: address, spec: { parentRef } });
+    t.same(await readiness(), ['True']);
+    await client.resource(serviceCidrs).delete(range);
+    t.same(await readiness(), ['False']);
+    await client.resource(ipAddresses).delete(address);
+    t.same(await readiness(), []);
+  },
+);
 
 const scratch = { namespace: 'default', name: 'web-scratch' };
 const spec = { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } };
@@ -242,7 +247,7 @@ async function tokensAfter({ client, clock }: Cluster, days: number): Promise<re
 }
 
 t.test(
-  'an auto-generated legacy token is marked invalid after a year without use, and is deleted a year later',
+  'an auto-generated legacy ServiceAccount token is marked invalid after a year without use, and is deleted a year later',
   async (t) => {
     const cluster = await startWithTokens(t);
     const metadata = { namespace: 'kube-system', name: 'kube-apiserver-legacy-service-account-token-tracking' };

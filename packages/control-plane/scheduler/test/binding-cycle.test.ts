@@ -66,7 +66,7 @@ t.test(
 
 for (const [ending, reason] of Object.entries({ denial: 'no', 'time-out': 'timed out waiting for a permit' })) {
   t.test(
-    `a pod that is waiting at the permit extension point keeps its node capacity reserved until a ${ending}`,
+    `a pod that is waiting at the permit extension point keeps its node capacity reserved until a ${ending} ends the wait`,
     async (t) => {
       const { client, recording, place, run, told } = await asking(t, 'wait');
       await client.resource(pods).create(pod('next', { cpu: '1' }));

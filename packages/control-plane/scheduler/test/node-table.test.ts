@@ -6,7 +6,7 @@ import { NodeTable } from '@flotilla/scheduler';
 import { node, pod } from './support/objects.ts';
 
 t.test(
-  'NodeTable counts a pod on only one node, moves its requests with it, and releases them when the pod is removed',
+  "NodeTable counts a pod's requests only on the pod's latest node, and releases them when the pod is removed",
   (t) => {
     const table = new NodeTable();
     table.putNode(node('a'));

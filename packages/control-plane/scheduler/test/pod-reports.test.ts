@@ -119,7 +119,7 @@ async function afterMicrotasks(count: number, act: () => void): Promise<void> {
 }
 
 t.test(
-  "a pod's Unschedulable status update that waits for the pod's previous update is always written, whatever the timing of other writes",
+  "the scheduler never loses a pod's Unschedulable status update that is queued behind an in-flight update of that pod",
   async (t) => {
     for (let endsAt = 0; endsAt < 4; endsAt++) {
       for (let comesAt = 0; comesAt < 10; comesAt++) {

@@ -150,15 +150,18 @@ for (const fate of ['deleted', 'cordoned']) {
 
 for (const isStuck of [false, true]) {
   const beside = isStuck ? ', even if a pod there is stuck terminating' : '';
-  t.test(`a pod preempts elsewhere when another pod takes the capacity on its nominated node${beside}`, async (t) => {
-    const { client, run, preempt, nominated } = await twoFullNodes(t);
-    await client.resource(pods).create(pod('bystander', { nodeName: 'a' }));
-    if (isStuck) await client.resource(pods).delete(named('bystander'));
-    await preempt();
-    t.equal(await nominated(), 'a');
-    await client.resource(pods).create(pod('thief', { nodeName: 'a', cpu: '3', priority: 20 }));
-    await client.resource(pods).delete(named('on-a'), { gracePeriodSeconds: 0 });
-    await run(1000);
-    t.equal(await nominated(), 'b');
-  });
+  t.test(
+    `a preempting pod is nominated to a different node when another pod fills the originally nominated node${beside}`,
+    async (t) => {
+      const { client, run, preempt, nominated } = await twoFullNodes(t);
+      await client.resource(pods).create(pod('bystander', { nodeName: 'a' }));
+      if (isStuck) await client.resource(pods).delete(named('bystander'));
+      await preempt();
+      t.equal(await nominated(), 'a');
+      await client.resource(pods).create(pod('thief', { nodeName: 'a', cpu: '3', priority: 20 }));
+      await client.resource(pods).delete(named('on-a'), { gracePeriodSeconds: 0 });
+      await run(1000);
+      t.equal(await nominated(), 'b');
+    },
+  );
 }

@@ -33,7 +33,7 @@ const started = (one: Pod, second: number): Pod => ({
 });
 
 t.test(
-  'the scheduler binds a pod that fits, and reports the reasons and the closest node for a pod that fits nowhere',
+  'the scheduler binds a pod that fits, and reports why an oversized pod is unschedulable and which node comes closest to fitting it',
   async (t) => {
     const { client, run, place, metrics } = await cluster(t);
     await client.resource(nodes).create(node('a', { cpu: '2' }));
@@ -254,7 +254,7 @@ for (const [how, leaderElection, elections] of [
 }
 
 t.test(
-  'the scheduler counts a pod that is being resized with the larger of its old and new requests, unless the resize is infeasible',
+  "while a pod is being resized, the scheduler uses the larger of the pod's old and new requests, unless the resize is infeasible",
   async (t) => {
     const infeasible = [{ type: 'PodResizePending', status: 'True', reason: 'Infeasible' }];
     const cases = [
@@ -286,7 +286,7 @@ t.test(
 );
 
 t.test(
-  'a delayed status write for an earlier rejection does not overwrite the PodScheduled condition of a bound pod',
+  'a delayed status write from a failed scheduling attempt does not overwrite the PodScheduled condition of a pod that has since been bound',
   async (t) => {
     const { client, run, hold, pod: get } = await cluster(t);
     const release = hold(({ verb }) => verb === 'patch');

@@ -163,7 +163,7 @@ t.test('nodes that a preFilter excludes are reported as rejected by that plugin,
 });
 
 t.test(
-  'a rejection caused by the pod itself, such as a missing PVC, is reported without a node count per reason',
+  'the Unschedulable message of a pod with a missing PVC states that reason without prefixing it with a number of nodes',
   (t) => {
     const volumes = [{ name: 'data', persistentVolumeClaim: { claimName: 'data' } }];
     t.equal(
@@ -317,7 +317,7 @@ t.test('the scheduling cycle falls back to lower-scoring nodes when a filter rej
 });
 
 t.test(
-  'the scheduler skips PodTopologySpread scoring if a node that the other plugins score highest is in the zone with the fewest pods',
+  'the scheduler skips PodTopologySpread scoring if the zone with the fewest matching pods already contains a top-scoring node',
   (t) => {
     const labels = { app: 'web' };
     const topologySpreadConstraints = [

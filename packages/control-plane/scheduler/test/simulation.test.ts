@@ -99,7 +99,7 @@ t.test(
 );
 
 t.test(
-  'the simulation of the minimum cluster size needs just enough nodes for the total requests with bin packing, and far more with spreading',
+  "with bin packing, the simulated minimum cluster size just covers the pods' total requests, while spreading needs far more nodes",
   async (t) => {
     const work = several(44, (i) => pod(`p${i}`, i < 4 ? { cpu: '4', memory: '8Gi' } : { cpu: '1', memory: '2Gi' }));
     const cluster = [...several(50, (i) => node(`n${i}`)), ...work];
@@ -123,7 +123,7 @@ t.test(
 );
 
 t.test(
-  'the simulation of the minimum cluster size keeps a node that a pod is pinned to, and excludes unusable nodes and pods that can never fit',
+  'the simulation of the minimum cluster size keeps a node that a pod is pinned to, and ignores cordoned nodes and oversized pods',
   async (t) => {
     const result = await compacted([
       ...several(20, (i) => node(`n${i}`)),
@@ -137,7 +137,7 @@ t.test(
 );
 
 t.test(
-  'the simulation of the minimum cluster size always places a pod that fits only one node, although it may leave 0.2 % of pods pending',
+  'the simulation of the minimum cluster size places pods that are pinned to a node, even when it is allowed to leave a few pods pending',
   async (t) => {
     const nodes = several(4, (i) => node(`n${i}`, { pods: '1000' }));
     const pinned = several(2, (i) => pod(`db${i}`, { cpu: '4', nodeSelector: { [hostname]: `n${i}` } }));
@@ -148,7 +148,7 @@ t.test(
 );
 
 t.test(
-  'the simulation of the minimum cluster size satisfies pod affinity in any pod order, and ends even if no number of nodes is enough',
+  'the simulation of the minimum cluster size satisfies pod affinity, and terminates even if no number of nodes can satisfy an anti-affinity rule',
   async (t) => {
     const to = (app: string, topologyKey: string) => ({
       requiredDuringSchedulingIgnoredDuringExecution: [{ topologyKey, labelSelector: { matchLabels: { app } } }],
@@ -176,7 +176,7 @@ t.test(
 );
 
 t.test(
-  'the node failure simulation reports a pod as stranded if it has no controller, or if a pod from the failed node preempts it',
+  'the node failure simulation reports the pods that would not run again: pods without a controller, and displaced pods that fit on no other node',
   async (t) => {
     const cluster = [
       ...['a', 'b', 'c'].map((name) => node(name)),

@@ -79,7 +79,7 @@ t.test('the scheduler can shut down while a pod is waiting for its volume to be 
 
 for (const provisioner of [noProvisioner, 'example.com/disks']) {
   t.test(
-    `the scheduler does not choose a different volume for a PVC that it is still binding for another pod (provisioner ${provisioner})`,
+    `while the scheduler is binding a PVC for one pod, it does not choose a different volume for a second pod that shares the PVC (provisioner ${provisioner})`,
     async (t) => {
       const { hold, offer, use, place, run } = await waitingClaim(t, provisioner);
       if (provisioner === noProvisioner) for (const name of ['a', 'b']) await offer(name);

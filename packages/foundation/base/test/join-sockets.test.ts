@@ -99,7 +99,7 @@ t.test(
 );
 
 t.test(
-  'joinSockets stops reading for a stalled receiver, and other connections do not corrupt its bytes',
+  'joinSockets applies backpressure when a receiver stalls, and traffic on other connections does not corrupt the buffered data',
   async (t) => {
     const [stalled, other] = [await openRelay(t), await openRelay(t)];
     for (const { front, back } of [stalled, other]) joinSockets(front, back);

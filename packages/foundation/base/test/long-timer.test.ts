@@ -36,7 +36,7 @@ function ownTimers(t: Test): (ms: number) => void {
 }
 
 t.test(
-  'systemClock.after fires a 60-day timer exactly once after 60 days, and such a long timer can be canceled',
+  'systemClock.after fires a 60-day timer exactly once and on time, and does not fire a 61-day timer that was canceled',
   (t) => {
     const pass = ownTimers(t);
     const fired: string[] = [];

@@ -5,7 +5,7 @@ import { createManualClock, watchProgress } from '@flotilla/base';
 import t from 'tap';
 
 t.test(
-  'watchProgress reports busy while a probe is unanswered, hung after 60 s, and responsive once the main thread answers',
+  'watchProgress reports the main thread as busy until it answers a probe, and as hung after 60 s without an answer',
   async (t) => {
     const clock = createManualClock();
     let probes = 0;

@@ -28,7 +28,7 @@ for (const when of ['before', 'during']) {
 }
 
 t.test(
-  'withAnySignal passes on the reason of an abort before or during the work, and removes its listeners',
+  "withAnySignal forwards an input signal's abort reason to the signal that its callback receives, and leaves no abort listeners behind",
   async (t) => {
     const [lasting, stop] = [new AbortController(), new AbortController()];
     const run = () =>

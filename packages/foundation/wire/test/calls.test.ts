@@ -278,7 +278,7 @@ for (const engine of grpcEngines) {
   );
 
   t.test(
-    `${engine}: the gRPC client sends the grpc-timeout header, and a grpc-js user agent only if it uses grpc-js`,
+    `${engine}: the gRPC client sends the grpc-timeout header, and its user agent names grpc-js only when that library makes the call`,
     async (t) => {
       let seen: readonly (string | undefined)[] = [];
       const Put = (_: unknown, context: CallContext) => {

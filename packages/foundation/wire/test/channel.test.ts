@@ -366,7 +366,7 @@ for (const engine of grpcEngines) {
   );
 
   t.test(
-    `${engine}: after a GOAWAY, accepted calls finish, unprocessed calls fail as never sent, and the next call reconnects`,
+    `${engine}: after a GOAWAY, the gRPC client fails only the calls that the server did not accept, and reconnects for the next call`,
     async (t) => {
       const { client, accepted } = await serveByHand(t, { engine });
       const [first, second] = [client.Ask(request), client.Ask(request)];

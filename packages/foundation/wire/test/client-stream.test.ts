@@ -235,7 +235,7 @@ for (const kind of rpcServerKinds) {
   });
 
   t.test(
-    `${kind}: aborting or closing an openStream call, or an error in its onMessage, also cancels the call on the server`,
+    `${kind}: an openStream call is canceled on the server when the client aborts or closes it, or when the onMessage callback throws`,
     async (t) => {
       const ends: (() => void)[] = [];
       const { port, sockets } = await serve(t, kind, {

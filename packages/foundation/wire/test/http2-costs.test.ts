@@ -110,7 +110,7 @@ t.test(
 );
 
 t.test(
-  'the HTTP/2 flood limit charges a SETTINGS frame more when the frame resizes the windows of many streams (CVE-2019-9515)',
+  'the HTTP/2 server disconnects a client whose SETTINGS frames keep resizing the flow control windows of many streams (CVE-2019-9515)',
   async (t) => {
     const connection = open(t);
     connection.send(...streamIds(8000).map((id) => headers(id, watching)));
@@ -123,7 +123,7 @@ t.test(
 );
 
 t.test(
-  "a stream reset that a client provokes from the HTTP/2 server counts toward the same limit as the client's own resets (CVE-2025-8671)",
+  'the HTTP/2 server disconnects a client that sends invalid frames to make the server reset many streams (CVE-2025-8671)',
   async (t) => {
     const provocations = {
       'a window update of 0': (id: number) => windowUpdate(id, 0),

@@ -241,7 +241,7 @@ t.test('the HTTP/2 server resets the stream of a malformed request and keeps ser
 });
 
 t.test(
-  'the gRPC server rejects a request that is not a valid call with the matching HTTP status and gRPC status',
+  'the gRPC server returns the appropriate HTTP status and gRPC status for each kind of invalid request header',
   async (t) => {
     const cases: readonly (readonly [Record<string, string>, string, string])[] = [
       [{ 'content-type': 'text/plain' }, '415', '3'],
@@ -328,7 +328,7 @@ t.test(
 );
 
 t.test(
-  'the HTTP/2 server closes the connection on a connection error, with the matching error code in GOAWAY',
+  'the HTTP/2 server responds to a connection-level protocol violation by sending GOAWAY with the right error code and closing the connection',
   async (t) => {
     const cases: Readonly<Record<string, readonly [number, Buffer]>> = {
       'another preface': [ErrorCode.PROTOCOL_ERROR, Buffer.from('GET / HTTP/1.1\r\nhost: test\r\n\r\n')],

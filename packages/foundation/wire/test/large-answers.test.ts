@@ -46,7 +46,7 @@ for (const kind of rpcServerKinds) {
 }
 
 t.test(
-  'a client with the maximum flow control window that starts reading late receives a whole large response, then its status',
+  'a gRPC client that advertises the maximum flow control window receives a large response intact, with an OK status',
   async (t) => {
     const answer = answerOf(100, 500_000);
     const { port } = await serve(t, 'flotilla', { kv: { Range: () => Promise.resolve(answer) } });

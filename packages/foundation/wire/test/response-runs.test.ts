@@ -30,7 +30,7 @@ const sizes = [
 ];
 
 for (const { name, reasonChars } of sizes) {
-  t.test(`writeRun delivers, intact and in order, a series of responses ${name}`, async (t) => {
+  t.test(`writeRun preserves the content and order of a batch of gRPC responses ${name}`, async (t) => {
     const { watch, bugs } = await serve(t, 'flotilla', {
       watch: {
         Watch: pushStreamHandler((_requests, sink) => {

@@ -260,7 +260,7 @@ t.test('an administrator can share, reassign and reserve hosts with an annotatio
 });
 
 t.test(
-  "the ingress controller serves a host with another namespace's TLS certificate only if an administrator made that namespace the default",
+  "the ingress controller serves a host with another namespace's TLS certificate only if an administrator assigned the wildcard host * to that namespace",
   async (t) => {
     const { client, create, share, start } = await openCluster(t);
     for (const namespace of ['shop', 'evil', 'admin']) {

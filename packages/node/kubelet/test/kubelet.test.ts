@@ -32,7 +32,7 @@ t.test('the kubelet registers its Node and renews its Lease', async (t) => {
 });
 
 t.test(
-  'a kubelet that leaves its pods running extends its Lease when it closes, unless the machine shuts down',
+  'a kubelet that exits and leaves its pods running extends the duration of its Lease, unless the machine is shutting down',
   async (t) => {
     const durationAfterClose = async (stopPodsOnClose: boolean, isShutdown = false): Promise<number | undefined> => {
       const durations = { nodeLeaseDurationSeconds: 8, restartLeaseDurationSeconds: 120 };

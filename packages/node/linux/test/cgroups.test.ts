@@ -224,7 +224,7 @@ const counters = {
 };
 
 for (const version of [1, 2] as const) {
-  t.test(`readBlockIo reads the counters of each device from a cgroup v${version}`, async (t) => {
+  t.test(`readBlockIo reads the I/O counters of each block device on cgroup v${version}`, async (t) => {
     const path = createDirectory(t, counters[version]);
     t.strictSame(readBlockIo([{ version, controllers: [], mountPoint: path, path }]), [other, counted]);
   });

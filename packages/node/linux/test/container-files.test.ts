@@ -65,7 +65,7 @@ v/user 0:0 644
 `;
 
 t.test(
-  "exchangeOwners swaps root and the user as owners of a volume's files exactly once, even when it resumes an interrupted attempt",
+  "exchangeOwners swaps the ownership of a volume's files between root and the user exactly once, even when it resumes an interrupted attempt",
   asRoot,
   async (t) => {
     const firstStep = 'chown -h 65531:65531 v v/root v/link; chmod 4755 v/root';
@@ -128,7 +128,7 @@ t.test(
 );
 
 t.test(
-  "exchangeOwners also converts a file whose group is not mapped in the cluster's user namespace",
+  "exchangeOwners changes a file's owner even if the file's group is not mapped in the cluster's user namespace",
   asRoot,
   async (t) => {
     const { directory, sh } = openDirectory(t, 'mkdir v; touch v/root v/user; chgrp 70000 v/*; chown 1000 v/user');
@@ -168,7 +168,7 @@ const attributesBefore = `0:0 4755\n${netRaw}\n${aclBefore}\n${aclBefore}\n`;
 const attributesAfter = `1000:100 4755\n${netRaw}\n${aclAfter}\n${aclAfter}\n`;
 
 t.test(
-  'exchangeOwners swaps the IDs in ACLs and keeps file capabilities, and packTree archives both with their original IDs',
+  'exchangeOwners swaps the user and group IDs in ACLs and keeps file capabilities, while packTree still archives the IDs from before the swap',
   asRoot,
   async (t) => {
     const { directory, sh } = openDirectory(t, `${withAttributes}; mkdir copy; seq 100000 > v/large`);

@@ -151,7 +151,7 @@ function withEmptyMemory(t: Test): string {
 }
 
 t.test(
-  'openMemoryDirectory creates a directory in /dev/shm on first use, finds the same one when reopened, and can remove it once it is empty',
+  'openMemoryDirectory creates a directory in /dev/shm on first use, reuses the directory on later calls, and removes it only if it is empty',
   options,
   async (t) => {
     const pods = join(withEmptyMemory(t), 'one/pods');
@@ -190,7 +190,7 @@ t.test("openMemoryDirectory does not reuse a symlink or another user's directory
 });
 
 t.test(
-  'a directory that openMemoryDirectory created in /dev/shm is removed once its process has exited and its companion directory on disk is gone',
+  'openMemoryDirectory removes a stale directory in /dev/shm once the process that owned it has exited and the corresponding directory on disk is gone',
   options,
   async (t) => {
     const root = withEmptyMemory(t);

@@ -195,7 +195,7 @@ t.test("nodeOperatingSystem and nodeArchitecture use Go's names for the platform
 });
 
 t.test(
-  'hasSystemd checks /run/systemd/system, and systemctl returns the output or throws with the error text',
+  "hasSystemd checks that /run/systemd/system exists, and the systemctl wrapper returns the command's stdout or throws with its stderr",
   options,
   async (t) => {
     t.equal(hasSystemd(), false);
@@ -208,13 +208,16 @@ t.test(
   },
 );
 
-t.test('unitString quotes text and escapes specifiers, and unitArgument also escapes variables', async (t) => {
-  t.equal(unitString('a "b" \\ 100% %h $HOME\n'), '"a \\"b\\" \\\\ 100%% %%h $HOME\\n"');
-  t.equal(unitArgument('%h $A $B'), '"%%h $$A $$B"');
-});
+t.test(
+  'unitString and unitArgument quote text for a systemd unit file and escape % specifiers, but only unitArgument escapes $ variables',
+  async (t) => {
+    t.equal(unitString('a "b" \\ 100% %h $HOME\n'), '"a \\"b\\" \\\\ 100%% %%h $HOME\\n"');
+    t.equal(unitArgument('%h $A $B'), '"%%h $$A $$B"');
+  },
+);
 
 t.test(
-  'a cleanup hook ignores SIGTERM, and runs its script with its arguments exactly once when executed',
+  "a cleanup hook's shell ignores SIGTERM, and runs the hook's script only once even if execute is called twice",
   options,
   async (t) => {
     const file = join(createDirectory(t), 'with space');

@@ -78,7 +78,7 @@ t.test('identifyProcess leaves no file descriptor open', options, async (t) => {
 });
 
 t.test(
-  'on macOS, identifyProcess uses ps, and findMarked, the search for processes by environment variable, returns nothing',
+  'on macOS, identifyProcess uses ps, and a search for processes by environment variable finds nothing',
   onOwnMachine('ps'),
   async (t) => {
     const { pid, stdin } = await startScript(t, idleScript, { env: { OWNER: 'node/a' } });

@@ -44,22 +44,26 @@ async function unpack(directory: string, archive: Buffer): Promise<string> {
   return tar.finish();
 }
 
-void t.test('packTree produces the same archive again from a tree that unpackTree restored', { skip }, async (t) => {
-  const make = directories(t);
-  const volume = make('volume', { z: 'last', a: 'first', ['long'.repeat(50)]: '' });
-  make('volume/deep', { 'ü\n': 'odd' });
-  linkSync(join(volume, 'a'), join(volume, 'deep/hard'));
-  symlinkSync('/etc/passwd', join(volume, 'deep/absolute'));
-  symlinkSync('../a', join(volume, 'deep/relative'));
-  execFileSync('mkfifo', [join(volume, 'pipe')]);
-  for (const directory of [volume, join(volume, 'deep')]) utimesSync(directory, 1_000, 1_000);
-  const archive = await buffer(packTree(volume, signal));
-  const copy = make('copy');
-  t.match(await measureTree(copy, signal), { hasFiles: false });
-  await unpack(copy, archive);
-  t.ok(archive.equals(await buffer(packTree(copy, signal))));
-  t.match(await measureTree(copy, signal), { hasFiles: true });
-});
+void t.test(
+  'packing a directory tree, unpacking it and packing the copy produces two identical archives',
+  { skip },
+  async (t) => {
+    const make = directories(t);
+    const volume = make('volume', { z: 'last', a: 'first', ['long'.repeat(50)]: '' });
+    make('volume/deep', { 'ü\n': 'odd' });
+    linkSync(join(volume, 'a'), join(volume, 'deep/hard'));
+    symlinkSync('/etc/passwd', join(volume, 'deep/absolute'));
+    symlinkSync('../a', join(volume, 'deep/relative'));
+    execFileSync('mkfifo', [join(volume, 'pipe')]);
+    for (const directory of [volume, join(volume, 'deep')]) utimesSync(directory, 1_000, 1_000);
+    const archive = await buffer(packTree(volume, signal));
+    const copy = make('copy');
+    t.match(await measureTree(copy, signal), { hasFiles: false });
+    await unpack(copy, archive);
+    t.ok(archive.equals(await buffer(packTree(copy, signal))));
+    t.match(await measureTree(copy, signal), { hasFiles: true });
+  },
+);
 
 void t.test(
   "packTree can use a subdirectory as the archive's root, unless it is a symlink that leaves the tree",

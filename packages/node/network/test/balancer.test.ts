@@ -55,7 +55,7 @@ async function openBalancer(t: Test, backends: readonly Acceptor[], maxPerClient
 }
 
 t.test(
-  'the load balancer hands accepted sockets to its servers round-robin without reading from them, and passes on the per-client connection limit',
+  'the load balancer hands unread sockets to its servers round-robin, and tells the servers the per-client connection limit',
   async (t) => {
     const [a, b] = [createBackend(t, 'a'), createBackend(t, 'b')];
     const { balancer, clock, open } = await openBalancer(t, [a, b], 1);
@@ -73,7 +73,7 @@ t.test(
 );
 
 t.test(
-  'the load balancer sends clients to a working server when other servers hang, have exited or decline, and pings a hung server only once',
+  'the load balancer skips servers that hang, have exited or decline connections, and pings a hung server only once',
   async (t) => {
     const hanging = Object.assign(createBackend(t, 'h'), { answerPing: never });
     const gone = Object.assign(createBackend(t, 'g'), { answerPing: refuse });
@@ -126,19 +126,22 @@ t.test('the balancer keeps a client waiting beyond 5 s while a slow server still
   t.strictSame(await Promise.all(clients.map((client) => receive(client, 1))), ['s', 's', 's']);
 });
 
-t.test('the balancer limits the waiting connections per client, and closes them when it closes', async (t) => {
-  const backend = createBackend(t, 'a');
-  let decline = (): void => undefined;
-  backend.answerOffer = () => new Promise((resolve) => (decline = () => resolve(false)));
-  const { balancer, clock, logger, open } = await openBalancer(t, [backend], 2);
-  const [offered, waiting] = [await open(), await open()];
-  t.equal(await awaitEnd(owned(t, connect(balancer.port, '127.0.0.1'))), 'ECONNRESET');
-  t.match(logger.lines, [['warn', /the client has too many/, { listener: 'API load balancer', limit: 2 }]]);
-  await balancer.close();
-  decline();
-  await Promise.all([awaitEnd(offered), awaitEnd(waiting)]);
-  t.equal(clock.pending, 0);
-});
+t.test(
+  'the load balancer limits the number of waiting connections per client, and closes the waiting connections on shutdown',
+  async (t) => {
+    const backend = createBackend(t, 'a');
+    let decline = (): void => undefined;
+    backend.answerOffer = () => new Promise((resolve) => (decline = () => resolve(false)));
+    const { balancer, clock, logger, open } = await openBalancer(t, [backend], 2);
+    const [offered, waiting] = [await open(), await open()];
+    t.equal(await awaitEnd(owned(t, connect(balancer.port, '127.0.0.1'))), 'ECONNRESET');
+    t.match(logger.lines, [['warn', /the client has too many/, { listener: 'API load balancer', limit: 2 }]]);
+    await balancer.close();
+    decline();
+    await Promise.all([awaitEnd(offered), awaitEnd(waiting)]);
+    t.equal(clock.pending, 0);
+  },
+);
 
 t.test(
   'startBalancer accepts an existing listener, and throws PORT_IN_USE only if the address is in use',

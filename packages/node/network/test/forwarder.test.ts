@@ -252,7 +252,7 @@ t.test(
 );
 
 t.test(
-  'the TCP forwarder moves a waiting client to the next backend once the slow backend stops responding to its other connections too',
+  'the TCP forwarder moves a waiting client to the next backend once the current backend has stopped responding on all its connections',
   async (t) => {
     const { first, second, clock, open } = await startWithServers(t);
     const answer = async ({ client, backend }: Awaited<ReturnType<typeof open>>): Promise<void> => {

@@ -78,7 +78,7 @@ t.test(
 );
 
 t.test(
-  'chooseNetwork has the pod routes removed when the kubelet exits only if the sandbox runtime is used and its pods stop with the kubelet',
+  'chooseNetwork enables the removal of pod routes on kubelet exit if pods stop with the kubelet, unless the runtime is containerd',
   async (t) => {
     asUser(t, 0);
     const ends = (flags: Partial<Flags>) => choose(flags, allocated).routes?.endWithKubelet;
@@ -88,19 +88,23 @@ t.test(
   },
 );
 
-t.test('chooseNetwork rejects routes that cannot be set up, and names the flag to correct', async (t) => {
-  asUser(t, 0);
-  const needs =
-    "--pod-routes=vxlan needs root, the sandbox or containerd runtime, and the machine's IPv4 address as --node-ip";
-  const subnet = '--pod-cidr must be a subnet of --cluster-cidr (10.244.0.0/16,fd00:244::/32) that no other node uses';
-  const cases: readonly (readonly [Partial<Flags>, string])[] = [
-    [{ 'pod-routes': 'vxlan', runtime: 'process' }, needs],
-    [{ 'pod-routes': 'vxlan', 'node-ip': '127.0.0.1' }, needs],
-    [{ 'cluster-cidr': ['10.244.0.0/16', '10.245.0.0'] }, '--cluster-cidr: "10.245.0.0" is not a CIDR'],
-    [{ 'pod-cidr': undefined }, subnet],
-    [{ 'pod-cidr': '10.244.1.0' }, subnet],
-    [{ 'pod-cidr': '10.244.1.0/24,fd00:999::/64' }, subnet],
-  ];
-  for (const [flags, message] of cases)
-    t.equal(await describeFailure(() => choose(flags)), `INVALID_OPTIONS: ${message}`);
-});
+t.test(
+  'chooseNetwork rejects an invalid pod routing configuration with an error that names the offending flag',
+  async (t) => {
+    asUser(t, 0);
+    const needs =
+      "--pod-routes=vxlan needs root, the sandbox or containerd runtime, and the machine's IPv4 address as --node-ip";
+    const subnet =
+      '--pod-cidr must be a subnet of --cluster-cidr (10.244.0.0/16,fd00:244::/32) that no other node uses';
+    const cases: readonly (readonly [Partial<Flags>, string])[] = [
+      [{ 'pod-routes': 'vxlan', runtime: 'process' }, needs],
+      [{ 'pod-routes': 'vxlan', 'node-ip': '127.0.0.1' }, needs],
+      [{ 'cluster-cidr': ['10.244.0.0/16', '10.245.0.0'] }, '--cluster-cidr: "10.245.0.0" is not a CIDR'],
+      [{ 'pod-cidr': undefined }, subnet],
+      [{ 'pod-cidr': '10.244.1.0' }, subnet],
+      [{ 'pod-cidr': '10.244.1.0/24,fd00:999::/64' }, subnet],
+    ];
+    for (const [flags, message] of cases)
+      t.equal(await describeFailure(() => choose(flags)), `INVALID_OPTIONS: ${message}`);
+  },
+);

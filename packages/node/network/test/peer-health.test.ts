@@ -12,20 +12,23 @@ const failWith = (code: string): Promise<never> => Promise.reject(Object.assign(
 const staySilent: Dial = (_, options) =>
   new Promise((_resolve, reject) => options?.signal?.addEventListener('abort', () => reject(new Error('aborted'))));
 
-t.test('answersProbe is true for a connection or a reset, and false for any other error or a timeout', async (t) => {
-  const [clock, socket] = [createManualClock(), new Socket()];
-  const probe = (dial: Dial) => answersProbe('10.244.2.255', dial, clock);
-  t.equal(await probe(() => failWith('ECONNREFUSED')), true);
-  t.equal(await probe(() => failWith('EHOSTUNREACH')), false);
-  t.equal(await probe(() => Promise.resolve(socket)), true);
-  t.strictSame([socket.destroyed, clock.pending], [true, 0]);
-  const results: boolean[] = [];
-  void probe(staySilent).then((result) => results.push(result));
-  await clock.advance(1500);
-  t.strictSame(results, [], 'an answer that came while this process was stalled still gets its turn');
-  await clock.advance(1);
-  t.strictSame(results, [false]);
-});
+t.test(
+  'answersProbe is true if the peer accepts or refuses the connection, and false if the peer is unreachable or the probe times out',
+  async (t) => {
+    const [clock, socket] = [createManualClock(), new Socket()];
+    const probe = (dial: Dial) => answersProbe('10.244.2.255', dial, clock);
+    t.equal(await probe(() => failWith('ECONNREFUSED')), true);
+    t.equal(await probe(() => failWith('EHOSTUNREACH')), false);
+    t.equal(await probe(() => Promise.resolve(socket)), true);
+    t.strictSame([socket.destroyed, clock.pending], [true, 0]);
+    const results: boolean[] = [];
+    void probe(staySilent).then((result) => results.push(result));
+    await clock.advance(1500);
+    t.strictSame(results, [], 'an answer that came while this process was stalled still gets its turn');
+    await clock.advance(1);
+    t.strictSame(results, [false]);
+  },
+);
 
 async function watch(t: Test, all: readonly Node[]) {
   const [clock, logger, client] = [createManualClock(), createRecordingLogger(), createMemoryServer().client()];

@@ -168,7 +168,7 @@ t.test(
 );
 
 t.test(
-  'while ip monitor cannot be started, the kubelet checks and repairs the whole pod network at every periodic check',
+  'if the "ip monitor" command cannot be started, the kubelet falls back to repairing pod routes at every periodic check',
   options,
   async (t) => {
     createUplink(t);
@@ -183,7 +183,7 @@ t.test(
 );
 
 t.test(
-  'a pod network failure keeps a new node NotReady, whereas a node that is already Ready stays Ready and reports only a repeated failure',
+  'a pod network failure keeps a new node NotReady, whereas a Ready node stays Ready and reports the failure only if it persists',
   options,
   async (t) => {
     createUplink(t);

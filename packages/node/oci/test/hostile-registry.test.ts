@@ -63,29 +63,32 @@ t.test('an image pull rejects an oversized config before fetching it', async (t)
   await t.rejects(openLibrary(t)(host), { message: /its config is larger than 4194304 bytes/ });
 });
 
-t.test("a registry that never finishes a blob does not block another registry's pull of that blob", async (t) => {
-  const config = JSON.stringify({ os: 'linux', architecture: 'amd64', rootfs: { type: 'layers', diff_ids: [] } });
-  const digest = `sha256:${createHash('sha256').update(config).digest('hex')}`;
-  const descriptor = { mediaType: 'application/vnd.oci.image.config.v1+json', digest, size: config.length };
-  const manifest = JSON.stringify({ schemaVersion: 2, config: descriptor, layers: [] });
-  const honest = await serve(t, ({ url }, response) =>
-    response.end(url?.includes('/blobs/') === true ? config : manifest),
-  );
-  const progress = new EventTarget();
-  const stalling = await serve(t, ({ url }, response) => {
-    if (url?.includes('/blobs/') !== true) return void response.end(manifest);
-    response.write('{');
-    progress.dispatchEvent(new Event('stalled'));
-  });
-  const hurried: Clock = { ...systemClock, after: (ms, ...rest) => systemClock.after(ms === 100 ? 0 : ms, ...rest) };
-  const pull = openLibrary(t, hurried);
-  const giveUp = new AbortController();
-  const stalled = pull(stalling, giveUp.signal);
-  await once(progress, 'stalled');
-  t.equal(await pull(honest), digest);
-  giveUp.abort();
-  await t.rejects(stalled, { name: 'AbortError' });
-});
+t.test(
+  'a blob download that stalls on one registry does not block a pull of the same blob from another registry',
+  async (t) => {
+    const config = JSON.stringify({ os: 'linux', architecture: 'amd64', rootfs: { type: 'layers', diff_ids: [] } });
+    const digest = `sha256:${createHash('sha256').update(config).digest('hex')}`;
+    const descriptor = { mediaType: 'application/vnd.oci.image.config.v1+json', digest, size: config.length };
+    const manifest = JSON.stringify({ schemaVersion: 2, config: descriptor, layers: [] });
+    const honest = await serve(t, ({ url }, response) =>
+      response.end(url?.includes('/blobs/') === true ? config : manifest),
+    );
+    const progress = new EventTarget();
+    const stalling = await serve(t, ({ url }, response) => {
+      if (url?.includes('/blobs/') !== true) return void response.end(manifest);
+      response.write('{');
+      progress.dispatchEvent(new Event('stalled'));
+    });
+    const hurried: Clock = { ...systemClock, after: (ms, ...rest) => systemClock.after(ms === 100 ? 0 : ms, ...rest) };
+    const pull = openLibrary(t, hurried);
+    const giveUp = new AbortController();
+    const stalled = pull(stalling, giveUp.signal);
+    await once(progress, 'stalled');
+    t.equal(await pull(honest), digest);
+    giveUp.abort();
+    await t.rejects(stalled, { name: 'AbortError' });
+  },
+);
 
 /**
  * Writes a zstd bomb to a file and returns its path: a frame whose 4-byte blocks each expand to 128 KiB of one letter.

@@ -36,7 +36,7 @@ function openMachine({ servesBySockets = false } = {}) {
 }
 
 t.test(
-  'a Service port conflicts with a socket on the same address, or with a wildcard socket if the address is local',
+  "a Service port conflicts with a host socket bound to the Service's IP, or with a wildcard socket if that IP belongs to the machine",
   async (t) => {
     const cases = [
       [own, own, false],

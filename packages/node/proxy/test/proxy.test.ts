@@ -123,7 +123,7 @@ t.test(
 );
 
 t.test(
-  "the proxy keeps a terminating endpoint's connections until it stops serving, and sends it new ones only if no endpoint is ready",
+  'a terminating endpoint keeps its proxied connections while it is still serving, and gets new connections only if no endpoint is ready',
   async (t) => {
     const bench = await openProxy(t);
     await startEndpoint(t, first);

@@ -332,7 +332,7 @@ t.test(
 );
 
 t.test(
-  'a Service with too many combinations of ports and external IPs is served only on its first external IPs',
+  "serviceTable omits a Service's last external IPs if the Service has too many combinations of port and external IP",
   async (t) => {
     const ports = Array.from({ length: 1000 }, (_, i) => ({ name: `p${i}`, port: i + 1, protocol: 'TCP' }));
     const externalIPs = Array.from({ length: 21 }, (_, i) => `192.0.2.${i + 1}`);

@@ -232,7 +232,7 @@ const cutPower =
 for (const how of ['1', '2']) {
   const skip = asRoot.skip || (!existsSync('/dev/loop-control') && 'needs loop devices');
   await t.test(
-    `an image survives a power loss ${how === '1' ? 'after' : 'without'} a journal commit`,
+    `a stored image survives a power loss ${how === '1' ? 'after' : 'without'} a commit of the ext4 journal`,
     { skip },
     async (t) => {
       const directory = mkdtempSync(join(tmpdir(), 'flotilla-power-'));

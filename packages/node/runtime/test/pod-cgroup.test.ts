@@ -97,7 +97,7 @@ t.test("a container's resources are written to the control files of both cgroup 
 });
 
 t.test(
-  "a container's pids.max allows for two helper processes, and is kept when the container is resized",
+  "a container's pids.max is its process limit plus two for helper processes, and does not change when the container is resized",
   async (t) => {
     const pod = directoryWith(t, emptyFiles('c1/pids.max'));
     const cgroup = containerCgroup(plainCgroup(pod), 'c1');
@@ -171,7 +171,7 @@ t.test(
 );
 
 t.test(
-  "a reader of the runtime's warning queue gets both directly reported warnings and those found by polling, until it aborts or the polling ends",
+  "the runtime's warning queue merges directly reported warnings with those from a poller, and passes the poller's error on to the reader",
   async (t) => {
     const notice = (reason: string) => ({ reason }) as RuntimeNotice;
     const [queue, stop] = [createNoticeQueue(), new AbortController()];

@@ -82,7 +82,7 @@ function openFiles(directory: string): readonly string[] {
 }
 
 await t.test(
-  `${lives * podsPerLife * startsAPod} container restarts and ${lives} kills of the cluster's Linux namespaces leak no resources`,
+  `the sandbox runtime leaks no resources when containers restart ${lives * podsPerLife * startsAPod} times and the cluster's Linux namespaces are destroyed ${lives} times`,
   whereAllowed,
   async (test) => {
     const directory = temporaryDirectory(test);

@@ -108,7 +108,7 @@ t.test('a leader that was paused during an election serves no stale read when it
 });
 
 t.test(
-  'without a quorum, a member rejects calls and ends watch streams that have the hasleader metadata',
+  'a member without a quorum fails calls and watch streams with a no-leader error if the client sets the hasleader gRPC metadata',
   async (t) => {
     // Short timeouts, because this test waits for them.
     const plan = await planCluster(3, { 'heartbeat-interval': 20, 'election-timeout': 200 });

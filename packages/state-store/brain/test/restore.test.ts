@@ -230,20 +230,23 @@ t.test(
   },
 );
 
-t.test('saveSurvivor writes a snapshot with all acknowledged writes from one member of a lost cluster', async (t) => {
-  const lost = await planCluster(2);
-  const brains = await startAll(lost);
-  const client = connect(lost.endpoints[0] ?? '');
-  for (let i = 0; i < 20; i++) await client.kv.Put({ key: bytes(`k${i}`), value: bytes('v') });
-  client.close();
-  await Promise.all(brains.map((brain) => brain.close()));
+t.test(
+  'saveSurvivor builds a snapshot at the latest acknowledged revision from the data directory of any one member of a stopped cluster',
+  async (t) => {
+    const lost = await planCluster(2);
+    const brains = await startAll(lost);
+    const client = connect(lost.endpoints[0] ?? '');
+    for (let i = 0; i < 20; i++) await client.kv.Put({ key: bytes(`k${i}`), value: bytes('v') });
+    client.close();
+    await Promise.all(brains.map((brain) => brain.close()));
 
-  for (const { options } of lost.members) {
-    const file = path.join(lost.directory, 'snapshot.db');
-    await saveSurvivor(brainSettings(options), { file, logger: silentLogger });
-    t.equal((await snapshotStatus(file)).revision, 21);
-  }
-  const empty = brainSettings({ 'data-dir': path.join(lost.directory, 'nothing') });
-  await t.rejects(saveSurvivor(empty, { file: 'unused', logger: silentLogger }), { code: 'FORCE_REFUSED' });
-  await lost.clean();
-});
+    for (const { options } of lost.members) {
+      const file = path.join(lost.directory, 'snapshot.db');
+      await saveSurvivor(brainSettings(options), { file, logger: silentLogger });
+      t.equal((await snapshotStatus(file)).revision, 21);
+    }
+    const empty = brainSettings({ 'data-dir': path.join(lost.directory, 'nothing') });
+    await t.rejects(saveSurvivor(empty, { file: 'unused', logger: silentLogger }), { code: 'FORCE_REFUSED' });
+    await lost.clean();
+  },
+);

@@ -51,7 +51,7 @@ void t.test(
 );
 
 void t.test(
-  'a write to a peer that accepts the connection but never responds fails with ETCD_TIMEOUT, since it was never sent',
+  'a write fails with ETCD_TIMEOUT rather than an unknown outcome if the endpoint accepts the connection but never completes the HTTP/2 handshake',
   async (t) => {
     const mute = await listenMute();
     t.teardown(mute.close);

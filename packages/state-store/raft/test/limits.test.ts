@@ -71,18 +71,21 @@ t.test(
   },
 );
 
-t.test('a follower merges acknowledgements that wait for the same disk write into one, for the highest index', (t) => {
-  const raft = solo();
-  raft.step({ ...append, entries: log(1, 1) });
-  raft.step({ ...append, prevIndex: 2, prevTerm: 1, entries: [entry({ term: 1, index: 3 })] });
-  raft.step({ ...append, entries: log(1) });
-  const { sent } = settle(raft);
-  t.strictSame(
-    ofType(sent, 'appendResponse').map(({ index }) => index),
-    [3],
-  );
-  t.end();
-});
+t.test(
+  'when several appends wait for one disk write, a follower sends a single acknowledgement, for the highest index',
+  (t) => {
+    const raft = solo();
+    raft.step({ ...append, entries: log(1, 1) });
+    raft.step({ ...append, prevIndex: 2, prevTerm: 1, entries: [entry({ term: 1, index: 3 })] });
+    raft.step({ ...append, entries: log(1) });
+    const { sent } = settle(raft);
+    t.strictSame(
+      ofType(sent, 'appendResponse').map(({ index }) => index),
+      [3],
+    );
+    t.end();
+  },
+);
 
 t.test('a candidate starts another campaign only after its vote for itself is durable', (t) => {
   const raft = solo();
@@ -145,7 +148,7 @@ t.test('the heartbeat rounds for ReadIndex do not make the leader resend appends
 });
 
 t.test(
-  'a follower counts a snapshot as synced only once it is installed, even if an earlier write finishes first',
+  'a follower does not mark a snapshot as synced when an earlier log write finishes, but only once the snapshot is installed',
   (t) => {
     const raft = solo();
     raft.step({ ...append, entries: log(1, 1), commit: 1 });

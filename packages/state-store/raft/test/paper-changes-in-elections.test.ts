@@ -30,7 +30,7 @@ t.test(
 );
 
 t.test(
-  'a member whose election timeout expired while a configuration change was unapplied campaigns one tick after applying it',
+  'if the election timeout expires before a member has applied a committed configuration change, the member campaigns one tick after applying the change',
   (t) => {
     const raft = solo();
     const removed = changeEntry({ term: 1, index: 1 }, change('auto', remove(3n)));
@@ -55,16 +55,19 @@ t.test('a member that receives timeoutNow applies a committed configuration chan
   t.end();
 });
 
-t.test('a member discards a deferred timeoutNow when the term changes', (t) => {
-  const raft = solo();
-  const removed = changeEntry({ term: 1, index: 1 }, change('auto', remove(2n)));
-  raft.step({ ...append, term: 1, commit: 1, entries: [removed] });
-  raft.step({ type: 'timeoutNow', from: 2n, to: 1n, term: 1 });
-  raft.step({ type: 'heartbeat', from: 3n, to: 1n, term: 2, commit: 0, round: 0 });
-  settle(raft);
-  t.match(raft.status(), { role: 'follower', term: 2, leader: 3n });
-  t.end();
-});
+t.test(
+  'a member that has postponed acting on a timeoutNow message does not campaign if the term changes in the meantime',
+  (t) => {
+    const raft = solo();
+    const removed = changeEntry({ term: 1, index: 1 }, change('auto', remove(2n)));
+    raft.step({ ...append, term: 1, commit: 1, entries: [removed] });
+    raft.step({ type: 'timeoutNow', from: 2n, to: 1n, term: 1 });
+    raft.step({ type: 'heartbeat', from: 3n, to: 1n, term: 2, commit: 0, round: 0 });
+    settle(raft);
+    t.match(raft.status(), { role: 'follower', term: 2, leader: 3n });
+    t.end();
+  },
+);
 
 t.test('a member that starts with two configuration changes in its log infers that the first one is committed', (t) => {
   const first = changeEntry({ term: 1, index: 2 }, change('auto', voter(4n)));
@@ -88,7 +91,7 @@ t.test(
 );
 
 t.test(
-  'a candidate that learns of a committed configuration change from a rejected vote applies it before campaigning again',
+  'if a vote rejection shows that a configuration change is committed, the candidate applies the change before campaigning again',
   (t) => {
     const voterTwo = solo({ entries: log(1, 1, 1), hardState: { term: 1, vote: 0n, commit: 2 } });
     voterTwo.step({ ...ballot, from: 3n, term: 2, lastIndex: 1, lastTerm: 1 });
@@ -115,7 +118,7 @@ t.test(
 );
 
 t.test(
-  'a candidate that has not yet won steps down to apply a configuration change when a granted vote reveals that the change is committed',
+  'if a granted vote shows that a configuration change is committed, a candidate that still lacks a quorum steps down to apply the change',
   (t) => {
     const voterTwo = solo({ entries: log(1, 1), hardState: { term: 1, vote: 0n, commit: 2 } });
     voterTwo.step({ ...ballot, from: 3n, term: 2, lastIndex: 2, lastTerm: 1 });

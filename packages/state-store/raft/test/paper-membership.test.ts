@@ -470,7 +470,7 @@ t.test(
 );
 
 t.test(
-  '4.3: a leader leaves a joint configuration automatically after applying it, unless the change asked to leave it manually',
+  '4.3: a leader leaves a joint configuration automatically, unless the configuration change requested an explicit transition',
   (t) => {
     for (const [transition, entries] of [
       ['auto', 1],

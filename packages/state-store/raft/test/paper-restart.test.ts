@@ -84,7 +84,7 @@ t.test(
 );
 
 t.test(
-  '5.4.2, figure 8: an old-term entry on a majority can be overwritten until a current-term entry after it is committed',
+  '5.4.2, figure 8: even if a majority stores an entry from an earlier term, that entry can be overwritten until the leader commits an entry of its own term',
   (t) => {
     // Figure 8 (c): the leader of term 4 has replicated the entry from term 2 to three of the five members.
     const spread = leader({ config: five, entries: log(1, 2), hardState: { term: 3, vote: 0n, commit: 0 } });

@@ -68,7 +68,7 @@ t.test('3.10: a leader aborts a leadership transfer after an election timeout an
 });
 
 t.test(
-  'transferLeadership rejects a target that is not a voter, and a call on a member that is not the leader',
+  'transferLeadership fails if the target is not a voter, or if the member it is called on is not the leader',
   (t) => {
     const raft = leader({ config: { voters: [1n, 2n], votersOutgoing: [], learners: [3n] } });
     t.equal(raft.transferLeadership(3n), 'notVoter');

@@ -38,7 +38,7 @@ t.test('quorumIndex returns the highest index that all members of some quorum ha
 });
 
 t.test(
-  'voteResult is won if a quorum has granted its votes, lost if no quorum can still grant them, and otherwise pending',
+  'voteResult returns "won" if a quorum has voted yes, "lost" if that is no longer possible, and "pending" otherwise',
   (t) => {
     const votes = fc.array(fc.constantFrom(true, false, undefined), perId);
     fc.assert(

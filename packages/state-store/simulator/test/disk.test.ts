@@ -42,7 +42,7 @@ t.test('the simulated database passes the StateDatabase conformance suite', asyn
   })();
   t.teardown(() => void (isOver = true));
   const open = createDatabaseOpener({ process: start(), volume, drive, marks: new Marks(), chance });
-  await t.test('StateDatabase conformance suite on the simulated database', (t) => {
+  await t.test('the simulated database behaves as the StateDatabase interface requires', (t) => {
     stateDatabaseSuite(t, { open, directory: (name) => `/${name}` });
     t.end();
   });

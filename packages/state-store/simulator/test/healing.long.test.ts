@@ -55,25 +55,28 @@ t.test(
   },
 );
 
-t.test('CatchingUp reports a lagging member that makes no progress, even while other members advance', (t) => {
-  const m1 = { name: 'm1', appliedIndex: -1, isLost: false };
-  const m2 = { name: 'm2', appliedIndex: 7, isLost: false };
-  const m3 = { name: 'm3', appliedIndex: 3, isLost: true };
-  const catchingUp = new CatchingUp([m1, m2, m3], { stepsWithinMs: 100 });
-  const stuck = (nowMs: number): string | undefined => catchingUp.stuck({ lastIndex: m2.appliedIndex, nowMs });
-  t.equal(stuck(0), undefined);
-  m1.appliedIndex = 0;
-  t.equal(stuck(90), undefined, 'it has come a step further');
-  m1.appliedIndex = -1;
-  m2.appliedIndex = 9;
-  t.equal(stuck(190), undefined, 'as long as it may take');
-  m1.appliedIndex = 0;
-  t.equal(stuck(191), 'm1', 'to be back where it was is no step');
-  m1.appliedIndex = 9;
-  t.equal(stuck(192), undefined);
-  t.equal(stuck(1000), undefined, 'who is not behind need not come further');
-  t.end();
-});
+t.test(
+  "the simulator's catch-up check reports a lagging member that makes no progress, even while other members advance",
+  (t) => {
+    const m1 = { name: 'm1', appliedIndex: -1, isLost: false };
+    const m2 = { name: 'm2', appliedIndex: 7, isLost: false };
+    const m3 = { name: 'm3', appliedIndex: 3, isLost: true };
+    const catchingUp = new CatchingUp([m1, m2, m3], { stepsWithinMs: 100 });
+    const stuck = (nowMs: number): string | undefined => catchingUp.stuck({ lastIndex: m2.appliedIndex, nowMs });
+    t.equal(stuck(0), undefined);
+    m1.appliedIndex = 0;
+    t.equal(stuck(90), undefined, 'it has come a step further');
+    m1.appliedIndex = -1;
+    m2.appliedIndex = 9;
+    t.equal(stuck(190), undefined, 'as long as it may take');
+    m1.appliedIndex = 0;
+    t.equal(stuck(191), 'm1', 'to be back where it was is no step');
+    m1.appliedIndex = 9;
+    t.equal(stuck(192), undefined);
+    t.equal(stuck(1000), undefined, 'who is not behind need not come further');
+    t.end();
+  },
+);
 
 // In one seed the slow member installs a snapshot, and in the other it receives 18 entries at a time. A sync on their
 // disks takes at least half a second.

@@ -13,7 +13,7 @@ const hunter = startHunter();
 t.teardown(() => hunter.close());
 
 t.test(
-  'the simulator catches each deliberately injected bug, with the seed recorded for that bug or with one of a few other seeds',
+  'the simulator catches each deliberately injected bug that has a recorded seed, with that seed or with one of a few others',
   async (t) => {
     for (const mutant of sampled(mutants, 12)) {
       const { name } = mutant;

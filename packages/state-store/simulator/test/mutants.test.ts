@@ -5,8 +5,11 @@
 import { catchingSeeds, isMutantApplicable, mutants } from '@flotilla/simulator';
 import t from 'tap';
 
-void t.test("the code that each of the simulator's injected bugs patches still exists in the compiled sources", (t) => {
-  t.ok(Object.keys(catchingSeeds).length >= 25, 'so many are caught');
-  for (const mutant of mutants) t.ok(isMutantApplicable(mutant), `${mutant.name}: its place is still in the code`);
-  t.end();
-});
+void t.test(
+  "each patch that injects a bug for the simulator's mutation tests still applies to the compiled sources",
+  (t) => {
+    t.ok(Object.keys(catchingSeeds).length >= 25, 'so many are caught');
+    for (const mutant of mutants) t.ok(isMutantApplicable(mutant), `${mutant.name}: its place is still in the code`);
+    t.end();
+  },
+);

@@ -8,7 +8,7 @@ import { testSeeds } from './support/run-seeds.ts';
 const { mustCount, threads } = sized({ small: { mustCount: 1, threads: 1 }, full: { mustCount: 300, threads: 2 } });
 
 t.test(
-  `${mustCount} additional simulator runs with enough operations and faults pass every safety and liveness check`,
+  `at least ${mustCount} nontrivial simulator runs pass every safety and liveness check, using seeds that the quick test does not use`,
   async (t) => {
     await testSeeds(t, { from: seed + 1000, mustCount, threads });
   },

@@ -5,9 +5,6 @@ import { testSeeds } from './support/run-seeds.ts';
 
 const mustCount = sized({ small: 2, full: 20 });
 
-t.test(
-  `${mustCount} simulator runs with enough operations and faults pass every safety and liveness check`,
-  async (t) => {
-    await testSeeds(t, { from: seed, mustCount, threads: 1 });
-  },
-);
+t.test(`at least ${mustCount} nontrivial simulator runs pass every safety and liveness check`, async (t) => {
+  await testSeeds(t, { from: seed, mustCount, threads: 1 });
+});

@@ -18,7 +18,7 @@ t.test('authEnable fails until a root user with the root role exists', (t) => {
 });
 
 t.test(
-  'repeating authEnable or authDisable succeeds, and only actually disabling authentication increments the auth revision',
+  'a redundant authEnable or authDisable succeeds without changing the auth revision, whereas turning authentication off increments it',
   (t) => {
     const auth = authStore();
     const { apply, as, store } = auth;
@@ -113,18 +113,21 @@ t.test('the root user and the root role cannot be deleted or revoked while authe
   t.end();
 });
 
-t.test('only root may change users and roles, and it may do so even with an old auth revision', (t) => {
-  const auth = authStore();
-  const { apply, as } = auth;
-  addUsers(auth, 'alice');
-  auth.enable();
-  t.equal(apply('roleAdd', { name: 'x' }), 'userNameEmpty');
-  t.equal(apply('roleAdd', { name: 'x' }, as('alice')), 'permissionDenied');
-  t.equal(apply('roleAdd', { name: 'x' }, as('nobody')), 'userNotFound');
-  t.equal(apply('authDisable', {}, as('alice')), 'permissionDenied');
-  t.equal(apply('roleAdd', { name: 'x' }, { name: 'root', authRevision: 1 }), 'ok');
-  t.end();
-});
+t.test(
+  'with authentication enabled, only root may add a role, and root may do so even with an outdated auth revision',
+  (t) => {
+    const auth = authStore();
+    const { apply, as } = auth;
+    addUsers(auth, 'alice');
+    auth.enable();
+    t.equal(apply('roleAdd', { name: 'x' }), 'userNameEmpty');
+    t.equal(apply('roleAdd', { name: 'x' }, as('alice')), 'permissionDenied');
+    t.equal(apply('roleAdd', { name: 'x' }, as('nobody')), 'userNotFound');
+    t.equal(apply('authDisable', {}, as('alice')), 'permissionDenied');
+    t.equal(apply('roleAdd', { name: 'x' }, { name: 'root', authRevision: 1 }), 'ok');
+    t.end();
+  },
+);
 
 t.test(
   'reads and writes are denied for an anonymous caller, an old auth revision, an unknown user or a missing permission',

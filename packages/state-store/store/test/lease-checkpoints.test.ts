@@ -50,7 +50,7 @@ t.test('a lease checkpoint sets the remaining time of several leases and skips l
   t.end();
 });
 
-t.test('the store rejects a lease checkpoint from a different term than the entry that carries it', (t) => {
+t.test('the store rejects a lease checkpoint whose Raft term differs from the term of its log entry', (t) => {
   const store = createStore();
   grant(store, 7n, 10);
   t.match(checkpoint(store, [{ id: 7n, remainingMs: 1000 }], 2), { error: { code: 'notPrimaryLessor' } });
@@ -72,7 +72,7 @@ t.test('the lessor never checkpoints a lease that is renewed every third of its 
 });
 
 t.test(
-  "the lessor checkpoints a lease's remaining time each time it has dropped by 40% of the TTL or by one second, whichever is more",
+  'the lessor checkpoints a lease whenever its remaining time has dropped by 40% of the TTL or by one second, whichever is more',
   (t) => {
     const store = createStore();
     grant(store, 7n, 40);
@@ -132,7 +132,7 @@ t.test(
 );
 
 t.test(
-  'a lease still cannot be renewed after its full TTL is restored if a newer checkpoint has lowered its remaining time in the meantime',
+  "restoring a lease's full TTL does not make the lease renewable if the lessor has issued a newer checkpoint in the meantime",
   (t) => {
     const store = createStore();
     grant(store, 7n, 40);

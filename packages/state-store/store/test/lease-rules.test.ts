@@ -113,7 +113,7 @@ t.test(
 );
 
 t.test(
-  'the lessor reports a lease as expired only after its TTL, and again after 3 s if it has not been revoked',
+  'the lessor reports a lease as expired once its TTL has passed, and repeats the report 3 s later if the lease has not been revoked',
   (t) => {
     const store = createStore();
     const { clock, expired } = primary(store);

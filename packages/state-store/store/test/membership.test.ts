@@ -81,7 +81,7 @@ function textOfMembers({ members, removed }: MembershipView): string {
 
 const configText = ({ store }: OpenedState): string => Buffer.from(store.membership.config ?? []).toString();
 
-t.test('a new state starts with the initial members and Raft configuration that it is opened with', async (t) => {
+t.test('a new store starts with the initial members and Raft configuration given in its options', async (t) => {
   const opened = await createPlace().open();
   t.equal(textOfMembers(opened.store.membership), '1@http://a:1 2@http://b:1');
   t.equal(configText(opened), 'begin');

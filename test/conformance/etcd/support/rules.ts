@@ -57,21 +57,30 @@ export function conformance(
       else if (second) stated.push({ name, ...first, hold: second });
     },
   });
-  if (kinds === serverKinds && !hasEtcd) t.test(`${service}: etcd`, { skip: 'etcd is not installed' }, () => undefined);
+  if (kinds === serverKinds && !hasEtcd)
+    t.test(
+      `${service}: the etcd conformance tests pass against etcd`,
+      { skip: 'etcd is not installed' },
+      () => undefined,
+    );
   // The one-member server runs only at the full size, because the three-member cluster covers the same behavior.
   for (const kind of kinds) {
-    t.test(`${service}: ${kind.name}`, fullSizeOnlyUnless(kind !== serverKinds[0]), async (t) => {
-      const server = await kind.start(flags);
-      const clients = server.targets.map((target) => connect(target, flags.tls));
-      try {
-        for (const [i, rule] of stated.entries()) {
-          if (holdsIn(rule, server)) await t.test(rule.name, (t) => rule.hold(settingOf(t, i, { server, clients })));
+    t.test(
+      `${service}: the etcd conformance tests pass against ${kind.name}`,
+      fullSizeOnlyUnless(kind !== serverKinds[0]),
+      async (t) => {
+        const server = await kind.start(flags);
+        const clients = server.targets.map((target) => connect(target, flags.tls));
+        try {
+          for (const [i, rule] of stated.entries()) {
+            if (holdsIn(rule, server)) await t.test(rule.name, (t) => rule.hold(settingOf(t, i, { server, clients })));
+          }
+        } finally {
+          for (const client of clients) client.close();
+          await server.stop();
         }
-      } finally {
-        for (const client of clients) client.close();
-        await server.stop();
-      }
-    });
+      },
+    );
   }
 }
 

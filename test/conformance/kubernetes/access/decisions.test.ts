@@ -128,7 +128,7 @@ function thingsOf({
 }
 
 t.test(
-  'the scheduler and the controller manager have only their Kubernetes permissions and the listed Flotilla additions',
+  'the scheduler and the controller manager have no permissions beyond the Kubernetes defaults and an allowlist of Flotilla additions',
   async (t) => {
     const allRoles = [
       ...(await client.resource(clusterRoles).list()).items,

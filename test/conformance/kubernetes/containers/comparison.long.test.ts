@@ -36,7 +36,7 @@ async function checkAll(t: Test): Promise<void> {
   await copyImage(await buildImage(temporaryDirectory(t), 'observer', probingImage()), `docker://${image}`);
   let containerd: Observations = new Map();
   await t.test(
-    'the test image that inspects its container reports known values under containerd, the baseline for comparing runtimes',
+    'a container under containerd, the baseline for comparing runtimes, reports the expected properties of its environment',
     async (t) => {
       containerd = await observe(await startContainerdCluster(t), image);
       checkReference(t, containerd);
@@ -60,29 +60,34 @@ async function checkAll(t: Test): Promise<void> {
     },
   );
 
-  await t.test('a container in the rootless sandbox differs from containerd only as docs/pods.md lists', async (t) => {
-    const cluster = await startCluster(t, shape);
-    compare(t, { containerd, sandbox: await observe(cluster, image) }, rootless);
-    const containers = [{ name: 'main', image, command: ['sh'], volumeMounts: [{ name: 'data', mountPath: '/data' }] }];
-    for (const field of ['runAsUser', 'fsGroup']) {
-      const spec = {
-        securityContext: { [field]: 1_000_680_000 },
-        volumes: [{ name: 'data', emptyDir: {} }],
-        containers,
-      };
-      const advice = /1000680000 is beyond .* "sudo usermod --del-subuids .* --add-subgids \d+-100\d{7} nobody"/;
-      const name = field.toLowerCase();
-      await apply(cluster, { apiVersion: 'v1', kind: 'Pod', metadata: { name }, spec });
-      t.match(
-        await eventMessage(cluster, `involvedObject.name=${name},type=Warning`),
-        advice,
-        `${field}: the event says what to type`,
-      );
-    }
-  });
+  await t.test(
+    'a container in the rootless sandbox runtime differs from a containerd container only in the ways that docs/pods.md lists',
+    async (t) => {
+      const cluster = await startCluster(t, shape);
+      compare(t, { containerd, sandbox: await observe(cluster, image) }, rootless);
+      const containers = [
+        { name: 'main', image, command: ['sh'], volumeMounts: [{ name: 'data', mountPath: '/data' }] },
+      ];
+      for (const field of ['runAsUser', 'fsGroup']) {
+        const spec = {
+          securityContext: { [field]: 1_000_680_000 },
+          volumes: [{ name: 'data', emptyDir: {} }],
+          containers,
+        };
+        const advice = /1000680000 is beyond .* "sudo usermod --del-subuids .* --add-subgids \d+-100\d{7} nobody"/;
+        const name = field.toLowerCase();
+        await apply(cluster, { apiVersion: 'v1', kind: 'Pod', metadata: { name }, spec });
+        t.match(
+          await eventMessage(cluster, `involvedObject.name=${name},type=Warning`),
+          advice,
+          `${field}: the event says what to type`,
+        );
+      }
+    },
+  );
 
   await t.test(
-    'a container in the rootless sandbox without subordinate ids differs from containerd only as docs/pods.md lists',
+    'for a user without subordinate UIDs, a container in the rootless sandbox runtime differs from a containerd container only as docs/pods.md lists',
     fullSizeOnly,
     async (t) => {
       const cluster = await startCluster(t, { ...shape, uid: Number(plainUid) });

@@ -4,7 +4,7 @@ import type { TenantCluster } from './cluster.ts';
 
 export async function testRights(t: Test, cluster: TenantCluster): Promise<void> {
   await t.test(
-    'a tenant can run pods on both runtimes, but cannot access other namespaces or bypass Pod Security baseline',
+    'a tenant can run pods on containerd and the sandbox runtime, but cannot access other namespaces or bypass Pod Security baseline',
     async (t) => {
       const { server, worker } = cluster;
       const { kubectl, startPod } = await cluster.addTenant('rights');

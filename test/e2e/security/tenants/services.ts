@@ -39,7 +39,7 @@ export async function testServices(t: Test, cluster: TenantCluster): Promise<voi
       );
 
     await t.test(
-      'a tenant cannot point a Service at a loopback or machine address, or write endpoints, Service status or the list of allowed external IPs',
+      'a tenant cannot give a Service a loopback or machine address, and has no write access to endpoints, Service status or the external IP allowlist',
       async (t) => {
         await t.rejects(
           kubectl.apply(service('loopback', { externalIPs: ['127.0.0.1'], ports: portsTo8080(5432) })),

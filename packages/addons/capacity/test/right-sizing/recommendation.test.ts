@@ -106,7 +106,7 @@ await t.test(
 );
 
 await t.test(
-  'estimateResourceNeeds adds a safety margin, applies a minimum, and estimates higher while the usage history is short',
+  'estimateResourceNeeds adds a safety margin to measured usage, and uses a larger margin while the usage history is short',
   async (t) => {
     const idle = { cpuMean: 1, cpuVariance: 0, memoryPeak: { value: 1, heldUntilMs: 0 } };
     const cases: readonly (readonly [string, Partial<UsageHistory>, cpu: number[], memoryMi: number[]])[] = [

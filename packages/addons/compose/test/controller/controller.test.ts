@@ -118,7 +118,7 @@ async function startCell(t: Test, options: Pick<ComposeControllerOptions, 'host'
 }
 
 await t.test(
-  "the Compose controller's role does not allow reading Secrets, changing a StackService's spec or deleting a claim",
+  "the Compose controller's RBAC role does not allow reading Secrets, changing a StackService's spec or deleting a PersistentVolumeClaim",
   async (t) => {
     const owned = [
       'deployments.apps',
@@ -204,7 +204,7 @@ await t.test('the Compose controller restores a workload that someone else has s
 });
 
 await t.test(
-  'the Compose controller does not restore objects of a terminating StackService, or delete a terminating object again',
+  'the Compose controller does not recreate the objects of a terminating StackService, and deletes a Deployment with a finalizer only once',
   async (t) => {
     const cell = await startCell(t);
     const held = { metadata: { finalizers: ['example.com/held'] } };
@@ -297,7 +297,7 @@ await t.test(
 );
 
 await t.test(
-  'the Compose controller fails a service whose Service name is taken by an unrelated object, but waits if a deleted StackService left it behind',
+  'a StackService fails if a Service that it does not own already has its name, unless that Service belonged to an earlier StackService of that name',
   async (t) => {
     const cell = await startCell(t);
     const owner = (kind: string, name: string) => [

@@ -57,7 +57,7 @@ await t.test(
 );
 
 await t.test(
-  'enableCompose succeeds for a user who has permissions in only one namespace, and fails on any other error',
+  'enableCompose tolerates Forbidden responses, but fails if the API server is unreachable or the call is aborted',
   async (t) => {
     await t.resolves(enabling(denied).done);
     for (const resource of ['configmaps', 'stackservices'])

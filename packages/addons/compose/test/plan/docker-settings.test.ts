@@ -46,7 +46,7 @@ await t.test(
 );
 
 await t.test(
-  "a Compose service's NetworkPolicy admits pods of other namespaces on a shared network, and limits egress if one declares the network internal",
+  "if another namespace shares a Compose service's network and declares it internal, the NetworkPolicy admits that namespace's pods and restricts egress",
   async (t) => {
     const membersOf = () => [{ namespace: 'blog', network: 'default', isInternal: true }];
     const [policy] = networkObjects(subject(spec({ networks: back }), { membersOf }));

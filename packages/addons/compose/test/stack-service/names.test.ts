@@ -13,7 +13,7 @@ await t.test(
 );
 
 await t.test(
-  "toObjectName keeps the letters of a name that it must change, and appends a prefix of the original name's SHA-256",
+  "toObjectName sanitizes an invalid or overlong name, and appends the first five hex digits of the original name's hash",
   async (t) => {
     const cases = [
       ['a', 'a'],

@@ -156,7 +156,7 @@ await t.test(
 );
 
 await t.test(
-  "a Swarm service's named volume is per-node and outlives the service, while its registry credentials are deleted with it",
+  'deleting a Swarm service deletes the Secret with its registry credentials, but keeps the PersistentVolumeClaim of its named volume',
   async (t) => {
     const { api, call, objects, stored } = await startEngine(t);
     const Mounts = [{ Source: 'data', Target: '/a' }, { Target: '/b' }, { Type: 'bind', Source: '/s', Target: '/c' }];

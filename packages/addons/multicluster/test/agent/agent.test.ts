@@ -191,7 +191,7 @@ t.test(
 );
 
 t.test(
-  'the agent reports each reason for a failed connection to the parent once, and retries within 2 s, or after 30 s if its cluster was removed',
+  'the agent retries a failed connection to the parent cluster and reports each distinct error once, but waits about 30 s after a 401 response',
   async (t) => {
     const { clock, addApiServer } = await startParent(t);
     const server = Object.assign(await addApiServer(), { rejection: serviceUnavailable('the hub is starting') });
@@ -315,7 +315,7 @@ async function startIdleAgent(t: Test, options: Partial<addon.AgentOptions> = {}
 }
 
 t.test(
-  "while its cluster is joined to a parent, the agent reports status, deploys Descriptions and stores the parent's server list",
+  "while its cluster is joined to a parent, the agent reports status, deploys Description objects and saves the addresses of the parent's API servers",
   async (t) => {
     const { join, status, client, child, tunnels, address, agent } = await startIdleAgent(t, {
       access: await startChildServer(t),
@@ -370,7 +370,7 @@ t.test(
 );
 
 t.test(
-  "the agent forwards a request by impersonating the parent's user with a prefix, never with the agent's own permissions",
+  'the agent forwards a request from the parent cluster by impersonating the requester as `parent:USER`, and rejects a request that names no user',
   async (t) => {
     const { end } = await (await startIdleAgent(t, { access: await startChildServer(t) })).join();
     const send = sendOver(() => end.open());

@@ -168,7 +168,7 @@ t.test(
 );
 
 t.test(
-  'removing objects from a Subscription deletes them in the child clusters, except Namespaces, preexisting objects and objects still subscribed',
+  'unsubscribing from an object deletes it in the child clusters, unless it is a Namespace, existed beforehand or is listed by another Subscription',
   async (t) => {
     const {
       subscribe,

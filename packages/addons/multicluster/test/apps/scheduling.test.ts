@@ -84,7 +84,7 @@ t.test(
 );
 
 t.test(
-  'when replicas move between clusters, the old cluster scales down only after they are ready in the new cluster',
+  "when a Deployment's replicas move between clusters, the source cluster scales down only after the replicas in the target cluster are ready",
   async (t) => {
     const { subscribe, replicas, statefulReplicas, images, settle, hub, children } = await startFleet(t);
     const [a, b, c] = children;
@@ -182,7 +182,7 @@ t.test('dynamic dividing proceeds without a child cluster that reports no capaci
 });
 
 t.test(
-  "a lost cluster's replicas fail over to other clusters, and move back only when they are ready in the recovered cluster",
+  "an unreachable cluster's replicas are replaced in other clusters, and the replacements stay until the recovered cluster's replicas are ready",
   async (t) => {
     const {
       subscribe,
@@ -344,7 +344,7 @@ t.test(
 );
 
 t.test(
-  'a Subscription stays on the cluster chosen for one subgroup when a cluster that matches both of its subgroups appears',
+  'a Subscription that picks one cluster for each of two label selectors keeps its current cluster when another cluster starts to match both selectors',
   async (t) => {
     const {
       subscribe,

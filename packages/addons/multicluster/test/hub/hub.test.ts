@@ -284,7 +284,7 @@ t.test(
 );
 
 t.test(
-  'the hub lists in its Lease the child clusters that answer its heartbeats, and sends the addresses of all API servers in each heartbeat',
+  "the hub's Lease lists the child clusters that answer heartbeats, and a heartbeat carries the addresses of all the parent's API servers",
   async (t) => {
     const { addHub, clock } = await startParent(t);
     const [hub, other] = [await addHub('one'), await addHub('two')];

@@ -114,30 +114,27 @@ t.test(
   },
 );
 
-t.test(
-  'hubRegistration routes each API server to the hub on its own loopback interface, with the lowest API priority',
-  async (t) => {
-    const service = { namespace: 'clusternet-system', name: 'clusternet-hub' };
-    const common = {
-      version: 'v1alpha1',
-      service: { ...service, port: 7443 },
-      caBundle: 'UEVN',
-      groupPriorityMinimum: 1,
-      versionPriority: 1,
-    };
-    t.strictSame(
-      hubRegistration({ port: 7443, authority: 'PEM' }).map(({ type, object }) => [type.kind, object]),
+t.test("hubRegistration returns low-priority APIServices that route the hub's API groups to 127.0.0.1", async (t) => {
+  const service = { namespace: 'clusternet-system', name: 'clusternet-hub' };
+  const common = {
+    version: 'v1alpha1',
+    service: { ...service, port: 7443 },
+    caBundle: 'UEVN',
+    groupPriorityMinimum: 1,
+    versionPriority: 1,
+  };
+  t.strictSame(
+    hubRegistration({ port: 7443, authority: 'PEM' }).map(({ type, object }) => [type.kind, object]),
+    [
+      ['Service', { metadata: service, spec: { type: 'ExternalName', externalName: '127.0.0.1' } }],
+      ['APIService', { metadata: { name: 'v1alpha1.shadow' }, spec: { group: 'shadow', ...common } }],
       [
-        ['Service', { metadata: service, spec: { type: 'ExternalName', externalName: '127.0.0.1' } }],
-        ['APIService', { metadata: { name: 'v1alpha1.shadow' }, spec: { group: 'shadow', ...common } }],
-        [
-          'APIService',
-          { metadata: { name: 'v1alpha1.proxies.clusternet.io' }, spec: { group: 'proxies.clusternet.io', ...common } },
-        ],
+        'APIService',
+        { metadata: { name: 'v1alpha1.proxies.clusternet.io' }, spec: { group: 'proxies.clusternet.io', ...common } },
       ],
-    );
-  },
-);
+    ],
+  );
+});
 
 t.test(
   'the multicluster admission policies are installed before the CRDs that they protect, and fail closed',

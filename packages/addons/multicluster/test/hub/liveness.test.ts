@@ -131,7 +131,7 @@ t.test("time during which the parent's controller was down does not count toward
 });
 
 t.test(
-  "an outage of the parent's store does not make children lost, even if the controller stays leader throughout",
+  'the parent does not mark child clusters as lost while no hub renews its Lease, as during a store outage',
   async (t) => {
     const { pass } = await startParent(t);
     t.equal(await pass(60, {}), 'True True');

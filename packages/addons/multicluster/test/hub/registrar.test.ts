@@ -183,7 +183,7 @@ t.test('the registrar retries and completes an approval that failed partway', as
 });
 
 t.test(
-  "deleting a ManagedCluster revokes the child's credential and frees its name, but its namespace is never reused",
+  "deleting a ManagedCluster revokes the child cluster's credential, and a later registration may reuse the cluster's name but not its namespace",
   async (t) => {
     for (const finalizers of [[], ['example.com/hold']]) {
       const { request, client, clock, names } = startParent(t);

@@ -87,7 +87,7 @@ t.test(
 );
 
 t.test(
-  'forwardToNextHop joins both connections after an upgrade, and loses no bytes sent before the upgrade or just before the close',
+  'after a protocol upgrade, forwardToNextHop relays all bytes between client and server, even those sent before the upgrade or just before the close',
   async (t) => {
     const { address } = await proxyTo(t, (exchange) => {
       exchange.request.socket.cork();
@@ -217,7 +217,7 @@ t.test('readJson accepts a body of up to 256 KiB, and rejects a larger or malfor
 });
 
 t.test(
-  'impersonationHeaders and visitorIn preserve a user name and groups that contain special characters',
+  'visitorIn decodes the user name and groups that impersonationHeaders encoded, even if they contain special characters',
   async (t) => {
     const { send } = await startServer(t, ({ request, response }) => sendJson(response, 200, visitorIn(request)));
     const visitor = { user: 'Zoë,system:masters', groups: ['a,b', '100%'] };

@@ -95,7 +95,7 @@ void t.test('a busy ingress controller starts one worker at a time, up to its li
 });
 
 void t.test(
-  'connections go to the ingress controller and its ready workers in turn, but not to a stuck worker',
+  'connections are distributed round-robin among the ingress controller and its ready workers, and a stuck worker gets at most 128 of them',
   async (t) => {
     const { connect, work, makeReady } = openController();
     await connect();

@@ -45,7 +45,7 @@ const client = (id: string, commonName: string, more: object = {}) => ({
 const pair = (path: string) => ({ certificate: `/s/pki/${path}.crt`, key: `/s/pki/${path}.key` });
 
 void t.test(
-  'planComponents sets the dependencies of each standard component, and restarts those that cannot reload renewed certificates',
+  'planComponents sets the dependencies and stop grace period of each standard component, and marks which components restart on certificate renewal',
   async (t) => {
     const apiClient = 'kubeconfigs,api-load-balancer | apiserver';
     const adminClient = 'admin,apiserver,api-load-balancer |  | 0';

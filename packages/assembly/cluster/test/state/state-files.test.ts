@@ -234,7 +234,7 @@ void t.test(
 );
 
 void t.test(
-  'a machine remembers the 16 most recent API server addresses, and assumes that it is the only server until it learns of another',
+  'a machine remembers the 16 most recent API server addresses, and considers itself the only control plane machine until it learns of another API server',
   async (t) => {
     const state = stateDirectoryAt(createDirectory(t));
     const replication = () => createReplication({ 'leader-elect-server-state-dir': state.root });

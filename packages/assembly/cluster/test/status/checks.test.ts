@@ -79,7 +79,7 @@ void t.test('storeFindings reports store members that are down or have an alarm'
 });
 
 void t.test(
-  'workloadFindings reports a workload that has no ready pod, or too few ready pods and one that is stuck',
+  'workloadFindings reports a workload if none of its pods is ready, or if it is short of ready pods because a pod is stuck',
   async (t) => {
     const nowMs = Date.parse('2026-01-01T00:10:00Z');
     const web = (ready: number, wanted: number, failure?: string): Workload => ({

@@ -276,7 +276,7 @@ void t.test(
 );
 
 void t.test(
-  'on a worker, which may not list claims, volumeFindings uses the volume state reported on the Nodes',
+  'volumeFindings derives volume problems from PersistentVolumes and Nodes if it is forbidden to list PersistentVolumeClaims',
   async (t) => {
     const c = await createVolumeCluster('a');
     for (const [name, node] of [

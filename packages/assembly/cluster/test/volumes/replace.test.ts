@@ -66,7 +66,7 @@ void t.test('moveClaim creates an empty directory on the new node for a claim th
 });
 
 void t.test(
-  'rerunning moveClaim deletes an old copy that was left behind, unless its node has been removed',
+  'rerunning moveClaim deletes the copy of a volume that was left on the old node, unless that node has been removed',
   async (t) => {
     for (const isGone of [false, true]) {
       const c = await createVolumeCluster('a');

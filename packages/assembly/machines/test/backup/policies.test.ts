@@ -191,7 +191,7 @@ t.test(
 );
 
 t.test(
-  'msUntilDue handles the edge cases of the backup schedule, and needsCleanup detects an unfinished run or pending hooks',
+  'msUntilDue handles interrupted backups and backward clock jumps, and needsCleanup detects an unfinished backup or pending hooks',
   async (t) => {
     const unableServers = { a: { atMs: noon + day, reason: '' } };
     const cases = [

@@ -153,27 +153,32 @@ t.test('the join-objects component maintains the objects that machines need in o
     },
   );
 
-  await t.test('cluster-info keeps naming the same API server for as long as that server is up', async (t) => {
-    const published = async () => readClusterInfo({ data: await read('cluster-info', 'kube-public') });
-    t.strictSame(await published(), {
-      server: 'https://192.0.2.1:6443',
-      authority: readFileSync(authorityFile, 'utf8'),
-    });
-    await addApiServers(api, '192.0.2.3', '192.0.2.2');
-    const kubeconfig = (await read('cluster-info', 'kube-public'))['kubeconfig']?.replace('192.0.2.1', '192.0.2.2');
-    await api
-      .resource(configMaps)
-      .patch({ namespace: 'kube-public', name: 'cluster-info' }, merge({ data: { kubeconfig } }));
-    await clock.step();
-    t.equal((await published())?.server, 'https://192.0.2.2:6443');
-    await api.resource(endpointSlices).patch(apiSlice, merge({ endpoints: endpointsAt('192.0.2.3') }));
-    await clock.step();
-    t.equal((await published())?.server, 'https://192.0.2.1:6443');
-    t.strictSame(
-      ['  server: a', '  certificate-authority-data: a'].map((text) => readClusterInfo({ data: { kubeconfig: text } })),
-      [undefined, undefined],
-    );
-  });
+  await t.test(
+    'the cluster-info ConfigMap changes its server URL only when that API server is no longer an endpoint of the kubernetes Service',
+    async (t) => {
+      const published = async () => readClusterInfo({ data: await read('cluster-info', 'kube-public') });
+      t.strictSame(await published(), {
+        server: 'https://192.0.2.1:6443',
+        authority: readFileSync(authorityFile, 'utf8'),
+      });
+      await addApiServers(api, '192.0.2.3', '192.0.2.2');
+      const kubeconfig = (await read('cluster-info', 'kube-public'))['kubeconfig']?.replace('192.0.2.1', '192.0.2.2');
+      await api
+        .resource(configMaps)
+        .patch({ namespace: 'kube-public', name: 'cluster-info' }, merge({ data: { kubeconfig } }));
+      await clock.step();
+      t.equal((await published())?.server, 'https://192.0.2.2:6443');
+      await api.resource(endpointSlices).patch(apiSlice, merge({ endpoints: endpointsAt('192.0.2.3') }));
+      await clock.step();
+      t.equal((await published())?.server, 'https://192.0.2.1:6443');
+      t.strictSame(
+        ['  server: a', '  certificate-authority-data: a'].map((text) =>
+          readClusterInfo({ data: { kubeconfig: text } }),
+        ),
+        [undefined, undefined],
+      );
+    },
+  );
 });
 
 t.test('the node-objects component maintains the Services, classes and RBAC rules of the data plane', async (t) => {
@@ -210,7 +215,7 @@ t.test('the node-objects component maintains the Services, classes and RBAC rule
     hints: { forNodes: [{ name }] },
   }));
 
-  await t.test('the kube-dns Service has the servers as its endpoints', async (t) => {
+  await t.test("the endpoints of the kube-dns Service are the cluster's server machines", async (t) => {
     await addNode(api, 'a');
     await settle();
     t.hasStrict(await service('kube-dns'), {
@@ -294,7 +299,7 @@ t.test('the node-objects component maintains the Services, classes and RBAC rule
 });
 
 t.test(
-  "image sync deletes a server's copy of an image that is removed from the cluster's list of shared images, and logs a failed image copy",
+  'the image-sync component logs a failure to copy a shared image, and deletes its local copy when the image is no longer shared',
   async (t) => {
     const [api, { state }] = [createMemoryServer().client(), createContext(t)];
     const [directory, archive, metadata] = [state.sharedImages, `${state.root}/image.tar`, system('flotilla-images')];

@@ -23,7 +23,7 @@ const nodeSharing = (name: string, settings: unknown) =>
   nodeWith(name, { annotations: { [configReport.settings]: JSON.stringify(settings) } });
 
 t.test(
-  "a joining server must match the other servers' timings, authentication flags and audit policy, but a worker only their node grace period",
+  "a joining server must match the existing servers' timings and API server flags, while a worker must match only their node monitor grace period",
   async (t) => {
     const policyIn = (directory: string, digit: string): string =>
       `--audit-policy-file=${directory}/${digit.repeat(64)}`;
@@ -82,7 +82,7 @@ t.test(
 );
 
 t.test(
-  'if several servers have a manifest for the same object, the newest file wins, and no server deletes the object',
+  'if several servers have a manifest for the same object, the newest file wins, and removing the files does not delete the object',
   async (t) => {
     const server = await startLoneServer();
     const { admin } = server;

@@ -45,7 +45,7 @@ await t.test(
     one.said();
 
     await t.test(
-      'recover refuses a cluster that is still serving, and a corrupt snapshot, before it stops anything',
+      'flotilla recover fails before it stops any process if the cluster is still serving or the snapshot is corrupt',
       async (t) => {
         t.equal(
           await describeFailure(recoverCluster({ snapshot: undefined, force: false }, one)),

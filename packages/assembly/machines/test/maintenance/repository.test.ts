@@ -207,7 +207,7 @@ await t.test(
     await serveKubelet(t, two, onTwo);
 
     await t.test(
-      'repeating a finished restore keeps the current data, and fails if the user declares the old machines powered off while one is Ready',
+      'repeating a finished restore keeps the current data, and fails if the user says that the old machines are off while an old Node is Ready',
       async (t) => {
         const { record, outcome } = await restoreFromRepository(
           { ...request, backup: '00000007', tlsSans: ['third.example', 'old.example'] },
@@ -231,7 +231,7 @@ await t.test(
     );
 
     await t.test(
-      'a restore removes the old Nodes once the user declares their machines powered off, and is reported as unfinished if a volume or image fails',
+      'a restore removes the old Nodes once the user says that their machines are off, and stays unfinished if a volume or image cannot be restored',
       async (t) => {
         await setReady(founder().api, 'one', 'False');
         rmSync(two.state.sharedImages, { recursive: true });

@@ -215,27 +215,30 @@ t.test(
   },
 );
 
-t.test("addFirewallCommands adds commands to a remedy only if this machine's firewall may be the cause", async (t) => {
-  const nodes = [
-    { name: 'a', role: 'server', address: '192.0.2.1' },
-    { name: 'b', role: 'server', address: '192.0.2.2' },
-    { name: 'w', role: 'worker', address: '192.0.2.3' },
-  ];
-  const ufw = (from: number, port: string): string => `sudo ufw allow from 192.0.2.${from} to any port ${port}`;
-  const cases = [
-    ['pod-network-blocked', 'w', ufw(3, '4789 proto udp')],
-    ['pod-network-blocked', 'a', `${ufw(2, '4789 proto udp')}; ${ufw(3, '4789 proto udp')}`],
-    ['kubelet-unreachable', 'a', ufw(2, '10250 proto tcp')],
-    ['api-server-blocked', 'a', `${ufw(2, '6443 proto tcp')}; ${ufw(3, '6443 proto tcp')}`],
-    ['kubelet-unreachable', 'w', undefined],
-    ['disk-full', 'a', undefined],
-  ] as const;
-  for (const [code, node, commands] of cases) {
-    const findings = [{ code, subject: `node/${node}`, cause: '', remedy: 'open it' }];
-    const [found] = await addFirewallCommands(findings, { nodeName: 'a', nodes }, () => Promise.resolve('ufw'));
-    t.equal(found?.remedy, commands === undefined ? 'open it' : `open it. This machine runs ufw: \`${commands}\``);
-  }
-});
+t.test(
+  "addFirewallCommands suggests commands that open ports only for problems that this machine's firewall may have caused",
+  async (t) => {
+    const nodes = [
+      { name: 'a', role: 'server', address: '192.0.2.1' },
+      { name: 'b', role: 'server', address: '192.0.2.2' },
+      { name: 'w', role: 'worker', address: '192.0.2.3' },
+    ];
+    const ufw = (from: number, port: string): string => `sudo ufw allow from 192.0.2.${from} to any port ${port}`;
+    const cases = [
+      ['pod-network-blocked', 'w', ufw(3, '4789 proto udp')],
+      ['pod-network-blocked', 'a', `${ufw(2, '4789 proto udp')}; ${ufw(3, '4789 proto udp')}`],
+      ['kubelet-unreachable', 'a', ufw(2, '10250 proto tcp')],
+      ['api-server-blocked', 'a', `${ufw(2, '6443 proto tcp')}; ${ufw(3, '6443 proto tcp')}`],
+      ['kubelet-unreachable', 'w', undefined],
+      ['disk-full', 'a', undefined],
+    ] as const;
+    for (const [code, node, commands] of cases) {
+      const findings = [{ code, subject: `node/${node}`, cause: '', remedy: 'open it' }];
+      const [found] = await addFirewallCommands(findings, { nodeName: 'a', nodes }, () => Promise.resolve('ufw'));
+      t.equal(found?.remedy, commands === undefined ? 'open it' : `open it. This machine runs ufw: \`${commands}\``);
+    }
+  },
+);
 
 t.test("machineStatus reports the machine's own problems even if no API server is reachable", async (t) => {
   const context = createContext(t, {

@@ -217,7 +217,7 @@ t.test('a store member that has not started yet has no name, so it is reported b
 });
 
 t.test(
-  'the store-report component publishes the members, sorted by name, only on the server whose member is the leader',
+  'the store-report component publishes the sorted list of store members only while its local member is the leader',
   async (t) => {
     const [{ store }, api, clock] = [await storeWith('B? a'), createMemoryServer().client(), createSteppedClock()];
     const expected = [

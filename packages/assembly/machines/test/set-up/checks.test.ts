@@ -83,17 +83,20 @@ t.test('the commands that set up, remove and back up a machine require root and 
   ]);
 });
 
-t.test('requireRecord rejects a state directory that has no machine record, or that is a copy', async (t) => {
-  t.equal(
-    await describeFailure(() => requireRecord(contextAt('/absent').state)),
-    'NOT_A_MACHINE: this machine was not set up with `init` or `join`: /absent has no machine.json. If it was set up with --state-dir, pass the same --state-dir again',
-  );
-  const { state } = machineWith(t, serverRecord, { origin: '1@another-machine' });
-  t.match(
-    await describeFailure(() => requireRecord(state)),
-    /^STATE_COPIED: .* is a copy of a machine's state, .*`rm '.*\/origin'` accepts it$/,
-  );
-});
+t.test(
+  'requireRecord rejects a state directory that has no machine.json, or that was copied from another machine',
+  async (t) => {
+    t.equal(
+      await describeFailure(() => requireRecord(contextAt('/absent').state)),
+      'NOT_A_MACHINE: this machine was not set up with `init` or `join`: /absent has no machine.json. If it was set up with --state-dir, pass the same --state-dir again',
+    );
+    const { state } = machineWith(t, serverRecord, { origin: '1@another-machine' });
+    t.match(
+      await describeFailure(() => requireRecord(state)),
+      /^STATE_COPIED: .* is a copy of a machine's state, .*`rm '.*\/origin'` accepts it$/,
+    );
+  },
+);
 
 t.test('saveDatastore copies the TLS files of an external etcd into the state directory', async (t) => {
   const { state } = createContext(t, { ca: 'CA', crt: 'CERTIFICATE', key: 'KEY' });
@@ -296,7 +299,7 @@ t.test(
 );
 
 t.test(
-  "leave requires --force if no server is reachable, and first asks for confirmation about the claims on the machine's disk",
+  'flotilla leave requires --force if no API server is reachable, and asks for confirmation if the machine stores data of PersistentVolumeClaims',
   onOwnSystem,
   async (t) => {
     const volumes = {

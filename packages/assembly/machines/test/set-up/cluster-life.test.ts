@@ -108,13 +108,16 @@ await t.test(
       },
     );
 
-    await t.test('repeating init restarts the machine only if its machine record changes', async (t) => {
-      await setUpMachine(init, one);
-      const { record } = await setUpMachine({ type: 'init', tlsSans: ['other.example'] }, one);
-      t.strictSame(record.tlsSans, ['other.example']);
-      t.strictSame(one.starts, [undefined, false, true]);
-      t.strictSame(one.said(), ['resuming server one', 'resuming server one']);
-    });
+    await t.test(
+      "repeating flotilla init restarts the machine's Flotilla service only if a setting has changed",
+      async (t) => {
+        await setUpMachine(init, one);
+        const { record } = await setUpMachine({ type: 'init', tlsSans: ['other.example'] }, one);
+        t.strictSame(record.tlsSans, ['other.example']);
+        t.strictSame(one.starts, [undefined, false, true]);
+        t.strictSame(one.said(), ['resuming server one', 'resuming server one']);
+      },
+    );
 
     await t.test(
       "join is rejected if the machine's clock is wrong, or if a local network overlaps the cluster's CIDR ranges",
@@ -159,7 +162,7 @@ await t.test(
     });
 
     await t.test(
-      'leave warns that a join which was killed before it got its certificate may hold the name',
+      'if a join was killed before it got its certificate, flotilla leave warns that the node name may stay reserved for ten minutes',
       async (t) => {
         const keyFile = pendingKeyFile(worker.state, 'worker');
         mkdirSync(dirname(keyFile), { recursive: true, mode: 0o700 });
@@ -320,7 +323,7 @@ await t.test(
     );
 
     await t.test(
-      'node remove refuses to remove the local machine, to run on a worker, or to remove a server without store access',
+      'flotilla node remove fails if it targets the local machine, if it runs on a worker, or if it targets a server but has no access to the store',
       async (t) => {
         const removal = (name: string) => ({ name, force: true, confirm });
         t.equal(
@@ -373,7 +376,7 @@ await t.test(
     });
 
     await t.test(
-      'node remove removes a store member whose Node was already deleted, and leave on that machine reports the removal',
+      'flotilla node remove removes the store member of a server whose Node is already deleted, and flotilla leave then still cleans up that server',
       async (t) => {
         const join = parseJoinString(await createJoinString({ api: founder().api, role: 'server' }));
         await setUpMachine({ ...asServer, join }, two);

@@ -52,7 +52,7 @@ t.test('the preflight check requires the pod and Service CIDRs to be large enoug
 });
 
 t.test(
-  'the preflight check rejects a state directory that contains another cluster, or files that leave would delete',
+  "the preflight check rejects a state directory that holds another cluster's state, or unrelated files that `flotilla leave` would delete",
   async (t) => {
     const directoryWith = (files: FileTable) => contextAt(createDirectory(t, files));
     for (const file of ['pki/ca.crt', 'running.json']) {

@@ -44,7 +44,7 @@ t.test(
 );
 
 t.test(
-  'a machine that switched to another static IP address switches back when its original address returns, and never uses the substitute again',
+  'a machine switches back to its original static IP address when that address returns, and does not reuse the address that it had in the meantime',
   async (t) => {
     const [own, floating] = [assigned('10.0.0.11/24'), assigned('10.0.0.101/24')];
     const moved = nextHistory(history, floating, [floating]);

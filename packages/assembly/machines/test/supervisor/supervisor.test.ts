@@ -77,7 +77,7 @@ const settingsIn = (file: string): readonly string[] =>
     .split('\n');
 
 t.test(
-  'flotilla.service runs the supervisor of one state directory, and is restarted only when a restart is requested',
+  'systemdService installs flotilla.service for a single state directory, and starts or restarts that unit as requested',
   onOwnSystem,
   async (t) => {
     const [context, other] = [machineWith(t), machineWith(t)];
@@ -348,7 +348,7 @@ t.test('refreshConfig warns on a worker that the manifests folder has no effect'
 });
 
 t.test(
-  'the supervisor waits for the machine to get an address, and the foreground service reports why the supervisor exited',
+  'in the foreground, the supervisor waits for the machine to get an IP address, and reports the reason if it fails to start',
   onOwnSystem,
   async (t) => {
     const context = machineWith(t, { ...serverRecord, address: '10.0.0.1', interface: 'lo' });
@@ -405,33 +405,36 @@ t.test(
   },
 );
 
-t.test('a process group fails if one of its daemons fails, but retries components that are not daemons', async (t) => {
-  const plan = (isDaemon: boolean, kind: string, options: object) => ({
-    name: kind,
-    kind,
-    isDaemon,
-    options,
-    argv: [],
-    waitsFor: [],
-    uses: [],
-    stopGraceMs: 0,
-    generation: 0,
-    placement: 'in-process',
-  });
-  const start = async (...plans: readonly object[]) => {
-    const surroundings = { env: {}, clock: systemClock, logger: () => silentLogger, shared: {} };
-    const group = await processGroup('agent').start({ plans: JSON.stringify(plans) }, surroundings as never);
-    t.teardown(() => group.close());
-    return describeFailure(Promise.race([group.stopped, group.ready?.catch(() => group.stopped)]));
-  };
-  const working = plan(true, 'log-rotation', { directory: createContext(t).state.logs, maxBytes: 1 });
-  t.equal(await start(working, plan(false, 'loopback-balancer', { stateDirectory: '/absent' })), 'no failure');
-  t.match(
-    await start(working, plan(true, 'loopback-balancer', { stateDirectory: '/absent' })),
-    /^COMPONENT_FAILED: .*ENOENT/,
-  );
-  t.strictSame(
-    ['agent', 'control-plane'].map((name) => processGroup(name).tuneProcess !== undefined),
-    [true, false],
-  );
-});
+t.test(
+  'processGroup fails if a component that is marked as a daemon fails, but tolerates the failure of a non-daemon component',
+  async (t) => {
+    const plan = (isDaemon: boolean, kind: string, options: object) => ({
+      name: kind,
+      kind,
+      isDaemon,
+      options,
+      argv: [],
+      waitsFor: [],
+      uses: [],
+      stopGraceMs: 0,
+      generation: 0,
+      placement: 'in-process',
+    });
+    const start = async (...plans: readonly object[]) => {
+      const surroundings = { env: {}, clock: systemClock, logger: () => silentLogger, shared: {} };
+      const group = await processGroup('agent').start({ plans: JSON.stringify(plans) }, surroundings as never);
+      t.teardown(() => group.close());
+      return describeFailure(Promise.race([group.stopped, group.ready?.catch(() => group.stopped)]));
+    };
+    const working = plan(true, 'log-rotation', { directory: createContext(t).state.logs, maxBytes: 1 });
+    t.equal(await start(working, plan(false, 'loopback-balancer', { stateDirectory: '/absent' })), 'no failure');
+    t.match(
+      await start(working, plan(true, 'loopback-balancer', { stateDirectory: '/absent' })),
+      /^COMPONENT_FAILED: .*ENOENT/,
+    );
+    t.strictSame(
+      ['agent', 'control-plane'].map((name) => processGroup(name).tuneProcess !== undefined),
+      [true, false],
+    );
+  },
+);

@@ -45,7 +45,7 @@ t.test(
 );
 
 t.test(
-  'successorInterface switches to another interface only if the recorded one no longer exists',
+  'successorInterface picks a replacement for a network interface only if that interface no longer exists',
   onOwnSystem,
   async (t) => {
     t.strictSame(await Promise.all(['peer0', 'lo', 'gone0'].map(successorInterface)), ['peer0', 'lo', 'eth0']);

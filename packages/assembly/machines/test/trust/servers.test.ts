@@ -59,7 +59,7 @@ async function serve(t: Test, status: number, id = 'old') {
 }
 
 t.test(
-  'the loopback balancer keeps its API server until another one is ready, and probes more often after a failure',
+  'the loopback balancer switches away from an unready API server only when another server is ready, and probes every second after a failure',
   async (t) => {
     const [own, other, clock] = [await serve(t, 200), await serve(t, 503), createSteppedClock()];
     writeFileSync(state.apiServers, JSON.stringify([other.address]));
@@ -82,7 +82,7 @@ t.test(
 );
 
 t.test(
-  'findServer returns a ready API server, but ignores servers with pre-restore data once it has seen a server that was restored from a backup',
+  'findServer returns a ready API server, but ignores servers that still have old data after the cluster was restored from a backup',
   async (t) => {
     const [unready, old, restored] = [await serve(t, 503), await serve(t, 200), await serve(t, 200, 'restored')];
     writeFileSync(state.apiServers, JSON.stringify([unready.address, old.address]));
@@ -261,7 +261,7 @@ t.test(
 );
 
 t.test(
-  "createJoinString limits a join token's TTL and works only in a cluster created by flotilla init, and join tokens can be listed and revoked",
+  'createJoinString rejects an out-of-range TTL and a cluster without cluster-info, and the tokens that it creates can be listed and revoked',
   async (t) => {
     const api = createMemoryServer().client();
     const make = (role: 'server' | 'worker', ttlMs?: number) =>

@@ -90,7 +90,7 @@ t.test(
 );
 
 t.test(
-  "mayWriteLease lets healthy servers take the virtual IP address's Lease first, and lets the previous holder renew first after a store outage",
+  "mayWriteLease prefers healthy servers for the virtual IP address's Lease, and gives the holder time to renew it after a store outage",
   async (t) => {
     const heldBy = (nodeName: string, isHealthy = true) =>
       renewedLease(undefined, { nodeName, isHealthy, rival: undefined, wallMs: 0 });

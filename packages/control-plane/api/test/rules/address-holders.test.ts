@@ -27,7 +27,7 @@ const node: Node = {
 };
 
 t.test(
-  'addressHolder attributes an IP address to a namespace only if a running pod or a Service with a selector in that namespace has the address',
+  'addressHolder attributes to a namespace only the IP addresses of its running pods and of its Services that have a selector',
   (t) => {
     const cluster = {
       nodes: [node],

@@ -24,15 +24,18 @@ function objectsWithContainer(container: object): readonly ReturnType<typeof obj
 }
 
 for (const body of objectsWithContainer(signaled)) {
-  t.test(`a stopSignal in a ${body.kind} is dropped, but its writer is recorded in managedFields`, async (t) => {
-    const stored = created(body);
-    const patched = write(kindOf(body), stored, { verb: 'strategic', body });
-    const imported = fromKubeApiserver(Buffer.from(JSON.stringify(body)));
-    t.notMatch(JSON.stringify([stored, patched, imported]), /"lifecycle"/u);
-    t.equal(patched.metadata.generation, 1);
-    const entry = patched.metadata.managedFields?.find(({ manager }) => manager === 'strategic');
-    t.match(JSON.stringify(entry), /"f:stopSignal"/u);
-  });
+  t.test(
+    `the disabled stopSignal field is dropped from a ${body.kind}, but managedFields still lists it under the field manager that sent it`,
+    async (t) => {
+      const stored = created(body);
+      const patched = write(kindOf(body), stored, { verb: 'strategic', body });
+      const imported = fromKubeApiserver(Buffer.from(JSON.stringify(body)));
+      t.notMatch(JSON.stringify([stored, patched, imported]), /"lifecycle"/u);
+      t.equal(patched.metadata.generation, 1);
+      const entry = patched.metadata.managedFields?.find(({ manager }) => manager === 'strategic');
+      t.match(JSON.stringify(entry), /"f:stopSignal"/u);
+    },
+  );
 }
 
 t.test('the stopSignal of a new ephemeral container is dropped', async (t) => {

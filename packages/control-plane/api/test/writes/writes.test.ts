@@ -321,29 +321,35 @@ t.test('the name of a CertificateSigningRequest may not contain a slash', async 
   t.throws(() => created(request), /metadata.name: .* may not contain '\/'/u);
 });
 
-t.test('decideDeletion returns an immediately deleted pod with its deletionTimestamp set', async (t) => {
-  t.match(decideDeletion(kindOf(pod).resource, created(pod), {}, 0), {
-    type: 'delete',
-    object: { metadata: { deletionTimestamp: '1970-01-01T00:00:00Z', deletionGracePeriodSeconds: 0, generation: 2 } },
-  });
-});
+t.test(
+  'when decideDeletion decides to delete a pod immediately, the pod that it returns has a deletionTimestamp',
+  async (t) => {
+    t.match(decideDeletion(kindOf(pod).resource, created(pod), {}, 0), {
+      type: 'delete',
+      object: { metadata: { deletionTimestamp: '1970-01-01T00:00:00Z', deletionGracePeriodSeconds: 0, generation: 2 } },
+    });
+  },
+);
 
 t.test('server-side apply rejects Secret data that is a list instead of a string', async (t) => {
   const body = objectOf('v1 Secret', { data: { a: [] } });
   t.throws(() => write(secrets, created(objectOf('v1 Secret', {})), { verb: 'apply', body }), /expected string/u);
 });
 
-t.test('an object with over 1,000 labels is rejected for an invalid label before any other processing', async (t) => {
-  const many = Object.fromEntries(Array.from({ length: 1001 }, (_, index) => [`k${index}`, index === 0 ? '!' : '']));
-  const body = objectOf('v1 Pod', { metadata: { name: 'a', labels: many } });
-  t.throws(() => created(body), /^(?!.*containers).*metadata.labels: Invalid value: "!"/u);
-  const template = { metadata: { labels: many } };
-  const workload = objectOf('apps/v1 Deployment', { spec: { template } });
-  t.throws(() => created(workload), /^(?!.*selector).*spec.template.labels: Invalid value: "!"/u);
-  const stored = created(objectOf('v1 ConfigMap', {}));
-  const patch = { metadata: { labels: many }, $patch: 'unknown' };
-  t.throws(() => write(configMaps, stored, { verb: 'strategic', body: patch }), /metadata.labels: Invalid value/u);
-});
+t.test(
+  'if an object has over 1,000 labels, an invalid label is rejected before the rest of the object is validated',
+  async (t) => {
+    const many = Object.fromEntries(Array.from({ length: 1001 }, (_, index) => [`k${index}`, index === 0 ? '!' : '']));
+    const body = objectOf('v1 Pod', { metadata: { name: 'a', labels: many } });
+    t.throws(() => created(body), /^(?!.*containers).*metadata.labels: Invalid value: "!"/u);
+    const template = { metadata: { labels: many } };
+    const workload = objectOf('apps/v1 Deployment', { spec: { template } });
+    t.throws(() => created(workload), /^(?!.*selector).*spec.template.labels: Invalid value: "!"/u);
+    const stored = created(objectOf('v1 ConfigMap', {}));
+    const patch = { metadata: { labels: many }, $patch: 'unknown' };
+    t.throws(() => write(configMaps, stored, { verb: 'strategic', body: patch }), /metadata.labels: Invalid value/u);
+  },
+);
 
 t.test('a CertificateSigningRequest signed with RSA-PSS is accepted', async (t) => {
   const request = Buffer.from(`-----BEGIN CERTIFICATE REQUEST-----
@@ -375,7 +381,7 @@ t.test(
 );
 
 t.test(
-  'server-side apply accepts only an object for a custom resource field of type object without properties',
+  'server-side apply rejects a string or a list for a custom resource field whose schema declares a free-form object',
   async (t) => {
     const untyped = { 'x-kubernetes-preserve-unknown-fields': true };
     const openAPIV3Schema = { type: 'object', properties: { untyped, free: { ...untyped, type: 'object' } } };
@@ -389,7 +395,7 @@ t.test(
 );
 
 t.test(
-  'a manager of another API version still owns the labels map after an apply removes the last label',
+  'a field manager that applied an empty labels map in v2 still owns the map after another manager removes the last label in v1',
   async (t) => {
     const [version] = definition.spec.versions;
     const kinds = widgetKinds([{ ...version }, { ...version, name: 'v2', storage: false }]);
@@ -408,7 +414,7 @@ t.test(
 );
 
 t.test(
-  'server-side apply treats the rules of a ClusterRole without rules as null, and not as an empty list',
+  'after a patch removes the rules of a ClusterRole, server-side apply reports a conflict for "rules: []" but not for "rules: null"',
   async (t) => {
     const role = objectOf('rbac.authorization.k8s.io/v1 ClusterRole', {});
     const kind = kindOf(role);

@@ -100,7 +100,7 @@ async function denyAll(name: string, matchConstraints: object): Promise<void> {
 }
 
 t.test(
-  'requests for webhook configurations are checked by admission policies but are not sent to admission webhooks',
+  'a request to create a webhook configuration is checked by admission policies but is not sent to admission webhooks',
   async (t) => {
     const rules = [{ ...rule, apiGroups: ['admissionregistration.k8s.io'], resources: ['*'] }];
     const [metadata, labels] = [{ name: 'guard' }, { test: 'guard' }];
@@ -271,7 +271,7 @@ t.test(
 );
 
 t.test(
-  'a custom resource without a conversion webhook loses no fields when admission mutates it in an API version that lacks those fields',
+  'without a conversion webhook, a custom resource keeps its v2-only fields when admission mutates it as a v1 object',
   async (t) => {
     await defineHosts(client, { group: 'plain.test', stored: 'v2' });
     const [metadata, rules] = [{ name: 'plain' }, hostRules('plain.test')];

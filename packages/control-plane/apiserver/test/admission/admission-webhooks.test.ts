@@ -155,7 +155,7 @@ t.test(
 );
 
 t.test(
-  "an admission webhook receives the dryRun flag, and a Namespace's own name as the namespace of the request",
+  "for a dry-run creation of a Namespace, an admission webhook receives dryRun: true and the Namespace's name in request.namespace",
   async (t) => {
     const seen: Asked[] = [];
     answers.set('sees', (asked) => ({ allowed: seen.push(asked) > 0 }));

@@ -233,7 +233,7 @@ t.test('a pod keeps its priority and preemptionPolicy when an update omits them'
 });
 
 t.test(
-  'the enforce-mountable-secrets annotation of a ServiceAccount is honored when its value is True, 1 or t, but not yes',
+  'the enforce-mountable-secrets annotation of a ServiceAccount treats "True", "1" and "t" as true, and "yes" as false',
   async (t) => {
     const volumes = [{ name: 'stolen', secret: { secretName: 'stolen' } }];
     for (const [index, [word, code]] of Object.entries({ True: 403, 1: 403, t: 403, false: 201, yes: 201 }).entries()) {

@@ -37,7 +37,7 @@ t.test(
 );
 
 t.test(
-  'a CertificateSigningRequest is approved only through its approval subresource, irreversibly and without changes to its spec',
+  'a CertificateSigningRequest can be approved only through its approval subresource, and the approval cannot be withdrawn',
   async (t) => {
     const spec = { request: signingRequest, signerName: 'example.com/signer', usages: ['client auth'] };
     const created = await client.create(requests, { metadata: { name: 'joe' }, spec });
@@ -141,7 +141,7 @@ t.test(
 );
 
 t.test(
-  'admission rejects a CertificateSigningRequest for the group system:masters to the kube-apiserver-client signer',
+  'admission rejects a CertificateSigningRequest that asks the kube-apiserver-client signer for a system:masters certificate',
   async (t) => {
     /** A base64-encoded PEM certificate signing request for the subject O=team, O=system:masters, CN=jane. */
     const masters =

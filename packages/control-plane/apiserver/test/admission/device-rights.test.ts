@@ -60,7 +60,7 @@ t.test(
 );
 
 t.test(
-  'allocating or reserving a ResourceClaim requires permission on resourceclaims/binding in addition to its status',
+  'allocating or reserving a ResourceClaim requires permission on resourceclaims/binding, not just on resourceclaims/status',
   async (t) => {
     await admin.create(claims, { metadata: { name: 'bound' }, spec: wanting() });
     const reporter = await userWith('reporter');

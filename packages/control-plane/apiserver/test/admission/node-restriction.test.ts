@@ -113,7 +113,7 @@ t.test(
 );
 
 t.test(
-  'NodeRestriction stops a kubelet from changing restricted labels, taints, finalizers and owner references, even through status',
+  'NodeRestriction stops a kubelet from changing the taints, finalizers, owner references and restricted labels of its Node',
   async (t) => {
     const node = 'nodes "n1" is forbidden:';
     const mine = 'pods "mine" is forbidden: node "n1" cannot update';
@@ -203,7 +203,7 @@ t.test('a kubelet cannot modify other nodes or their pods and Leases, bind pods,
 });
 
 t.test(
-  'NodeRestriction lets a kubelet create only mirror pods for its own node that reference no API objects',
+  "NodeRestriction lets a kubelet create a pod only if it is a mirror pod on the kubelet's node and uses no Secret, ConfigMap or ServiceAccount",
   async (t) => {
     const uid = await nodeUid();
     const mirror = (metadata: object, spec: object = {}): object => ({
@@ -256,7 +256,7 @@ t.test(
 );
 
 t.test(
-  'a kubelet cannot bypass NodeRestriction with other patch types, PUT, a dry run or an encoded name',
+  'a kubelet cannot bypass NodeRestriction with a JSON patch, a strategic merge patch, a PUT, a dry run or a percent-encoded node name',
   async (t) => {
     const node = '/api/v1/nodes/n1';
     const { json } = await admin.get(node);

@@ -84,7 +84,7 @@ t.test(
 );
 
 t.test(
-  'deleting a pod again never postpones its deletionTimestamp, which would make a ResourceQuota release the pod twice',
+  'a second delete of a pod with a shorter grace period computes the deletionTimestamp from the time of the first delete',
   async (t) => {
     const { path } = await limited('twice', { pods: '1' });
     await client.create(`${path}/pods`, pod('p', { nodeName: 'lost' }));

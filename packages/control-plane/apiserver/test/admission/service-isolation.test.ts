@@ -94,7 +94,7 @@ t.test('ServiceIsolation rejects malformed settings in the flotilla-addresses Co
 });
 
 t.test(
-  'ServiceIsolation rejects a Service whose address and port a Service in another namespace already uses',
+  'ServiceIsolation admission rejects a Service if its address and port are already used by a Service in another namespace',
   async (t) => {
     const external = (address: string, port: number, protocol = 'TCP') => ({
       externalIPs: [address],

@@ -175,7 +175,7 @@ t.test('a service account token becomes invalid when its bound object or its Ser
 });
 
 t.test(
-  'a pod-bound token names the pod and its node, and is valid for a year if requested for 3607 seconds',
+  'a pod-bound token names the pod and its node, and the special expirationSeconds value 3607 extends its validity to a year',
   async (t) => {
     const uid = await made(pods, pod('worker', { serviceAccountName: 'robot', nodeName: 'n1' }));
     const boundObjectRef = { apiVersion: 'v1', kind: 'Pod', name: 'worker', uid };

@@ -52,7 +52,7 @@ async function use(token: string): Promise<number> {
 }
 
 t.test(
-  'the API server records when legacy token tracking began in a ConfigMap, and restores it if it is corrupted or deleted',
+  'the API server keeps the start date of legacy token tracking in a ConfigMap, and rewrites the ConfigMap after corruption or deletion',
   async (t) => {
     const path = '/api/v1/namespaces/kube-system/configmaps';
     const name = 'kube-apiserver-legacy-service-account-token-tracking';

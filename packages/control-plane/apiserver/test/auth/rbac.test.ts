@@ -155,7 +155,7 @@ t.test(
 );
 
 t.test(
-  'the RBAC escalation check rejects a Role that expands to a huge number of permissions in bounded time, with a short error',
+  'the RBAC escalation check rejects a Role whose rule expands to 100 million permissions, with an error message of limited size',
   async (t) => {
     const many = Array.from({ length: 100 }, (_, index) => `n${index}`);
     const wide = { verbs: many, apiGroups: many, resources: many, resourceNames: many };
@@ -176,7 +176,7 @@ t.test(
 );
 
 t.test(
-  'RBAC denies deletecollection under a rule with resourceNames, and denies a gRPC list that the impersonated user may not make',
+  'an RBAC rule with resourceNames does not permit deletecollection, and an impersonated gRPC list is authorized as the impersonated user',
   async (t) => {
     const rules = [rule(['deletecollection'], ['configmaps'], { resourceNames: ['one'] })];
     await made(rolesIn('team', 'roles'), { metadata: { name: 'sweeper' }, rules });
@@ -245,7 +245,7 @@ t.test(
 );
 
 t.test(
-  "a kubelet cannot patch another node's pod to read it from the error message, and a kubelet without a node name cannot create a Node",
+  "a kubelet cannot patch the status of another node's pod, and a kubelet whose username has no node name cannot create a Node",
   async (t) => {
     const kubelet = await as('system:node:n1', ['system:nodes']);
     const copy = [{ op: 'copy', from: '/spec/volumes/0/secret/secretName', path: '/kind' }];

@@ -36,7 +36,7 @@ t.test("a SubjectAccessReview reports another user's access, and creating one re
 });
 
 t.test(
-  'an invalid access review is rejected, and a selector with an unknown operator is ignored with an evaluationError',
+  'an access review with a malformed selector is rejected, but an unknown selector operator only causes an evaluationError',
   async (t) => {
     const ask = async (selectors: object, metadata = {}) => {
       const spec = { resourceAttributes: { verb: 'list', resource: 'pods', ...selectors } };

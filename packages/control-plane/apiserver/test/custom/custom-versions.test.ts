@@ -81,7 +81,7 @@ t.test('a field selector on a custom resource is evaluated in the API version of
 });
 
 t.test(
-  'while the conversion webhook is down, a custom resource can still be patched in its storage version, but not applied',
+  'while the conversion webhook is down, a patch of a custom resource in its storage version succeeds, but a server-side apply fails',
   async (t) => {
     const hosts = { group: 'orphaned.test', stored: 'v1' } as const;
     await defineHosts(client, { ...hosts, webhook });

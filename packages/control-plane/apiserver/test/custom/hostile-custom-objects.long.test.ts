@@ -144,12 +144,15 @@ t.test('a custom resource is rejected with 413 if schema defaults would make it 
   t.end();
 });
 
-t.test('a stored custom resource is read without defaults if defaults added later would make it too large', (t) => {
-  const items = { type: 'object', properties: { note: { ...text, default: 'a'.repeat(10_000) } } };
-  const stored = widget(listOf(1000, () => ({})));
-  t.same(kindOf({ type: 'array', items }).conversion?.read(stored), stored);
-  t.end();
-});
+t.test(
+  'a stored custom resource is returned without schema defaults if applying the defaults would make it too large',
+  (t) => {
+    const items = { type: 'object', properties: { note: { ...text, default: 'a'.repeat(10_000) } } };
+    const stored = widget(listOf(1000, () => ({})));
+    t.same(kindOf({ type: 'array', items }).conversion?.read(stored), stored);
+    t.end();
+  },
+);
 
 t.test(
   'a custom resource that was stored under an earlier schema stays readable even if the current schema rejects it',

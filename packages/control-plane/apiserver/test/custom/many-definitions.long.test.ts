@@ -80,32 +80,39 @@ async function untilEstablished(client: RestClient): Promise<void> {
   stream.stop();
 }
 
-t.test(`${count} CRDs are all served with their own schemas, also by an API server that starts later`, async (t) => {
-  const cluster = await startCluster();
-  t.teardown(() => cluster.stop());
-  const client = cluster.client();
-  t.ok(JSON.stringify(definitionOf(0)).length > 25_000);
-  const refused = await failing(async (index) => (await client.create(definitions, definitionOf(index))).code === 201);
-  if (!t.same(refused, [])) return;
-  await untilEstablished(client);
+t.test(
+  `${count} large CRDs are all served, and an API server that starts after their creation enforces their schemas`,
+  async (t) => {
+    const cluster = await startCluster();
+    t.teardown(() => cluster.stop());
+    const client = cluster.client();
+    t.ok(JSON.stringify(definitionOf(0)).length > 25_000);
+    const refused = await failing(
+      async (index) => (await client.create(definitions, definitionOf(index))).code === 201,
+    );
+    if (!t.same(refused, [])) return;
+    await untilEstablished(client);
 
-  const later = cluster.client(undefined, await cluster.another());
-  while ((await later.get(pathOf(0))).code === 503);
-  const keepsItsRules = async (index: number): Promise<boolean> => {
-    if (!isSampled(index)) return true;
-    const defaulted = await later.create(pathOf(index), thingOf(index, {}));
-    const tooLarge = await later.create(pathOf(index), thingOf(index, { size: index + 1 }));
-    return defaulted.text.includes(`"spec":{"size":${index}}`) && tooLarge.code === 422;
-  };
-  t.same(await failing(keepsItsRules), []);
-  t.same(
-    await failing(async (index) => (await client.get(pathOf(index))).json.items.length === (isSampled(index) ? 1 : 0)),
-    [],
-  );
+    const later = cluster.client(undefined, await cluster.another());
+    while ((await later.get(pathOf(0))).code === 503);
+    const keepsItsRules = async (index: number): Promise<boolean> => {
+      if (!isSampled(index)) return true;
+      const defaulted = await later.create(pathOf(index), thingOf(index, {}));
+      const tooLarge = await later.create(pathOf(index), thingOf(index, { size: index + 1 }));
+      return defaulted.text.includes(`"spec":{"size":${index}}`) && tooLarge.code === 422;
+    };
+    t.same(await failing(keepsItsRules), []);
+    t.same(
+      await failing(
+        async (index) => (await client.get(pathOf(index))).json.items.length === (isSampled(index) ? 1 : 0),
+      ),
+      [],
+    );
 
-  const accept = 'application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList';
-  const discovery = await client.send('/apis', { headers: { accept } });
-  t.equal(new Set(discovery.text.match(/"thing\d+s"/gu)).size, count);
-  const openApi = await client.get(`/openapi/v3/apis/${groupOf(0)}/v1`);
-  t.equal(new Set(openApi.text.match(/"Thing\d+"/gu)).size, count / groupCount);
-});
+    const accept = 'application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList';
+    const discovery = await client.send('/apis', { headers: { accept } });
+    t.equal(new Set(discovery.text.match(/"thing\d+s"/gu)).size, count);
+    const openApi = await client.get(`/openapi/v3/apis/${groupOf(0)}/v1`);
+    t.equal(new Set(openApi.text.match(/"Thing\d+"/gu)).size, count / groupCount);
+  },
+);

@@ -116,7 +116,7 @@ t.test("the aggregator strips every configured front-proxy user header from a cl
 });
 
 t.test(
-  'the aggregator forwards a chunked body as a body, so a client cannot smuggle a request as another user',
+  'the aggregator keeps the chunked encoding of a request body, so a client cannot smuggle a second request inside the body',
   async (t) => {
     const [host, port] = cluster.server.address.split(':');
     for (const method of ['GET', 'DELETE']) {
@@ -367,7 +367,7 @@ t.test(
 );
 
 t.test(
-  'an APIService with a mismatched name, out-of-range priorities and a misplaced caBundle is rejected',
+  'validation of an APIService rejects a name other than <version>.<group>, out-of-range priorities and a caBundle without a Service',
   async (t) => {
     const { code, json } = await client.create(apiServices, {
       metadata: { name: 'v2.example.com' },

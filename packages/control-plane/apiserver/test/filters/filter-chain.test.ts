@@ -249,7 +249,7 @@ t.test(
 );
 
 t.test(
-  "a client that impersonates an elected leader can use neither the leader's fencing token nor the leader's store lease",
+  "a client that impersonates an elected leader cannot use the leader's fencing token or etcd-style lease",
   async (t) => {
     const manager = 'system:kube-controller-manager';
     const own = grpcOf(t, await cluster.authority.client(manager));
@@ -291,7 +291,7 @@ t.test(
 );
 
 t.test(
-  'a store lease that is requested under impersonation belongs to the real caller, not to the impersonated user',
+  'an etcd-style lease that is requested under impersonation belongs to the real caller, not to the impersonated user',
   async (t) => {
     const scheduler = 'system:kube-scheduler';
     const admin = grpcOf(t, cluster.admin);

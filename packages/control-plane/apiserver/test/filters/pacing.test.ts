@@ -94,7 +94,7 @@ t.test(
 );
 
 t.test(
-  'when too many TLS handshakes are queued, the API server closes the oldest connections of the client program that has the most queued',
+  'when the TLS handshake queue is full, the API server closes the oldest connections of the client program with the most queued handshakes',
   async (t) => {
     const { begun, connect } = listenWith(new TurnPacer(createManualClock(), { maxRequests: 100, maxHandshakes: 3 }));
     const sockets = ['kubectl', 'node-1', 'node-2', 'node-3', 'node-4'].map(connect);

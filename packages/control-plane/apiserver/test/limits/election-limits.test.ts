@@ -91,7 +91,7 @@ t.test('a user can be a candidate in at most 256 elections at a time', async (t)
 });
 
 t.test(
-  'the API server remembers the last leader of only the 1024 most recent elections that no longer have candidates',
+  'the API server keeps a record of the last leader for at most 1024 ended elections, preferring the most recent elections',
   async (t) => {
     const { leases, elections } = await connectAs(t, 'steady');
     const win = async (name: string) =>

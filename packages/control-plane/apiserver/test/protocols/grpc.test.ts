@@ -156,7 +156,7 @@ t.test('CreateMany returns a separate outcome for each request in the batch', as
   t.strictSame((await resources.CreateMany({ requests: [] })).outcomes, []);
 });
 
-t.test("a large CreateMany batch does not trigger Node's warning about leaked event listeners", async (t) => {
+t.test('a large CreateMany batch does not trigger the Node.js warning about leaked event listeners', async (t) => {
   const warnings: string[] = [];
   const warned = ({ name }: Error): void => void warnings.push(name);
   process.on('warning', warned);

@@ -127,7 +127,7 @@ t.test('an HTTP/2 client with a certificate from an untrusted CA gets 401', asyn
 });
 
 t.test(
-  'a connection whose client certificate is not yet valid is closed once the clock reaches its dates',
+  'the API server closes a connection that was opened with a not-yet-valid client certificate as soon as the certificate becomes valid',
   async (t) => {
     const validFromMs = Date.now() + 3_600_000;
     const early = session(await cluster.authority.client('early', ['system:masters'], new Date(validFromMs)));

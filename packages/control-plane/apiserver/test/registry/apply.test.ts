@@ -164,7 +164,7 @@ t.test('server-side apply accepts YAML and rejects an invalid configuration or i
 });
 
 t.test(
-  'a field manager can switch API versions, and fields that a manager owns in another version are kept',
+  'server-side apply tracks field ownership across API versions v1 and v2 of a HorizontalPodAutoscaler',
   async (t) => {
     const apply = async (version: string, manager: string, more: object, labels: object = {}) => {
       const apiVersion = `autoscaling/${version}`;
@@ -275,7 +275,7 @@ const withContainer = (name: string, fields: object) => ({
 });
 
 t.test(
-  'server-side apply keeps list items that the configuration omits, even if two of them have the same key',
+  'server-side apply keeps list items that another field manager wrote, even if two of the items have the same key',
   async (t) => {
     const env = ['1', '2'].map((value) => ({ name: 'A', value }));
     await client.create(deployments, withContainer('twice', { env }));
@@ -285,7 +285,7 @@ t.test(
 );
 
 t.test(
-  'a patch that only adds an empty struct, as Go clients do, changes nothing, and a JSON patch can add a field inside such a struct',
+  'an omitted struct field counts as empty, so a merge patch that sets it to {} changes nothing and a JSON patch can add a field to it',
   async (t) => {
     const url = `${deployments}/go-form`;
     const { json } = await client.create(deployments, withContainer('go-form', {}));

@@ -104,7 +104,7 @@ t.test(
   },
 );
 
-t.test('a single-stack cluster rejects a Service that requires the other IP family', async (t) => {
+t.test('an IPv4-only cluster rejects a Service that requires IPv6 or dual-stack', async (t) => {
   const single = await startCluster({ serviceClusterIpRange: '127.96.0.0/24' });
   t.teardown(() => single.stop());
   const refused = async (spec: Readonly<Record<string, unknown>>): Promise<string> =>

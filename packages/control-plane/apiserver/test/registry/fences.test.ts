@@ -116,7 +116,7 @@ t.test(
 );
 
 t.test(
-  'an ordinary user who wins an election can still write without a fencing token, but not with an outdated one',
+  'an ordinary user who wins a leader election may omit the fencing token from writes, but may not send an outdated token',
   async (t) => {
     const user = await cluster.authority.client('flotilla-admin', ['system:masters']);
     const [controller, kubectl] = [grpcClient(cluster, user), cluster.client(user)];

@@ -104,7 +104,7 @@ await t.test('all Services can be deleted, which frees their cluster IPs for the
 });
 
 t.test(
-  'a node port is allocated from the range, kept across updates, and shared by the TCP and UDP ports of one number',
+  "a Service's node ports are allocated from the node port range, and TCP and UDP ports with the same number share one node port",
   async (t) => {
     const ports = [
       { name: 'tcp', port: 53, protocol: 'TCP' },
@@ -147,7 +147,7 @@ t.test('a Service that requests an allocated or out-of-range node port is reject
 });
 
 t.test(
-  "an ExternalName Service that lists another Service's node port can neither take over that port nor free it by being deleted",
+  "an ExternalName Service that lists another Service's node port does not acquire the port on a type change or release it on deletion",
   async (t) => {
     const at = (nodePort: number) => ({ type: 'NodePort', ports: [{ port: 80, nodePort }] });
     made(await client.create(services, service('owner', at(31_235))));

@@ -44,7 +44,7 @@ t.test('generateName gives a new object a name with a random suffix', async (t) 
 });
 
 t.test(
-  'an update with a stale resourceVersion fails with a conflict, and an update without one replaces the object',
+  'an update with a stale resourceVersion fails with a conflict, and an update with no resourceVersion replaces the object',
   async (t) => {
     const first = (await client.create(configMaps, configMap('raced'))).json;
     const url = `${configMaps}/raced`;

@@ -84,7 +84,7 @@ t.test('a watch cache whose reload fails tries again without waiting for a reade
   t.strictSame(keys(), []);
 });
 
-t.test('a watch cache whose load has failed does not keep the changes that arrive until its next load', async (t) => {
+t.test('a watch cache does not buffer the changes that arrive between a failed load and the next load', async (t) => {
   const { cache, answer, fail, keys } = openCache(t);
   await Promise.all([t.rejects(cache.ready(), /does not answer/), fail()]);
   // A real store would include this change in the next list. Here the list omits it, to show that it was not buffered.

@@ -39,7 +39,7 @@ t.test('the watch cache does not delta-compress objects that have little in comm
 });
 
 t.test(
-  "the watch cache's event history calls onAged exactly once for each event, when the event is no longer among the newest eighth",
+  "the watch cache's event history calls onAged once per event, when the event expires or leaves the newest eighth of the history",
   async (t) => {
     const aged: number[] = [];
     const onAged = ({ revision }: CacheEvent): CacheEvent => {

@@ -33,7 +33,7 @@ async function farPatiently(path: string): Promise<Response> {
 }
 
 t.test(
-  'an API server that missed changes which were since compacted reloads its cache and closes its watches',
+  'an API server reloads its watch cache and closes its watches if the store has compacted changes that the server missed',
   async (t) => {
     await near.create(configMaps, configMap('stays'));
     await near.create(configMaps, configMap('goes'));

@@ -64,7 +64,7 @@ t.test('a watch resumes on a restarted API server without losing or repeating ev
 });
 
 t.test(
-  'an API server that has warmed up its caches resumes a watch of a kind that it has never served, without the history of the store',
+  'after its cache warm-up, an API server can resume a watch of a kind that no client has requested yet, even if the store was compacted',
   async (t) => {
     const log = new EventEmitter();
     const warmedUp = once(log, 'finished warming up the watch caches');

@@ -56,7 +56,7 @@ t.test(
 );
 
 t.test(
-  'load balancers track the eligible nodes, and are removed with their Service even if no controller saw its deletion',
+  "the service controller keeps a cloud load balancer's backend nodes up to date, and removes load balancers whose Service no longer exists",
   async (t) => {
     const backends = new Map<string, readonly string[]>([['default/deleted', []]]);
     const balancers: LoadBalancers = {

@@ -89,19 +89,22 @@ t.test(
   },
 );
 
-t.test('a deleted node that is still in the cache is read only once per grace period', async (t) => {
-  const cluster = await openCluster(t, 2);
-  silence(cluster, 'n2');
-  let reads = 0;
-  cluster.server.intercept = async ({ verb, ref }) => {
-    if (verb !== 'get' || ref.resource !== 'nodes' || ref.name !== 'n2') return;
-    reads++;
-    // This read fails with NotFound, and so does the intercepted call.
-    await cluster.client.resource(nodes).get({ name: 'deleted' });
-  };
-  await cluster.pass(1.5 * graceMs);
-  t.equal(reads, 1);
-});
+t.test(
+  'the node lifecycle controller sends only one GET per grace period for a deleted node that is still in its cache',
+  async (t) => {
+    const cluster = await openCluster(t, 2);
+    silence(cluster, 'n2');
+    let reads = 0;
+    cluster.server.intercept = async ({ verb, ref }) => {
+      if (verb !== 'get' || ref.resource !== 'nodes' || ref.name !== 'n2') return;
+      reads++;
+      // This read fails with NotFound, and so does the intercepted call.
+      await cluster.client.resource(nodes).get({ name: 'deleted' });
+    };
+    await cluster.pass(1.5 * graceMs);
+    t.equal(reads, 1);
+  },
+);
 
 t.test("a node's grace period is extended to the duration of its Lease", async (t) => {
   const cluster = await openCluster(t, 2);

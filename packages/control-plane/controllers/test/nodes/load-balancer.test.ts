@@ -106,7 +106,7 @@ async function startWithoutCloud(t: Test): Promise<Cluster> {
 }
 
 t.test(
-  'with `loadBalancers: none`, the controller withdraws its own addresses and keeps those that another controller wrote',
+  'with `loadBalancers: none`, the service controller removes the load balancer IPs that it assigned, but not those that another controller assigned',
   async (t) => {
     const cluster = await startWithoutCloud(t);
     const { client } = cluster;
@@ -190,7 +190,7 @@ t.test(
 );
 
 t.test(
-  'a LoadBalancer Service that is served on the nodes lists their public IPs in its status, and any virtual IP in place of their internal IPs',
+  "the node-port load balancer provider prefers a virtual IP and the nodes' public IPs over internal node IPs as a Service's ingress IPs",
   async (t) => {
     /**
      * Returns the ingress IPs that the provider lists for the given nodes. Each node is described by its internal

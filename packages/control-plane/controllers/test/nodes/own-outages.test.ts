@@ -6,7 +6,7 @@ import { watchOwnOutages } from '../../dist/node-lifecycle/own-outages.js';
 const graceMs = 8000;
 
 t.test(
-  'the node lifecycle controller treats a pause of its process for more than half the node grace period as its own outage',
+  'the node lifecycle controller assumes that it could not receive heartbeats if its process was paused for more than half the node grace period',
   async (t) => {
     const manual = createManualClock();
     let pausedMs = 0;
@@ -24,7 +24,7 @@ t.test(
 );
 
 t.test(
-  'the node lifecycle controller treats a failed or slow API read as its own outage, but not a fast successful read',
+  'the node lifecycle controller assumes that it could not receive heartbeats during a failed or slow API read',
   async (t) => {
     const clock = createManualClock();
     const outages = watchOwnOutages({ clock, graceMs, fence: undefined });

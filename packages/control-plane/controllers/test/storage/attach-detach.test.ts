@@ -52,7 +52,7 @@ async function after({ client, clock }: Cluster, seconds = 2): Promise<unknown> 
 }
 
 t.test(
-  'a Node lists a CSI volume as attached once the attacher succeeds, and the pod gets Events for failure and success',
+  'a Node lists a CSI volume as attached once the attacher succeeds, and the pod that uses the volume gets an Event for each attach result',
   async (t) => {
     const cluster = await withVolume(t);
     const { client } = cluster;
@@ -105,7 +105,7 @@ for (const accessMode of ['ReadWriteMany', 'ReadOnlyMany']) {
 
 for (const isLost of [false, true]) {
   t.test(
-    `a ReadWriteOnce volume is not attached to a second node while the cache lacks the first attachment${isLost ? ', whose answer was lost' : ''}`,
+    `a ReadWriteOnce volume is not attached to a second node while its first VolumeAttachment is missing from the cache${isLost ? ', even if the create response was lost' : ''}`,
     async (t) => {
       const cluster = await withVolume(t);
       const { client, server } = cluster;

@@ -70,7 +70,7 @@ void t.test(
 );
 
 void t.test(
-  'a local volume with a directory on each node, created by an earlier Flotilla release, is recorded as existing on all current nodes',
+  'a local volume from an earlier Flotilla release that spans all nodes gets an annotation that lists its directory on each current node',
   async (t) => {
     const { annotation } = await environment(t, everyNode, {});
     t.same(JSON.parse((await annotation(directoriesAnnotation)) ?? ''), { n1: 'pv_data', n2: 'pv_data' });
@@ -91,7 +91,7 @@ void t.test(
 );
 
 void t.test(
-  "an expired lock annotation is also removed from a PersistentVolume that exposes another PersistentVolume's directory",
+  "the annotation that locks a volume against use by pods is removed on timeout from a PersistentVolume that shares another volume's directory",
   async (t) => {
     const { run, volumes } = await environment(t, 'n1', {});
     await volumes.create({

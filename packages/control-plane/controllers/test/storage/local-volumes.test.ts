@@ -59,7 +59,7 @@ async function environment(t: Test, classes: Readonly<Record<string, Partial<Sto
 }
 
 t.test(
-  "the local provisioner creates a PVC's directory once a node is selected, expands the volume, and deletes it with the PVC",
+  'the local provisioner creates a volume once its PVC has a selected node, and later expands and deletes the volume along with the PVC',
   async (t) => {
     const { client, run, until, claim, bound, volumes, directory } = await environment(t, {
       standard: { volumeBindingMode: 'WaitForFirstConsumer', allowVolumeExpansion: true },

@@ -161,7 +161,7 @@ t.test(
 );
 
 t.test(
-  "a finished Job beyond a CronJob's history limit gets a SuccessfulDelete Event and no SawCompletedJob Event",
+  'when a CronJob deletes a just-finished Job because of the history limit, it records a SuccessfulDelete Event but no SawCompletedJob Event',
   async (t) => {
     const cluster = await startCron(t, { failedJobsHistoryLimit: 0 });
     await cluster.clock.advance(1.1 * minuteMs);

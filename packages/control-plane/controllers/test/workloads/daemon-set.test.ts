@@ -63,7 +63,7 @@ t.test('a DaemonSet creates a pod on a node that still has a terminating pod onl
 });
 
 t.test(
-  'a DaemonSet surge update creates no pod on a node that accepts no new pods, and is not blocked by that node',
+  'a DaemonSet update with maxSurge is not blocked by a tainted node, and creates no replacement pod on that node',
   async (t) => {
     const one = { maxSurge: 1 };
     t.same(nextStep({ tainted: ['old'], b: ['old'] }, one), { create: ['b'], remove: ['old on tainted'] });

@@ -183,7 +183,7 @@ t.test(
 );
 
 t.test(
-  'the HPA scales on Pods and Object metrics, and reports them and ContainerResource metrics in its status',
+  'the HPA scales on metrics of type Pods and Object, and its status reports the current value of each configured metric',
   async (t) => {
     const ingress = { apiVersion: 'networking.k8s.io/v1', kind: 'Ingress', name: 'front' };
     const { load, pods, replicas, run, autoscaler } = await environment(t, {

@@ -163,7 +163,7 @@ t.test("a Job keeps the failure count of an index even if that index's failed po
 });
 
 t.test(
-  "a Job pod whose failure is ignored by podFailurePolicy passes the index's earlier failure count to its replacement",
+  "a pod failure that podFailurePolicy ignores leaves the failure count of the pod's Job index unchanged",
   async (t) => {
     const cluster = await startJob(t, { ...perIndex, podFailurePolicy: { rules: [onExit('Ignore', 2)] } });
     for (const exitCode of [1, 2]) {
@@ -249,12 +249,15 @@ t.test(
   },
 );
 
-t.test('a Job without completions that already has a succeeded pod completes when it is suspended', async (t) => {
-  const cluster = await startJob(t, { parallelism: 2 });
-  await end(cluster, {});
-  await change(cluster, { suspend: true });
-  t.same(await conditionsOf(cluster), ['SuccessCriteriaMet CompletionsReached', 'Complete CompletionsReached']);
-});
+t.test(
+  'suspending a Job that has no spec.completions marks it Complete if one of its pods has already succeeded',
+  async (t) => {
+    const cluster = await startJob(t, { parallelism: 2 });
+    await end(cluster, {});
+    await change(cluster, { suspend: true });
+    t.same(await conditionsOf(cluster), ['SuccessCriteriaMet CompletionsReached', 'Complete CompletionsReached']);
+  },
+);
 
 t.test('a Job that completes while it is suspended gets the startTime that the API server requires', async (t) => {
   const cluster = await startJob(t, indexed);

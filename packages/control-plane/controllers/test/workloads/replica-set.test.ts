@@ -314,7 +314,7 @@ t.test('scaling down a ReplicaSet first deletes pods that are not ready or have 
 });
 
 t.test(
-  "when many ReplicaSets are created at once, the first one's status shows its ready pod before the last ones have created their pods",
+  'the ReplicaSet controller updates the status of the first of 200 new ReplicaSets without waiting until all their pods are created',
   async (t) => {
     const cluster = await startCluster({ nodes: 1 });
     t.teardown(() => cluster.close());

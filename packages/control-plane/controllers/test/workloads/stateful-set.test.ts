@@ -104,7 +104,7 @@ t.test(
 );
 
 t.test(
-  'during a stalled update of a StatefulSet without a rollingUpdate field, a deleted pod that was not yet updated returns with the old template',
+  'when the update of a StatefulSet without a rollingUpdate field stalls, an outdated pod that is deleted is recreated from the old template',
   async (t) => {
     const cluster = await startSet(t, { updateStrategy: { type: 'RollingUpdate' } });
     cluster.kubelet.ready = ({ spec }) => spec.containers[0]?.image === 'web:1';
@@ -134,7 +134,7 @@ t.test('a StatefulSet numbers its pods from ordinals.start, and replaces pods wh
 });
 
 t.test(
-  'a StatefulSet whose next pod name is taken by an unrelated pod neither deletes surplus pods nor creates PVCs for higher ordinals',
+  "when an unrelated pod has the name of a StatefulSet's next pod, the StatefulSet neither deletes surplus pods nor creates PVCs for higher ordinals",
   async (t) => {
     const cluster = await startSet(t, { podManagementPolicy: 'Parallel', replicas: 1, volumeClaimTemplates });
     const stranger = { metadata: { ...at, name: 'web-1' }, spec: newImage.template.spec };

@@ -220,7 +220,7 @@ void t.test(
 );
 
 void t.test(
-  'deletionWarning requires typing the name for kinds whose deletion destroys data or many other objects',
+  'deletionWarning marks a deletion as dangerous if it would destroy data or many other objects',
   async (t) => {
     const grave = {
       Namespace: /Everything in it/,

@@ -140,7 +140,7 @@ void t.test(
 );
 
 void t.test(
-  'createManifests stops at the first rejected object when a dry run was impossible because the Namespace did not exist yet',
+  'createManifests stops at the first rejected object in a new Namespace, where objects cannot be checked in advance with a dry run',
   async (t) => {
     const { run } = openServer(t);
     t.strictSame(await run(createManifests, 'new', yamlOf('Namespace', 'new'), ...configMaps('invalid', 'a')), [

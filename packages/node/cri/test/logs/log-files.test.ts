@@ -87,11 +87,14 @@ t.test('watchDirectory reports the names of changed files until the watch is clo
   // The second watch is left open on purpose, to check that it does not keep the process alive.
 });
 
-t.test('watchDirectory returns a watch with works set to false if the directory cannot be watched', async (t) => {
-  const watch = watchDirectory(join(t.testdir(), 'missing'), () => t.fail('nothing changes'));
-  t.equal(watch.works, false);
-  t.doesNotThrow(() => watch.close());
-});
+t.test(
+  'watchDirectory reports through its return value, instead of throwing, that a directory cannot be watched',
+  async (t) => {
+    const watch = watchDirectory(join(t.testdir(), 'missing'), () => t.fail('nothing changes'));
+    t.equal(watch.works, false);
+    t.doesNotThrow(() => watch.close());
+  },
+);
 
 t.test('hostImage, the image name that makes a container run a program installed on the host, is "none"', async (t) => {
   t.equal(hostImage, 'none');

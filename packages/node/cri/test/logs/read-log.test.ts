@@ -331,7 +331,7 @@ t.test('a slow log follower can still read five files that rotation has already 
 });
 
 t.test(
-  'a log follower that falls more than five deleted files behind gets a notice in place of the lost lines',
+  'a slow log follower gets a notice in place of the lost lines if rotation deletes more than five files that it has not read',
   onLinux,
   async (t) => {
     const lines = ['start', missing.trimEnd(), 3, 4, 5, 6, 7, 8, 9].map((line) => `${time} ${line}\n`);

@@ -167,7 +167,7 @@ t.test(
 );
 
 t.test(
-  'kubelet admission rejects a pod whose host port is in use, or whose sidecar and containers together exceed the CPU',
+  'kubelet admission rejects a pod whose host port is in use, or whose sidecar and main container together request more CPU than the node has',
   async (t) => {
     const bench = await openKubelet(t);
     const reasonFor = async (name: string, spec: object): Promise<string | undefined> => {

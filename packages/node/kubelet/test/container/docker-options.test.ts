@@ -116,7 +116,7 @@ await t.test(
 );
 
 await t.test(
-  "mayShareNetwork lets a pod join another pod's network only if that pod is in the same namespace, has matching labels and is not hostNetwork",
+  'mayShareNetwork lets a pod join the network of a target pod only if the target is in the same namespace, has the expected labels and is not hostNetwork',
   async (t) => {
     const shares = (owner: Pod): boolean => mayShareNetwork(owner, podWith({}), { app: 'vpn' });
     t.ok(shares(podWith({})));

@@ -104,7 +104,7 @@ t.test(
 );
 
 t.test(
-  'under baseline or restricted Pod Security, a pod cannot run host programs, whether its image is "none" or cannot be pulled',
+  'baseline and restricted Pod Security forbid running a program installed on the host, both with the image "none" and as a fallback for a missing image',
   async (t) => {
     const bench = await openKubelet(t, { imageFallback: true });
     for (const level of ['privileged', 'baseline', 'restricted']) {

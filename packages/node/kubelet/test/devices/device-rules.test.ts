@@ -35,7 +35,7 @@ t.test(
 );
 
 t.test(
-  "when device allocations set the same variable or mount path, the first one wins, and a pod's own mount overrides both",
+  "the first device allocation wins a conflict over an environment variable or mount path, and a pod's own mount overrides a device's mount",
   async (t) => {
     const mount = (path: string, source: string) => ({ container_path: path, host_path: source, readonly: true });
     const edits = mergeEdits([

@@ -11,7 +11,7 @@ import { until } from '@flotilla/runtime/test/support/runtime-bench';
 const hourMs = 3_600_000;
 
 t.test(
-  'the kubelet renews its certificate after most of its lifetime has passed, and retries after a denied request',
+  "the kubelet renews its certificate late in the certificate's lifetime, and retries if the signing request is denied",
   async (t) => {
     const clock = createManualClock(Date.now());
     const client = createMemoryServer().client();

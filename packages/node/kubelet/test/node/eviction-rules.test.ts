@@ -57,15 +57,18 @@ t.test('a node pressure condition is set immediately, and cleared only after the
   t.end();
 });
 
-t.test('eviction continues past the threshold until the amount of eviction-minimum-reclaim is free as well', (t) => {
-  const pressure = new Pressure(evictionSettings(flags));
-  const isDue = (available: number): boolean => {
-    const disk = { available: available * mebibyte, capacity: 1_000 * mebibyte };
-    return pressure.observe({ 'nodefs.available': disk }, 0).due.length > 0;
-  };
-  t.same([120, 90, 120, 149, 150, 120].map(isDue), [false, true, true, true, false, false]);
-  t.end();
-});
+t.test(
+  'eviction continues until the free disk space reaches the eviction threshold plus eviction-minimum-reclaim',
+  (t) => {
+    const pressure = new Pressure(evictionSettings(flags));
+    const isDue = (available: number): boolean => {
+      const disk = { available: available * mebibyte, capacity: 1_000 * mebibyte };
+      return pressure.observe({ 'nodefs.available': disk }, 0).due.length > 0;
+    };
+    t.same([120, 90, 120, 149, 150, 120].map(isDue), [false, true, true, true, false, false]);
+    t.end();
+  },
+);
 
 t.test(
   'evictionOrder ranks pods that exceed their request first, then by lowest priority, then by highest usage',

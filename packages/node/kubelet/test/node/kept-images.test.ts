@@ -112,7 +112,7 @@ void t.test(
 );
 
 void t.test(
-  'for image records from an earlier release, which lack the isPulled flag, image GC infers from a digest reference that an image was pulled',
+  "image GC uses an image's digest reference to tell that the image was pulled, if an earlier release did not record the image's origin",
   { skip },
   async (t) => {
     const node = openStore(t);

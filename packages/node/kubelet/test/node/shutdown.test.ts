@@ -66,7 +66,7 @@ t.test(
 );
 
 t.test(
-  'the kubelet runs a pod whose RuntimeClass names its runtime, and records an Event for any other handler',
+  "the kubelet runs a pod whose RuntimeClass handler is the node's runtime, and records an Event for a pod with an unknown handler",
   async (t) => {
     const bench = await openKubelet(t);
     for (const handler of ['process', 'other']) {

@@ -37,12 +37,13 @@ async function checkUpgrade(t: Test, directory: string): Promise<void> {
   );
 }
 
-t.test('the log of a container that an earlier release started is reachable at both the old and the new path', (t) =>
-  checkUpgrade(t, directoryWith(t)),
+t.test(
+  "after a kubelet upgrade, an existing container's log is reachable in both the old and the new log directory",
+  (t) => checkUpgrade(t, directoryWith(t)),
 );
 
 t.test(
-  'the log of a container from an earlier release is reachable at both paths even across file systems',
+  "after a kubelet upgrade, an existing container's log is reachable in the new log directory even if the old directory is on another file system",
   onLinux,
   (t) => {
     const directory = mkdtempSync('/dev/shm/flotilla-test-');

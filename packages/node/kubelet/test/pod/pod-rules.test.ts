@@ -171,24 +171,27 @@ t.test("planPod continues from the restart count in the pod's status if the runt
   t.end();
 });
 
-t.test('the restart back-off is 0, 10, 20, 40 … 300 s after an exit, and resets after ten minutes without one', (t) => {
-  const backoff = createRestartBackoff();
-  let now = 0;
-  const waits: number[] = [];
-  for (let i = 0; i < 8; i++) {
-    const waitMs = backoff.waitMs('main', { finishedAtMs: now, nowMs: now });
-    waits.push(waitMs / 1000);
-    now += waitMs;
-    backoff.restarted('main', now);
-    now += 1000;
-  }
-  t.same(waits, [0, 10, 20, 40, 80, 160, 300, 300]);
-  t.equal(backoff.waitMs('main', { finishedAtMs: now, nowMs: now + 299_000 }), 1000, 'counted from the end');
-  t.equal(backoff.waitMs('main', { finishedAtMs: now, nowMs: now - 3_600_000 }), 0, 'the clock was set back');
-  t.equal(backoff.waitMs('main', { finishedAtMs: now + 601_000, nowMs: now + 601_000 }), 0);
-  t.equal(backoff.waitMs('other', { finishedAtMs: now, nowMs: now }), 0);
-  t.end();
-});
+t.test(
+  'the restart back-off grows as 0, 10, 20, 40 … 300 s, and resets once the container has run for ten minutes',
+  (t) => {
+    const backoff = createRestartBackoff();
+    let now = 0;
+    const waits: number[] = [];
+    for (let i = 0; i < 8; i++) {
+      const waitMs = backoff.waitMs('main', { finishedAtMs: now, nowMs: now });
+      waits.push(waitMs / 1000);
+      now += waitMs;
+      backoff.restarted('main', now);
+      now += 1000;
+    }
+    t.same(waits, [0, 10, 20, 40, 80, 160, 300, 300]);
+    t.equal(backoff.waitMs('main', { finishedAtMs: now, nowMs: now + 299_000 }), 1000, 'counted from the end');
+    t.equal(backoff.waitMs('main', { finishedAtMs: now, nowMs: now - 3_600_000 }), 0, 'the clock was set back');
+    t.equal(backoff.waitMs('main', { finishedAtMs: now + 601_000, nowMs: now + 601_000 }), 0);
+    t.equal(backoff.waitMs('other', { finishedAtMs: now, nowMs: now }), 0);
+    t.end();
+  },
+);
 
 t.test('computePodPhase derives the phase from the container states and the restartPolicy', (t) => {
   const status = (state: ContainerStatus['state'], lastState: ContainerStatus['lastState'] = {}): ContainerStatus => ({

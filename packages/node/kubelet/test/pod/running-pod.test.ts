@@ -34,7 +34,7 @@ t.test(
 );
 
 t.test(
-  'a running pod is resized in place, restarts if its resizePolicy says so, and reports a resize that is infeasible',
+  'the kubelet resizes a running pod in place, restarts a container if its resizePolicy requires a restart, and reports an infeasible resize',
   async (t) => {
     const bench = await openKubelet(t);
     const resources = { requests: { memory: '10Mi', cpu: '1m' }, limits: { memory: '500Mi' } };

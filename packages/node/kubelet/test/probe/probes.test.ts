@@ -75,7 +75,7 @@ t.test('an HTTP probe that is redirected to another host succeeds with a ProbeWa
 });
 
 t.test(
-  'an HTTP probe adds a leading slash to its path and escapes it, and an empty host means the pod IP',
+  'an HTTP probe escapes its path, adds a missing leading slash, and connects to the pod IP if the host is empty',
   async (t) => {
     const { get, requests } = await openSite(t);
     for (const path of ['', 'healthz', '/a b?c=d e', '/100%', '/a%20b']) await get({ path, host: '' });
@@ -87,7 +87,7 @@ t.test(
 );
 
 t.test(
-  "an HTTP probe's headers may repeat, override default headers case-insensitively, and remove a default when empty",
+  "an HTTP probe's httpHeaders can repeat a header, override a default header case-insensitively, or remove a default header with an empty value",
   async (t) => {
     const { get, requests, port } = await openSite(t);
     const sent = async (path: string, pairs: readonly (readonly [string, string])[]) => {

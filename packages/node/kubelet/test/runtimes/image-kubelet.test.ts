@@ -118,7 +118,7 @@ await t.test(
 );
 
 await t.test(
-  'the kubelet pulls the image of an image volume with the pull policy and pull secrets, as for a container',
+  "the kubelet honors the pull policy and the pod's pull secrets when it pulls the image for an image volume",
   withAll,
   async (test) => {
     const { image, secret } = await openPrivateRegistry(test);

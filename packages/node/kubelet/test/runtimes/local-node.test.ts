@@ -34,7 +34,7 @@ await t.test(
 );
 
 await t.test(
-  'a pod on a local node can set safe sysctls, and the kubelet reports the privileges and volumes that it cannot provide',
+  'in a local cluster, a pod can set safe sysctls, and the kubelet reports requested privileges and volumes that the node cannot provide',
   whereAllowed,
   async (t) => {
     const bench = await openSandboxKubelet(t);

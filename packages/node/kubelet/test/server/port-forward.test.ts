@@ -25,7 +25,7 @@ const refusals: Record<string, () => Promise<Duplex>> = {
 
 for (const [when, refuse] of Object.entries(refusals)) {
   t.test(
-    `WebSocket port-forward reports an error for a port that is refused ${when}, and keeps forwarding the others`,
+    `WebSocket port-forward reports an error for a port that is refused ${when}, and keeps forwarding the other ports`,
     async (t) => {
       const [first, second] = [new PassThrough(), new PassThrough()];
       const dial = (port: number) => (port === 1236 ? refuse() : Promise.resolve(port === 1234 ? first : second));

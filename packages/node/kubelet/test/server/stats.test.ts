@@ -6,7 +6,7 @@ import { isReady, main, openKubelet, sh } from '../support/kubelet-bench.ts';
 import { until } from '@flotilla/runtime/test/support/runtime-bench';
 
 t.test(
-  'CpuRates measures over at least five seconds, or since the start of a container that is younger than that',
+  'CpuRates averages CPU usage over at least five seconds, or over the whole lifetime of a container that is less than five seconds old',
   (t) => {
     const rates = new CpuRates(1_000);
     const rateAt = (atMs: number, usedMs: number, startedAtMs: number) =>

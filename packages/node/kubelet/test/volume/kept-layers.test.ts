@@ -41,7 +41,7 @@ function service(namespace: string, value: string): Service {
 }
 
 await t.test(
-  "a container's writable layer that outlives its pod is reused by one pod at a time, and only for the same namespace, annotation and image",
+  "a container's saved writable layer is reused by one pod at a time, and only if the pod's namespace, image and kept-layer annotation match the layer's",
   async (t) => {
     const { node, start } = openNode(t);
     const first = await start('p1');
@@ -104,7 +104,7 @@ await t.test(
 );
 
 await t.test(
-  "the kubelet discards a container's writable layer after its pod ends, instead of saving it, if it exceeds the ephemeral-storage limit",
+  "when a pod ends, the kubelet does not save a container's writable layer that exceeds the ephemeral-storage limit",
   async (t) => {
     const { node, layers, start } = openNode(t);
     node.services = [service('shop', 'a=3')];

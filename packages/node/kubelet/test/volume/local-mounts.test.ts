@@ -133,7 +133,7 @@ for (const [title, { home, record, isHeld, has, expected }] of Object.entries(ca
 }
 
 void t.test(
-  "relocateSharedVolume corrects the hostPath of a PersistentVolume that exposes another volume's directory after the cluster's data has moved",
+  "relocateSharedVolume rewrites the hostPath of a shared PersistentVolume to point into the node's current volume directory",
   async (t) => {
     const locate = (labels: Record<string, string>, root: string | undefined) => {
       const spec = { hostPath: { path: '/elsewhere/pv_1', type: 'Directory' } };

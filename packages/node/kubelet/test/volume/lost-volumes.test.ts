@@ -5,7 +5,7 @@ import type { PodView } from '../../dist/pod/pod-view.js';
 import { lostVolumeFinder } from '../../dist/worker/lost-volumes.js';
 
 t.test(
-  "when a memory-backed volume's files are lost, the kubelet restarts the containers that mounted it before the loss, if restartPolicy allows",
+  'when a memory-backed volume loses its files, the kubelet restarts the containers that had the volume mounted, if restartPolicy allows',
   async (t) => {
     const cases = [
       { restartPolicy: 'Always', mounts: 'token', startedAtMs: 99, restarts: [1, 1], events: 1 },

@@ -54,20 +54,24 @@ const readArguments = (): readonly string[] => readFileSync('/run/arguments', 'u
 const readyPasta =
   'echo "$@" > /run/arguments; for a; do case $a in --pid=*) echo 1 > "${a#--pid=}";; esac; done; exec sleep 1000';
 
-t.test("startEgress tries each provider in turn, and fails with the last provider's error", options, async (t) => {
-  const bench = createIdleGateway();
-  const before = listChildProcesses(process.pid);
-  hideProgram(t, 'slirp4netns');
-  standIn(t, 'pasta', readyPasta);
-  standIn(t, 'perl', 'echo "raw socket: not permitted" >&2; exit 1');
-  await t.rejects(startEgress(bench), { code: 'EGRESS_FAILED', message: 'raw socket: not permitted', cause: Error });
-  t.strictSame(bench.logger.lines, [
-    unusable('slirp4netns', 'it is not installed'),
-    unusable('pasta', 'the machine has no IPv4 address'),
-    unusable('built-in', 'raw socket: not permitted'),
-  ]);
-  t.strictSame(listChildProcesses(process.pid), before);
-});
+t.test(
+  'startEgress tries slirp4netns, pasta and the built-in proxy in turn, and fails with the last error if none of them starts',
+  options,
+  async (t) => {
+    const bench = createIdleGateway();
+    const before = listChildProcesses(process.pid);
+    hideProgram(t, 'slirp4netns');
+    standIn(t, 'pasta', readyPasta);
+    standIn(t, 'perl', 'echo "raw socket: not permitted" >&2; exit 1');
+    await t.rejects(startEgress(bench), { code: 'EGRESS_FAILED', message: 'raw socket: not permitted', cause: Error });
+    t.strictSame(bench.logger.lines, [
+      unusable('slirp4netns', 'it is not installed'),
+      unusable('pasta', 'the machine has no IPv4 address'),
+      unusable('built-in', 'raw socket: not permitted'),
+    ]);
+    t.strictSame(listChildProcesses(process.pid), before);
+  },
+);
 
 t.test(
   "startEgress runs slirp4netns sandboxed, in its own mount namespace and without access to the host's loopback",
@@ -210,17 +214,21 @@ t.test(
   },
 );
 
-t.test('startPasta leaves no temporary directory behind if it is killed while pasta starts', options, async (t) => {
-  const temporary = createDirectory(t);
-  standIn(t, 'pasta', 'kill -KILL $PPID');
-  const program = `import { startPasta } from '${new URL('../../dist/egress/tap-helpers.js', import.meta.url).href}';
+t.test(
+  'startPasta leaves no temporary directory behind if the calling process is killed while pasta is starting',
+  options,
+  async (t) => {
+    const temporary = createDirectory(t);
+    standIn(t, 'pasta', 'kill -KILL $PPID');
+    const program = `import { startPasta } from '${new URL('../../dist/egress/tap-helpers.js', import.meta.url).href}';
     const gateway = { network: '/proc/self/ns/net', enterUser: [], run: async () => undefined };
     await startPasta({ gateway, internal: [], limits: {} });`;
-  const env = { ...process.env, TMPDIR: temporary };
-  const owner = execFile(process.execPath, ['--input-type=module', '-e', program], { env });
-  t.same(await once(owner, 'exit'), [null, 'SIGKILL']);
-  await until(() => readdirSync(temporary).length === 0);
-});
+    const env = { ...process.env, TMPDIR: temporary };
+    const owner = execFile(process.execPath, ['--input-type=module', '-e', program], { env });
+    t.same(await once(owner, 'exit'), [null, 'SIGKILL']);
+    await until(() => readdirSync(temporary).length === 0);
+  },
+);
 
 async function createPodBehindGateway(t: Test) {
   const start = () => startScript(t, `exec unshare --net sh -c '${idleScript}'`);

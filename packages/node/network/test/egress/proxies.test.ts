@@ -171,7 +171,7 @@ t.test(
 );
 
 t.test(
-  "the TCP egress proxy passes a target's refusal or early reset to the pod, and resets a connection whose SYN it has no record of",
+  'the TCP egress proxy sends the pod a reset if the target refuses or resets the connection, or if the proxy is not tracking the connection',
   async (t) => {
     const { proxy, clock, sent, synFrom, begin, complete } = await openTcpProxy(t);
     const refused = synFrom('10.244.0.5', 1000, await findClosedPort(t));

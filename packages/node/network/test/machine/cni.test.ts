@@ -126,19 +126,22 @@ t.test(
   },
 );
 
-t.test('the error names a CNI plugin that fails silently, is killed or is not executable', async (t) => {
-  const { root, cni, pod } = await openBench(t);
-  const program = join(root, 'bin/first');
-  for (const [script, mode, reason] of [
-    ['exit 7', 0o755, 'exit code 7'],
-    ['kill -9 $$', 0o755, 'killed'],
-    ['', 0o644, `spawn ${program} EACCES`],
-  ] as const) {
-    rmSync(program);
-    writeFileSync(program, `#!/bin/sh\n${script}\n`, { mode });
-    t.equal(await describeFailure(cni.add(pod)), `NETWORK_SETUP_FAILED: ${program}: ${reason}`);
-  }
-});
+t.test(
+  'if a CNI plugin fails silently, is killed or is not executable, the network setup error names the plugin',
+  async (t) => {
+    const { root, cni, pod } = await openBench(t);
+    const program = join(root, 'bin/first');
+    for (const [script, mode, reason] of [
+      ['exit 7', 0o755, 'exit code 7'],
+      ['kill -9 $$', 0o755, 'killed'],
+      ['', 0o644, `spawn ${program} EACCES`],
+    ] as const) {
+      rmSync(program);
+      writeFileSync(program, `#!/bin/sh\n${script}\n`, { mode });
+      t.equal(await describeFailure(cni.add(pod)), `NETWORK_SETUP_FAILED: ${program}: ${reason}`);
+    }
+  },
+);
 
 t.test('no CNI plugin runs if the configuration is invalid or a plugin is missing', async (t) => {
   const { root, cni, pod, takeCalls } = await openBench(t);

@@ -15,7 +15,7 @@ import { findMissingTables } from '../../dist/machine/managed-network.js';
 import { asRootOfNode, createUplink, ownNode, settings } from '../support/machine.ts';
 
 void t.test(
-  "inputFilterTables lists the nftables tables that filter IPv4 input, excluding Flotilla's own tables other than flotilla-admission",
+  "inputFilterTables lists the nftables tables that filter IPv4 input, including flotilla-admission but none of Flotilla's other tables",
   async (t) => {
     const cases = [
       ['inet', 'firewalld', 'filter', 'input', true],

@@ -180,7 +180,7 @@ t.test(
 );
 
 t.test(
-  "a recreated interface of the ptp CNI plugin gets its gateway address back, and interfaces from an administrator's CNI plugins are not touched",
+  'network repair recreates a deleted interface of the ptp CNI plugin with its gateway, but leaves the interfaces of custom CNI plugins alone',
   options,
   async (t) => {
     const { network, running } = openNetwork(t, { linkMaker: 'ptp' });
@@ -238,7 +238,7 @@ t.test(
 );
 
 t.test(
-  'on a machine whose network Flotilla manages, setup adds iptables accept rules and a namespace for health probes, and cleanup removes both',
+  'on a machine whose network Flotilla manages, setup adds iptables accept rules and a network namespace for health probes, and cleanup removes both',
   options,
   async (t) => {
     const { network, logger } = openNetwork(t, { isManaged: true });

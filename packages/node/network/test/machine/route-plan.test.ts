@@ -37,7 +37,7 @@ t.test('planRoutes chooses a next hop for each IP family, and tunnels both famil
 });
 
 t.test(
-  "planRoutes ignores a pod CIDR outside the cluster or overlapping this node's, and a loopback or malformed address",
+  'planRoutes skips a Node whose pod CIDR is outside the cluster CIDR or overlaps the local pod CIDR, or whose address is loopback or malformed',
   async (t) => {
     for (const claimed of ['0.0.0.0/1', '192.0.2.0/25', '10.244.1.0/24', '10.244.1.128/25', '10.244.0.0/22', 'text'])
       t.strictSame(routesTo(['192.0.2.12'], claimed), [], claimed);

@@ -62,30 +62,33 @@ t.test("glob supports the wildcards of Go's filepath.Match, and ** for any numbe
   t.equal(await describeFailure(() => glob(root, '[z-a]')), 'INSTRUCTION_FAILED: invalid pattern [z-a]');
 });
 
-t.test('in .dockerignore, the last line that matches a path or one of its parent directories decides', async (t) => {
-  const files = ['#a', 'a.md', 'docs/a.md', 'docs/keep/b.txt', 'docs/other/c.txt', 'docs2/d'];
-  const cases: readonly (readonly [readonly string[], string])[] = [
-    [['#a', '  ', ' /docs/ '], '#a a.md docs2 docs2/d'],
-    [['*', '! *.md'], 'a.md'],
-    [['!a.md', '*'], ''],
-    [['*', '!docs/keep'], 'docs docs/keep docs/keep/b.txt'],
-    [['*', '!d*/*/?.txt', 'docs/x/../keep'], 'docs docs/other docs/other/c.txt'],
-    [['**', '!**/*.md'], 'a.md docs docs/a.md'],
-    [['docs**', '?a', 'a?md'], ''],
-    [['**/*.*', 'docs?d', '*/keep'], '#a docs docs/other docs2 docs2/d'],
-  ];
-  const { directory } = openFiles(t, Object.fromEntries(files.map((name) => [name, ''])));
-  for (const [lines, expected] of cases)
-    t.equal(listPaths(openContext(directory, parseIgnoreRules(lines))).join(' '), expected, lines.join(', '));
-  const { mayKeepBelow } = parseIgnoreRules(['!early/x', '*', 'plain/x', '!docs/keep/x']);
-  t.strictSame(['docs', 'docs/keep', 'docs/other', 'early', 'plain'].map(mayKeepBelow), [
-    true,
-    true,
-    false,
-    false,
-    false,
-  ]);
-});
+t.test(
+  'the last .dockerignore line that matches a path or one of its parent directories decides whether the path is ignored',
+  async (t) => {
+    const files = ['#a', 'a.md', 'docs/a.md', 'docs/keep/b.txt', 'docs/other/c.txt', 'docs2/d'];
+    const cases: readonly (readonly [readonly string[], string])[] = [
+      [['#a', '  ', ' /docs/ '], '#a a.md docs2 docs2/d'],
+      [['*', '! *.md'], 'a.md'],
+      [['!a.md', '*'], ''],
+      [['*', '!docs/keep'], 'docs docs/keep docs/keep/b.txt'],
+      [['*', '!d*/*/?.txt', 'docs/x/../keep'], 'docs docs/other docs/other/c.txt'],
+      [['**', '!**/*.md'], 'a.md docs docs/a.md'],
+      [['docs**', '?a', 'a?md'], ''],
+      [['**/*.*', 'docs?d', '*/keep'], '#a docs docs/other docs2 docs2/d'],
+    ];
+    const { directory } = openFiles(t, Object.fromEntries(files.map((name) => [name, ''])));
+    for (const [lines, expected] of cases)
+      t.equal(listPaths(openContext(directory, parseIgnoreRules(lines))).join(' '), expected, lines.join(', '));
+    const { mayKeepBelow } = parseIgnoreRules(['!early/x', '*', 'plain/x', '!docs/keep/x']);
+    t.strictSame(['docs', 'docs/keep', 'docs/other', 'early', 'plain'].map(mayKeepBelow), [
+      true,
+      true,
+      false,
+      false,
+      false,
+    ]);
+  },
+);
 
 t.test('resolveInTree resolves symlinks as if the tree were the root directory', async (t) => {
   const links = { 'a/absolute': '/b', 'a/relative': '../b/c', up: '../../..', loop: 'loop' };

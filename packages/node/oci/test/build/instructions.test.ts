@@ -239,82 +239,88 @@ t.test("build progress shows times in seconds, and truncates a step's title to 2
   ]);
 });
 
-t.test('a build fails for a missing context, Dockerfile or target stage, and for another platform', async (t) => {
-  const context = newContext({
-    'other/File': 'FROM scratch\nCOPY ? /',
-    'other/File.dockerignore': 'a',
-    '.dockerignore': 'b',
-    a: '',
-    b: '',
-  });
-  const dockerfile = join(context, 'other/File');
-  t.strictSame(
-    [...(await build(context, { dockerfile })).files.keys()],
-    ['/b'],
-    "a Dockerfile's own ignore file comes first",
-  );
-  const cases = [
-    [{}, `there is no ${context}/Dockerfile: name the Dockerfile with --file`],
-    [{ context: dockerfile }, `the build context ${dockerfile} is not a directory`],
-    [{ context: `${context}/no` }, `the build context ${context}/no is not a directory`],
-    [{ dockerfile, target: 'x' }, 'target stage "x" could not be found; the named stages are: none'],
-    [
-      { dockerfileText: 'FROM a AS b\nFROM a\nFROM a AS c', target: 'x' },
-      'target stage "x" could not be found; the named stages are: b, c',
-    ],
-    [{ dockerfileText: '' }, `${context}/Dockerfile: there is no FROM instruction`],
-    [{ dockerfileText: '', dockerfile: join(process.cwd(), 'sub/File') }, 'sub/File: there is no FROM instruction'],
-  ] as const;
-  for (const [options, message] of cases)
-    t.equal(await describeFailure(build(context, options)), `BUILD_FAILED: ${message}`);
-  await t.rejects(build(context, { dockerfile, platform: 'plan9' }), {
-    message: 'the platform plan9 is not supported',
-  });
-  const spellings = {
-    amd64: ['linux', 'amd64', 'linux/x86_64', 'linux/amd64/v1'],
-    arm64: ['aarch64', 'linux/arm64/v8'],
-  };
-  for (const [name, accepted] of Object.entries(spellings)) {
-    const check = (wanted: string) => () => checkPlatform(wanted, { platform: { os: 'linux', architecture: name } });
-    for (const wanted of accepted) t.doesNotThrow(check(wanted));
-    t.throws(check(`linux/${name}/v3`), { message: `this machine builds for linux/${name}` });
-  }
-});
+t.test(
+  "a build fails if its context, Dockerfile or target stage is missing, or if the requested platform is not this machine's",
+  async (t) => {
+    const context = newContext({
+      'other/File': 'FROM scratch\nCOPY ? /',
+      'other/File.dockerignore': 'a',
+      '.dockerignore': 'b',
+      a: '',
+      b: '',
+    });
+    const dockerfile = join(context, 'other/File');
+    t.strictSame(
+      [...(await build(context, { dockerfile })).files.keys()],
+      ['/b'],
+      "a Dockerfile's own ignore file comes first",
+    );
+    const cases = [
+      [{}, `there is no ${context}/Dockerfile: name the Dockerfile with --file`],
+      [{ context: dockerfile }, `the build context ${dockerfile} is not a directory`],
+      [{ context: `${context}/no` }, `the build context ${context}/no is not a directory`],
+      [{ dockerfile, target: 'x' }, 'target stage "x" could not be found; the named stages are: none'],
+      [
+        { dockerfileText: 'FROM a AS b\nFROM a\nFROM a AS c', target: 'x' },
+        'target stage "x" could not be found; the named stages are: b, c',
+      ],
+      [{ dockerfileText: '' }, `${context}/Dockerfile: there is no FROM instruction`],
+      [{ dockerfileText: '', dockerfile: join(process.cwd(), 'sub/File') }, 'sub/File: there is no FROM instruction'],
+    ] as const;
+    for (const [options, message] of cases)
+      t.equal(await describeFailure(build(context, options)), `BUILD_FAILED: ${message}`);
+    await t.rejects(build(context, { dockerfile, platform: 'plan9' }), {
+      message: 'the platform plan9 is not supported',
+    });
+    const spellings = {
+      amd64: ['linux', 'amd64', 'linux/x86_64', 'linux/amd64/v1'],
+      arm64: ['aarch64', 'linux/arm64/v8'],
+    };
+    for (const [name, accepted] of Object.entries(spellings)) {
+      const check = (wanted: string) => () => checkPlatform(wanted, { platform: { os: 'linux', architecture: name } });
+      for (const wanted of accepted) t.doesNotThrow(check(wanted));
+      t.throws(check(`linux/${name}/v3`), { message: `this machine builds for linux/${name}` });
+    }
+  },
+);
 
 async function copy(lines: string, files: Files, below = '/to'): Promise<readonly string[]> {
   return describeFiles(await build({ ...files, Dockerfile: `FROM base\n${lines}` }), below);
 }
 
-t.test('COPY copies a file to or into its destination, and copies only the content of a directory', async (t) => {
-  const files = { a: 'A', 'dir/b': { text: 'B', mode: 0o600 }, 'dir/link': { link: 'b' }, 'deep/er/c': 'C' };
-  const to = '/to directory 755 0:0';
-  const cases = {
-    'COPY a /to': ['/to file 644 0:0 A'],
-    'COPY a none* /to/.': [to, '/to/a file 644 0:0 A'],
-    'WORKDIR /to\nCOPY ["a", "dir/link", "/to"]': [to, '/to/a file 644 0:0 A', '/to/link file 600 0:0 B'],
-    'WORKDIR /to/x\nWORKDIR ..\nCOPY a x/y': [to, '/to/x directory 755 0:0', '/to/x/y file 644 0:0 A'],
-    'COPY --chown=web:staff --chmod=750 dir /to': [
-      '/to directory 750 101:50',
-      '/to/b file 750 101:50 B',
-      '/to/link symlink 777 101:50 b',
-    ],
-    'COPY --chown=33 a /to/': ['/to directory 755 33:33', '/to/a file 644 33:33 A'],
-    'COPY --from=base /old /to': [to, '/to/file file 644 7:8 old'],
-    'COPY --exclude=a --exclude=l* a dir /to': [to, '/to/b file 600 0:0 B'],
-    'COPY --parents deep/./er a /to': [
-      to,
-      '/to/a file 644 0:0 A',
-      '/to/er directory 755 0:0',
-      '/to/er/c file 644 0:0 C',
-    ],
-    'USER web\nWORKDIR /to': ['/to directory 755 101:102'],
-  };
-  for (const [lines, expected] of Object.entries(cases)) t.strictSame(await copy(lines, files), expected, lines);
-  const throughLink = await copy('COPY root /', { 'root/lib/new': 'N' }, '/');
-  t.ok(['/lib symlink 777 0:0 usr/lib', '/usr/lib/new file 644 0:0 N'].every((line) => throughLink.includes(line)));
-  const { layers } = await build({ Dockerfile: 'FROM base\nWORKDIR /lib\nCOPY none* /' });
-  t.equal(layers.length, 1, 'a step that changes nothing has no layer');
-});
+t.test(
+  'COPY accepts a file path or a directory as its destination, and copies the contents of a source directory rather than the directory itself',
+  async (t) => {
+    const files = { a: 'A', 'dir/b': { text: 'B', mode: 0o600 }, 'dir/link': { link: 'b' }, 'deep/er/c': 'C' };
+    const to = '/to directory 755 0:0';
+    const cases = {
+      'COPY a /to': ['/to file 644 0:0 A'],
+      'COPY a none* /to/.': [to, '/to/a file 644 0:0 A'],
+      'WORKDIR /to\nCOPY ["a", "dir/link", "/to"]': [to, '/to/a file 644 0:0 A', '/to/link file 600 0:0 B'],
+      'WORKDIR /to/x\nWORKDIR ..\nCOPY a x/y': [to, '/to/x directory 755 0:0', '/to/x/y file 644 0:0 A'],
+      'COPY --chown=web:staff --chmod=750 dir /to': [
+        '/to directory 750 101:50',
+        '/to/b file 750 101:50 B',
+        '/to/link symlink 777 101:50 b',
+      ],
+      'COPY --chown=33 a /to/': ['/to directory 755 33:33', '/to/a file 644 33:33 A'],
+      'COPY --from=base /old /to': [to, '/to/file file 644 7:8 old'],
+      'COPY --exclude=a --exclude=l* a dir /to': [to, '/to/b file 600 0:0 B'],
+      'COPY --parents deep/./er a /to': [
+        to,
+        '/to/a file 644 0:0 A',
+        '/to/er directory 755 0:0',
+        '/to/er/c file 644 0:0 C',
+      ],
+      'USER web\nWORKDIR /to': ['/to directory 755 101:102'],
+    };
+    for (const [lines, expected] of Object.entries(cases)) t.strictSame(await copy(lines, files), expected, lines);
+    const throughLink = await copy('COPY root /', { 'root/lib/new': 'N' }, '/');
+    t.ok(['/lib symlink 777 0:0 usr/lib', '/usr/lib/new file 644 0:0 N'].every((line) => throughLink.includes(line)));
+    const { layers } = await build({ Dockerfile: 'FROM base\nWORKDIR /lib\nCOPY none* /' });
+    t.equal(layers.length, 1, 'a step that changes nothing has no layer');
+  },
+);
 
 const packed = await packTar([{ name: 'inner', text: 'I', uid: 3, gid: 4 }]);
 const unpacked = ['/to directory 755 0:0', '/to/inner file 644 3:4 I'];

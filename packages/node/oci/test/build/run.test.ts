@@ -91,29 +91,33 @@ t.test(
   },
 );
 
-t.test('RUN mounts secrets and tmpfs with their options, parent directories first', options, async (t) => {
-  const bytes = Buffer.from('sesame');
-  const flags = [
-    'type=secret,id=team/key,required=true',
-    'type=secret,dst=token,mode=0440,uid=5,gid=6',
-    'type=secret,src=token,env=ONLY',
-    'type=secret,id=token,env=BOTH,target=/b/token',
-    'type=secret,id=absent',
-    'type=tmpfs,destination=/b,size=64MiB',
-    'type=tmpfs,target=/tmp',
-  ];
-  const secrets = { 'team/key': bytes, token: bytes };
-  const step = await run(`WORKDIR /usr\nRUN ${flags.map((flag) => `--mount=${flag}`).join(' ')} a`, { secrets });
-  const file = { type: 'file', bytes, mode: 0o400, uid: 0, gid: 0 };
-  t.strictSame(step.mounts, [
-    { type: 'tmpfs', target: '/b', size: '64M' },
-    { type: 'tmpfs', target: '/tmp', size: undefined },
-    { ...file, target: '/b/token' },
-    { ...file, target: '/usr/token', mode: 0o440, uid: 5, gid: 6 },
-    { ...file, target: '/run/secrets/key' },
-  ]);
-  t.strictSame(Object.fromEntries(step.environment), { HOME: '/root', PATH, ONLY: 'sesame', BOTH: 'sesame' });
-});
+t.test(
+  'RUN --mount applies the options of secret and tmpfs mounts, and mounts a parent directory before the paths below it',
+  options,
+  async (t) => {
+    const bytes = Buffer.from('sesame');
+    const flags = [
+      'type=secret,id=team/key,required=true',
+      'type=secret,dst=token,mode=0440,uid=5,gid=6',
+      'type=secret,src=token,env=ONLY',
+      'type=secret,id=token,env=BOTH,target=/b/token',
+      'type=secret,id=absent',
+      'type=tmpfs,destination=/b,size=64MiB',
+      'type=tmpfs,target=/tmp',
+    ];
+    const secrets = { 'team/key': bytes, token: bytes };
+    const step = await run(`WORKDIR /usr\nRUN ${flags.map((flag) => `--mount=${flag}`).join(' ')} a`, { secrets });
+    const file = { type: 'file', bytes, mode: 0o400, uid: 0, gid: 0 };
+    t.strictSame(step.mounts, [
+      { type: 'tmpfs', target: '/b', size: '64M' },
+      { type: 'tmpfs', target: '/tmp', size: undefined },
+      { ...file, target: '/b/token' },
+      { ...file, target: '/usr/token', mode: 0o440, uid: 5, gid: 6 },
+      { ...file, target: '/run/secrets/key' },
+    ]);
+    t.strictSame(Object.fromEntries(step.environment), { HOME: '/root', PATH, ONLY: 'sesame', BOTH: 'sesame' });
+  },
+);
 
 t.test('a RUN bind mount is a copy of its source, and is read-only by default', options, async (t) => {
   const seen: unknown[] = [];

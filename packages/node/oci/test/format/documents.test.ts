@@ -116,29 +116,32 @@ t.test('parseManifest rejects a manifest that no node could use, and gives the r
   });
 });
 
-t.test('choosePlatform picks the highest variant in an index that the machine can run', async (t) => {
-  const parsePlatform = (text: string) => {
-    const [os = '', architecture = '', variant] = text.split('/');
-    return { os, architecture, variant };
-  };
-  const choose = (machine: string, offered: string): string => {
-    const manifests = offered
-      .split(' ')
-      .map((text) => ({ ...config, mediaType: text, platform: text === 'any' ? undefined : parsePlatform(text) }));
-    const index = parseManifest(encodeJson({ mediaType: mediaTypes.index, manifests }));
-    return 'manifests' in index ? choosePlatform(index, parsePlatform(machine)).mediaType : '';
-  };
-  const cases = [
-    ['linux/amd64', 'windows/amd64 linux/386 linux/amd64/v3 linux/amd64 linux/amd64/v1', 'linux/amd64/v1'],
-    ['linux/amd64', 'linux/arm64 linux/386', 'linux/386'],
-    ['linux/arm64', 'linux/arm64/v9 linux/arm64/v10 linux/arm64/v8.0', 'linux/arm64/v8.0'],
-    ['linux/arm/v6', 'linux/arm/v5 linux/arm/v7 linux/arm/v6', 'linux/arm/v6'],
-    ['linux/s390x', 'linux/amd64 any', 'any'],
-  ] as const;
-  for (const [machine, offered, expected] of cases) t.equal(choose(machine, offered), expected);
-  const why = 'no match for platform in manifest: the node is linux/arm/v6, the image is for linux/386, linux/arm/v7';
-  t.equal(await describeFailure(() => choose('linux/arm/v6', 'linux/386 linux/arm/v7')), unusable(why));
-});
+t.test(
+  'choosePlatform picks the highest CPU variant that the machine can run from a multi-platform image index',
+  async (t) => {
+    const parsePlatform = (text: string) => {
+      const [os = '', architecture = '', variant] = text.split('/');
+      return { os, architecture, variant };
+    };
+    const choose = (machine: string, offered: string): string => {
+      const manifests = offered
+        .split(' ')
+        .map((text) => ({ ...config, mediaType: text, platform: text === 'any' ? undefined : parsePlatform(text) }));
+      const index = parseManifest(encodeJson({ mediaType: mediaTypes.index, manifests }));
+      return 'manifests' in index ? choosePlatform(index, parsePlatform(machine)).mediaType : '';
+    };
+    const cases = [
+      ['linux/amd64', 'windows/amd64 linux/386 linux/amd64/v3 linux/amd64 linux/amd64/v1', 'linux/amd64/v1'],
+      ['linux/amd64', 'linux/arm64 linux/386', 'linux/386'],
+      ['linux/arm64', 'linux/arm64/v9 linux/arm64/v10 linux/arm64/v8.0', 'linux/arm64/v8.0'],
+      ['linux/arm/v6', 'linux/arm/v5 linux/arm/v7 linux/arm/v6', 'linux/arm/v6'],
+      ['linux/s390x', 'linux/amd64 any', 'any'],
+    ] as const;
+    for (const [machine, offered, expected] of cases) t.equal(choose(machine, offered), expected);
+    const why = 'no match for platform in manifest: the node is linux/arm/v6, the image is for linux/386, linux/arm/v7';
+    t.equal(await describeFailure(() => choose('linux/arm/v6', 'linux/386 linux/arm/v7')), unusable(why));
+  },
+);
 
 const parseConfig = (fields: unknown) => parseImageConfig(encodeJson({ config: fields }));
 

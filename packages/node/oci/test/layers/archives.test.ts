@@ -199,7 +199,7 @@ t.test(
 );
 
 t.test(
-  'translateLayer converts OCI whiteouts to overlayfs whiteouts, and adds one for each lower-layer file in an opaque or recreated directory',
+  'translateLayer converts OCI whiteouts to overlayfs whiteouts, and adds a whiteout for each lower-layer file in an opaque or recreated directory',
   async (t) => {
     const below = [await translate(t, named('top d/ d/file d/sub/ d/sub/deep d/both/ d/both/old d/again other/file'))];
     const cases = {

@@ -113,7 +113,7 @@ t.test(
 );
 
 t.test(
-  'a damaged unpacked layer is unpacked again by the next process, or when a container restarts',
+  'an unpacked image layer that was damaged on disk is unpacked again when the image store is reopened or a container restarts',
   options,
   async (t) => {
     const { prepare, open, container, list, store } = await openImages(t, { layers: oneFile });

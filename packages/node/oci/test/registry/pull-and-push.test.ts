@@ -301,7 +301,7 @@ t.test(
 );
 
 t.test(
-  'an image pull downloads at most three layers at a time, and a second pull of the same image waits and takes over if the first fails',
+  'an image pull downloads at most three layers at once, and a concurrent pull of that image waits and takes over if the first pull fails',
   onLinux,
   async (t) => {
     const many = await createImage({ layers: ['a', 'b', 'c', 'd'].map((name) => [{ name }]) });
@@ -412,7 +412,7 @@ t.test(
 );
 
 t.test(
-  'a node turns to the next API server if one falls silent before or during the download of an image',
+  'a node that pulls an image from the API servers fails over to the next server if the current server stops responding',
   async (t) => {
     const { ca, server, client } = await testCertificates();
     const start = () => startRegistry(t, image.blobs, { ...server, ca, requestCert: true });
@@ -435,7 +435,7 @@ t.test(
 );
 
 t.test(
-  'an image pull through the egress proxy tells the proxy which kinds of address are allowed, and the proxy refuses all others',
+  "an image pull tells the egress proxy which addresses it may connect to, so that a remote registry's name cannot lead to a loopback address",
   async (t) => {
     const [registry, directory, reaches] = [await startRegistry(t), createDirectory(t), [] as unknown[]];
     const gateway = createServer().on('connect', ({ url = '', headers }, socket: Socket) => {

@@ -245,7 +245,7 @@ t.test(
 );
 
 t.test(
-  'the local registry accepts one chunk of an upload at a time, and after an idle hour drops the upload and stops protecting blobs from cleanup',
+  'the local registry rejects concurrent chunks of one upload, and discards an upload that has been idle for an hour',
   async (t) => {
     const clock = createManualClock();
     const { store, list } = openLibrary(t, { clock });

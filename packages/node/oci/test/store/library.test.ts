@@ -192,7 +192,7 @@ t.test(
 );
 
 t.test(
-  'adding an image name triggers garbage collection only if the name moves to another image and garbage exceeds 2 GB',
+  'with over 2 GB of unused blobs, tagging an image triggers garbage collection only if the tag previously pointed to another image',
   async (t) => {
     const { store, add } = openLibrary(t);
     const garbage = store.blobPath('garbage');
@@ -230,7 +230,7 @@ t.test(
 );
 
 t.test(
-  'isLocalTag treats an image tag stored by an older Flotilla version as local, unless a digest stored at the same time shows that it was pulled',
+  'isLocalTag treats a tag with no recorded origin as local, unless a digest reference to its remote repository was stored at the same time',
   async (t) => {
     const record = (name: string, createdAtMs = 1) => ({ name, createdAtMs, id: '', manifest: '', size: 0 });
     const cases = [
@@ -323,7 +323,7 @@ const layout = (image: TestImage, annotations = {}) => [
 ];
 
 t.test(
-  'loading an archive takes image names from annotations or manifest.json, and otherwise uses the name given',
+  'loading an image archive takes image names from its annotations or manifest.json, and falls back to the name that the caller passes',
   async (t) => {
     const { library } = openLibrary(t);
     const load = async (entries: readonly LayerEntry[]) =>

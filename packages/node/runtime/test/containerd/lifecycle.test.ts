@@ -164,7 +164,7 @@ t.test(
 );
 
 t.test(
-  'a stop, a failed start and a containerd event each make the containerd runtime relist immediately',
+  'the containerd runtime relists containers immediately after it stops a container or pod, fails to start a container, or receives an event',
   async (t) => {
     const causes: Record<string, (node: NodeRuntime, announce: () => void) => unknown> = {
       container: (node) => node.containers.stopContainer({ ...container, timeout: 0 }),

@@ -143,7 +143,7 @@ t.test(
 );
 
 t.test(
-  "a failed port forward reports containerd's error, and is closed if the error stream exceeds its size limit",
+  'a port-forward connection fails with the error that containerd sends, and is closed if that error message is too large',
   async (t) => {
     const { streaming, accepted } = await openStreaming(t);
     const refused = await streaming.dialPod({ pod_sandbox_id: 'p1', port: 1 });

@@ -241,7 +241,7 @@ t.test(
 );
 
 t.test(
-  "findKeptNamespaces finds a cluster's persistent Linux namespaces only while the process that keeps them alive runs, and endKeptNamespaces ends them",
+  "findKeptNamespaces finds a cluster's persistent Linux namespaces only while their owning process runs, and endKeptNamespaces destroys them",
   whereAllowed,
   async (t) => {
     const file = join(directoryWith(t), 'namespaces.json');

@@ -259,7 +259,7 @@ t.test(
 );
 
 t.test(
-  "a container that the runtime kills reports the runtime's reason, and a container with PID mode TARGET is given the target container's process",
+  "a killed container's status says why the runtime killed it, and PID namespace mode TARGET resolves to the target container's main process",
   async (t) => {
     const targets: unknown[] = [];
     const bench = await openContainers(t, {

@@ -151,7 +151,7 @@ t.test(
 );
 
 t.test(
-  'the process runtime passes arguments and variables unchanged, also to a program in a volume or with "=" in its path',
+  'the process runtime passes arguments and environment variables unchanged, even if the program is in a volume or its path contains an equals sign',
   async (t) => {
     const volume = directoryWith(t);
     for (const name of ['run', 'a=b'])
@@ -228,7 +228,7 @@ t.test('a command run on a terminal keeps its arguments and its exit code, and g
 });
 
 t.test(
-  "a sandbox record's log directory moves with the kubelet's directory, and malformed records are listed as damaged",
+  "a pod sandbox's stored log path is adjusted when the kubelet's directory is moved, and malformed record files are reported as damaged",
   async (t) => {
     const damaged = { a: 'null', b: '{"address":1,"config":{}}', c: '{"address":""}' };
     const top = directoryWith(
@@ -248,7 +248,7 @@ t.test(
 );
 
 t.test(
-  "the container store keeps a container's variables and arguments off the disk, and deletes them when it exits",
+  "the container store keeps a container's environment variables and arguments only in memory, and deletes them when the container exits",
   onLinux,
   async (t) => {
     const directory = join(directoryWith(t), 'state/containers');

@@ -106,7 +106,7 @@ t.test(
 );
 
 t.test(
-  'pollLimits kills a container that exceeds its memory limit with process memory or with a deleted file in /dev/shm',
+  'pollLimits kills a container that exceeds its memory limit, and counts deleted /dev/shm files that are still open toward that limit',
   onLinux,
   async (t) => {
     const { watch, poll, kills } = openLimits(t);
@@ -181,8 +181,8 @@ t.test(
     await watch('sidecar', '', { ...limited(8), pod: 'two' });
     t.strictSame(await poll(), []);
     writeFileSync(join(volume, 'file'), Buffer.alloc(12 * mebibyte));
-    // Poll up to 60 times, because other programs may free shared memory at the same time, which hides the growth for
-    // at most a minute.
+    // Poll up to 60 times. If another program frees shared memory at this moment, the machine's total doesn't grow, and
+    // pollLimits may need a minute of polls to notice the new file.
     let killed: readonly string[] = [];
     for (let polls = 0; polls < 60 && killed.length === 0; polls++) killed = await poll();
     t.strictSame(killed, ['writer']);

@@ -151,7 +151,7 @@ t.test(
 );
 
 t.test(
-  "the sandbox runtime passes a container's environment to its setup process under neutral names (V0, V1), and finds the command on the container's PATH",
+  "the sandbox runtime passes a container's environment to its setup process under placeholder names, and uses the container's PATH for the command",
   onLinux,
   async (t) => {
     const plain = start(t);
@@ -350,7 +350,7 @@ t.test(
 );
 
 t.test(
-  "mountImage stacks a writable, optionally persistent layer on the image's layers, and falls back to copying them",
+  "mountImage overlays an image's layers with a writable layer that can be persistent, and copies the layers if overlayfs is unavailable",
   onLinux,
   async (t) => {
     const overlay = 'userxattr,lowerdir=1:0,upperdir=upper,workdir=work';
@@ -567,7 +567,7 @@ t.test(
   },
 );
 
-t.test('initArguments includes only the Perl scripts that the given steps need', onLinux, async (t) => {
+t.test("initArguments includes only the Perl scripts that a container's setup steps need", onLinux, async (t) => {
   const parts = ['enter_root', 'fill_volume', 'continue_on_terminal', 'execute'];
   const defined = (step: string) =>
     parts.filter((name) => new RegExp(`^sub ${name} `, 'm').test(initArguments([['report_to', 3], [step]])[1] ?? ''));

@@ -219,7 +219,7 @@ t.test(
 );
 
 t.test(
-  'if only one uid is mapped, a pod whose image starts as root gets one OnlyOneUser warning',
+  'if the user namespace maps only one uid, a pod whose image runs as root gets a single OnlyOneUser warning',
   onLinux,
   async (t) => {
     const { isolation, prepare, calls, notices } = openIsolation(t, { hasOtherUsers: false });

@@ -37,7 +37,7 @@ t.test(
 );
 
 t.test(
-  "a container keeps the host user's uid (keep-id) if that is wanted and locks nobody out of files, or if a volume was already chowned for keep-id",
+  "a container keeps the host user's uid (keep-id) on request unless files would become inaccessible, and always if a volume was chowned for keep-id",
   async (t) => {
     const cases = [
       [{ isWanted: true, hasExchangedVolume: false, hasObstacle: false }, true],
@@ -79,7 +79,7 @@ t.test(
 );
 
 t.test(
-  "when a container keeps the host user's uid (keep-id), a volume listed in protected_volumes is chowned to match only if it is empty",
+  "for a container that keeps the host user's uid (keep-id), the runtime chowns a volume listed in protected_volumes only if the volume is empty",
   { skip: !(process.platform === 'linux' && isRootOfMachine()) && 'needs root' },
   async (t) => {
     // This process plays the cluster of the user with uid 1000. It prints a line once its user namespace exists, and

@@ -29,7 +29,7 @@ t.test(
 );
 
 t.test(
-  "a hostPath that includes /run or /proc is mounted from the host's own mount namespace only if the node is configured to be the whole machine",
+  "a hostPath that includes /run or /proc is mounted from the host's mount namespace only if the node has the isMachine option",
   onLinux,
   async (t) => {
     const cases = { '/': true, '/run': true, '/proc/sys': true, '/usr': false, '/dev': false };

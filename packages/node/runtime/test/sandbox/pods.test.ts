@@ -272,7 +272,7 @@ t.test(
 );
 
 t.test(
-  'when the check whether the sandbox runtime works fails, it reports the reason and a remedy, such as the sysctls that allow user namespaces',
+  'a machine that cannot run the sandbox runtime is reported with a reason and a remedy, such as the sysctls that allow user namespaces',
   async (t) => {
     const forbidding: Record<string, string> = {
       'kernel/apparmor_restrict_unprivileged_userns': '1',
@@ -349,7 +349,7 @@ async function openRunner(t: Test) {
 }
 
 t.test(
-  'a RUN step of an image build gets its mounts and its network, and its file changes end up in the upper directory',
+  'a RUN step of an image build runs with the requested mounts and network, and writes its file changes to the overlayfs upper directory',
   whereAllowed,
   async (t) => {
     const { run, state, hasOtherUsers } = await openRunner(t);

@@ -88,7 +88,7 @@ t.test(
 );
 
 t.test(
-  'the default seccomp filter rejects new namespaces, unusual socket families and personalities, and unknown calls',
+  'the default seccomp filter rejects namespace creation, unusual arguments to socket() and personality(), and unknown system calls',
   onLinux,
   async (t) => {
     const [socket, clone, personality, clone3] = [41, 56, 135, 435];
@@ -148,7 +148,7 @@ t.test(
 );
 
 t.test(
-  'ownerFilter makes the system calls that change file owners or the user succeed without effect, and allows the rest',
+  'ownerFilter makes system calls such as chown and setuid succeed without effect, and allows all other system calls',
   async (t) => {
     t.strictSame(numbersWith('pretend', ownerFilter()), [92, 93, 94, 105, 106, 113, 114, 116, 117, 119, 122, 123, 260]);
     t.strictSame([numbersWith('allow', ownerFilter()).length, decide(ownerFilter(), [ia32, 92])], [467 - 13, 'allow']);

@@ -108,7 +108,7 @@ t.test('the log process handles the requests of a LogClient', async (t) => {
   );
 
   await t.test(
-    'the log process reports each run of write failures once, and terminates an entry that was cut short',
+    'the log process warns only once about consecutive write failures, and ends a truncated log entry with a newline when writing resumes',
     async (t) => {
       const { write, logPath } = await open('failing', { logMaxBytes: 100 });
       mkdirSync(logPath);
@@ -248,7 +248,7 @@ t.test('LogClient retries every 2 s if the log process cannot be started', async
 });
 
 t.test(
-  'PipePool creates pipes in batches, leaves no other reader or writer on them, and closes unused pipes with the pool',
+  'PipePool hands out distinct pipes that have no open writer, and leaks no file descriptor when the pool is closed',
   onLinux,
   async (t) => {
     const count = (): number => openDescriptors().filter((target) => target.startsWith('pipe:')).length;

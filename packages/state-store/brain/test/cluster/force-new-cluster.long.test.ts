@@ -243,7 +243,7 @@ function succeeds(promise: Promise<unknown>): Promise<boolean> {
 }
 
 t.test(
-  'a --force-new-cluster start that is interrupted at any write is completed by the next such start',
+  "if a member's start with --force-new-cluster is interrupted at any disk write, restarting with that flag completes the recovery",
   async (t) => {
     const plan = await planCluster(3);
     t.teardown(plan.clean);

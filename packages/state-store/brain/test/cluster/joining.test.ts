@@ -39,7 +39,7 @@ function settle(image: readonly (readonly [path: string, bytes: Uint8Array])[]) 
 const torn = new Uint8Array(50);
 
 t.test(
-  'a joining member asks the cluster for its id again if a crash during its first start left its identity and vote file half written',
+  'a joining member asks the cluster for its member id if its identity file is missing or was left half written by a crash',
   async (t) => {
     for (const image of [[], [['/data/witness', torn] as const]]) {
       const { settled, asked } = settle(image);
@@ -72,7 +72,7 @@ t.test(
 );
 
 t.test(
-  'a member that has a Raft log but a corrupt identity and vote file fails with DATA_CORRUPT instead of asking its peers for its id',
+  'a member that has a Raft log but a corrupt identity file fails with DATA_CORRUPT instead of asking its peers for its id',
   async (t) => {
     const { settled, asked } = settle([
       ['/data/witness', torn],
@@ -150,7 +150,10 @@ t.test(
   },
 );
 
-t.test('a member without data cannot join again if any peer knows that it has started before', async (t) => {
-  const answers = [described(1), described(2), described(3), described(4, { name: 'm5' })];
-  await t.rejects(idAfter(answers), { code: 'JOIN_FAILED', message: /already been started, and has lost its data/ });
-});
+t.test(
+  'a member that has lost its data cannot rejoin the cluster if any peer lists that member as already started',
+  async (t) => {
+    const answers = [described(1), described(2), described(3), described(4, { name: 'm5' })];
+    await t.rejects(idAfter(answers), { code: 'JOIN_FAILED', message: /already been started, and has lost its data/ });
+  },
+);

@@ -92,7 +92,7 @@ for (const [who, config] of [
 }
 
 t.test(
-  "only a voter tells a peer that the peer was removed, and only once the removal is on disk and no joint configuration needs the peer's vote",
+  "only a voter confirms a peer's removal, and not until the removal is on disk and the peer is no longer part of a joint configuration",
   async (t) => {
     const answer = (config: Config, { removed = [other], durable = 5 } = {}): unknown => {
       const state = { durable: { index: durable }, flush: () => Promise.resolve() };

@@ -48,7 +48,7 @@ t.test('ForwardedProposals drops a message that is empty or holds no valid propo
 });
 
 t.test(
-  'ForwardedProposals rejects a duplicate of each of 5000 accepted messages, although it cannot remember that many individually',
+  'ForwardedProposals still rejects every duplicate after accepting 5,000 messages, which is more than it tracks individually',
   async (t) => {
     const forwarded = new ForwardedProposals();
     for (let id = 1; id <= 5000; id++) t.ok(forwarded.takes({ term: 3, data: data(id) }, 3));

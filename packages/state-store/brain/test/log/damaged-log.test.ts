@@ -21,7 +21,7 @@ const firstSegment = '/data/log/0000000000000001.log';
 const hardState = (term: number, vote = 0n): HardState => ({ term, vote, commit: 0 });
 
 t.test(
-  'recovery refuses a Raft log that has lost synced bytes at its end, names the file, offset and remedy, and leaves the log unmodified',
+  'recovery refuses a Raft log that has lost synced bytes at its end, with an error that names the file, the offset and a remedy',
   async (t) => {
     const files = createMemoryFiles();
     const { log } = await openLog(files, { segmentBytes: 2000 });
@@ -52,7 +52,7 @@ t.test(
 );
 
 t.test(
-  'recovery detects the loss of synced writes from the sync position stored in the Raft log segment itself, before any other file has recorded it',
+  'Raft log recovery detects lost writes by using only the last synced position that is stored in the log segment itself',
   async (t) => {
     const files = createMemoryFiles();
     const { log } = await openLog(files);
@@ -175,22 +175,25 @@ t.test(
   },
 );
 
-t.test('recovery refuses a Raft log segment if both of its records of the synced position are corrupt', async (t) => {
-  const files = createMemoryFiles();
-  const { log } = await openLog(files);
-  for (let i = 1; i < 4; i++) await log.append({ hardState: hardState(1), entries: buildEntries(1, i, i + 1) });
-  await log.close();
-  const image = files.image();
-  const bytes = image.get(firstSegment) ?? new Uint8Array();
-  const damaged = new Map(image).set(firstSegment, flip(flip(bytes, 4096 * 8), 8192 * 8));
-  await t.rejects(openLog(createMemoryFiles(damaged)), {
-    code: 'DATA_CORRUPT',
-    message: /offset 4096: both sync marks/,
-  });
-});
+t.test(
+  'recovery refuses a Raft log segment in which both copies of the last synced position are corrupt',
+  async (t) => {
+    const files = createMemoryFiles();
+    const { log } = await openLog(files);
+    for (let i = 1; i < 4; i++) await log.append({ hardState: hardState(1), entries: buildEntries(1, i, i + 1) });
+    await log.close();
+    const image = files.image();
+    const bytes = image.get(firstSegment) ?? new Uint8Array();
+    const damaged = new Map(image).set(firstSegment, flip(flip(bytes, 4096 * 8), 8192 * 8));
+    await t.rejects(openLog(createMemoryFiles(damaged)), {
+      code: 'DATA_CORRUPT',
+      message: /offset 4096: both sync marks/,
+    });
+  },
+);
 
 t.test(
-  "the Raft term and vote are recovered correctly despite a flipped bit in either of their two copies in the member's identity and vote file",
+  'a member recovers its Raft term and vote correctly if a bit is flipped in either of the two copies on disk',
   async (t) => {
     const files = createMemoryFiles();
     const { log } = await openLog(files, { segmentBytes: 2000 });
@@ -213,28 +216,25 @@ t.test(
   },
 );
 
-t.test(
-  "recovery refuses a data directory that lacks a Raft log segment or the file with the member's identity and vote",
-  async (t) => {
-    const files = createMemoryFiles();
-    const { log } = await openLog(files, { segmentBytes: 200 });
-    for (let i = 1; i < 12; i++) await log.append({ hardState: hardState(i), entries: buildEntries(i, i, i + 1) });
-    await log.close();
-    const image = files.image();
-    const paths = [...image.keys()];
-    t.ok(paths.length > 4);
-    for (const path of paths) {
-      // Skip the first segment: the log alone cannot tell its loss from a compaction. Only a comparison with the state
-      // can.
-      if (path === firstSegment) continue;
-      const without = new Map(image);
-      without.delete(path);
-      await t.rejects(openLog(createMemoryFiles(without)), { code: 'DATA_MISSING', message: /is missing/ }, path);
-    }
-    const onlyWitness = new Map([['/data/witness', image.get('/data/witness') ?? new Uint8Array()]]);
-    await t.rejects(openLog(createMemoryFiles(onlyWitness)), { code: 'DATA_MISSING' });
-  },
-);
+t.test("recovery refuses a data directory that lacks a Raft log segment or the member's identity file", async (t) => {
+  const files = createMemoryFiles();
+  const { log } = await openLog(files, { segmentBytes: 200 });
+  for (let i = 1; i < 12; i++) await log.append({ hardState: hardState(i), entries: buildEntries(i, i, i + 1) });
+  await log.close();
+  const image = files.image();
+  const paths = [...image.keys()];
+  t.ok(paths.length > 4);
+  for (const path of paths) {
+    // Skip the first segment: the log alone cannot tell its loss from a compaction. Only a comparison with the state
+    // can.
+    if (path === firstSegment) continue;
+    const without = new Map(image);
+    without.delete(path);
+    await t.rejects(openLog(createMemoryFiles(without)), { code: 'DATA_MISSING', message: /is missing/ }, path);
+  }
+  const onlyWitness = new Map([['/data/witness', image.get('/data/witness') ?? new Uint8Array()]]);
+  await t.rejects(openLog(createMemoryFiles(onlyWitness)), { code: 'DATA_MISSING' });
+});
 
 t.test('a data directory whose initialization was interrupted is recreated on the next start', async (t) => {
   const files = createMemoryFiles();

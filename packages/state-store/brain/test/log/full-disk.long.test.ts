@@ -121,7 +121,7 @@ t.test('a Raft log append that is waiting for disk space fails once giveUpWaitin
 });
 
 t.test(
-  'a single member on a full disk times out writes, reports the cause in its health checks, and resumes once space is freed',
+  'when the disk of a single-member cluster is full, writes time out and health checks report the cause until space is freed',
   async (t) => {
     const plan = await planCluster(1);
     t.teardown(() => plan.clean());
@@ -242,39 +242,42 @@ t.test(
   },
 );
 
-t.test('a removed member that cannot record its removal on a full disk stops once space is freed', async (t) => {
-  const plan = await planCluster(2);
-  t.teardown(() => plan.clean());
-  const disk: Filling = { error: undefined, rejections: 0 };
-  const files = filling(createSystemFiles(), disk, (path) => path.endsWith('/removed'));
-  const [stays, leaves] = await Promise.all(
-    plan.members.map((member, i) => startMember(member, i === 1 ? { files } : {})),
-  );
-  if (!stays || !leaves) throw new Error('there are two members');
-  await Promise.all([stays.ready, leaves.ready]);
-  const client = connect(plan.endpoints[0] ?? '');
-  disk.error = errorOf('ENOSPC');
-  const { members } = await client.cluster.MemberList({});
-  const ID = members.find(({ clientURLs }) => clientURLs?.some((url) => url.includes(plan.endpoints[1] ?? '')))?.ID;
-  if (ID === undefined || ID === null) throw new Error('the second is a member');
-  // Retry, because the strict reconfiguration check rejects the removal until both members have been up long enough.
-  // Check the member list, because a removal that times out may still be applied.
-  await until(async () => {
-    await client.cluster.MemberRemove({ ID }).catch(ignoreTransient());
-    return (await client.cluster.MemberList({})).members.every((member) => toId(member.ID ?? 0) !== toId(ID));
-  });
-  await until(() => disk.rejections > 1);
-  disk.error = undefined;
-  await t.rejects(leaves.stopped, { code: 'MEMBER_REMOVED' });
-  await leaves.close();
-  await t.rejects(
-    startMember(plan.members[1] as (typeof plan.members)[number]),
-    { code: 'MEMBER_REMOVED' },
-    'it does not come back',
-  );
-  client.close();
-  await stays.close();
-});
+t.test(
+  'a member that is removed while its disk is full waits for free space to record the removal, and then stops',
+  async (t) => {
+    const plan = await planCluster(2);
+    t.teardown(() => plan.clean());
+    const disk: Filling = { error: undefined, rejections: 0 };
+    const files = filling(createSystemFiles(), disk, (path) => path.endsWith('/removed'));
+    const [stays, leaves] = await Promise.all(
+      plan.members.map((member, i) => startMember(member, i === 1 ? { files } : {})),
+    );
+    if (!stays || !leaves) throw new Error('there are two members');
+    await Promise.all([stays.ready, leaves.ready]);
+    const client = connect(plan.endpoints[0] ?? '');
+    disk.error = errorOf('ENOSPC');
+    const { members } = await client.cluster.MemberList({});
+    const ID = members.find(({ clientURLs }) => clientURLs?.some((url) => url.includes(plan.endpoints[1] ?? '')))?.ID;
+    if (ID === undefined || ID === null) throw new Error('the second is a member');
+    // Retry, because the strict reconfiguration check rejects the removal until both members have been up long enough.
+    // Check the member list, because a removal that times out may still be applied.
+    await until(async () => {
+      await client.cluster.MemberRemove({ ID }).catch(ignoreTransient());
+      return (await client.cluster.MemberList({})).members.every((member) => toId(member.ID ?? 0) !== toId(ID));
+    });
+    await until(() => disk.rejections > 1);
+    disk.error = undefined;
+    await t.rejects(leaves.stopped, { code: 'MEMBER_REMOVED' });
+    await leaves.close();
+    await t.rejects(
+      startMember(plan.members[1] as (typeof plan.members)[number]),
+      { code: 'MEMBER_REMOVED' },
+      'it does not come back',
+    );
+    client.close();
+    await stays.close();
+  },
+);
 
 t.test('a leader with a full disk transfers leadership, and catches up once space is freed', async (t) => {
   const plan = await planCluster(3);

@@ -75,7 +75,7 @@ async function upgrade(url: string): Promise<number | undefined> {
 
 for (const kind of rpcServerKinds) {
   t.test(
-    `${kind}: with --listen-client-http-urls, those ports serve only HTTP and the other client ports only gRPC`,
+    `${kind}: the ports in --listen-client-http-urls serve only HTTP, and the other client ports serve only gRPC`,
     async (t) => {
       const { grpc, http } = await start(t, 'http', { 'grpc-server': kind });
       t.equal(await put(grpc), 'ok');
@@ -99,7 +99,7 @@ for (const kind of rpcServerKinds) {
 }
 
 t.test(
-  '--listen-client-http-urls also separates HTTP from gRPC over TLS, and requires client certificates',
+  'with TLS, the ports in --listen-client-http-urls serve only HTTP and require a client certificate, and the other client ports serve only gRPC',
   async (t) => {
     const files = await certificateFiles(t);
     const [server, client] = [await files.make('server'), await files.make('client')];

@@ -282,19 +282,22 @@ t.test(
   },
 );
 
-t.test('a member serves metrics and health checks, but not the gateway, on --listen-metrics-urls', async (t) => {
-  const [metricsPort] = await reservePorts(1);
-  const plan = await planCluster(1, { 'listen-metrics-urls': [`http://127.0.0.1:${metricsPort}`] });
-  const brains = await startAll(plan);
-  const get = async (path: string): Promise<Response> =>
-    fetch(`http://127.0.0.1:${metricsPort}${path}`, { headers: { connection: 'close' } });
-  t.match(await (await get('/metrics')).text(), /^etcd_server_has_leader 1$/m);
-  t.equal(await (await get('/readyz')).text(), 'ok\n');
-  t.equal((await get('/v3/kv/range')).status, 404, 'but nothing else');
-  await Promise.all(brains.map((brain) => brain.close()));
-  await t.rejects(get('/metrics'), /fetch failed/, 'closed with its member');
-  await plan.clean();
-});
+t.test(
+  'a member serves metrics and health checks on --listen-metrics-urls, but not the gRPC JSON gateway',
+  async (t) => {
+    const [metricsPort] = await reservePorts(1);
+    const plan = await planCluster(1, { 'listen-metrics-urls': [`http://127.0.0.1:${metricsPort}`] });
+    const brains = await startAll(plan);
+    const get = async (path: string): Promise<Response> =>
+      fetch(`http://127.0.0.1:${metricsPort}${path}`, { headers: { connection: 'close' } });
+    t.match(await (await get('/metrics')).text(), /^etcd_server_has_leader 1$/m);
+    t.equal(await (await get('/readyz')).text(), 'ok\n');
+    t.equal((await get('/v3/kv/range')).status, 404, 'but nothing else');
+    await Promise.all(brains.map((brain) => brain.close()));
+    await t.rejects(get('/metrics'), /fetch failed/, 'closed with its member');
+    await plan.clean();
+  },
+);
 
 for (const kind of rpcServerKinds) {
   t.test(`${kind}: a member serves health checks, version and metrics over HTTP on its client port`, async (t) => {

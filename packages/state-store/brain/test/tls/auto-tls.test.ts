@@ -129,7 +129,7 @@ t.test(
 );
 
 t.test(
-  "--self-signed-cert-validity sets the certificate's lifetime, and an expired one is still used, with a warning",
+  "--self-signed-cert-validity sets a generated certificate's lifetime, and a member keeps using an expired certificate but logs a warning",
   async (t) => {
     const { pair, run, log, target } = await planOne(t);
     await run({ 'self-signed-cert-validity': 10 });

@@ -272,7 +272,7 @@ function withPeerTls(plan: ClusterPlan, files: CertificateFiles, pairs: readonly
 }
 
 t.test(
-  'the peer port admits only certificates from the peer CA that match the source address, also across a CA rotation',
+  "a member's peer port requires a certificate from the peer CA that names the caller's IP, and the cluster keeps working when that CA is rotated",
   async (t) => {
     const files = await certificateFiles(t);
     const own = await files.make('m1');

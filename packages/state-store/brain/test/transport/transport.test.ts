@@ -177,14 +177,17 @@ t.test(
   },
 );
 
-t.test('the peer transport tells a member whose log was rolled back to stop', async () => {
-  const [portA = 0, portB = 0] = await reservePorts(2);
-  const leader = await openEnd({ id: 1n, peer: 2n, port: portA, peerPort: portB });
-  leader.admit = (lastIndex) => (lastIndex < 10 ? `log ends with ${lastIndex}, but had acknowledged 10` : undefined);
-  const b = await openEnd({ id: 2n, peer: 1n, port: portB, peerPort: portA, lastIndex: 4 });
-  await b.until(() => b.events.includes('expelled: log ends with 4, but had acknowledged 10'));
-  await Promise.all([leader.close(), b.close()]);
-});
+t.test(
+  'the peer transport expels a connecting member whose Raft log has lost entries that the member had acknowledged',
+  async () => {
+    const [portA = 0, portB = 0] = await reservePorts(2);
+    const leader = await openEnd({ id: 1n, peer: 2n, port: portA, peerPort: portB });
+    leader.admit = (lastIndex) => (lastIndex < 10 ? `log ends with ${lastIndex}, but had acknowledged 10` : undefined);
+    const b = await openEnd({ id: 2n, peer: 1n, port: portB, peerPort: portA, lastIndex: 4 });
+    await b.until(() => b.events.includes('expelled: log ends with 4, but had acknowledged 10'));
+    await Promise.all([leader.close(), b.close()]);
+  },
+);
 
 t.test('the peer transport tells a connecting member that it was removed', async () => {
   const [portA = 0, portB = 0] = await reservePorts(2);

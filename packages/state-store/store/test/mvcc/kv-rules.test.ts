@@ -57,7 +57,7 @@ t.test('a Range request can read an old revision until it is compacted, but not 
 });
 
 t.test(
-  'a Range request with a sort target but no sort order sorts ascending, and with a limit sorts only the first keys in key order',
+  'a Range request with a sort target but no sort order sorts ascending, and considers only the first limit + 1 keys if a limit is set',
   (t) => {
     const store = storeWith(put('a', '3'), put('b', '1'), put('c', '2'));
     const byValue = { ...all, sort_target: 4 } as const;

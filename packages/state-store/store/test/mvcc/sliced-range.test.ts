@@ -99,7 +99,7 @@ t.test(
 );
 
 t.test(
-  'when a compaction interrupts a range read that runs in steps, a read of the latest revision restarts, and a read of a compacted revision fails',
+  'a multi-step range read that is interrupted by a compaction restarts if it asked for the latest revision, and fails if it asked for a now compacted revision',
   (t) => {
     const store = createStore();
     const put = (key: string): void => void execute(store, { type: 'put', request: { key: Buffer.from(key) } });

@@ -19,7 +19,7 @@ import {
 import { execute } from '../support/server.ts';
 
 t.test(
-  "checkTxn allows at most maxTxnOps compares or operations per list in a txn, and counts a parent's operations against a nested txn's limit",
+  "checkTxn limits a txn's compares and each of its branches to maxTxnOps items, and a nested txn shares that limit with its parent",
   (t) => {
     const puts = (count: number) => Array.from({ length: count }, (_, i) => put(`k${i}`));
     t.equal(checkTxn({ success: puts(3) }, 3), undefined);
@@ -155,12 +155,15 @@ t.test("a txn returns the error of its first invalid operation, and checks a put
   t.end();
 });
 
-t.test('a put outside a txn also reports a missing lease before a missing key', (t) => {
-  const request = { key: b('d'), lease: 9, ignore_value: true };
-  const outcome = execute(storeWith(), { type: 'put', request });
-  t.match(outcome, { ok: false, error: { code: 'leaseNotFound' } });
-  t.end();
-});
+t.test(
+  'a put with ignore_value outside a txn fails with leaseNotFound if both its lease and its key are missing',
+  (t) => {
+    const request = { key: b('d'), lease: 9, ignore_value: true };
+    const outcome = execute(storeWith(), { type: 'put', request });
+    t.match(outcome, { ok: false, error: { code: 'leaseNotFound' } });
+    t.end();
+  },
+);
 
 t.test('a txn that changes nothing does not create a revision', (t) => {
   const store = storeWith(put('a'));
@@ -170,7 +173,7 @@ t.test('a txn that changes nothing does not create a revision', (t) => {
 });
 
 t.test(
-  'isReadOnlyTxn requires that both branches only read, and isSerializableTxn that every range is serializable',
+  'isReadOnlyTxn is true only if neither branch of a txn writes, and isSerializableTxn is true only if every range request is serializable',
   (t) => {
     const serializable = get('a', { serializable: true });
     t.equal(isReadOnlyTxn({ success: [get('a')], failure: [get('b')] }), true);

@@ -113,37 +113,40 @@ t.test(
   },
 );
 
-t.test('a snapshot that is exported during writes recreates the state as of its index on another member', async (t) => {
-  const entries = sampleEntries(900, 16);
-  const root = t.testdir();
-  const sender = await openState(optionsFor(join(root, 'sender')));
-  await applyAndFlush(sender, entries.slice(0, 500));
-  const snapshot = sender.state.exportSnapshot();
-  await applyAndFlush(sender, entries.slice(500));
+t.test(
+  "a member that installs a snapshot gets the sender's state at the snapshot's index, even if the sender kept writing during the export",
+  async (t) => {
+    const entries = sampleEntries(900, 16);
+    const root = t.testdir();
+    const sender = await openState(optionsFor(join(root, 'sender')));
+    await applyAndFlush(sender, entries.slice(0, 500));
+    const snapshot = sender.state.exportSnapshot();
+    await applyAndFlush(sender, entries.slice(500));
 
-  const chunks: Uint8Array[] = [];
-  for await (const chunk of snapshot.chunks) chunks.push(chunk);
-  await snapshot.close();
-  const bytes = Buffer.concat(chunks);
-  t.equal(snapshot.index, 500);
-  t.equal(bytes.length, snapshot.sizeBytes);
+    const chunks: Uint8Array[] = [];
+    for await (const chunk of snapshot.chunks) chunks.push(chunk);
+    await snapshot.close();
+    const bytes = Buffer.concat(chunks);
+    t.equal(snapshot.index, 500);
+    t.equal(bytes.length, snapshot.sizeBytes);
 
-  const receiver = await openState(optionsFor(join(root, 'receiver'), { memberId: 6n }));
-  await applyAndFlush(receiver, entries.slice(0, 10));
-  const incoming = await receiver.state.receiveSnapshot(snapshot);
-  for (let at = 0; at < bytes.length; at += 1000) await incoming.write(bytes.subarray(at, at + 1000));
-  const received = await finished(incoming);
-  t.equal(hashState(received.store), hashAfter(entries, 500));
-  t.equal(received.state.durable.index, 500);
-  await applyAndFlush(received, entries.slice(500));
-  t.equal(hashState(received.store), hashState(sender.store));
-  await received.state.close();
-  await sender.state.close();
-  t.same((await readdir(join(root, 'receiver'))).sort(), ['current', 'generation-000002']);
-  const again = await openState(optionsFor(join(root, 'receiver'), { memberId: 6n }));
-  t.equal(hashState(again.store), hashState(sender.store));
-  await again.state.close();
-});
+    const receiver = await openState(optionsFor(join(root, 'receiver'), { memberId: 6n }));
+    await applyAndFlush(receiver, entries.slice(0, 10));
+    const incoming = await receiver.state.receiveSnapshot(snapshot);
+    for (let at = 0; at < bytes.length; at += 1000) await incoming.write(bytes.subarray(at, at + 1000));
+    const received = await finished(incoming);
+    t.equal(hashState(received.store), hashAfter(entries, 500));
+    t.equal(received.state.durable.index, 500);
+    await applyAndFlush(received, entries.slice(500));
+    t.equal(hashState(received.store), hashState(sender.store));
+    await received.state.close();
+    await sender.state.close();
+    t.same((await readdir(join(root, 'receiver'))).sort(), ['current', 'generation-000002']);
+    const again = await openState(optionsFor(join(root, 'receiver'), { memberId: 6n }));
+    t.equal(hashState(again.store), hashState(sender.store));
+    await again.state.close();
+  },
+);
 
 t.test(
   'while a received snapshot is installed, the old state stays readable until the new state has replaced it',

@@ -157,7 +157,7 @@ for (const [kind, stateIn] of Object.entries(kinds)) {
   for (const writesAnyhow of [false, true]) {
     const which = `${kind}, ${writesAnyhow ? 'written all the same' : 'nothing written'}`;
     t.test(
-      `a state batch that hits a full disk is written once there is space, and reads continue meanwhile (${which})`,
+      `a write to the state database that hits a full disk completes once there is space, and reads continue meanwhile (${which})`,
       async (t) => {
         const disk = new TestDisk();
         disk.writesAnyhow = writesAnyhow;
@@ -207,7 +207,7 @@ for (const [kind, stateIn] of Object.entries(kinds)) {
   }
 
   t.test(
-    `a state that is waiting for disk space can be closed, and reopens with its last written data (${kind})`,
+    `a store that is waiting for disk space can be closed, and reopens with the data that it last wrote (${kind})`,
     async (t) => {
       const disk = new TestDisk();
       const { options, failures, generations } = stateIn(t.testdir(), disk);
@@ -236,7 +236,7 @@ for (const [kind, stateIn] of Object.entries(kinds)) {
   );
 
   t.test(
-    `on a full disk, a received snapshot is installed once there is space, even if the old state still has a write waiting for space (${kind})`,
+    `a store with a full disk installs a received snapshot once space is freed, even if an earlier write is still pending (${kind})`,
     async (t) => {
       const disk = new TestDisk();
       const source = await openState(stateIn(join(t.testdir(), 'source'), new TestDisk()).options);
@@ -294,37 +294,40 @@ for (const [kind, stateIn] of Object.entries(kinds)) {
   });
 }
 
-t.test('a flush that is waiting for disk space does not fail when a snapshot replaces its state', async (t) => {
-  const source = await openState(inMemory('', new TestDisk()).options);
-  await applyAndFlush(source, entriesOf(1));
-  const disk = new TestDisk();
-  const { options, failures } = inMemory('', disk);
-  const target = await openState(options);
-  const snapshot = source.state.exportSnapshot();
-  const incoming = await target.state.receiveSnapshot(snapshot);
-  for await (const chunk of snapshot.chunks) await incoming.write(chunk);
-  await snapshot.close();
-  disk.isFull = true;
-  applyAll(target.store, entriesOf(2));
-  target.state.logSyncedTo(target.store.appliedIndex);
-  const flushed = target.state.flush();
-  markHandled(flushed);
-  await disk.waiting();
-  // Free the disk without waking the waiting batch, so that its state is closed before the batch retries.
-  disk.isFull = false;
-  const installed: Promise<OpenedState> = finished(incoming);
-  for (let turn = 0; turn < 1000; turn++) await nextTurn();
-  disk.retry();
-  const received = await installed;
-  await t.resolves(flushed);
-  t.equal(hashState(received.store), hashState(source.store));
-  t.same(failures, []);
-  await received.state.close();
-  await source.state.close();
-});
+t.test(
+  'a flush that is waiting for disk space does not fail when the store installs a received snapshot',
+  async (t) => {
+    const source = await openState(inMemory('', new TestDisk()).options);
+    await applyAndFlush(source, entriesOf(1));
+    const disk = new TestDisk();
+    const { options, failures } = inMemory('', disk);
+    const target = await openState(options);
+    const snapshot = source.state.exportSnapshot();
+    const incoming = await target.state.receiveSnapshot(snapshot);
+    for await (const chunk of snapshot.chunks) await incoming.write(chunk);
+    await snapshot.close();
+    disk.isFull = true;
+    applyAll(target.store, entriesOf(2));
+    target.state.logSyncedTo(target.store.appliedIndex);
+    const flushed = target.state.flush();
+    markHandled(flushed);
+    await disk.waiting();
+    // Free the disk without waking the waiting batch, so that its state is closed before the batch retries.
+    disk.isFull = false;
+    const installed: Promise<OpenedState> = finished(incoming);
+    for (let turn = 0; turn < 1000; turn++) await nextTurn();
+    disk.retry();
+    const received = await installed;
+    await t.resolves(flushed);
+    t.equal(hashState(received.store), hashState(source.store));
+    t.same(failures, []);
+    await received.state.close();
+    await source.state.close();
+  },
+);
 
 t.test(
-  'the store fails and tells the user to restart if the database copy that it makes to recover from a full disk is missing writes',
+  'if writes are lost while the store copies its database to recover from a full disk, the store fails and tells the user to restart',
   async (t) => {
     const disk = new TestDisk();
     const databases = createMemoryDatabases();

@@ -302,7 +302,7 @@ t.test('openState rejects a state that is already open, or that belongs to anoth
 });
 
 t.test(
-  'openState rejects a state in a newer format, and rejects the leftovers of a crashed first start until they are removed',
+  'openState rejects a state directory that has a newer format, or that a crash left partly initialized',
   async (t) => {
     const machine = createMachine();
     await (await machine.open()).state.close();

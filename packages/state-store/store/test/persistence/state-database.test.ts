@@ -26,7 +26,7 @@ t.test('the in-memory database passes the StateDatabase suite', (t) => {
 });
 
 t.test(
-  'the in-memory database also passes the StateDatabase suite when it keeps only the current rows and no history of write batches',
+  'the in-memory database passes the StateDatabase suite when it is configured to keep no history of write batches',
   (t) => {
     stateDatabaseSuite(t, { open: createMemoryDatabases({ keepsBatches: false }).open, directory: (name) => name });
     t.end();

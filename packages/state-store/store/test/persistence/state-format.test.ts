@@ -26,42 +26,47 @@ function formatRow(value: Uint8Array, version: number) {
   return { key: formatKey, value: changed };
 }
 
-t.test('openState upgrades a state from format 1 to format 2 only after it has accepted the state', async (t) => {
-  const machine = createMachine();
-  const opened = await machine.open();
-  await applyAndFlush(opened, sampleEntries(100, 1));
-  await opened.state.close();
-  const stored = machine.batches();
-  const versions = (): (number | undefined)[] =>
-    stored.flatMap(({ changes }) => changes.filter(({ key }) => formatKey.equals(key)).map(({ value }) => value?.[0]));
-  t.strictSame(versions(), [2], 'a new state is of format 2');
-  const [first] = stored;
-  const original = first?.changes.find(({ key }) => formatKey.equals(key))?.value ?? new Uint8Array(0);
-  stored.push({ changes: [formatRow(original, 1)], sync: true });
+t.test(
+  'openState upgrades a database from format 1 to format 2, but not if the database belongs to another member',
+  async (t) => {
+    const machine = createMachine();
+    const opened = await machine.open();
+    await applyAndFlush(opened, sampleEntries(100, 1));
+    await opened.state.close();
+    const stored = machine.batches();
+    const versions = (): (number | undefined)[] =>
+      stored.flatMap(({ changes }) =>
+        changes.filter(({ key }) => formatKey.equals(key)).map(({ value }) => value?.[0]),
+      );
+    t.strictSame(versions(), [2], 'a new state is of format 2');
+    const [first] = stored;
+    const original = first?.changes.find(({ key }) => formatKey.equals(key))?.value ?? new Uint8Array(0);
+    stored.push({ changes: [formatRow(original, 1)], sync: true });
 
-  const { databases, directory } = machine;
-  const stranger = { openDatabase: databases.open, openDirectory: () => directory };
-  await t.rejects(openState(optionsFor('/state', { ...stranger, memberId: identity.memberId + 1n })), {
-    code: 'STATE_FOREIGN',
-  });
-  t.strictSame(versions(), [2, 1], 'who refuses it leaves it as it is');
-  const again = await machine.open();
-  t.equal(hashState(again.store), hashState(opened.store));
-  t.strictSame(versions(), [2, 1, 2]);
-  t.equal(stored.at(-1)?.sync, true, 'before any value has a file');
-  await again.state.close();
-  await (await machine.open()).state.close();
-  t.strictSame(versions(), [2, 1, 2], 'once is enough');
+    const { databases, directory } = machine;
+    const stranger = { openDatabase: databases.open, openDirectory: () => directory };
+    await t.rejects(openState(optionsFor('/state', { ...stranger, memberId: identity.memberId + 1n })), {
+      code: 'STATE_FOREIGN',
+    });
+    t.strictSame(versions(), [2, 1], 'who refuses it leaves it as it is');
+    const again = await machine.open();
+    t.equal(hashState(again.store), hashState(opened.store));
+    t.strictSame(versions(), [2, 1, 2]);
+    t.equal(stored.at(-1)?.sync, true, 'before any value has a file');
+    await again.state.close();
+    await (await machine.open()).state.close();
+    t.strictSame(versions(), [2, 1, 2], 'once is enough');
 
-  for (const unknown of [0, 3, 255]) {
-    stored.push({ changes: [formatRow(original, unknown)], sync: true });
-    await t.rejects(machine.open(), { code: 'STATE_FORMAT', message: /start the version that wrote it/ });
-    stored.pop();
-  }
-});
+    for (const unknown of [0, 3, 255]) {
+      stored.push({ changes: [formatRow(original, unknown)], sync: true });
+      await t.rejects(machine.open(), { code: 'STATE_FORMAT', message: /start the version that wrote it/ });
+      stored.pop();
+    }
+  },
+);
 
 t.test(
-  'a format 1 state on disk keeps its rows in LevelDB after the upgrade, and stores new large values in files',
+  'a database that is upgraded from format 1 keeps its existing rows, and stores new large values in files outside LevelDB',
   async (t) => {
     const directory = join(t.testdir(), 'state');
     const opened = await openState(optionsFor(directory));

@@ -76,7 +76,7 @@ t.test(
 );
 
 t.test(
-  "the store's hash of the data that survives a compaction at a given revision is the same before, during and after that compaction",
+  'with isCompacted set, StateFiles.hash returns the same hash for a revision before, during and after a compaction at that revision',
   async (t) => {
     const { opened, slices, run } = await openPausable();
     // The change at revision 6010 is a tombstone. A compaction at 6010 keeps that tombstone and removes the earlier ones.

@@ -35,7 +35,7 @@ const bytes = (text: string): Uint8Array => Buffer.from(text);
 const small = (name: string, text: string): RowChange => ({ key: bytes(name), value: bytes(text) });
 
 t.test(
-  'the disk database puts large values in separate files if a batch has enough of them, and reads values from both those files and LevelDB',
+  'the disk database stores large values in files outside LevelDB only if a batch has enough of them, and reads values back from either location',
   async (t) => {
     const directory = join(t.testdir(), 'database');
     const database = await openOn(directory);

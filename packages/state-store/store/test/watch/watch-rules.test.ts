@@ -43,7 +43,7 @@ function setup(options: Parameters<typeof createTestHub>[1] = {}) {
 }
 
 t.test(
-  'a watch stream assigns the next free watch ID from 0, accepts an ID from the client, and rejects a duplicate',
+  'a watch stream uses the watch ID that the client requests or else the next free ID, and rejects an ID that is already in use',
   async (t) => {
     const { stream, lines } = setup();
     stream.create(everything);
@@ -72,7 +72,7 @@ t.test('a watch with an empty key range or a negative start revision is rejected
 });
 
 t.test(
-  'a watch treats an empty key as the smallest key, and a range_end of a zero byte as all keys from the start key',
+  'a watch with an empty key starts at the smallest key, and a watch whose range_end is a zero byte has no upper bound',
   async (t) => {
     const { store, stream, lines } = setup();
     stream.create({ key: b(''), range_end: b('\0') });

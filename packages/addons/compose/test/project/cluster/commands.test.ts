@@ -278,16 +278,19 @@ await t.test(
   },
 );
 
-await t.test('compose up ignores AlreadyExists when it creates an object, but fails on any other error', async (t) => {
-  const { up, server, create } = openProject(t);
-  await create(namespaces, { namespace: undefined, name: namespace });
-  const failCreates = (error: Error) =>
-    (server.intercept = ({ verb }) => (verb === 'create' ? Promise.reject(error) : undefined));
-  failCreates(forbidden({ group: '', resource: 'namespaces' }, 'shop', 'no rights'));
-  await t.rejects(up(withData), { message: /no rights/ });
-  failCreates(alreadyExists({ group: '', resource: 'namespaces' }, 'shop'));
-  t.equal((await up(withData)).size, 1);
-});
+await t.test(
+  'compose up ignores an AlreadyExists error when it creates an object, but fails on a Forbidden error',
+  async (t) => {
+    const { up, server, create } = openProject(t);
+    await create(namespaces, { namespace: undefined, name: namespace });
+    const failCreates = (error: Error) =>
+      (server.intercept = ({ verb }) => (verb === 'create' ? Promise.reject(error) : undefined));
+    failCreates(forbidden({ group: '', resource: 'namespaces' }, 'shop', 'no rights'));
+    await t.rejects(up(withData), { message: /no rights/ });
+    failCreates(alreadyExists({ group: '', resource: 'namespaces' }, 'shop'));
+    t.equal((await up(withData)).size, 1);
+  },
+);
 
 await t.test(
   "pruneFiles deletes a project's Secrets and ConfigMaps that neither a current spec nor a rollback spec uses",
@@ -347,7 +350,7 @@ await t.test(
 );
 
 await t.test(
-  'a wait on followState resolves when its condition becomes true, and is aborted when the command ends',
+  "followState's `until` resolves when the project's state meets the given condition, and rejects with AbortError when the watch is closed",
   async (t) => {
     const project = openProject(t);
     const { followed, close } = await project.follow();

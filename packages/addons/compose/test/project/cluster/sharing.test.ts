@@ -67,7 +67,7 @@ function openCluster() {
 }
 
 await t.test(
-  'a second Compose project that uses a shared volume gets its own PersistentVolume for the same directory, and compose down removes only that one',
+  "a Compose project that uses another project's volume gets its own PersistentVolume for the directory, and its compose down keeps the original volume",
   async (t) => {
     for (const [first, claim, second] of [
       ['name: both', 'both', 'name: both'],
@@ -172,7 +172,7 @@ networks: {default: {enable_ipv6: true, ipam: {config: [{subnet: 172.22.1.0/24}]
 );
 
 await t.test(
-  'compose down removes a project from its networks, except from an internal network that another project still uses',
+  "compose down removes the network labels from a project's Namespace, except those of an internal network that another project still uses",
   async (t) => {
     const cluster = openCluster();
     const labelsOf = async (name: string) =>

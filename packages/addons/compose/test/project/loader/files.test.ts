@@ -218,7 +218,7 @@ await t.test("an override file replaces a network's IPAM pool if the pool has th
 });
 
 await t.test(
-  'an error in a merged Compose project names the file that last set the key or its nearest parent key',
+  'when compose files are merged, an error message names the last file that set the invalid key',
   async (t) => {
     const problem = 'services.web.secrets: "a" is not defined under the top-level secrets';
     const merging = (override: string) =>

@@ -164,7 +164,7 @@ await t.test(
 );
 
 await t.test(
-  'loadProject rejects a required variable that has no value, and a malformed variable reference',
+  'loadProject rejects a compose file in which a required variable has no value or a variable reference is malformed',
   async (t) => {
     const malformed = (template: string) =>
       [template, `invalid interpolation format in "${template}"; write $$ for a literal $`] as const;

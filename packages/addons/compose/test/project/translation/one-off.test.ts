@@ -166,7 +166,7 @@ void t.test(
 );
 
 void t.test(
-  "the helper pod that accesses a stopped Compose service's files gets the service's user ID mapping, and no network if the service has none of its own",
+  "the helper pod for accessing a stopped Compose service's files uses the service's user ID mapping, and is offline if the service lacks its own network",
   async (t) => {
     const annotationsFor = (task: Partial<Task>) =>
       buildFilesPod({ object: stackService(spec(task), { currentSpec: spec(task) }), pods: [] }, 1).metadata
@@ -209,7 +209,7 @@ void t.test(
 );
 
 void t.test(
-  'the kubelet runs the post_start hook of a compose run container only if the container is detached',
+  "the spec of a compose run container includes the service's post_start hook only if the container is detached",
   async (t) => {
     t.strictSame(
       [oneOff({}).spec.task.postStart, oneOff({}, { isDetached: true }).spec.task.postStart],

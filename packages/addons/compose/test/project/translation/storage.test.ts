@@ -281,7 +281,7 @@ await t.test(
 );
 
 await t.test(
-  "withKeptIds maps the host user's ID into a service that runs as that user with a bind mount, and into all services that share its volumes",
+  "withKeptIds maps the host user's ID into a service that has a bind mount and sets PUID to that ID, and into the services that share its volumes",
   async (t) => {
     const { project } = load(`
 services:

@@ -57,7 +57,7 @@ function start(t: Test) {
 }
 
 t.test(
-  "the agent applies a Description's object with its share of the replicas, and reports the object's health and replica counters",
+  "the agent deploys the workload in a Description with the replica count assigned to its cluster, and reports the workload's health and replica counts",
   async (t) => {
     const { deploy, get, child, summary, status } = start(t);
     const labeled = { ...workload(), metadata: { ...web, labels: { team: 'shop' } } };
@@ -112,7 +112,7 @@ t.test('the agent reports why a Description cannot be deployed, and retries it',
 });
 
 t.test(
-  "the agent merges a Secret's stringData, omits an aggregated ClusterRole's rules, and reports an unbound PersistentVolumeClaim as ready",
+  "the agent deploys a Secret's stringData as data and an aggregated ClusterRole without rules, and reports an unbound PersistentVolumeClaim as ready",
   async (t) => {
     const { deploy, get } = start(t);
     for (const version of ['v1', 'v2'])
@@ -150,7 +150,7 @@ t.test(
 );
 
 t.test(
-  "the agent makes no writes for an unchanged object, and reports a Description's status again if someone else changes it",
+  "the agent makes no writes while a deployed object is up to date, and restores a Description's status if another client overwrites the status",
   async (t) => {
     const { deploy, childServer, parentServer, parent, child, clock, summary } = start(t);
     await deploy(workload());
@@ -239,7 +239,7 @@ t.test(
 );
 
 t.test(
-  'if two Descriptions deploy the same object, the agent applies the older one, and deletes the object only when neither deploys it any more',
+  'if two Descriptions contain the same object, the older Description wins, and the agent deletes the object only when no Description deploys it',
   async (t) => {
     const { deploy, get, summary, parent } = start(t);
     const [first, second] = [configMap({ v: '1' }), configMap({ v: '2' })];
@@ -522,7 +522,7 @@ t.test(
 );
 
 t.test(
-  "the agent rechecks an object when its Description's annotations change, and a recreated Description does not inherit a status",
+  "the agent rereads a deployed Job when its Description's annotations change, and runs a deleted Job again if the Description is recreated",
   async (t) => {
     const { deploy, parent, childServer, settle, child, get } = start(t);
     await deploy(job);

@@ -309,7 +309,7 @@ t.test(
 );
 
 t.test(
-  "the agent reverts drift in a chart's objects as the field manager helm, but lets controllers fill in empty values",
+  "the agent reverts changes to a Helm chart's deployed objects, but keeps a value that another client sets in a field that the chart leaves empty",
   async (t) => {
     const settings = {
       apiVersion: 'v1',

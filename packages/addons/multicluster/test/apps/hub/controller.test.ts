@@ -274,31 +274,34 @@ t.test(
   },
 );
 
-t.test("the hub names a cluster whose writes fail in the Subscription's status, and retries the writes", async (t) => {
-  const { subscribe, store, server, condition, list, clock, unsubscribe } = await startHub(t, 'a', 'b');
-  const failFor = (namespace: string): void => {
-    server.intercept = ({ ref }) =>
-      ref.namespace === namespace ? Promise.reject(serviceUnavailable('the store is down')) : undefined;
-  };
-  await store(workload());
-  failFor('clusternet-b');
-  await subscribe([apps.toFeed(workload())], { preserveResourcesOnDeletion: true });
-  t.strictSame(
-    [await condition(), (await list(apps.descriptions)).length],
-    ['Failed: cluster b: the store is down', 1],
-  );
-  failFor('none');
-  await clock.advance(30_000);
-  t.equal((await list(apps.descriptions)).length, 2);
-  failFor('clusternet-b');
-  await unsubscribe();
-  failFor('none');
-  await clock.advance(30_000);
-  t.strictSame([await list(apps.descriptions), await list(apps.bases)], [[], []]);
-});
+t.test(
+  "if the hub fails to write a cluster's objects, it names that cluster in the Subscription's status and retries",
+  async (t) => {
+    const { subscribe, store, server, condition, list, clock, unsubscribe } = await startHub(t, 'a', 'b');
+    const failFor = (namespace: string): void => {
+      server.intercept = ({ ref }) =>
+        ref.namespace === namespace ? Promise.reject(serviceUnavailable('the store is down')) : undefined;
+    };
+    await store(workload());
+    failFor('clusternet-b');
+    await subscribe([apps.toFeed(workload())], { preserveResourcesOnDeletion: true });
+    t.strictSame(
+      [await condition(), (await list(apps.descriptions)).length],
+      ['Failed: cluster b: the store is down', 1],
+    );
+    failFor('none');
+    await clock.advance(30_000);
+    t.equal((await list(apps.descriptions)).length, 2);
+    failFor('clusternet-b');
+    await unsubscribe();
+    failFor('none');
+    await clock.advance(30_000);
+    t.strictSame([await list(apps.descriptions), await list(apps.bases)], [[], []]);
+  },
+);
 
 t.test(
-  "the hub honors preserveResourcesOnDeletion even if it missed the Subscription's deletion, but not for a new Subscription of the same name",
+  'the hub honors preserveResourcesOnDeletion even after the Subscription is gone, but a new Subscription of the same name does not inherit the setting',
   async (t) => {
     const { subscribe, store, list, unsubscribe, parent, settle } = await startHub(t, 'a');
     const feeds = [apps.toFeed(workload())];

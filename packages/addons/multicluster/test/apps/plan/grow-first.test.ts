@@ -28,7 +28,7 @@ const outline = (shares: readonly Share[]): string =>
     .join(' ');
 
 t.test(
-  'when replicas move between clusters, growFirst keeps one running in the old cluster for each replica that is not yet ready in the new one',
+  'when replicas move between clusters, growFirst keeps as many replicas in the source cluster as are not yet ready in the target cluster',
   async (t) => {
     const source = going(1, 1, { retained: 3 });
     const target = (fields: Fields) => going(3, 3, { awaited: 3, ...fields });

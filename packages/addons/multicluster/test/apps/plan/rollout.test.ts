@@ -91,7 +91,7 @@ t.test(
 );
 
 t.test(
-  'heldBack lets a rollout update only maxConcurrentClusters clusters at a time, and stops it at an unhealthy cluster',
+  'heldBack limits a rollout to maxConcurrentClusters clusters at a time, and halts the rollout if an updated cluster fails',
   async (t) => {
     const old = (name: string, fields: ReleaseFields = {}, isLost = false) =>
       withRelease(name, { revision: 'old', state: 'ready', ...fields }, isLost);

@@ -134,7 +134,7 @@ t.test("byCapacity divides only the change in replicas, and never exceeds a clus
 });
 
 t.test(
-  'moveTowardsIdeal approaches the ideal division by only adding or only removing replicas, never by moving one',
+  'moveTowardsIdeal approaches the ideal replica count of each cluster by scaling only up or only down, and never moves a replica between clusters',
   async (t) => {
     t.strictSame(moveTowardsIdeal([2, 2, 2], [3, 3, 0]), [3, 3, 0]);
     t.strictSame(moveTowardsIdeal([3, 3, 2], [3, 3, 0]), [3, 3, 2]);
@@ -186,7 +186,7 @@ t.test('scheduleSubscription chooses clusters by label selectors, taints and sub
 });
 
 t.test(
-  'scheduleSubscription records subgroups, replica shares and preserveResourcesOnDeletion for a cluster only if the Subscription uses them',
+  "scheduleSubscription omits optional fields, such as replica shares, from a cluster's assignment unless the Subscription needs them",
   async (t) => {
     const baseFor = (spec: SubscriptionSpec) => [...run(spec, [site('a')]).bindings.values()][0];
     t.strictSame(baseFor(everyCluster), { feeds: [deployment], role: 'Member' });
@@ -367,7 +367,7 @@ t.test(
 );
 
 t.test(
-  'dynamic dividing waits up to 5 s for capacity predictions, and then assigns replicas by free capacity',
+  'a Subscription with dynamic dividing waits up to 5 s for clusters to report their free capacity, and then splits its replicas by that capacity',
   async (t) => {
     const pending = { ...member, shares: { [deploymentId]: { replicas: 0, failover: 0, isPending: true } } };
     const asked = (name: string, fields: Parameters<typeof release>[0]) =>

@@ -468,7 +468,7 @@ t.test('the shadow API limits the size of a request, of a template, and of all t
 });
 
 t.test(
-  "buildManifest names and labels a Manifest as Clusternet does, unless the wrapped object's name is invalid in an object name or a label",
+  "buildManifest puts the wrapped object's name in the Manifest's name and labels, and hashes or omits the name where it would be invalid",
   async (t) => {
     const metadataFor = (name: string) =>
       buildManifest('clusterroles', {
