@@ -10,7 +10,10 @@ import { workspaces } from './workspaces.ts';
 
 const tableFile = 'docs/architecture.md';
 const tableText = readFileSync(tableFile, 'utf8');
-/** Maps each package to the last cell of its row in the table, which lists the packages that it may import. */
+/**
+ * Maps each package to the last cell of its row in the table in `docs/architecture.md`. That cell lists the packages
+ * that it may import.
+ */
 const table = new Map(
   [...tableText.matchAll(/^\| \[`([\w-]+)`\].*\|(.*)\|$/gm)].map(([, name, cell]) => [name, cell?.trim()]),
 );

@@ -96,10 +96,10 @@ const jobs = units.map((unit) => ({ ...unit, usual: usualTimes(unit.name, table,
 const echo = units.length === 1;
 const { signal } = interruption;
 for (const name of ['SIGINT', 'SIGTERM']) process.once(name, () => interruption.abort());
-/** The budget counts from the start of this process. */
+/** Returns the seconds that remain of the run's time limit (`BUDGET`), which counts from the start of this process. */
 const secondsLeft = (): number => budgetSeconds - performance.now() / 1000;
 if (budgetSeconds < Infinity) setTimeout(() => interruption.abort(), Math.max(0, secondsLeft() * 1000)).unref();
-/** The files that did not fit into the budget, with the seconds that each needs. */
+/** The test files that did not fit into the run's time limit (`BUDGET`), with the seconds that each needs. */
 const postponed = new Map<string, number>();
 
 function fitsBudget({ name, file }: Unit): boolean {
@@ -142,7 +142,7 @@ if (postponed.size > 0) {
   const minutes = Math.ceil(Math.max(...postponed.values()) / 60);
   console.log(`${postponed.size} files did not fit into the budget; the longest of them needs BUDGET=${minutes + 1}m`);
 }
-// The summary of a recorded run covers all of its pieces.
+// A run with a journal may have been resumed, so its summary includes the results of earlier invocations.
 const counted: readonly FileResult[] = journal
   ? resultsFor(replay(journal.entries), allNames).map((one) => ({ ...one, file: one.name, stdout: '', stderr: '' }))
   : results;

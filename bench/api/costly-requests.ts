@@ -57,8 +57,8 @@ const nested = (size: number, value: number) =>
     free: many(900, () => 0).reduce<object>((inner) => ({ a: inner }), { ...keyed(size, '', 0), last: value }),
   });
 /**
- * Returns the option that makes an object with `size` items exist before the request is sent. The size must keep the
- * object, including its managed fields, under the store's limit of 1.5 MB.
+ * Returns the `storedAt` option of a benchmarked request, which stores an object with `size` items before the request
+ * is sent. The size must keep the object, including its managed fields, under the store's limit of 1.5 MB.
  */
 const stored = (objectAt: (size: number) => KubeObject, size: number) => ({ storedAt: () => objectAt(size) });
 

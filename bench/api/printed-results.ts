@@ -1,4 +1,7 @@
-/** The results of `make bench-api` are lines of text. This file prints them, and keeps them together with the commit and the machine. */
+/**
+ * Prints the results of `make bench-api` as lines of text, and saves them in a file together with the Git commit and a
+ * description of the machine.
+ */
 import { writeFileSync } from 'node:fs';
 import type { Machine } from '../report.ts';
 

@@ -31,8 +31,8 @@ const ours = scoreRow('memory', 'our target', ourTarget);
 scoreRow('memory', 'our request', ourRequest);
 scoreRow('cpu', 'upstream', upstream({ hasBuckets: true }));
 scoreRow('cpu', 'our request', ourRequest);
-// The goal compares recommended targets rather than actual requests, because the simulation does not model how pod
-// requests lag behind the target in the upstream Vertical Pod Autoscaler.
+// Compare the recommenders by their recommended targets rather than by the resulting pod requests. The simulation does
+// not model how pod requests lag behind the target in the upstream Vertical Pod Autoscaler.
 const isRightSized = peers.every((peer) => ours.slack < peer.slack && ours.overrunDays <= peer.overrunDays);
 
 const cellJobs = half === 'tuning' ? jobs : all;

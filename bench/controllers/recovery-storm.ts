@@ -93,8 +93,9 @@ export const benchmark: Benchmark = {
 };
 
 /**
- * Returns the name, credentials and API server address of `count` simulated machines. They are spread over the API
- * servers, because a real machine runs its own API load balancer and does not use the one in `flotilla up`.
+ * Returns the name, credentials and API server address of `count` simulated machines. The machines are spread over the
+ * API servers and connect to them directly, because a real machine runs its own API load balancer and does not use the
+ * one in `flotilla up`.
  */
 async function machinesOf(cluster: Cluster, count: number): Promise<readonly Machine[]> {
   const read = (file: string): string => readFileSync(join(dirname(cluster.kubeconfig), 'pki', file), 'utf8');

@@ -1,6 +1,7 @@
 /**
- * What users' own traffic gets, on a laptop cluster and on machines. Each of our ways to a pod is measured beside a peer that stands in
- * front of the same pod, in alternating rounds. `SITES=laptop` or `SITES=machines` measures only that cluster.
+ * Measures the throughput of application traffic to a pod, on a laptop cluster and on a multi-machine cluster. Each of
+ * Flotilla's routes to the pod is compared, in alternating rounds, with a reference proxy (nginx or Traefik) in front
+ * of the same pod. `SITES=laptop` or `SITES=machines` measures only that cluster.
  */
 import { existsSync } from 'node:fs';
 import { withScope } from '#e2e/support/scope.js';
@@ -15,16 +16,19 @@ import { type Site, openLaptop, openMachines, podPort } from './site.ts';
 import { measureUnderLoad } from './under-load.ts';
 
 const sites = { laptop: openLaptop, machines: openMachines };
-/** The durations at the full size. */
+/** The duration of each phase of the benchmark when it runs at full scale. */
 const seconds = { warmUp: 10, round: 4, underLoad: 60 };
 
-/** One of our ways to the pod, and the peer that it is compared with. */
+/** One of Flotilla's routes to the benchmark's pod, and the reference proxy (`peer`) that it is compared with. */
 interface Comparison {
   readonly name: string;
   readonly ours: Endpoint;
   readonly peer: Endpoint;
   readonly peerName: Row['side'];
-  /** The goal: our least share of the peer's requests a second, and of its MB/s. */
+  /**
+   * The goal: the minimum ratio of Flotilla's throughput to the reference proxy's, both in requests per second and in
+   * MB/s.
+   */
   readonly bound: number;
 }
 

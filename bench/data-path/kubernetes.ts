@@ -1,4 +1,7 @@
-/** The peer for port forwarding and image pulls: a cluster of the real API server, kubelet and containerd, with the same nginx pod. */
+/**
+ * Starts the upstream cluster that Flotilla's port forwarding and image pulls are compared with. It consists of
+ * kube-apiserver, kubelet and containerd, and runs the same nginx pod as the Flotilla clusters.
+ */
 import { join } from 'node:path';
 import { kubectlOn } from '#e2e/machines/web-workload.js';
 import type { Teardown } from '#e2e/support/cluster.js';
@@ -7,7 +10,7 @@ import { allReal, withoutAddOns } from '#swap/cells.js';
 import { startMixedCluster, workerName } from '#swap/cluster.js';
 import { type Site, nginxPod, writeFiles } from './site.ts';
 
-/** The parts of a site that a real cluster has too. */
+/** The fields of a `Site` (a benchmarked Flotilla cluster) that also apply to an upstream Kubernetes cluster. */
 export type Cluster = Pick<Site, 'host' | 'node' | 'kubeconfig' | 'kubectl' | 'directory'>;
 
 /** containerd needs an image, so the pod gets BusyBox, and the machine's nginx is mounted into it. */

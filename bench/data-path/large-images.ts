@@ -41,7 +41,8 @@ export async function writeLargeImages(directory: string, size: Readonly<Record<
     const archive = await packTar(listFiles(`layer-${layer}`, share * size.bytes, text));
     const compressed = gzipSync(archive, { level: 1 });
     for (const [tag, { layers, diffIds }] of images.entries()) {
-      // A gzip file may have several members. A small first one makes the layer unique without compressing all of it again.
+      // Concatenated gzip streams form a valid gzip file. So prepending a small stream with the image's tag makes the
+      // layer unique, without compressing the whole layer again.
       const first = (await packTar([{ name: 'tag', text: String(tag) }])).subarray(0, -endMarkerBytes);
       layers.push(addBlob('layer.v1.tar+gzip', Buffer.concat([gzipSync(first), compressed])));
       diffIds.push(digestOf(first, archive));

@@ -1,8 +1,11 @@
-/** The loads of the data path: many small requests from wrk, and one large download or upload from curl. */
+/**
+ * Generates HTTP load for the data path benchmarks: many small requests with wrk, or one large download or upload with
+ * curl.
+ */
 import { until } from '#e2e/support/until.js';
 import { type Network, ingressHost } from './site.ts';
 
-/** A way to the pod. */
+/** A URL that leads to the benchmark's pod, and the network from which a client requests it. */
 export interface Endpoint {
   /** The network in which the client runs. */
   readonly from: Network;

@@ -1,8 +1,11 @@
-/** The configuration that the nginx in the pod and the nginx in front of it have in common. */
+/**
+ * Builds the configuration that is shared by the benchmark's nginx pod and the nginx reverse proxy in front of that
+ * pod.
+ */
 
 /**
  * Returns the config of an nginx that runs as one process in the foreground.
- * @param directory takes its temporary files
+ * @param directory the directory for nginx's temporary files
  * @param servers the `server` and `upstream` blocks
  */
 export function nginxConfig(directory: string, servers: string): string {

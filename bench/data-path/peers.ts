@@ -1,4 +1,7 @@
-/** Starts nginx and Traefik as reverse proxies in front of a site's pod. They end with the site's hosts. */
+/**
+ * Starts nginx and Traefik as reverse proxies in front of the benchmark's pod, for comparison with Flotilla's proxies.
+ * They exit when the cluster's simulated hosts are shut down.
+ */
 import { writeFileSync } from 'node:fs';
 import { addOnProgram } from '#tools/programs.js';
 import type { Endpoint } from './load.ts';

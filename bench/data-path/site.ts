@@ -21,14 +21,17 @@ export const localRegistry = 'localhost:5000';
 const diskMegabytes = 16_384;
 const largeFileBytes = 256 * 2 ** 20;
 
-/** A network in which commands run: those of a host, with `enter` before each argv. */
+/**
+ * A network namespace in which commands can run. They are started through a host's `commands`, with `enter` (such as an
+ * `nsenter` command line) prepended to each argv.
+ */
 export interface Network {
   readonly commands: Commands;
   readonly enter: readonly string[];
 }
 
 export interface Site {
-  /** Begins the name of each row. */
+  /** The cluster's name, which is the prefix of its rows in the result table. */
   readonly name: 'laptop' | 'machines';
   /** The host that runs the API server and the ingress controller. */
   readonly host: Host;
@@ -41,21 +44,29 @@ export interface Site {
   readonly directory: string;
   /** The network from which users reach the cluster. */
   readonly users: Network;
-  /** The peers run in the network from which our proxies dial the pod. Their `clients` reach them at `address`. */
+  /**
+   * Describes where the reference proxies (nginx and Traefik) run. `network` is their network, the same one from which
+   * Flotilla's proxies connect to the pod. Load generators run in the network `clients` and reach the reference proxies
+   * at `address`.
+   */
   readonly peers: { readonly network: Network; readonly clients: Network; readonly address: string };
   readonly podAddress: string;
   readonly ingressAddress: string;
   readonly loadBalancerAddress: string;
 }
 
-/** @param hiddenPrograms the paths of programs that this laptop is to lack */
+/**
+ * Starts a `flotilla up` cluster with an nginx pod on a simulated laptop. The programs at the paths in `hiddenPrograms`
+ *   are made unavailable on that laptop.
+ */
 export async function openLaptop(hosts: Hosts, hiddenPrograms: readonly string[] = []): Promise<Site> {
   const host = await hosts.add('laptop', { diskMegabytes });
   for (const path of hiddenPrograms) await host.sh('mount --bind /dev/null "$1"', path);
   await host.sh('mkdir -p "$HOME/project"; cd "$HOME/project"; flotilla up --detach');
   const runningFile = await host.sh('find "$HOME" -name running.json');
   const { kubeconfig, processes } = JSON.parse(readFileSync(host.path(runningFile), 'utf8')) as RunningCluster;
-  // The machine has no route to pods. The DNS server runs in the network between the nodes, which has one.
+  // The host has no route to pods, but the network namespace that connects the nodes has one. Enter that namespace
+  // through the DNS server's process, which runs in it.
   const dnsPid = processes.find(({ component }) => component === 'dns')?.pid;
   const gateway = { commands: host, enter: ['nsenter', `--net=/proc/${dnsPid}/ns/net`] };
   const kubectl = kubectlOn(host, 'default', `--kubeconfig=${kubeconfig}`);
@@ -71,7 +82,10 @@ export async function openLaptop(hosts: Hosts, hiddenPrograms: readonly string[]
   };
 }
 
-/** Users connect to the server, and the pod runs on the worker. */
+/**
+ * Starts a cluster of one server and one worker. Clients connect to the server, and the benchmark's nginx pod runs on
+ * the worker.
+ */
 export async function openMachines(hosts: Hosts): Promise<Site> {
   const [host, workerHost] = await Promise.all([hosts.add('server'), hosts.add('worker', { diskMegabytes })]);
   mkdirSync(workerHost.path('/etc/flotilla'), { recursive: true });
@@ -97,9 +111,9 @@ export async function openMachines(hosts: Hosts): Promise<Site> {
 interface PodOptions {
   readonly directory: string;
   readonly nodeName: string;
-  /** Default: no image, so the pod sees the programs of the machine. */
+  /** The container image. By default the pod has no image and uses the host's programs. */
   readonly image?: string;
-  /** Path in the container → further path of the machine that is mounted there. */
+  /** Additional host paths to mount, keyed by their path in the container. */
   readonly mounts?: Readonly<Record<string, string>>;
 }
 
@@ -150,7 +164,7 @@ async function deployPod(
   };
 }
 
-/** Creates the directory with the pod's files. */
+/** Creates `directory` and writes the files that the benchmark's nginx pod serves. */
 export async function writeFiles(directory: string): Promise<void> {
   const { certificate, key } = await makeCertificate({
     subject: { commonName: ingressHost },

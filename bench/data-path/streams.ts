@@ -1,7 +1,9 @@
 /**
- * Bulk transfers, on a laptop cluster and on machines: `kubectl port-forward` and the pull of a 1 GB image beside a real Kubernetes with
- * containerd, and a pod's download through each egress provider beside the same download by its host. The sides alternate.
- * `SITES=laptop` or `SITES=machines` measures only that cluster, and `PARTS=port-forward,pull,egress` only the named parts.
+ * Measures bulk transfers on a laptop cluster and on a multi-machine cluster. `kubectl port-forward` and the pull of a
+ * 1 GB image are compared with upstream Kubernetes on containerd. A pod's download through each egress provider (such
+ * as slirp4netns or pasta) is compared with the same download by its host. The compared setups run in alternating
+ * rounds. `SITES=laptop` or `SITES=machines` measures only that cluster, and `PARTS=port-forward,pull,egress` only the
+ * named parts.
  */
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -21,12 +23,15 @@ import { type Endpoint, measureDownload, measureRequestRate, measureUpload, unti
 import { nginxConfig } from './nginx.ts';
 import { type Site, localRegistry, openLaptop, openMachines, podPort } from './site.ts';
 
-/** The durations and the size of the image at the full size. */
+/** The phase durations and the image size when the benchmark runs at full scale. */
 const seconds = { warmUp: 10, round: 4 };
 const imageBytes = 1e9;
 const ports = { forwarded: 7082, outside: 7083 };
 
-/** Egress provider → the programs that a laptop must lack for `flotilla up` to choose it. */
+/**
+ * Maps each egress provider, which carries the pods' outbound traffic, to the programs that must be missing for
+ * `flotilla up` to choose that provider.
+ */
 const providers = { slirp4netns: [], pasta: ['slirp4netns'], 'the built-in proxy': ['slirp4netns', 'pasta'] } as const;
 
 interface Context extends BenchmarkContext {
@@ -92,7 +97,8 @@ async function startServers(cluster: Cluster, images: string): Promise<void> {
       location = /v2/ { return 200; } location /v2/large/manifests/ { default_type ${manifestType}; }`,
   });
   await cluster.kubectl('wait', 'pod/web', '--for=condition=Ready', '--timeout=180s');
-  // kubectl exits if the pod refuses a connection, and nginx may not listen yet.
+  // Restart kubectl in a loop. It exits if the pod refuses a connection, which happens until the pod's nginx is
+  // listening.
   const forward = [...kubectlArgv(cluster), 'port-forward', 'web', `${ports.forwarded}:${podPort}`];
   cluster.host.start(['sh', '-c', 'while :; do "$@"; sleep 1; done', 'sh', ...forward]);
   await untilServes(forwardedPortOf(cluster));
@@ -155,7 +161,8 @@ async function measurePull(cluster: Cluster, tag: number): Promise<number> {
   );
   await watch.stop();
   if (amount === undefined) throw new Error(line);
-  // containerd leaves its files in the page cache, and writing them must not slow the next round down.
+  // Flush the image files that containerd left in the page cache, so that their writeback does not slow down the next
+  // round.
   await node.host.sh('sync -f /var/lib');
   return 60 * Number(minutes) + Number(amount) / (unit === 'ms' ? 1000 : 1);
 }
@@ -166,7 +173,8 @@ async function measureAllEgress(context: Context): Promise<void> {
       const hosts = await openHosts(scope);
       const paths = hidden.map((program) => `/usr/bin/${program}`);
       const site = await openLaptop(hosts, paths);
-      // A provider that does not work is passed over, and its row would then show the next one.
+      // Check that the intended egress provider is in use. `flotilla up` falls back to the next provider if one does
+      // not work, and the results would then carry the wrong name.
       const running = await site.host.sh('cat /proc/[0-9]*/comm 2>/dev/null || true');
       const found = /^(?:slirp4netns|pasta|passt)/m.exec(running)?.[0].replace('passt', 'pasta');
       if ((found ?? 'the built-in proxy') !== provider) throw new Error(`the cluster does not use ${provider}`);

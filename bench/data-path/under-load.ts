@@ -8,7 +8,10 @@ import type { Site } from './site.ts';
 
 const apiRequestsPerSecond = 20;
 
-/** The load lasts for `seconds`. A node can turn NotReady only if that is longer than its Lease. */
+/**
+ * Loads the ingress for `seconds`, and records the API latency and the number of nodes that turned NotReady. A node can
+ * turn NotReady only if the load lasts longer than the node's Lease duration.
+ */
 export async function measureUnderLoad(
   site: Site,
   ingress: Endpoint,

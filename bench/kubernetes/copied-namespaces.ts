@@ -17,7 +17,7 @@ interface StoredEntry {
 const putsPerTransaction = 100;
 const transactionsAheadMax = 10;
 
-/** Reads the model namespace and all its objects except for Events. */
+/** Reads the namespace that serves as the model for the copies, and all its objects except for Events. */
 export async function readModel({ store }: Clients): Promise<readonly StoredEntry[]> {
   const { kvs } = await store.kv.range({ ...prefixRange('/registry/'), keysOnly: true });
   const keys = kvs.map(({ key }) => Buffer.from(key).toString());
@@ -30,13 +30,15 @@ export async function readModel({ store }: Clients): Promise<readonly StoredEntr
 }
 
 interface Copy {
-  /** From 1 on. It determines the name of the namespace and the uids of the objects. */
+  /**
+   * The number of this copy, starting at 1. It determines the name of the new namespace and the UIDs of its objects.
+   */
   readonly number: number;
-  /** Maps the number of a model pod's node to the number of the copy's node. */
+  /** Given the number of the node that an original pod runs on, returns the number of the node for that pod's copy. */
   readonly nodeFor: (modelNode: number) => number;
 }
 
-/** Stores the model as the namespace `load-NUMBER`. */
+/** Writes a copy of the objects in `model` directly to the store, as the namespace `load-NUMBER`. */
 export async function storeCopy(
   { client, store }: Clients,
   model: readonly StoredEntry[],

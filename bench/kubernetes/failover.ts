@@ -1,7 +1,8 @@
 /**
- * The failover of the controller manager and the scheduler in a cluster of 150,000 pods on 5,000 nodes. Both leaders are frozen at
- * once, as if their machine had lost power. After `kill -9` the supervisor would restart them, and a restarted process revokes its
- * predecessor's lease, so the standbys would not have to wait for it.
+ * Measures the failover of the controller manager and the scheduler in a cluster of 150,000 pods on 5,000 nodes. Both
+ * leaders are frozen at once, as if their machine had lost power. They are not killed, because the supervisor would
+ * restart them. A restarted process revokes its predecessor's lease, so the standbys would not have to wait for the
+ * lease to expire.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Service, deployments, isReady, leases, namespaces, pods, services } from '@flotilla/api';
@@ -37,7 +38,10 @@ interface Test extends Turn<keyof typeof quantities> {
 
 const managerElection = 'kube-controller-manager';
 const managers = ['controllers-1', 'controllers-2'];
-/** The model namespace has its pods on this many nodes. */
+/**
+ * The number of nodes that run the pods of the model namespace, which is the namespace that is copied to fill the
+ * cluster.
+ */
 const modelNodes = 100;
 /** The longest wait for a pod or for an election. */
 const waitMaxSeconds = 120;
@@ -60,7 +64,10 @@ export const failover: Row<keyof typeof quantities> = {
   },
 };
 
-/** Two Services can't have the same cluster IP, so the Services of the model are headless. */
+/**
+ * Makes a Service headless. The cluster is filled with copies of one namespace, and the copies of a Service could not
+ * share its cluster IP.
+ */
 function withoutClusterIp(planned: Planned): Planned {
   if (planned.type !== services) return planned;
   const service = planned.object as Service;
@@ -68,7 +75,10 @@ function withoutClusterIp(planned: Planned): Planned {
   return { ...planned, object: headless };
 }
 
-/** Creates the nodes, the model namespace and its copies. @returns the number of Ready pods, as their workloads report them */
+/**
+ * Fills the cluster: creates the nodes and one namespace of workloads, and then copies that namespace. Returns the
+ * number of Ready pods, as their workloads report them.
+ */
 async function fill(test: Test): Promise<number> {
   const { scope, plane, api, scaled, say } = test;
   const [simulator, ready] = [simulateNodes(test, api, plane), followReadyPods(scope, api, workloadTypes)];
@@ -110,7 +120,8 @@ async function withoutControllers({ plane: { cluster }, api }: Test, work: () =>
   };
   const candidate = { client: api, name: managerElection, identity: 'benchmark', ttlSeconds: 90, onStartedLeading };
   const campaign = createLeaderElector(candidate).run(done.signal);
-  // The supervisor restarts the managers, which then wait in line behind this process.
+  // Stop the controller managers. The supervisor restarts them, and they then queue behind this process in the leader
+  // election.
   for (const name of managers) cluster.kill(name, 'SIGTERM');
   await campaign;
 }

@@ -80,8 +80,8 @@ async function rollOut(turn: Turn<Common>, { nodes, count, replicas, seconds }: 
 }
 
 /**
- * The Event objects of one Deployment: a ScalingReplicaSet, a Scheduled for each pod, and a SuccessfulCreate for each pod, of which the
- * tenth and later ones are combined.
+ * Returns the number of Event objects that one Deployment's rollout creates: one ScalingReplicaSet, and one Scheduled
+ * and one SuccessfulCreate per pod. The tenth and later SuccessfulCreate Events are combined into one object.
  */
 const eventsOfRollout = (replicas: number): number => 1 + replicas + Math.min(replicas, 10);
 
@@ -91,8 +91,9 @@ interface EventProgress {
 }
 
 /**
- * Waits until no Event has been written for longer than a recorder pauses.
- * @returns the count and the usage at the moment when the count last grew, so that the wait itself is charged to neither side
+ * Waits until no Event has been written for 5 s, which is longer than an event recorder pauses between writes.
+ * @returns the number of Events and the resource usage at the moment when that number last grew, so that the final wait
+ *   is not measured
  */
 async function untilEventsEnd(
   first: EventProgress,

@@ -59,7 +59,10 @@ export interface Turn<Key extends string = string> {
 export interface Row<Key extends string = string> {
   /** The default number of runs for each compared system. */
   readonly runs: number;
-  /** The name of the side that runs Kubernetes' programs, as the table shows it. Undefined if Flotilla is measured alone. */
+  /**
+   * The label, in the result table, of the upstream Kubernetes setup that Flotilla is compared with. Undefined if
+   * Flotilla is measured alone.
+   */
   readonly peer: string | undefined;
   readonly quantities: Readonly<Record<Key, Quantity>>;
   run(turn: Turn<Key>): Promise<void>;

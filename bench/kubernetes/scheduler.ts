@@ -1,6 +1,7 @@
 /**
- * Our scheduler and kube-scheduler on the main workloads of scheduler_perf, on a fresh cluster each time. Our scheduler always uses our
- * API server. kube-scheduler uses ours in one row, which compares the schedulers alone, and kube-apiserver on etcd in the other.
+ * Compares our scheduler with kube-scheduler on the main workloads of scheduler_perf, on a fresh cluster each time. Our
+ * scheduler always uses our API server. kube-scheduler is measured twice: with our API server, which compares the
+ * schedulers alone, and with kube-apiserver on etcd.
  */
 import { withScope } from '#e2e/support/scope.js';
 import { type Server, measure, resized } from '../scheduler/run.ts';

@@ -146,8 +146,8 @@ export async function withRetries(
 }
 
 /**
- * Returns a function that counts the stored Events. It asks the store, because a list would cost the two API servers different amounts
- * of CPU time and memory.
+ * Returns a function that counts the stored Events. It queries the store directly, because a list request would cost
+ * Flotilla's API server and kube-apiserver different amounts of CPU time and memory.
  */
 export function createEventCounter(scope: Teardown, plane: ControlPlane): () => Promise<number> {
   const store = createEtcdClient(plane.store);

@@ -74,7 +74,8 @@ export async function fill(clients: Clients, workload: Workload): Promise<void> 
   const names = [...new Set([measuredNamespace, ...Array.from({ length: spaces }, (_none, i) => spaceOf(i))])];
   for (const namespace of names) {
     await client.resource(namespaces).create(space(namespace) as never);
-    // No controller runs, and kube-apiserver rejects a pod whose ServiceAccount does not exist.
+    // Create the default ServiceAccount here, because no controller runs to create it and kube-apiserver rejects a pod
+    // whose ServiceAccount does not exist.
     const metadata = { namespace, name: 'default' };
     await client.resource(serviceAccounts).create({ apiVersion: 'v1', kind: 'ServiceAccount', metadata });
   }

@@ -21,7 +21,10 @@ import { startScheduler } from './scheduler-process.ts';
 import { initialNamespace, measuredNamespace, buildPod, templates } from './templates.ts';
 import type { Workload } from './workloads.ts';
 
-/** The API server of a run. kube-apiserver runs on etcd, and needs `enterOwnNetwork`. */
+/**
+ * The API server that a benchmark run uses. kube-apiserver runs on etcd, and requires the caller to enter a private
+ * network namespace first, with `enterOwnNetwork`.
+ */
 export type Server = 'flotilla' | 'kube-apiserver';
 
 export interface Measured {
@@ -115,7 +118,7 @@ async function change(client: ApiClient, { count, perSecond, make }: Changes, si
 /** Returns a promise that rejects if `work` rejects, and otherwise never settles. */
 const failureOf = (work: Promise<unknown>): Promise<never> => work.then(() => new Promise<never>(() => undefined));
 
-/** Starts a store and an API server. @returns them, with the path of the kubeconfig for a scheduler */
+/** Starts a store and an API server, and returns them with the path of a kubeconfig for the scheduler. */
 async function startServer(scope: Teardown, server: Server): Promise<ControlPlane & { schedulerKubeconfig: string }> {
   if (server === 'kube-apiserver') {
     const plane = await startKubernetes(scope, { isApiServerOnly: true });

@@ -1,4 +1,7 @@
-/** Our scheduler or kube-scheduler, for a cluster that has none. */
+/**
+ * Starts Flotilla's scheduler or kube-scheduler as a separate process, for a benchmark cluster that was started without
+ * a scheduler.
+ */
 import { type Teardown, flotillaCommand } from '#e2e/support/cluster.js';
 import { until } from '#e2e/support/until.js';
 import { kubernetesProgram } from '#tools/programs.js';

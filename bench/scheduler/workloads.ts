@@ -329,7 +329,8 @@ const withoutThreshold: readonly Workload[] = [
 ];
 
 /**
- * Adds a goal for the mean time of a scheduling decision: a tenth of the time per pod at the workload's threshold rate.
+ * Adds a goal for the mean time of a scheduling decision: a tenth of the time that one pod takes at the workload's
+ * minimum required throughput (`threshold`).
  */
 const withDecisionGoal = (workload: Workload): Workload => ({
   ...workload,

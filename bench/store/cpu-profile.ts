@@ -66,7 +66,7 @@ export function readProfile(file: string, { fromMicros, toMicros }: Span): Call 
   return callOf(nodes[0]?.id ?? 0, 'other');
 }
 
-/** Returns the total self time of the call tree for each stage, in microseconds. */
+/** Sums the self time of the functions in the call tree by stage of the store's write path, in microseconds. */
 export function microsByStage(root: Call): ReadonlyMap<Stage, number> {
   const sums = new Map<Stage, number>();
   const add = ({ stage, selfMicros, calls }: Call): void => {

@@ -1,6 +1,7 @@
 /**
- * Renders a call tree as an SVG flame graph. Callees are drawn above their callers, the width of a box is proportional
- * to its time, and its color shows its stage. The SVG supports light and dark color schemes.
+ * Renders a call tree as an SVG flame graph. Callees are drawn above their callers. The width of a box is proportional
+ * to the function's time, and its color shows which stage of the store's write path the function belongs to. The SVG
+ * supports light and dark color schemes.
  */
 import type { Call } from './cpu-profile.ts';
 import { type Stage, stages } from './stages.ts';

@@ -181,8 +181,8 @@ function rangeOfAll(options: Omit<RangeOf, 'key' | 'rangeEnd'>): Buffer {
 }
 
 /**
- * Returns a phase that reads all keys three times, for a more reliable measurement. The phase throws if a response is
- * smaller than `leastBytes`.
+ * Returns a benchmark step that reads all keys three times, for a more reliable measurement. The step throws if a
+ * response is smaller than `leastBytes`.
  */
 function rangePhase(
   options: Omit<RangeOf, 'key' | 'rangeEnd'>,

@@ -57,7 +57,10 @@ function targetOnOldNode(row: string): Target | undefined {
   return rowsOnNode20.has(row) ? { of: 'ratio', atLeast: targetOnNode20 } : undefined;
 }
 
-/** Returns one Markdown table with the results of all passes. Rows with the same name are adjacent. */
+/**
+ * Returns one Markdown table with the results of all passes (one benchmark run per Node.js version). Rows with the same
+ * name are adjacent.
+ */
 export function storeTable(passes: readonly Pass[]): string {
   const head = ['row', 'Node', 'Flotilla', 'etcd', 'unit', 'ratio (min to max)', 'target', ''];
   const names = [...new Set(passes.flatMap(({ rows }) => rows.map(({ name }) => name)))];
@@ -72,8 +75,9 @@ export function storeTable(passes: readonly Pass[]): string {
 }
 
 /**
- * Returns a Markdown table with one line per row. It shows the full results of the first pass, which is the one checked
- * against the targets, and only the ratios of the other passes.
+ * Returns a Markdown table that compares passes (one benchmark run per Node.js version), with one line per metric. It
+ * shows the full results of the first pass, which is the one checked against the targets. For the other passes it shows
+ * only the ratios to etcd.
  */
 export function comparedTable([judged, ...others]: readonly [Pass, ...Pass[]]): string {
   const nodes = others.map(({ machine }) => `ratio on Node ${parseNodeMajorVersion(machine.node)}`);

@@ -70,8 +70,8 @@ const axes: Readonly<Record<string, Axis>> = {
 };
 
 /**
- * The loads measured at each data point. Reads run first: before any puts, all responses have nearly the same size, so
- * the byte count check can detect failed calls.
+ * The loads measured at each data point. Reads run first because, before any puts, all their responses have nearly the
+ * same size. Failed calls can then be detected from the total number of bytes received.
  */
 const loads = ['linearizable range', 'put'] as const;
 const warmUpSeconds = 1;

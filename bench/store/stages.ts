@@ -39,7 +39,7 @@ const byFunction: Readonly<Record<string, Stage>> = {
   '(root)': 'other',
 };
 
-/** Patterns that map a script URL to a stage. The first matching pattern wins. */
+/** Patterns that map a script URL to a stage of the store's write path. The first matching pattern wins. */
 const byUrl: readonly (readonly [RegExp, Stage])[] = [
   [/\/packages\/state-store\/raft\//, 'raft'],
   [/\/packages\/state-store\/store\//, 'apply'],
@@ -62,7 +62,7 @@ const byUrl: readonly (readonly [RegExp, Stage])[] = [
 
 /**
  * Returns true for generated protobuf code and its runtime. These files both encode and decode, so the URL alone does
- * not determine the stage.
+ * not tell which stage of the write path a function belongs to.
  */
 const isMessageCode = (url: string): boolean =>
   /\/(packages\/foundation\/wire\/gen|node_modules\/(protobufjs|long|@protobufjs))\//.test(url);

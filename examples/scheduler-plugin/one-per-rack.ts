@@ -1,7 +1,7 @@
 // A custom scheduler plugin: at most one pod labeled `spread: racks` runs in each rack.
 import type { NodeTable, PluginContext, Pod, SchedulerPlugin } from 'flotilla/client';
 
-/** The racks that have such a pod. `preFilter` computes them, and `filter` receives them. */
+/** The racks that already run a pod labeled `spread: racks`. `preFilter` computes them, and `filter` receives them. */
 type TakenRacks = Set<string | undefined>;
 
 /** A plugin gets the context (caches, a client, a clock) and its arguments from the configuration. */

@@ -167,8 +167,8 @@ COPY --from=first /private /copied`,
 
 if (isRoot) {
   await runAgain(import.meta.url, plainUser());
-  // This run is skipped at the small size, because in CI `sandbox-cluster.long.test.ts` already builds with subordinate
-  // ids.
+  // The run as a user with subordinate ids is skipped at the small test size, because in CI
+  // `sandbox-cluster.long.test.ts` already builds images as such a user.
   const user = userWithRange();
   await runAgain(import.meta.url, { ...user, skip: fullSizeOnly.skip || user.skip });
 }

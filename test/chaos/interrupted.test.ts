@@ -45,7 +45,8 @@ for (const { where, NAMESPACES, signal, skip } of cases) {
       chaos.kill(signal);
       t.strictSame(await exited, [130, null]);
       await until('its processes are gone', () => processes().length === 0);
-      // Every `flotilla` command keeps its cache of compiled code, which a member may have created before the signal.
+      // Ignore the directory in which `flotilla` caches compiled code. It is meant to stay, and a store member may have
+      // created it before the signal arrived.
       const leftovers = readdirSync(directory).filter((name) => name !== `flotilla-code-${process.getuid?.()}`);
       t.strictSame(leftovers, []);
     },

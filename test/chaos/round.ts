@@ -68,8 +68,8 @@ const restMaxMs = 240_000;
  */
 export async function runRound(t: Teardown, options: RoundOptions, network: Network): Promise<RoundReport> {
   const { seed, members, seconds } = options;
-  // Faults, clients and the operator have separate random sources, so that a seed always gives the same faults, however
-  // many calls the clients make.
+  // Faults, clients and membership changes have separate random sources, so that a seed always gives the same faults,
+  // however many calls the clients make.
   const [random, ofClients, ofOperator] = [randomOf(seed), randomOf(~seed), randomOf(seed ^ 0x5eed)];
   const wanted = new Set(options.wanted ?? happenings);
   const changes: ReadonlySet<ChangeName> = new Set(changeNames.filter((name) => wanted.has(name)));

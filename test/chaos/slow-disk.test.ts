@@ -36,8 +36,8 @@ t.test('the slow-disk fault delays every write of the Raft log and of the state 
     return [log, state].map((name) => writesOf(metrics, { name, bound: '0.128' }));
   };
   stage.setFaults(0, { diskDelayMs: 150 });
-  // A slow put shows that the member has picked up the fault. One more put then ensures that all writes that started
-  // before the fault have finished.
+  // A slow put shows that the member has picked up the slow-disk fault. One more put then ensures that all writes that
+  // started before the fault have finished.
   await until(async () => {
     const beganMs = performance.now();
     await put();

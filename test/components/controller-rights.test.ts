@@ -142,8 +142,8 @@ t.test("a controller's client recreates its ServiceAccount after the ServiceAcco
   await client.resource(configMaps).create(map('first'));
   await t.rejects(client.resource(configMaps).delete(at('first')), /"system:serviceaccount:kube-system:root-ca/);
   await admin.resource(serviceAccounts).delete(account);
-  // Keep writing until the ServiceAccount is recreated, because the API server may accept the old token for a little
-  // longer.
+  // Keep writing until the client has recreated its deleted ServiceAccount. One write may not be enough, because the
+  // API server may accept the old token for a little longer.
   for (let round = 0; !(await unlessNotFound(admin.resource(serviceAccounts).get(account))); round++)
     await client.resource(configMaps).create(map(`after-${round}`));
 });

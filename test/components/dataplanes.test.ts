@@ -232,8 +232,8 @@ function rulesFor(mode: 'nftables' | 'userspace'): Readonly<Record<string, Rule>
       await node.askUntil(place(spec.clusterIP), isFrom(near));
       const order = { what: 'ask', place: place(spec.clusterIP), timeoutMs: 60_000 } as const;
       const askOften = (count: number) => Promise.all(Array.from({ length: count }, () => node.follow(order)));
-      // Without a retry, half of the connections would be refused, and with one retry a quarter. The limit of 185 is
-      // six standard deviations away from both.
+      // One of the two endpoints refuses connections. If the proxy never retried, about 250 of the 500 connections
+      // would be refused, and with one retry about 125. The limit of 185 is six standard deviations away from both.
       const refused = (await askOften(500)).map(String).filter(isRefused);
       t.ok(refused.length < 185, `${refused.length} of 500 are refused`);
       await make(node, { name: 'dead', spec: { ...spec, clusterIP: '10.96.1.21' }, endpoints: far, ports });
@@ -375,7 +375,8 @@ function rulesFor(mode: 'nftables' | 'userspace'): Readonly<Record<string, Rule>
       }));
       const spec = { type: 'NodePort', clusterIP: '10.96.1.40', externalIPs: [externalAddress], ports };
       await make(node, { name: 'greedy', spec, endpoints: [far[0]] });
-      // The Service does get port 2226, because the host program listens on that port only at another address.
+      // The Service receives the traffic for port 2226 of its external IP, because the program on the host listens on
+      // that port only at another address.
       await outside.askUntil(place(externalAddress, 2226), isFrom(far[0]));
       for (const program of [...programs, place(nodeAddress, 30_022)]) {
         const host = program.port === 30_022 ? nodeAddress : externalAddress;

@@ -154,8 +154,8 @@ async function restart(t: Test, nodeName: string, { image = 'none', ...flags }: 
   const { containerID } = (await containerOf(stays)) ?? {};
   await stop();
 
-  // Release the containers while no kubelet runs. Each writes more output than a pipe can buffer, so it only finishes
-  // if its log process is still running.
+  // Create the file that the containers are waiting for, while no kubelet runs. Each container then writes more output
+  // than a pipe can buffer, so it only finishes if the process that collects its log is still running.
   writeFileSync(join(shared, 'gate'), '');
   await until(() => existsSync(join(shared, 'stays')) && existsSync(join(shared, 'exits')));
   stop = start({ 'stop-pods-on-exit': true });

@@ -133,8 +133,8 @@ function guarded(drawn: Scene): Scene {
 }
 
 /**
- * Returns the scene with a single policy, under which the pods in the namespace of the pod at `address` accept ingress
- * only from `cidr`.
+ * Returns a copy of the test scenario `drawn` that has a single NetworkPolicy. The policy allows ingress only from
+ * `cidr`, and covers the whole namespace of the pod at `address`.
  */
 function admitting(drawn: Scene, address: string, cidr: string): Scene {
   const namespace = drawn.pods.find(({ status }) => status?.podIP === address)?.metadata.namespace;
@@ -155,8 +155,9 @@ function nodePortTo(address: string): { readonly services: Service[]; readonly s
 }
 
 /**
- * Returns two scenes that must behave identically. In `real`, the first pod has no IP address in its status yet, and
- * the deny-all policy selects no pod. In `alike`, the policy selects that pod and isolates it.
+ * Returns two test scenarios, each with one deny-all NetworkPolicy, that must behave identically. In `real`, the first
+ * pod has no IP address in its status yet, and the policy selects no pod. In `alike`, the policy selects that pod and
+ * isolates it.
  */
 function withNewPod(drawn: Scene, type: string): Readonly<Record<'real' | 'alike', Scene>> {
   const [first, ...others] = drawn.pods;
@@ -247,7 +248,8 @@ t.test(
     while (await canForge());
     t.notOk(await canForge(), 'a pod cannot forge its address even while there is no policy');
 
-    // The proxies are not restarted between scenes, so this also tests the incremental updates of the nftables sets.
+    // The proxies are not restarted between the random test scenarios, so this also tests the incremental updates of
+    // the nftables sets.
     const drawnScenes = fc.sample(scene, { numRuns: rounds, seed, unbiased: true });
     for (const [round, drawn] of drawnScenes.entries()) {
       await publish(drawn);
@@ -309,7 +311,7 @@ t.test(
         const flow = { ...place, clientPort: 5_353 };
         await publish(admitting(first, receiverAddress, `${senderAddress}/32`));
         await sender.askUntil(flow, (answer) => answer.startsWith(receiverAddress));
-        // Publishing deletes the pods, and creates others at the same addresses.
+        // Besides changing the policy, `publish` deletes the Pod objects and creates new ones with the same addresses.
         await publish(admitting(first, receiverAddress, `${trustedAddress}/32`));
         await sender.askUntil(place, (answer) => answer === 'silence');
         await actors.get('p1-2')?.askUntil(place, (answer) => answer.startsWith(receiverAddress));

@@ -1,6 +1,6 @@
 /**
- * An interpreter that evaluates the proxy's NetworkPolicy rules for a packet as the kernel would. It allows testing
- * many more policies than the real kernel does.
+ * An interpreter that evaluates the proxy's NetworkPolicy rules for a packet as the kernel would. It is used to test
+ * many more policies than would be practical in the real kernel.
  */
 import assert from 'node:assert/strict';
 import { ipNumber } from '@flotilla/base';

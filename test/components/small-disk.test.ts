@@ -108,7 +108,8 @@ t.test(
     disk.fillAtOnce();
     await t.rejects(database.batch(rowsOf(5), { sync: true }), { code: 'STATE_SPENT', message: /free some space/ });
     disk.empty();
-    // The write must be rejected although there is space again, because LevelDB would accept it and then lose it.
+    // After one write has failed on a full disk, later writes must be rejected even if there is space again, because
+    // LevelDB would accept them and then lose them.
     await t.rejects(database.batch(rowsOf(6), { sync: true }), { code: 'STATE_SPENT' });
     t.equal(database.get(Buffer.from('4/19'))?.length, 1000, 'it can be read');
     await database.close();

@@ -39,7 +39,8 @@ for (const condition of ['any', 'on-failure'] as const) {
       await stack.run(10);
       t.same(await stack.images(), ['web:3', 'web:3', 'web:missing']);
 
-      // The rollback must return to web:3, because the spec of a paused update is not a valid rollback target.
+      // The next update fails and must roll back to the image web:3. The update to web:missing was paused, so it is not
+      // a valid rollback target.
       await stack.write('web', specOf('web:crashing', { failureAction: 'rollback' }));
       await stack.until('web', { phase: 'Ready', update: { state: 'rollback_completed' } });
       t.same(await stack.images(), ['web:3', 'web:3', 'web:3']);

@@ -60,7 +60,8 @@ export async function makePast(): Promise<Past> {
     await Promise.all(members.map((member) => member.ready));
     const clients = plan.endpoints.map(connect);
     await load(clients, { from: 0, to: 700 });
-    // Restart the two members, because on startup LevelDB converts its write-ahead log into table files.
+    // Restart the two members whose files will be damaged, because on startup LevelDB converts its write-ahead log into
+    // table files.
     for (const i of [1, 2]) {
       await stopProcess(members[i] as MemberProcess, 'SIGTERM');
       await load(clients, { from: 700 * i, to: 700 * i + 120 });
@@ -168,8 +169,8 @@ async function load(
     }
   };
   await Promise.all(Array.from({ length: 8 }, work));
-  // Send the large puts concurrently, so that they form one batch of the state database that is large enough to get its
-  // own values file.
+  // Send the large puts concurrently, so that the state database writes them in one batch. That batch is large enough
+  // for its values to be stored in a separate file.
   const large = Array.from({ length: 12 }, (_, i) => ({
     key: bytes(`large/${i}`),
     value: bytes('large '.repeat(1500)),

@@ -1,7 +1,7 @@
 /**
  * Runs several CSI volumes through their life cycle on one node, and records the calls that the drivers receive in each
- * step. `kubelet-calls.json` has the real kubelet's calls. `NodeGetCapabilities` and `NodeGetVolumeStats` are not
- * recorded, because they change nothing and a kubelet may call them at any time.
+ * step. `kubelet-calls.json` is a recording of the real kubelet's calls. `NodeGetCapabilities` and `NodeGetVolumeStats`
+ * are not recorded, because they change nothing and a kubelet may call them at any time.
  */
 import { createHash } from 'node:crypto';
 import { existsSync, readFileSync, statSync } from 'node:fs';

@@ -93,8 +93,8 @@ t.test(
   'the differential test reports when random requests hit a known difference from Kubernetes more often than its declared maximum frequency',
   async (t) => {
     /**
-     * Records the given number of matches for each case, and returns the reported excesses. The sample is 100 requests,
-     * of which the pattern may match 6.
+     * Records how many requests of each random test case match the `nodePort` pattern of accepted differences, and
+     * returns the errors about too many matches. The pattern may match at most 6 of the 100 requests.
      */
     const excessesAfter = (...matchesPerCase: readonly number[]) => {
       const tally = createTally(parse(nodePort));

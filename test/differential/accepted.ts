@@ -1,6 +1,7 @@
 /**
- * The differences from Kubernetes that docs/divergence/accepted.md accepts, and the checks that keep that list narrow: each pattern names a field
- * or a message, is shown by a fixed witness in every run, and covers at most its share of the random sample.
+ * The differences from Kubernetes that docs/divergence/accepted.md accepts, and the checks that keep that list narrow:
+ * each pattern names a field or a message, is demonstrated in every run by a fixed test case (its "witness"), and
+ * matches no more than its declared share of the random tests.
  */
 import { readFileSync } from 'node:fs';
 
@@ -9,7 +10,10 @@ export interface Observation {
   readonly kind: string;
   /** The field or message that differs, and how it differs. */
   readonly difference: string;
-  /** The source of the difference: the title of the request, or for a history the name of the object. */
+  /**
+   * The source of the difference: the title of the request, or the name of the object in a test that compares objects
+   * after a sequence of steps (a "history").
+   */
   readonly on: string;
 }
 
@@ -84,15 +88,15 @@ export function readPatterns(heading: string): readonly Pattern[] {
 }
 
 /**
- * Where in a run a difference occurred: in a fixed witness case, or in one step of a random case. A history counts as a
- * case with one step.
+ * The place in a run where a difference occurred: a fixed test case (a "witness"), or one step of a random case. A
+ * random scenario for the controllers (a "history") counts as a case with one step.
  */
 export type Origin = 'witness' | { readonly case: number | string; readonly step: number };
 
 export interface Tally {
   /** Returns true if any pattern matches the difference, and counts the difference for every matching pattern. */
   accept(observation: Observation, origin: Origin): boolean;
-  /** Returns one error line for each pattern that no fixed witness case has matched. */
+  /** Returns one error line for each pattern that none of the fixed test cases (the "witnesses") has matched. */
   describeUnwitnessed(): readonly string[];
   /**
    * Returns one error line for each pattern that matched more than its maximum share of the `sampleSize` random

@@ -72,8 +72,8 @@ const skip = fullSizeOnly.skip || hostsMissing() || missingTools('make', 'curl',
 
 t.test('`make up` starts three nodes and a web server', { skip }, async (t) => {
   const host = await (await openHosts(t)).add('laptop');
-  // Run make in a directory of symlinks, so that `flotilla up` does not write its project pointer into the repository.
-  // `--assume-old` prevents a rebuild, because other tests are using the same build.
+  // Run make in a directory of symlinks, so that `flotilla up` does not write `.flotilla/project-id` into the
+  // repository. `--assume-old` prevents a rebuild, because other tests are using the same build.
   const script =
     'mkdir /var/lib/clone; cd /var/lib/clone; ln -s "$0"/* .; HOME=$PWD exec make --assume-old=runnable up';
   const [, url = ''] = await host.start(['sh', '-ec', script, project]).printed(/^Service web: (\S+)/m);

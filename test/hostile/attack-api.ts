@@ -41,7 +41,7 @@ export interface Attack {
  * of even a tiny JSON patch may add 3 MiB to an object, which costs about as much as a plain request of this size.
  */
 const plainMinBytes = 128 * 1024;
-/** The maximum cost of a forged request, as a multiple of the cost of the plain request. */
+/** The maximum cost of a forged request, as a multiple of the cost of a large but harmless reference request. */
 const dearest = 4;
 const jsonType = 'application/json';
 

@@ -37,9 +37,9 @@ export function makeCgroup(directory: string): void {
  * Gives the test hosts' cgroup the CPU weight of about ten processes. By default a cgroup has the weight of one process
  * however many it contains, so the hosts would starve on a busy machine.
  *
- * If the kernel groups the root cgroup's processes by session (autogroup), all other tests of the run and the test that
- * drives the hosts together have the weight of one process. Ten times that would starve them whenever the hosts are
- * busy, so in this case the cgroup gets only twice the weight.
+ * With the kernel's autogroup feature, the processes in the root cgroup are scheduled by session. All test processes
+ * together then have the weight of one process, and busy hosts with ten times that weight would starve them. In this
+ * case the hosts' cgroup gets the weight of only two processes.
  */
 export function weighForHosts(directory: string): void {
   const autogroup = '/proc/sys/kernel/sched_autogroup_enabled';

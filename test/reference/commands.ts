@@ -1,4 +1,4 @@
-/** Generates the references of the commands from the declarations with which `flotilla` parses its arguments. */
+/** Generates the reference pages for the commands from the declarations with which `flotilla` parses its arguments. */
 import type { OptionTable } from '@flotilla/base';
 import { daemons } from '@flotilla/cluster/daemon';
 import { envtest } from '@flotilla/sdk/envtest';
@@ -82,7 +82,10 @@ interface TableCommand {
   readonly envPrefix?: string | undefined;
 }
 
-/** Returns the commands that `flotilla` dispatches before it loads the tree of the other commands. */
+/**
+ * Returns the commands, such as `flotilla kubelet`, that `flotilla` handles directly, before it loads the definitions
+ * of its other commands.
+ */
 export async function loadComponentCommands(): Promise<readonly TableCommand[]> {
   const components = daemons.map(async ({ kind, summary, load }) => ({
     usage: `flotilla ${kind}`,

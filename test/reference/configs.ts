@@ -1,4 +1,7 @@
-/** Generates the references of the config files from the schemas and tables with which the programs read those files. */
+/**
+ * Generates the reference pages for the config files from the schemas and tables with which the programs read those
+ * files.
+ */
 import { type OptionTable, isRecord, parseOptions } from '@flotilla/base';
 import { brainOptionTable } from '@flotilla/brain';
 import { kubeletOptions } from '@flotilla/kubelet';
@@ -25,11 +28,12 @@ import {
 import { code, defaultSentence, escapeText, listItem, page, sentence } from './markdown.ts';
 import { type SchemaKey, schemaKeys } from './schema-keys.ts';
 
-/** A key of a config file. `note` is a sentence that follows the default. */
+/** A key of a config file. `note` is a sentence that the reference page prints after the key's default value. */
 type Key = Pick<SchemaKey, 'name'> & Partial<SchemaKey> & { readonly note?: string };
 
 function formatDefault(value: unknown): string {
-  // The only default list with entries is a list of components, which a config can also give as a number.
+  // Show a non-empty list as its length. Only lists of components have a non-empty default, and a config may give those
+  // as a count.
   if (Array.isArray(value)) return value.length === 0 ? 'none' : code(String(value.length));
   if (isRecord(value)) {
     const pairs = Object.entries(value).map((pair) => pair.join(': '));

@@ -3,7 +3,10 @@
  * generating the pages fails if a key has no description here, or if a description has no key.
  */
 
-/** A description, or a description and the wording of a default that is not a fixed value in the schema. */
+/**
+ * The description of a config key. If the key's default is not a fixed value in the schema, this is a pair whose second
+ * text describes the default.
+ */
 export type KeyDescription = string | readonly [description: string, defaultText: string];
 
 export type KeyDescriptions = Readonly<Record<string, KeyDescription>>;

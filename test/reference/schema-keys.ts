@@ -7,9 +7,9 @@ import { isRecord } from '@flotilla/base';
 import { type Path, type Schema, checkDocument, pathText } from '@flotilla/base/schema';
 
 export interface SchemaKey {
-  /** For example, `brain.members[].name`. */
+  /** The key's full path, such as `brain.members[].name`. */
   readonly name: string;
-  /** Completes "must be …". */
+  /** A phrase that describes the key's allowed values. It completes the sentence "must be …". */
   readonly allowed: string;
   readonly isRequired: boolean;
   readonly defaultValue: unknown;

@@ -53,10 +53,10 @@ function release(nodes: readonly string[]): void {
   const commit = outputOf('git', 'rev-parse', 'HEAD').trim();
   const versions = nodes.map((node) => outputOf(node, '--version').trim());
   const target = join(root, 'release');
-  // The files of an earlier release must not pass for the result of a run that fails.
+  // Delete the files of an earlier release first, so that they cannot be mistaken for this run's output if it fails.
   rmSync(target, { recursive: true, force: true });
   const work = mkdtempSync(join(tmpdir(), 'flotilla-release-'));
-  // The examples run as an ordinary user.
+  // Make the directory readable by all, because the README's examples run as an ordinary user.
   chmodSync(work, 0o755);
   report(`working in ${work}, which is kept if a step fails`);
 

@@ -30,7 +30,8 @@ export function packCommit(commit: string, directory: string, env: NodeJS.Proces
     '.',
     directory,
   );
-  // npm records the modes of the files, which the umask decides. Older commits have no target `bundle`.
+  // Set the umask, because it determines the file modes that npm records in the tarball. Fall back to `make build` for
+  // older commits, whose Makefile has no `bundle` target.
   const steps = `umask 022; git checkout --quiet --detach "$0"
     if grep -q '^bundle:' Makefile; then make bundle; else make build; fi
     npm pack --ignore-scripts --loglevel=error`;

@@ -30,18 +30,19 @@ export function runReadmeExamples({ tarball, node, directory }: ExamplesOptions)
     stdio: 'inherit',
   });
   const modules = join(directory, 'node_modules');
-  // The README's commands name these files. With the Makefile, `make up` starts the installed command.
+  // Copy the files that the README's commands refer to. The Makefile is copied too, so that `make up` works here and
+  // starts the installed `flotilla`.
   for (const name of ['README.md', 'cluster-configs', 'examples', 'proto'])
     cpSync(join(modules, 'flotilla', name), join(directory, name), { recursive: true });
   cpSync(join(root, 'Makefile'), join(directory, 'Makefile'));
-  // The gRPC example brings its own client library.
+  // The README's gRPC example needs its own client library, so link it from the repository.
   symlinkSync(join(root, 'node_modules/@grpc'), join(modules, '@grpc'));
   const env = {
     ...process.env,
     PATH: [dirname(node), process.env['PATH']].join(delimiter),
     INSTALLED_PROJECT: directory,
     SIZE: 'full',
-    // The runner then counts a skipped test as a failure.
+    // With `CI=true`, the test runner counts a skipped test as a failure.
     CI: 'true',
     TAP_GREP: undefined,
   };

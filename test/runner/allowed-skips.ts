@@ -1,9 +1,15 @@
-/** The only skips that CI accepts. `check-skips.ts` fails a file for any other skip or TODO, and for an entry that no longer skips. */
+/**
+ * The only skips that CI accepts. `check-skips.ts` fails a file for any other skip or TODO, and for a listed test that
+ * is no longer skipped.
+ */
 
 export interface AllowedSkips {
-  /** The reason that the tests give, exactly. */
+  /** The exact reason that the tests give for being skipped. */
   readonly reason: string;
-  /** The end of a file's path → the titles of its skipped tests. A title may begin with those of its parents: `outer > inner`. */
+  /**
+   * Maps the end of a test file's path to the titles of its skipped tests. A title may begin with those of its parents:
+   * `outer > inner`.
+   */
   readonly tests: Readonly<Record<string, readonly string[]>>;
   /** True if these tests run on some machines. Default: false. */
   readonly dependsOnMachine?: boolean;
@@ -12,7 +18,8 @@ export interface AllowedSkips {
 const fullSize = 'runs at the full size: make test-long';
 
 export const allowedSkips: readonly AllowedSkips[] = [
-  // Costly variants of scenarios that CI runs, and limits of time that hold only on a quiet machine.
+  // These tests run only in the full-size suite. They are expensive variants of scenarios that CI runs, or they check
+  // time limits that hold only on an idle machine.
   {
     reason: fullSize,
     tests: {
@@ -324,7 +331,8 @@ export const allowedSkips: readonly AllowedSkips[] = [
       ],
     },
   },
-  // CI holds the same rules against three members, which have all that one has.
+  // CI skips the etcd conformance tests for a single store member, because it runs the same tests against three
+  // members, which covers the same behavior.
   {
     reason: fullSize,
     tests: {
@@ -392,7 +400,8 @@ export const allowedSkips: readonly AllowedSkips[] = [
       ],
     },
   },
-  // `test/guests/main.ts` runs these under Debian's kernel and systemd.
+  // The following tests need SCTP or systemd. `test/guests/main.ts` can run them in a virtual machine that has Debian's
+  // kernel and systemd.
   {
     reason: 'the kernel does not track connections of SCTP',
     dependsOnMachine: true,
@@ -420,7 +429,10 @@ export const allowedSkips: readonly AllowedSkips[] = [
   },
 ];
 
-/** These files run a sample of a long list of similar cases (`sampledTests`). The seed chooses it, so the others have no fixed titles. */
+/**
+ * These files run a sample of a long list of similar cases (`sampledTests`). The random seed determines the sample, so
+ * the skipped cases cannot be listed by title.
+ */
 export const sampledFiles: readonly string[] = [
   'limits/kind-growth.long.test.ts',
   'limits/request-growth.long.test.ts',

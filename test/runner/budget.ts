@@ -2,10 +2,16 @@
 import { durationMs } from '@flotilla/base';
 import { isLong } from './suites.ts';
 
-/** A file may take this much longer than usual and still finish within the budget. */
+/**
+ * A safety factor. A test file starts only if the run's remaining time is at least its expected duration times this
+ * factor.
+ */
 const margin = 1.25;
 
-/** Returns the seconds that a duration such as `110m` or `1h30m` stands for, or `Infinity` without one. @throws Error for other texts */
+/**
+ * Returns the seconds that a duration such as `110m` or `1h30m` stands for, or `Infinity` if no duration is given.
+ * @throws Error for other texts
+ */
 export function parseBudget(text: string | undefined): number {
   if (!text) return Infinity;
   const ms = durationMs(text);
@@ -15,15 +21,18 @@ export function parseBudget(text: string | undefined): number {
 
 /** The known wall times of a file, in seconds. */
 export interface KnownTimes {
-  /** Its row in the table of the size at which it runs. */
+  /** The test file's usual duration at the current test size, from the tables in `times/`. */
   readonly usual?: number | undefined;
-  /** Its row in the table of the small size. */
+  /** The test file's usual duration at the small test size, from the tables in `times/`. */
   readonly small?: number | undefined;
-  /** The longest time for which it has run earlier in this run, whether or not it finished. */
+  /** The duration of the test file's longest earlier attempt in this run, whether or not that attempt finished. */
   readonly earlier?: number | undefined;
 }
 
-/** Returns the seconds that must be left of the budget for a file to start. Without a usual time, it is guessed from the small size. */
+/**
+ * Returns how many seconds of the run's time budget must remain for a test file to start. If the file's usual duration
+ * is unknown, it is estimated from its duration at the small test size.
+ */
 export function secondsNeeded(file: string, { usual, small = 60, earlier = 0 }: KnownTimes): number {
   // Many long files skip their tests at the small size, so a short time at that size says nothing about them.
   const guess = isLong(file) ? 4 * Math.max(small, 60) : 2 * small;

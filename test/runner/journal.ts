@@ -1,7 +1,7 @@
 /**
  * The journal of the resumable run of `make test-long`, in `.test-long/`, with the output of each failed or interrupted
- * file beside it. An entry is a line of JSON, and is synced to disk when its file has finished. So SIGKILL or a reboot
- * loses only the files that were running.
+ * file beside it. Each entry is a line of JSON, and is synced to disk when its test file has finished. SIGKILL or a
+ * reboot therefore loses only the results of the files that were running.
  */
 import { execFileSync } from 'node:child_process';
 import { appendFileSync, existsSync, mkdirSync, readFileSync, renameSync, truncateSync } from 'node:fs';
@@ -17,18 +17,22 @@ export interface Journal {
   /** Records a finished file. @throws Error if the checkout has changed since the run began, and then records nothing */
   recordResult(result: FileResult): void;
   /**
-   * Records that a file was interrupted, so that it next starts only with more time than that. The assertions that had
-   * already failed are recorded too, so that a later pass does not hide them.
+   * Records that a test file was interrupted, and how long it had run. The file is started again only when more time
+   * than that is available. The assertions that had already failed are recorded too, so that a later pass does not hide
+   * them.
    */
   recordCut(result: FileResult): void;
-  /** Releases the lock. A lock whose process has died is ignored. */
+  /**
+   * Releases the lock that keeps two test runs from using the journal at once. A lock whose process has died is
+   * ignored.
+   */
   close(): void;
 }
 
 export interface JournalOptions {
   /** The root of the clone. */
   readonly root: string;
-  /** The names of all files and parts. */
+  /** The names of all test files. A long file that runs in several parts has one name for each part. */
   readonly names: readonly string[];
   /** The seed of a new run. */
   readonly seed: string;
@@ -56,7 +60,8 @@ function lockJournal(directory: string): { release(): void } {
 
 /**
  * Resumes the recorded run, or starts one.
- * @throws Error if the checkout has uncommitted changes, if another run is in progress, and what `planResume` throws
+ * @throws Error if the checkout has uncommitted changes, if another run is in progress, or if `planResume` refuses to
+ *   resume the run
  */
 export async function openJournal({ root, names, seed, variables }: JournalOptions): Promise<Journal> {
   const git = (...args: readonly string[]): string =>

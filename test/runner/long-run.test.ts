@@ -1,4 +1,7 @@
-/** The resumable run of `make test-long`: its journal, its rules for commits and seeds, its budget, and the parts of long files. */
+/**
+ * Tests the resumable run of `make test-long`: its journal, its rules for commits and seeds, its time budget, and the
+ * splitting of long test files into parts.
+ */
 import { execFileSync } from 'node:child_process';
 import { appendFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

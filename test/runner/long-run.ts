@@ -9,7 +9,7 @@ import { splitWords } from './suites.ts';
 
 export interface RecordedResult extends Omit<Outcome, 'stdout' | 'stderr'> {
   readonly type: 'result';
-  /** The name of the file or of its part. */
+  /** The name of the test file, or of one part of a file that runs in several parts, such as `FILE#2/4`. */
   readonly name: string;
   readonly commit: string;
   readonly seed: string;
@@ -18,7 +18,10 @@ export interface RecordedResult extends Omit<Outcome, 'stdout' | 'stderr'> {
 export type JournalEntry =
   /** The first entry of every journal. */
   | { readonly type: 'start'; readonly commit: string; readonly seed: string }
-  /** From here on the run is on `commit`, and the earlier results of `names` no longer count. `words` is the value of `RERUN`. */
+  /**
+   * Records that the run continues on `commit`, and that the test files in `names` must run again. `words` is the value
+   * of `RERUN`, with which the user selects files to repeat.
+   */
   | { readonly type: 'rerun'; readonly commit: string; readonly names: readonly string[]; readonly words: string }
   /** The file was interrupted after `wallSeconds`, and has no result. `failures` are the assertions that had failed until then. */
   | ({ readonly type: 'cut' } & Pick<RecordedResult, 'name' | 'commit' | 'wallSeconds' | 'failures'>)
@@ -27,7 +30,7 @@ export type JournalEntry =
 export interface RunState {
   readonly commit: string;
   readonly seed: string;
-  /** The results that count, by the name of the file or part. */
+  /** The results that no rerun has invalidated, keyed by the name of the test file or of its part. */
   readonly results: ReadonlyMap<string, RecordedResult>;
 }
 
@@ -49,7 +52,10 @@ export function replay(journal: readonly JournalEntry[]): RunState {
 export interface ResumeRequest {
   /** The commit that is checked out. */
   readonly commit: string;
-  /** The names of all files and parts of that commit. */
+  /**
+   * The names of all test files in the checked-out commit. A file that runs in several parts has one name for each
+   * part.
+   */
   readonly names: readonly string[];
   /** Returns the paths that have changed since a commit. */
   readonly changedSince: (commit: string) => readonly string[];
@@ -57,8 +63,9 @@ export interface ResumeRequest {
 }
 
 /**
- * Returns the entries to append before a run goes on. `RERUN` never drops a pass of the present commit, so the same command can be
- * repeated for each piece of a run.
+ * Returns the journal entries to append before a run is resumed. `RERUN`, which selects test files to repeat, never
+ * repeats one that has passed on the current commit. The same command can therefore be used each time that the run is
+ * resumed.
  * @throws Error if the request would mix seeds, or mix commits without `CARRY_OVER`, or if a word of `RERUN` matches no file
  */
 export function planResume(state: RunState, request: ResumeRequest): readonly JournalEntry[] {
@@ -93,12 +100,19 @@ export function longestAttempt(journal: readonly JournalEntry[], name: string): 
   return Math.max(0, ...attempts.filter((entry) => entry.name === name).map(({ wallSeconds }) => wallSeconds));
 }
 
-/** Returns the results that count for the files and parts of `names`. Files that were deleted meanwhile are left out. */
+/**
+ * Returns the current results of the test files, or parts of files, that `names` lists. Files that were deleted
+ * meanwhile are left out.
+ */
 export function resultsFor({ results }: RunState, names: readonly string[]): readonly RecordedResult[] {
   return names.flatMap((name) => results.get(name) ?? []);
 }
 
-/** Returns sentences for the docs: the commit, the seed, the counts, what was carried over, and every failure that no longer counts. */
+/**
+ * Returns sentences that describe a test run, for use in the docs. They state the commit, the seed, the test counts,
+ * the results that were carried over from earlier commits, and every failure in an attempt that was interrupted or
+ * repeated.
+ */
 export function describeRun(journal: readonly JournalEntry[], names: readonly string[]): readonly string[] {
   const state = replay(journal);
   const results = resultsFor(state, names);

@@ -31,8 +31,8 @@ const minIdleCores = 0.6;
 const isTimingSensitive = ({ file }: Job): boolean => /^test\/(e2e|chaos|guests|upgrade)\//.test(file);
 
 /**
- * The test files that need about two cores for their test hosts, which the table of times does not show. On a small
- * machine, nothing else runs at the same time as one of them.
+ * The test files that need about two cores for their test hosts, although their recorded CPU times do not show it. On a
+ * small machine, nothing else runs at the same time as one of them.
  */
 const twoCoreFiles = new Set([
   // With only one core, the leaders lose their leases before they can do any work.

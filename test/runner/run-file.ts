@@ -29,7 +29,10 @@ export interface Outcome extends Readonly<Tally>, Times {
   readonly stderr: string;
 }
 
-/** The first failure of a file whose run was aborted. The assertions that had failed until then follow it. */
+/**
+ * The failure message for a test file that was aborted. It comes first in the file's list of failures, before the
+ * assertions that had already failed.
+ */
 export const interrupted = 'interrupted';
 
 interface RunOptions {

@@ -156,7 +156,8 @@ t.test(
     const marker = join(t.testdir(), 'has-failed');
     const interruption = new AbortController();
     let sightings = 0;
-    // The timeout is polled. The second poll after the marker exists comes after the file's output has been read.
+    // The runner polls this function for the timeout. Abort only at the second poll that finds the marker file, because
+    // by then the runner has read the failed test's output.
     const abortAfterFailure = (): number => {
       if (existsSync(marker) && ++sightings === 2) interruption.abort();
       return Infinity;

@@ -14,9 +14,11 @@ export interface Times {
 }
 
 export interface UsualTimes extends Times {
-  /** The file's timeout on a machine that is as fast as the one on which the table was measured. */
+  /**
+   * The file's timeout on a machine that is as fast as the one on which the usual durations in `times/` were measured.
+   */
   readonly timeoutSeconds: number;
-  /** True if the times come from the table, and false if they are a guess. */
+  /** True if the times come from the measurements in `times/`, and false if they are a guess. */
   readonly isMeasured: boolean;
 }
 

@@ -1,4 +1,7 @@
-/** The basic operations of the churn. Elections and a busy machine can make any request fail, so each one is safe to repeat. */
+/**
+ * The basic operations with which the soak test creates and deletes workloads. Elections and a busy machine can make
+ * any request fail, so each one is safe to repeat.
+ */
 import type { KubeObject } from '@flotilla/api';
 import { type ResourceType, unlessNotFound } from '@flotilla/api-client';
 import { errorMessageOf } from '@flotilla/base';

@@ -1,23 +1,37 @@
-/** The bounds below which a series may grow by more than 5 %. docs/soak.md explains each of them, and a test compares the two. */
+/**
+ * The soak test fails if a measured quantity grows by more than 5 %, unless it stays below its bound in this file.
+ * docs/soak.md explains each bound, and a test checks that the page matches this file.
+ */
 import type { Quantity, Subject } from './measurements.ts';
 
 export interface Bound {
   readonly quantity: Quantity;
-  /** Matches the name of the process. Default: any process, or the machine. */
+  /**
+   * Matches the names of the processes that the bound applies to. By default it applies to every process, and to
+   * measurements of a whole machine.
+   */
   readonly processes?: RegExp;
   /** If true, the bound applies only to runs that end before the caches are full and steady. */
   readonly isForWarmUp?: boolean;
-  /** The bound is either this value, or this much above the series' level at the start of the second half. */
+  /**
+   * The highest allowed value. `total` is an absolute value. `aboveLevel` is added to the value that the quantity had
+   * halfway through the run.
+   */
   readonly limit: { readonly total: number } | { readonly aboveLevel: number };
 }
 
 const mebibyte = 2 ** 20;
-/** Runs shorter than this have a second half that begins while the store's log and the watch caches are still filling. */
+/**
+ * The soak test measures growth in the second half of a run. In a run of fewer minutes than this, the store's log and
+ * the watch caches are still filling when that half begins.
+ */
 const warmUpRunMinutes = 90;
 const withStoreOrApiServer = /^flotilla (up|brain|control-plane)$/;
 const nodePrograms = /^(flotilla |log-process$|node -e$)/;
 
-/** The first matching row applies. */
+/**
+ * The limits up to which measured quantities may grow without failing the soak test. The first matching row applies.
+ */
 export const bounds: readonly Bound[] = [
   { quantity: 'live heap', processes: withStoreOrApiServer, isForWarmUp: true, limit: { aboveLevel: 24 * mebibyte } },
   { quantity: 'live heap', processes: /^flotilla (up|control-plane)$/, limit: { aboveLevel: 8 * mebibyte } },
@@ -45,7 +59,7 @@ export const bounds: readonly Bound[] = [
 
 /**
  * Returns the highest value at which a growing series still passes, or undefined if it has no bound.
- * @param run the series' level at the start of the second half, and the length of the run
+ * @param run the series' level halfway through the run, and the length of the run
  */
 export function findBound(
   { quantity, process }: Subject,

@@ -9,7 +9,7 @@ import { churnElections } from './elections.ts';
 import { type Round, clientObjects, clusterObjects, describeRound, resident, serverObjects } from './manifests.ts';
 import { abandonWatches, churnStreams } from './streams.ts';
 
-/** Loads the base image from `busyboxArchive`, and starts the resident pods. */
+/** Loads the base image from `busyboxArchive`, and starts the pods that stay for the whole run, one on each node. */
 export async function prepareChurn(cluster: SoakCluster, busyboxArchive: string): Promise<void> {
   const { api, machines } = cluster;
   await persist('the base image is loaded', () => runOn(machines[0], 'flotilla image load "$1"', busyboxArchive));
@@ -20,7 +20,10 @@ export async function prepareChurn(cluster: SoakCluster, busyboxArchive: string)
   });
 }
 
-/** Runs a round. Afterwards the API has no object of it, but the machines may still be cleaning up. */
+/**
+ * Runs one round of creating, using and deleting objects. Afterwards the round's objects are gone from the API, but the
+ * machines may still be cleaning up.
+ */
 export async function churnRound(cluster: SoakCluster, number: number): Promise<void> {
   const { api } = cluster;
   const round = describeRound(number);
@@ -62,7 +65,10 @@ async function buildImage({ machines, scratch }: SoakCluster, { name, image }: R
   await persist(`${image} is built`, () => runOn(machines[0], 'flotilla image build --tag "$1" "$2"', image, context));
 }
 
-/** Kubelets collect unused images only when the disk is 85 % full. The round removes its image as a user would, so that leftovers show. */
+/**
+ * Kubelets collect unused images only when the disk is 85 % full. Each round therefore removes its image explicitly, as
+ * a user would, so that any file that remains indicates a leak.
+ */
 async function removeImage({ machines }: SoakCluster, { image }: Round): Promise<void> {
   // An earlier attempt may have removed the tag before it failed.
   const remove = 'flotilla image rm "$1" || { images=$(flotilla image ls) && ! echo "$images" | grep "$1"; }';

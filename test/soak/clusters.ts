@@ -1,6 +1,7 @@
 /**
- * The two clusters of the soak test. The laptop is a test host too, so that its mounts, cgroups, links and files can be counted apart
- * from those of other programs, and so that nothing of it outlives the test.
+ * Starts the two clusters of the soak test: three servers, and a single-machine "laptop" cluster. Even the laptop
+ * cluster runs on a simulated host, so that its mounts, cgroups, network interfaces and files can be counted apart from
+ * those of other programs, and so that nothing of it outlives the test.
  */
 import { type ApiClient, createApiClient, loadKubeconfig } from '@flotilla/api-client';
 import type { DialTarget } from '@flotilla/base';
@@ -25,7 +26,10 @@ export interface SoakCluster {
   readonly name: string;
   /** Commands such as kubectl run on the first machine. */
   readonly machines: readonly [SoakMachine, ...SoakMachine[]];
-  /** A directory outside of the machines' disks, for files of the test that must not be counted. */
+  /**
+   * A directory outside of the machines' disks, for the test's own files, which must not count toward the measured disk
+   * usage.
+   */
   readonly scratch: string;
   /** An API client with administrator credentials. */
   readonly api: ApiClient;

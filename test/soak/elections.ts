@@ -1,16 +1,20 @@
 /**
  * Causes elections without ending a process, because a restart would free what the process has leaked.
  *
- * A new term frees what the controllers of the old term have leaked, too. The two clusters therefore complement each other. On the
- * servers another replica takes over, which shows leaks of a term's start and end. The laptop's sole replica wins again and continues
- * its term, which shows leaks within a term.
+ * A new leadership term also frees what the old term's controllers have leaked, so the soak test's two clusters find
+ * different leaks. In the three-server cluster another replica takes over, which shows leaks at the start and end of a
+ * term. In the single-machine cluster the only replica wins again and continues its term, which shows leaks within a
+ * term.
  */
 import { persist, runOn } from './actions.ts';
 import type { SoakCluster, SoakMachine } from './clusters.ts';
 
 const componentElections = ['kube-scheduler', 'kube-controller-manager'];
 
-/** Causes both elections of a laptop, or one of the three elections of the servers, which take turns. */
+/**
+ * Forces leader elections. On a single machine, it does so for both the scheduler and the controller manager. With
+ * several servers it forces one election per round, rotating among the scheduler, the controller manager and the store.
+ */
 export async function churnElections({ machines }: SoakCluster, roundNumber: number): Promise<void> {
   const [first] = machines;
   if (machines.length === 1) {
@@ -21,7 +25,10 @@ export async function churnElections({ machines }: SoakCluster, roundNumber: num
   await (election === undefined ? moveStoreLeader(first) : revokeLeaderLease(first, election));
 }
 
-/** Revokes the lease of an election's leader. The rest of the round proves that there is a leader again. */
+/**
+ * Revokes the lease of an election's leader. It does not wait for a new leader, because the later steps of the soak
+ * round succeed only if there is one.
+ */
 async function revokeLeaderLease(machine: SoakMachine, election: string): Promise<void> {
   // The oldest candidate leads, and the last part of its key is the ID of its lease.
   const script = `key=$(etcdctl get --prefix --keys-only --sort-by=CREATE --order=ASCEND --limit=1 "$1")
@@ -34,7 +41,8 @@ async function revokeLeaderLease(machine: SoakMachine, election: string): Promis
 /** Makes the next member the leader of the store. */
 async function moveStoreLeader(machine: SoakMachine): Promise<void> {
   await persist('the store has another leader', async () => {
-    // The columns are the endpoint, the member's ID, and others of which the first boolean says whether the member leads.
+    // Each row starts with the endpoint and the member's ID. The first boolean column after them says whether the
+    // member is the leader.
     const table = await runOn(machine, 'etcdctl endpoint status --cluster');
     const members = table
       .split('\n')

@@ -19,7 +19,7 @@ export interface HeapProbes {
   measure(measurements: readonly Measurement[], snapshotPrefix?: string): Promise<readonly Measurement[]>;
 }
 
-/** @param directory must have the same path on all test hosts */
+/** @param directory the directory for the heap probes' sockets. It must have the same path on all test hosts. */
 export function openHeapProbes(directory: string): HeapProbes {
   const probe = join(directory, 'heap-probe.cjs');
   mkdirSync(directory);
@@ -43,7 +43,10 @@ export function openHeapProbes(directory: string): HeapProbes {
   };
 }
 
-/** Returns undefined if the process has no probe, like the launcher of `flotilla up`, or has exited. The verdict reports such an exit. */
+/**
+ * Asks the probe that is preloaded into a process for the size of its live heap. Returns undefined if the process has
+ * no probe, like the launcher of `flotilla up`, or has exited. `verdict.ts` reports a daemon's exit separately.
+ */
 async function askProbe(directory: string, pid: number, snapshotPath: string): Promise<number | undefined> {
   try {
     const [, innermostPid] = /^NSpid:.*\s(\d+)$/m.exec(readFileSync(`/proc/${pid}/status`, 'latin1')) ?? [];

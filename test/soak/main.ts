@@ -1,4 +1,7 @@
-/** `make soak`: churns a laptop cluster and three servers at once, and fails if anything keeps growing. docs/soak.md describes it. */
+/**
+ * `make soak`: repeatedly creates and deletes workloads on a single-machine cluster and on a three-server cluster, and
+ * fails if the use of any resource keeps growing. docs/soak.md describes it.
+ */
 import { appendFileSync, mkdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -59,7 +62,8 @@ async function churnAndSample(cluster: SoakCluster, probes: HeapProbes, results:
     const inSecondHalf = results.samples.filter((sample) => sample.minute >= now / 2).length + 1;
     isOver = now >= minutes && inSecondHalf >= minSamplesInSecondHalf;
     const snapshot = now >= minutes / 2 && (isOver || snapshotsDue.length === 2) ? snapshotsDue.shift() : undefined;
-    // The heaps are measured last, because their garbage collection would close descriptors that a process has lost track of.
+    // Measure the heaps last. Doing so forces a garbage collection, which would close leaked file descriptors before
+    // they are counted.
     const measurements = await measureCluster(cluster);
     const heaps = await probes.measure(measurements, snapshot && join(directory, `${snapshot}-`));
     results.add({ minute: now, measurements: [...measurements, ...heaps] });

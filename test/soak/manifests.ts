@@ -1,4 +1,7 @@
-/** The objects of the churn. Every name, label, port and API group is new in each round, so that a map keyed by one of them grows. */
+/**
+ * The objects that each round of the soak test creates and deletes. Every name, label, port and API group is new in
+ * each round, so that any map in Flotilla that never removes such keys shows up as a leak.
+ */
 import {
   configMaps,
   customResourceDefinitions,
@@ -19,7 +22,7 @@ import { busyboxImage } from '../hosts/containers.ts';
 import type { Draft } from './actions.ts';
 
 export interface Round {
-  /** Counts from 1. */
+  /** The number of the round, starting at 1. */
   readonly number: number;
   /** The name of the round's namespace, and of most of its objects. */
   readonly name: string;
@@ -37,8 +40,9 @@ export function describeRound(number: number): Round {
 const residentLabels = { app: 'resident' };
 
 /**
- * A pod on each node that stays for the whole run. It keeps the processes alive that exit with a node's last pod, and it is a target of
- * streams, so that whatever a stream leaves behind in a long-lived container adds up.
+ * A pod on each node that stays for the whole run. It keeps alive the helper processes that would exit with a node's
+ * last pod. The test also opens exec and log streams to it, so that anything that they leak in a long-lived container
+ * accumulates.
  */
 export const resident: Draft = {
   type: daemonSets,

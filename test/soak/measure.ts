@@ -10,7 +10,10 @@ import type { Measurement, Quantity } from './measurements.ts';
 interface ProcessState {
   readonly name: string;
   readonly pid: number;
-  /** Leaves out the pages of mapped files, which the kernel drops and reloads as other programs need memory. */
+  /**
+   * The process's resident memory. It excludes the pages of mapped files, which the kernel drops and reloads as other
+   * programs need memory.
+   */
   readonly residentBytes: number;
   readonly threads: number;
   /** The target of each open descriptor. */
@@ -25,7 +28,7 @@ interface ProcessState {
 export async function measureCluster({ machines }: SoakCluster): Promise<readonly Measurement[]> {
   const measurements: Measurement[] = [];
   for (const machine of machines) {
-    // A process or a cgroup can disappear while it is being read.
+    // Retry on errors, because a process or a cgroup can disappear while it is being read.
     await persist(`${machine.host.name} is measured`, async () =>
       measurements.push(...(await measureMachine(machine))),
     );
@@ -109,8 +112,9 @@ function readProcess(pid: number): ProcessState | undefined {
 }
 
 /**
- * A kubelet creates pipes for containers 24 at a time and makes them accessible to all users. The number of unused ones rises and falls
- * with no relation to the rounds, so only the pipes beyond this many are counted.
+ * The number of a kubelet's container pipes that are left out of its descriptor count. A kubelet creates these pipes in
+ * advance, 24 at a time, so the number of unused ones rises and falls without any leak. They are recognized by their
+ * mode, 0666.
  */
 const pooledPipesMax = 32;
 
@@ -149,7 +153,10 @@ async function listRules(pid: number): Promise<readonly string[]> {
   return [...objects, ...routes];
 }
 
-/** These files grow by design until they are rotated, compacted or collected, so each group has its own bound. The first match counts. */
+/**
+ * These files grow by design until they are rotated, compacted or collected, so each group has its own growth limit. A
+ * file belongs to the first group whose pattern matches.
+ */
 const rotatedFiles: readonly (readonly [Quantity, RegExp])[] = [
   ['disk: store log', /\/brain\/[^/]+\/(log|reserve)\//],
   ['disk: store data', /\/brain\//],

@@ -26,7 +26,10 @@ export type Quantity = keyof typeof units;
 /** Identifies one quantity of a process or of a whole machine. */
 export interface Subject {
   readonly machine: string;
-  /** Absent for a quantity of the whole machine. A restarted process is another subject, because its pid differs. */
+  /**
+   * The measured process. Absent for a quantity of the whole machine. A restarted process is tracked separately,
+   * because its pid differs.
+   */
   readonly process?: { readonly name: string; readonly pid: number };
   readonly quantity: Quantity;
 }
@@ -39,7 +42,7 @@ export interface Measurement extends Subject {
 
 /** All measurements of one cluster between two rounds. */
 export interface Sample {
-  /** The time since the churn began. */
+  /** The minutes since the soak test began its first round. */
   readonly minute: number;
   readonly measurements: readonly Measurement[];
 }

@@ -30,7 +30,8 @@ export function openResults(directory: string, { name, machines }: SoakCluster, 
       try {
         cpSync(host.path(`${state}/logs`), logs, { recursive: true });
       } catch (error) {
-        // A log was rotated during the copy, or Ctrl-C has ended the host. The copy from the previous sample stays.
+        // Ignore a missing file: a log was rotated while it was being copied, or Ctrl-C has stopped the test host. The
+        // logs that were saved with the previous sample remain.
         if (errorCodeOf(error) !== 'ENOENT') throw error;
       }
     }

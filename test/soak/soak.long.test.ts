@@ -1,4 +1,7 @@
-/** One minute of `make soak` on a laptop cluster. It checks only counts, because memory and disk space need an hour to show a trend. */
+/**
+ * One minute of `make soak` on a laptop cluster. It checks only counts, such as those of processes and file
+ * descriptors, because memory and disk space need an hour to show a trend.
+ */
 import { setTimeout as delay } from 'node:timers/promises';
 import t from 'tap';
 import { openHosts } from '../hosts/hosts.ts';
@@ -7,7 +10,9 @@ import { type SoakCluster, soakMissing, startLaptop } from './clusters.ts';
 import { measureCluster } from './measure.ts';
 import { type Measurement, describeSubject, units } from './measurements.ts';
 
-/** The counts of a cluster, by the name of their subject. */
+/**
+ * The counted resources of a cluster, keyed by a description such as `server-a, flotilla agent (pid 80): descriptors`.
+ */
 type Counts = ReadonlyMap<string, Measurement>;
 
 const churnMs = 60_000;
@@ -19,8 +24,8 @@ const pollsForReturn = 15;
 const confirmations = 3;
 
 /**
- * Returns the lowest value of each count during several polls, so that a passing connection or child process does not matter. Only the
- * processes that are alive at every poll are included.
+ * Returns the lowest value of each count during several polls, so that a short-lived connection or child process does
+ * not matter. Only the processes that are alive at every poll are included.
  * @param isEnough ends the polling early
  */
 async function countAtRest(
@@ -60,7 +65,8 @@ void t.test(
     const hosts = await openHosts(t);
     const cluster = await startLaptop(t, hosts);
     await prepareChurn(cluster, await hosts.busyboxArchive());
-    // The first round creates the directories, connections and threads that exist from their first use on.
+    // The first round is a warm-up. It creates the directories, connections and threads that are set up on first use
+    // and then kept.
     let round = 1;
     await churnRound(cluster, round);
     const start = await countAtRest(cluster, pollsForStart);
@@ -77,7 +83,8 @@ void t.test(
       return after;
     };
     let end = await countAgain(start);
-    // On a busy machine, a pool may open one more connection and keep it. Unlike a leak, such a count does not rise with every further round.
+    // Run further rounds to confirm a suspected leak. On a busy machine, a connection pool may open one more connection
+    // and keep it. Unlike a leak, such a count does not rise with every further round.
     for (let i = 0; i < confirmations && suspects.length > 0; i++) {
       for (const name of suspects) t.comment(`running another round because of ${describeGrowth(name, start, end)}`);
       await churnRound(cluster, ++round);

@@ -5,7 +5,9 @@ import { kubectlCommand, persist } from './actions.ts';
 import type { SoakCluster } from './clusters.ts';
 import type { Round } from './manifests.ts';
 
-/** Runs commands in a pod of the round and in a resident pod, and reads the logs of both. */
+/**
+ * Runs commands in a pod that this round created and in a pod that stays for the whole run, and reads the logs of both.
+ */
 export async function churnStreams(cluster: SoakCluster, round: Round): Promise<void> {
   const targets = [
     { namespace: round.name, labelSelector: `app=${round.name}` },
@@ -44,8 +46,9 @@ async function killAfterOutput(cluster: SoakCluster, output: RegExp, args: reado
 }
 
 /**
- * Starts watches over REST and gRPC, and stops reading each after its first event. The returned function drops their connections. The
- * round calls it last, so the watches of custom resources outlive their definition.
+ * Starts watches over REST and gRPC, and stops reading each after its first event. The returned function drops their
+ * connections. A soak round calls that function after deleting its objects, so the watches of custom resources outlive
+ * their CustomResourceDefinition.
  */
 export async function abandonWatches(cluster: SoakCluster, round: Round): Promise<() => void> {
   const selector = `--selector=app=${round.name}`;

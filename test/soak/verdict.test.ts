@@ -1,4 +1,4 @@
-/** The soak test's verdict on made-up series. */
+/** Tests the soak test's leak detection on made-up series of measurements. */
 import { readFileSync } from 'node:fs';
 import t from 'tap';
 import { bounds } from './bounds.ts';
@@ -12,10 +12,10 @@ interface Run {
   readonly quantity: Quantity;
   /** The name of the process. Default: the series belongs to the machine. */
   readonly name?: string;
-  /** Returns undefined for a minute in which the process does not exist. */
+  /** Returns the measured value at the given minute, or undefined if the process does not exist at that time. */
   readonly valueAt: (minute: number) => number | undefined;
   readonly pidAt?: (minute: number) => number;
-  /** Default: 120. */
+  /** The length of the simulated run in minutes. Default: 120. */
   readonly minutes?: number;
 }
 

@@ -1,22 +1,32 @@
 /**
  * Decides whether anything has grown in the second half of a run.
  *
- * Heaps, logs and caches rise and fall in a sawtooth, so single samples say little. The verdict compares two levels: the lower quartile
- * of the first quarter of the second half, and that of its last quarter. In a run of two hours these windows are minutes 60 to 75 and
- * 105 to 120. They are 45 minutes apart, so their difference is scaled up to the full hour.
+ * Heaps, logs and caches rise and fall in a sawtooth, so single samples say little. The verdict therefore compares two
+ * time windows, one at the start and one at the end of the run's second half, and uses the lower quartile of the
+ * samples in each. In a run of two hours these windows are minutes 60 to 75 and 105 to 120. They are 45 minutes apart,
+ * so their difference is scaled up to the full hour.
  */
 import { type Series, describeSubject, formatValue } from './measurements.ts';
 import { findBound } from './bounds.ts';
 
 const maxGrowth = 0.05;
-/** The share of the second half that each window covers. */
+/**
+ * Growth is measured between two time windows, at the start and at the end of a run's second half. Each window covers
+ * this fraction of that half.
+ */
 const windowShare = 1 / 4;
-/** A window of a short run is widened to this many samples, so that one outlier decides nothing. */
+/**
+ * The minimum number of samples in each of the two time windows that are compared. In a short run the windows are
+ * widened to this size, so that one outlier cannot decide the result.
+ */
 const minWindowSamples = 2;
 
 export interface Judgement {
   readonly series: Series;
-  /** `bounded`: it has grown by more than 5 %, but is below its bound. `ended`: a daemon has exited, which would hide its leaks. */
+  /**
+   * `bounded`: the measured quantity has grown by more than 5 %, but is below its limit in `bounds.ts`. `ended`: a
+   * daemon has exited, which would hide its leaks.
+   */
   readonly outcome: 'steady' | 'bounded' | 'grows' | 'ended';
   /** One line for the report. */
   readonly text: string;
@@ -24,11 +34,14 @@ export interface Judgement {
 
 export const isFailure = ({ outcome }: Judgement): boolean => outcome === 'grows' || outcome === 'ended';
 
-/** The second half needs two windows that do not overlap. */
+/**
+ * The number of samples that a run's second half needs, so that the two time windows that are compared do not overlap.
+ */
 export const minSamplesInSecondHalf = 2 * minWindowSamples;
 
 /**
- * Judges each series of one cluster. Short-lived processes are left out; they count among their machine's `processes`.
+ * Decides for each series of measurements of one cluster whether it has grown. Short-lived processes are left out, and
+ * appear only in their machine's process count.
  * @param minutes the time of the cluster's last sample
  */
 export function judge(allSeries: readonly Series[], minutes: number): readonly Judgement[] {

@@ -32,5 +32,7 @@ export const cells: Readonly<Record<string, Cell>> = {
   'our-apiserver-without-add-ons': { ...allReal, apiserver: 'flotilla', ...withoutAddOns },
 };
 
-/** The two cells that CI runs, chosen because they cover the most. */
+/**
+ * The two combinations of upstream and Flotilla components ("cells") that CI runs, chosen because they cover the most.
+ */
 export const ciCells: readonly string[] = ['real-apiserver', 'our-apiserver-without-add-ons'];

@@ -58,7 +58,7 @@ export function componentFlags(part: Part, maker: Maker): readonly string[] {
   return [duration, '--leader-elect-renew-deadline=200s', '--leader-elect-retry-period=5s'];
 }
 
-/** The test or the benchmark with which a cluster ends. */
+/** The test or benchmark that owns a cluster. The cluster is stopped when its owner ends. */
 type Owner = Teardown & Pick<Test, 'name' | 'passing'>;
 
 export async function startMixedCluster(t: Owner, cell: Cell): Promise<MixedCluster> {

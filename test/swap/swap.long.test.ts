@@ -1,6 +1,6 @@
 /**
  * Runs the swap matrix: clusters that mix Flotilla's components with upstream ones must all run the same workload. To
- * select cells, use for example `TAP_GREP=/real-kubelet/`.
+ * select some of the clusters, use for example `TAP_GREP=/real-kubelet/`.
  */
 import { fullSizeOnly, fullSizeOnlyUnless, inThisPart } from '@flotilla/base/test/support/test-run';
 import t, { type Test } from 'tap';

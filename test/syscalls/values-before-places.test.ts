@@ -34,8 +34,8 @@ interface Place {
 }
 
 /**
- * The bytes that begin a LevelDB log entry for a page's location: the Put tag, a key length of 14, and the key's
- * prefix.
+ * The bytes that begin a LevelDB log entry that records where a page of data lies in a value file: the Put tag, a key
+ * length of 14, and the key's prefix.
  */
 const placeHead = Buffer.of(0x01, 0x0e, 0xfe, 0x70);
 const keyBytes = 14;

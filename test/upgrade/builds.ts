@@ -7,11 +7,11 @@ import { installPackage } from '../embedding/installed-package.ts';
 import type { Commands } from '../hosts/commands.ts';
 import { programPath } from '../tools/programs.ts';
 
-/** Each build is the directory of an unpacked npm package. */
+/** The builds of Flotilla that the upgrade tests switch between. Each is the directory of an unpacked npm package. */
 export interface Builds {
-  /** The commit that `test/tools/previous-release/commit.txt` names. */
+  /** The build of the previous release, made from the commit that `test/tools/previous-release/commit.txt` names. */
   readonly previous: string;
-  /** This working tree. */
+  /** The build of the current working tree. */
   readonly current: string;
   /** A second build of this release: the tarball that `OTHER_BUILD` names, or else a copy of `current` whose scripts differ in a comment. */
   readonly other: string;
@@ -37,7 +37,8 @@ function deriveBuild(from: string, to: string): void {
   cpSync(from, to, { recursive: true });
   const bundle = join(to, 'packages/cli/dist/bundle');
   for (const name of readdirSync(bundle).filter((name) => /\.c?js$/.test(name))) {
-    // The first line of a script may hold a digest, which identifies the build to the cache of compiled code.
+    // Change the digest in the script's first line, if it has one, so that the cache of compiled code treats the copy
+    // as a different build.
     const script = readFileSync(join(bundle, name), 'utf8').replace(/^\/\/(?=\w{32,}\n)/, '//0');
     writeFileSync(join(bundle, name), `${script}\n// another build\n`);
   }

@@ -1,4 +1,7 @@
-/** An ordinary user upgrades a local cluster that the previous release has created, and goes back, as docs/upgrading.md describes. */
+/**
+ * Tests that an ordinary user can upgrade a local cluster that the previous release has created, and downgrade it
+ * again, as docs/upgrading.md describes.
+ */
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import t, { type Test } from 'tap';
 import { kubectlOn } from '../e2e/machines/web-workload.ts';
@@ -11,7 +14,10 @@ import { startWorkload } from './workload.ts';
 const skip = fullSizeOnly.skip || hostsMissing() || postgresMissing || skipWithout('previous-release');
 const home = '/var/lib/home';
 
-/** Starts a cluster of the previous release as `nobody`, with the workload. @param config the text of its config file, if it has one */
+/**
+ * Starts a cluster of the previous release as `nobody`, and deploys the test workload from `workload.ts`. @param config
+ * the text of its config file, if it has one
+ */
 async function startPreviousRelease(t: Test, config?: string) {
   const builds = await prepareBuilds(t);
   const hosts = await openHosts(t);

@@ -1,6 +1,7 @@
 /**
- * Three servers under systemd, which the previous release has set up, are upgraded and taken back as docs/upgrading.md describes. Clients
- * write to every API server and send requests to every machine's LoadBalancer port meanwhile. `LOGS=DIRECTORY` keeps the machines' logs.
+ * Three servers under systemd, which the previous release has set up, are upgraded and downgraded again as
+ * docs/upgrading.md describes. Clients write to every API server and send requests to every machine's LoadBalancer port
+ * meanwhile. `LOGS=DIRECTORY` keeps the machines' logs.
  */
 import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -30,7 +31,7 @@ const skip =
   missingTools('systemd-analyze', 'curl', 'etcdctl') ||
   skipWithout('previous-release');
 
-// The first start of a build finds no compiled code in the cache.
+// Allow longer waits, because the first start of each build is slow: its compiled code is not cached yet.
 extendWaits(300_000);
 
 /** Boots a host with systemd and with `build` as its `flotilla` command. The host's `sh` runs in the namespaces of systemd. */
@@ -83,7 +84,8 @@ async function untilStatusIsClean(
 ): Promise<void> {
   const isClean = async (): Promise<boolean> => {
     const status = await server.sh('flotilla status 2>&1 || true');
-    // A lack of CPU time is a property of the machine that runs the test, and says nothing about the upgrade.
+    // Ignore findings about a lack of CPU time. They depend on the machine that runs the test, and say nothing about
+    // the upgrade.
     const findings = status.split('\n').filter((line) => /^[!?] /.test(line) && !line.includes('starved of CPU'));
     for (const finding of findings) t.comment(finding);
     if (!status.includes('MEMBER')) return false;

@@ -30,8 +30,8 @@ async function fill({ kv, lease, auth }: Client, from: number): Promise<void> {
       await kv.Txn({ success: [{ request_put: { key, value } }, { request_put: { key: bytes('also'), value } }] });
     else await kv.Put({ key, value });
   }
-  // Put the large values concurrently, so that they land in one batch of the state. That batch is then large enough to
-  // get its own value file.
+  // Put the large values concurrently, so that the state database writes them in one batch. That batch is then large
+  // enough to get its own value file.
   const large = Array.from({ length: 9 }, (_, i) => ({
     key: bytes(`large/${i}`),
     value: bytes(`${from + i} `.repeat(2500)),

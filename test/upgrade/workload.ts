@@ -1,6 +1,7 @@
 /**
- * The workload of the upgrade tests: a PostgreSQL in a volume that commits rows all the time, web servers that are slow to exit, and a
- * pod without a controller. Each container appends its starts and stops to a file in a *ledger* directory outside the cluster's state.
+ * The workload of the upgrade tests: a PostgreSQL server that continuously commits rows to its volume, web servers that
+ * are slow to exit, and a pod without a controller. Each container appends its starts and stops to a file in a *ledger*
+ * directory outside the cluster's state.
  */
 import { chmodSync, mkdirSync, readFileSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -10,7 +11,10 @@ import { eventually } from '../e2e/machines/machines.ts';
 import { until } from '../e2e/support/until.ts';
 import { postgresImageName, postgresStatefulSet, psqlArgs } from '../e2e/workloads/postgres.ts';
 
-/** PostgreSQL removes `postmaster.pid` only when it shuts down cleanly. */
+/**
+ * The database's start script, which logs whether it finds data and whether the last shutdown was clean. PostgreSQL
+ * removes `postmaster.pid` only when it shuts down cleanly.
+ */
 const database = `if [ ! -e "$PGDATA/PG_VERSION" ]; then state='start without data'
 elif [ -e "$PGDATA/postmaster.pid" ]; then state='start after a kill'
 else state=start; fi
@@ -22,7 +26,10 @@ const writer = `trap exit INT TERM; while true; do
   sleep 0.5
 done`;
 
-/** It takes longer to exit than a local cluster waits for the heartbeat of a node. */
+/**
+ * The script of a web server that takes 12 s to exit, which is longer than a local cluster waits for a node's
+ * heartbeat.
+ */
 const webServer = `trap 'sleep 12; echo exit >>/ledger/$POD.log; exit' INT TERM
 [ -e /scratch/index.html ] && echo start >>/ledger/$POD.log || echo 'start without data' >>/ledger/$POD.log
 echo $POD >/scratch/index.html; httpd -f -h /scratch -p 0.0.0.0:8080 & wait`;
@@ -74,7 +81,10 @@ function manifests(ledgerPath: string): readonly object[] {
 }
 
 export interface Workload {
-  /** Replaces a pod on every node, which needs the controllers, the scheduler and all kubelets, and then waits for a new row. */
+  /**
+   * Replaces a pod on every node, which needs the controllers, the scheduler and all kubelets, and then waits until
+   * PostgreSQL has committed a new row.
+   */
   exercise(): Promise<void>;
   /**
    * Asserts that no data is lost and no pod was replaced, and that each container was restarted gracefully and exactly `restarts` times
@@ -84,9 +94,12 @@ export interface Workload {
 }
 
 export interface Ledger {
-  /** The path at which the test finds the directory. It must not exist yet. */
+  /**
+   * The directory in which the containers log their starts and stops, as the test process sees it. It must not exist
+   * yet.
+   */
   readonly path: string;
-  /** The path at which the nodes find the directory. */
+  /** The directory in which the containers log their starts and stops, as the nodes see it. */
   readonly pathOnNodes: string;
 }
 

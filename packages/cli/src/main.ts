@@ -45,8 +45,8 @@ async function main(): Promise<number> {
   if (word === 'chaos-guard' && process.send) return (await import('./chaos/guard.ts')).runGuard();
   const { runProgram } = await import('./run-program.ts');
   const code = await runProgram([...process.argv.slice(0, 2), ...args]);
-  // Do not save the V8 code cache for `up` here. `up` saves it when the cluster is ready, and with `--detach` the
-  // background process does so, while this process has run little code.
+  // Do not save the V8 code cache for `up` here. `up` saves the cache itself when the cluster is ready. With
+  // `--detach`, the background process saves it, and this process has run too little code to produce a useful cache.
   if (code === 0 && word !== 'up') saveCodeCache();
   return code;
 }

@@ -6,8 +6,9 @@ import { clusterUmask, raiseSoftLimits } from '@flotilla/local-cluster';
 import type { Command } from 'commander';
 
 /**
- * Matches the commands that get the cluster's umask and limits. They write into a cluster's state directory or the
- * image store, which only the owner can access.
+ * Matches the commands that get the cluster's umask and resource limits instead of the user's. The umask exposes
+ * nothing, because these commands write into a cluster's state directory or the image store, which only the owner can
+ * access.
  */
 const forPods = /^(up|doctor|image|compose)\b/;
 /** Matches the subcommands that keep the user's umask, because they write the user's own files. */

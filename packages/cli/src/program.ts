@@ -45,7 +45,8 @@ export function createProgram(context: ProgramContext, startTimeout = context.wa
   const program = new Command('flotilla')
     .description('A Kubernetes cluster in one command.')
     .version(version, '--version', 'print the version')
-    // Flags are positional so that the two `-f` in `compose -f FILE logs -f` are parsed as different flags.
+    // A flag belongs to the command that it follows, so that the two `-f` in `compose -f FILE logs -f` are parsed as
+    // different flags.
     .enablePositionalOptions()
     // The subcommands inherit these settings.
     .exitOverride()

@@ -79,7 +79,7 @@ void t.test('`flotilla help brain` prints the flags of that daemon', (t) => {
 });
 
 void t.test('flotilla flushes all of its output before it exits, even if the reader of its pipe is slow', (t) => {
-  // The pipe is full before the command writes, and its reader begins two seconds later.
+  // The pipe is full before the command writes, and the pipe's reader starts reading only two seconds later.
   const script = `{ head -c 65536 /dev/zero; flotilla version; } | { sleep 2; tail -c +65537; }`;
   t.equal(bash(script), bash('flotilla version'));
   t.end();

@@ -327,7 +327,8 @@ void t.test(
     const place = freshPlace(t);
     place.write('test.yaml', config('separate'));
     place.write('stubborn.json', stubbornPod(place.directory));
-    // The run that is interrupted during its start comes first, because the cluster has no pod to wait for yet.
+    // The first run is interrupted while it starts, and the second while its pod runs. In this order, the first run has
+    // no pod to wait for when it stops.
     for (const args of [[], ['--apply', 'stubborn.json']]) {
       const supervisor = supervise(t, place, ...args);
       await supervisor.printed(' is ready');
@@ -429,8 +430,8 @@ void t.test(
     place.write('test.yaml', config('separate', 'schedulers: 0\ncontrollers: 0'));
     t.equal((await place.run('up', '--config', 'test.yaml', '--detach')).code, 0);
     t.equal((await place.run('down')).code, 0);
-    // Delete the recorded ports, so that the next start picks new ones. The store member then sees its data directory as
-    // that of another cluster.
+    // Delete the recorded ports, so that the next start picks new ones. With new ports, the store member refuses to
+    // start, because its data directory seems to belong to another cluster.
     for (const file of ['drawn.json', 'first-ports.json']) rmSync(place.state(file));
     const foreign = await place.run('up', '--config', 'test.yaml', '--detach');
     t.equal(foreign.code, 1);

@@ -22,7 +22,10 @@ t.teardown(() => rmSync(temporary, { recursive: true, force: true }));
 const stateDirectories = (): readonly string[] =>
   readdirSync(temporary).filter((name) => /^flotilla-\w{6}$/.test(name));
 
-/** Returns /proc/PID/status of the process that runs the only cluster. */
+/**
+ * Returns the content of /proc/PID/status for the test cluster's supervisor process. It assumes that only one cluster
+ * is running.
+ */
 function readSupervisorStatus(): string {
   const base = join(temporary, stateDirectories()[0] ?? '');
   const name = readdirSync(base).find((entry) => entry.startsWith('test-')) ?? '';

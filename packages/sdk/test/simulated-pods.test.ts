@@ -10,8 +10,8 @@ import { configMaps, deployments, nodes, pods } from '@flotilla/api';
 import type { Cluster, startCluster as StartCluster } from '@flotilla/sdk/cluster';
 import t from 'tap';
 
-// Load the bundled build, as the npm package ships it, because it expects the worker thread's file in the same
-// directory.
+// Load the bundled build, as the npm package ships it, because `startCluster` expects the worker thread's script next
+// to its own file.
 const { startCluster } = createRequire(import.meta.url)('../../cli/dist/bundle/cluster.cjs') as {
   readonly startCluster: typeof StartCluster;
 };

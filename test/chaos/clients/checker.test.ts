@@ -51,8 +51,8 @@ function rightMemory() {
   memory.localReads.push({ client: 1, member: 0, run: 1, revision: 2, key: 'k', end: undefined, rows: [first] });
   const pastRead = { client: 1, key: 'k', end: undefined, compacted: 3 };
   memory.pastReads.push({ ...pastRead, revision: 2, rows: [first] }, { ...pastRead, revision: 2, rows: 'compacted' });
-  // This watcher started late, when the first change was already compacted, and with it the previous value of the
-  // second change.
+  // This watcher started after the first change had been compacted. Its event for the second change therefore has no
+  // previous value.
   const late = { kind: 'shown' as const, revision: 3, events: [{ ...events[1], previous: undefined }], compacted: 3 };
   memory.watches.push({
     ...watch,

@@ -44,7 +44,8 @@ export function startCrowd(stage: Stage, { random, ...housekeeping }: CrowdOptio
   const ending = new AbortController();
   const stopping = new AbortController();
   const stopped = stopping.signal;
-  // Lift the listener limit, because every watcher and every wait of the operator adds an abort listener.
+  // Lift the listener limit, because every watcher adds an abort listener, and so does every wait during a membership
+  // change.
   setMaxListeners(0, ending.signal, stopped);
   const work: Work = { stage, callers, memory, random, isOver: () => isOver, stopped };
   const follow = (kind: string, first: number): Promise<void>[] =>

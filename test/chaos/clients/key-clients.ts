@@ -16,7 +16,9 @@ import { pause } from '../pause.ts';
 import type { Stage } from '../testbed/testbed.ts';
 
 const keys = 16;
-/** The range that covers all keys of the key clients, and none of the keys that are attached to leases. */
+/**
+ * The range that covers all keys that the clients in this file use, and none of the keys that are attached to leases.
+ */
 const everyKey: KeyInterval = { key: 'k', end: 'k~' };
 
 export interface Work {

@@ -1,6 +1,6 @@
 /**
- * A real PostgreSQL that commits rows throughout a chaos run. Its pod reports each committed row, and each start on an empty volume, in a
- * ledger outside all hosts' disks, so the record of what was acknowledged survives every fault.
+ * A real PostgreSQL that commits rows throughout a chaos run. Its pod records each committed row, and each start on an
+ * empty volume, in ledger files. These files are not on any test host's disk, so they survive every fault.
  */
 import { chmodSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -16,8 +16,9 @@ export const databaseClaim = 'data-pg-0';
 const start = '[ -e "$PGDATA/PG_VERSION" ] || echo "$NODE" >>/ledger/empty-starts; exec /entrypoint';
 
 /**
- * A shell script that inserts one row per second and logs each commit in the ledger. Each row is a random id, so a row
- * that was committed only on a duplicate instance or a stale copy of the volume is later detected as missing.
+ * A shell script that inserts one row per second and logs each commit in a ledger file that survives every fault. Each
+ * row is a random id, so a row that was committed only on a duplicate instance or a stale copy of the volume is later
+ * detected as missing.
  */
 const writer = `while sleep 1; do
   id=$(cat /proc/sys/kernel/random/uuid)
@@ -92,7 +93,9 @@ export class Database {
     for (const id of this.acknowledged().slice(keptCount)) this.#mayBeLost.add(id);
   }
 
-  /** Waits for the next commit, and then compares the database with the ledger. */
+  /**
+   * Waits for the next commit, and then compares the database with the ledger file that lists all acknowledged rows.
+   */
   async lostRows(): Promise<readonly string[]> {
     const before = this.acknowledged().length;
     await until('PostgreSQL commits a row', () => this.acknowledged().length > before, 200);

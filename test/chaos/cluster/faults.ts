@@ -109,8 +109,9 @@ async function interrupt(
 }
 
 /**
- * Loses some or all servers, and rebuilds the control plane with `flotilla restore` or `flotilla recover`. The lost
- * servers rejoin with no state except their volumes. The workers must reconnect by themselves.
+ * Simulates the loss of some or all servers, and rebuilds the control plane with `flotilla restore` or
+ * `flotilla recover`. The lost servers rejoin with no state except their volumes. The workers must reconnect by
+ * themselves.
  */
 async function startOver({ kind, machine: name }: Disaster, fleet: Fleet, workload: Workload): Promise<void> {
   const first = fleet.machine(name);
@@ -121,7 +122,8 @@ async function startOver({ kind, machine: name }: Disaster, fleet: Fleet, worklo
   const keptUntilMs = performance.now();
   writeFileSync(passphrase, 'chaos\n', { mode: 0o600 });
   rmSync(backup, { force: true });
-  // Both commands do a linearizable read, which ensures that `first` has every write that was acknowledged so far.
+  // Both commands do a linearizable read, which ensures that the server `first`, from which the cluster will be
+  // rebuilt, has every write that was acknowledged so far.
   if (kind === 'restore') await first.run(['backup', backup, passphraseFlag]);
   else await first.run(['get', 'nodes']);
   await delay(2_000);

@@ -135,7 +135,7 @@ export interface Fleet {
 
 export async function tokenFor({ role }: ChaosMachine, server: ChaosMachine): Promise<string> {
   const output = await server.run(['token', 'create', `--role=${role}`]);
-  // Strip the progress lines that the command prints in addition to the token when the cluster is slow.
+  // Keep only the join token. When the cluster is slow, the command also prints progress lines.
   return output.replace(/^still waiting .*$/gm, '').trim();
 }
 

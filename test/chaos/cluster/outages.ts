@@ -31,7 +31,8 @@ export async function beginOutage(outage: Outage, fleet: Fleet): Promise<Heal> {
       host.shiftClock(outage.shiftSeconds);
       return async () => {
         host.shiftClock(0);
-        // Sync the reset to disk. Otherwise a later power cut would bring the clock shift back.
+        // Sync the file that stores the host's clock shift, which is now 0. Otherwise a later power cut would bring the
+        // clock shift back.
         await host.sh('sync /etc/clock-shift');
       };
     }

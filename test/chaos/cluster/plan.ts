@@ -139,8 +139,8 @@ export function faultKindForSeed(seed: number): FaultKind {
 }
 
 function drawOutage(random: Randomness, kind: Outage['kind'], machine: MachineName): Outage {
-  // The durations include outages shorter than an election, shorter than a node's grace period, and longer than both
-  // together.
+  // The durations cover three cases: an outage shorter than a leader election, one shorter than a node's grace period,
+  // and one longer than both together.
   const seconds = pick(random, [1, 5, 12, 28]);
   switch (kind) {
     case 'power':

@@ -23,8 +23,8 @@ export interface Observation {
 }
 
 /**
- * `flotilla status` must report the cause once the workload has been failing for this many milliseconds. It must always
- * report the cause at the end of the fault.
+ * `flotilla status` must report an injected fault once the workload has been failing for this many milliseconds. At the
+ * end of the fault, it must report it even if the workload is not failing.
  */
 const graceMs = 30_000;
 const sicknessMs = 45_000;
@@ -43,7 +43,8 @@ export async function beginSickness(sickness: Sickness, host: Host, hosts: Hosts
     case 'full':
       return await host.fillDisk();
     case 'flush': {
-      // Break `nft` as well, because otherwise the flushed rules would be restored within a second.
+      // Flush the nftables rules and also make the `nft` command fail. Otherwise Flotilla would restore the rules
+      // within a second.
       const heal = await flushAndBreakNft(host);
       return async () => void (await heal());
     }
@@ -91,7 +92,7 @@ export async function readFindings(host: Host): Promise<readonly Finding[]> {
 
 /**
  * Samples the workload every 2 s while a machine is degraded. Runs `flotilla status` on the `observer` host at each
- * sample at which the cause must be reported.
+ * sample at which that command is required to report the fault.
  */
 export async function observeSickness(observer: Host, isFailing: () => boolean): Promise<readonly Observation[]> {
   const startMs = performance.now();

@@ -114,7 +114,7 @@ async function injectFault({ plan, fleet, participants }: Scene, command: Daemon
 
 /**
  * Retries a `flotilla` command until it succeeds or the timeout expires. A command may be rejected while a machine is
- * still starting, or while the claim is still locked for a command that was killed.
+ * still starting, or while a PersistentVolumeClaim is still locked by a command that was killed.
  */
 async function repeatUntilDone(server: ChaosMachine, args: readonly string[], alreadyDone?: RegExp): Promise<void> {
   for (const startMs = performance.now(); ; await delay(3_000)) {

@@ -60,7 +60,7 @@ export async function startWriters(t: Teardown, fleet: Fleet): Promise<Writers> 
 
   /**
    * Keeps writing as the leader even after the term has ended, like a leader that has not noticed that it was deposed.
-   * Only a rejection by the fence stops the loop.
+   * It gives up only when the API server rejects a write as coming from a deposed leader (fencing).
    */
   const writeAsLeader = async ({ client, fence, electedRevision }: LeaderTerm): Promise<void> => {
     const term = { fence: fence?.createRevision ?? 0, electedRevision, atMs: performance.now(), lastWrite: 0 };

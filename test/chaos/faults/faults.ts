@@ -183,8 +183,8 @@ export type FaultName = keyof typeof faultsByName;
 export const faultNames = Object.keys(faultsByName) as readonly FaultName[];
 
 /**
- * Returns true if the fault can be injected now: `fillDisk` needs a small disk, and cable faults need network
- * namespaces.
+ * Returns true if the fault can be injected now: `fillDisk` needs a small disk, and faults of a member's network
+ * interface need network namespaces.
  */
 export function isPossible(name: FaultName, { smallDisk, network }: Stage): boolean {
   if (name === 'fillDisk') return smallDisk !== undefined;

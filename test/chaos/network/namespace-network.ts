@@ -23,7 +23,10 @@ const firstNumber = 10;
 const [clientPort, peerPort] = [2379, 2380];
 /** A MAC address that no interface has. Packets that are sent to it are lost. */
 const nowhere = '02:00:00:00:00:01';
-/** Packet loss without netem: all packets are dropped for `outageMs` once in every `outagePeriodMs`. */
+/**
+ * On a kernel without netem, packet loss is simulated by dropping all packets for `outageMs` once in every
+ * `outagePeriodMs`.
+ */
 const [outageMs, outagePeriodMs] = [60, 250];
 
 interface Cable {
@@ -33,7 +36,7 @@ interface Cable {
   readonly launcher: readonly string[];
   /**
    * The addresses that this member currently cannot send to. Together with `delayMs`, these are the active faults of
-   * the cable.
+   * the member's network interface.
    */
   readonly held: Set<string>;
   delayMs: number;

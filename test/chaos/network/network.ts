@@ -37,7 +37,10 @@ export interface CableFaults {
 }
 
 export interface Network {
-  /** The cable faults of this network. Undefined if the network has no virtual cables, as on loopback. */
+  /**
+   * The faults that affect a member's whole network interface, such as a pulled cable. Undefined if the members have no
+   * interfaces of their own, as on loopback.
+   */
   readonly cables: CableFaults | undefined;
   /**
    * Allocates a network location for the member `name`.

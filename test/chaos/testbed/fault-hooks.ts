@@ -3,8 +3,9 @@
  * offset the wall clock and slow down the disk. The current faults are read from the JSON file that `CHAOS_FAULTS`
  * names.
  *
- * A slow disk delays the syncs of the log and of the witness file, on any thread, and LevelDB's batches and compaction
- * calls. LevelDB's reads and its own background writes are not delayed.
+ * A slow disk delays the syncs of the Raft log and of the witness file (a small file used to detect a damaged log), on
+ * any thread. It also delays LevelDB's batches and compaction calls. LevelDB's reads and its own background writes are
+ * not delayed.
  */
 import fs from 'node:fs';
 import { createRequire, syncBuiltinESMExports } from 'node:module';

@@ -14,8 +14,8 @@ import type { ChannelTarget, Network, Place } from '../network/network.ts';
 import { type SmallDisk, mountSmallDisk, needsMount } from './small-disk.ts';
 
 /**
- * The flags of every member. The snapshot thresholds are so low that a member that was down needs a snapshot. The
- * strict reconfiguration check is off, because the membership changes while other members are down.
+ * The flags of every member. The snapshot thresholds are so low that a member needs a snapshot to catch up after it was
+ * down. The strict reconfiguration check is off, because the membership changes while other members are down.
  */
 const memberOptions = { 'snapshot-count': 300, 'snapshot-catchup-entries': 100, 'strict-reconfig-check': false };
 const hooks = fileURLToPath(new URL('fault-hooks.js', import.meta.url));

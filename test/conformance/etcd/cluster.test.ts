@@ -30,7 +30,7 @@ interface Newcomer {
   readonly client: Client;
 }
 
-/** Adds a learner, starts it, and waits until its copy holds a key. */
+/** Adds a learner, starts it, and waits until `key` has been replicated to it. */
 async function startLearner(
   t: Test,
   { server, client, key }: { readonly server: Server; readonly client: Client; readonly key: Uint8Array },

@@ -57,8 +57,8 @@ conformance(
         t.teardown(() => session.close());
         const range = etcdserverpb.RangeRequest.encode({ key: key('a') }).finish();
         /**
-         * Makes a raw gRPC call, and returns its status and message. Each character of `version` is sent as one byte, so
-         * the test can send invalid UTF-8.
+         * Makes a raw gRPC call, and returns its status and message. Each character of `version`, the client's API
+         * version in the call's metadata, is sent as one byte, so the test can send invalid UTF-8.
          */
         const call = async (version: string, path = 'KV/Range', message: Uint8Array = range): Promise<string> => {
           const request = session.request({

@@ -346,7 +346,7 @@ conformance('Maintenance', ({ rule }) => {
     t.equal(await ask(9), '2 etcdserver: unknown method');
   });
 
-  // etcd 3.5 rejects this request with `no inflight downgrade job`.
+  // etcd 3.5 rejects the cancellation with `no inflight downgrade job`.
   rule(
     'canceling a downgrade succeeds even if no downgrade is in progress',
     { since: '3.6' },

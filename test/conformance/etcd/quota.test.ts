@@ -10,7 +10,7 @@ const { NOSPACE } = etcdserverpb.AlarmType;
 const full = '8 etcdserver: mvcc: database space exceeded';
 const mebibyte = 1024 * 1024;
 
-/** Puts 1 MiB values until a put is rejected, and returns the error as `refusal` formats it. */
+/** Puts 1 MiB values until a put is rejected, and returns the gRPC error as `code message`. */
 async function fill(client: Client, key: Uint8Array): Promise<string> {
   for (let i = 0; i < 64; i++) {
     const answer = await refusal(client.kv.Put({ key, value: Buffer.alloc(mebibyte, i) }));

@@ -44,7 +44,10 @@ const pem = ({ cert, key }: PairFiles): Pem => ({ cert: readFileSync(cert, 'utf8
 const flags = { 'cert-file': server.cert, 'key-file': server.key, 'trusted-ca-file': files.ca };
 const rootTls: ChannelTls = { ca, ...pem(root) };
 
-/** Makes a put on a new connection with the given TLS settings, and returns its outcome as `refusal` formats it. */
+/**
+ * Makes a put on a new connection with the given TLS settings, and returns `answered` on success, or the gRPC error as
+ * `code message`.
+ */
 async function putAs({ server: { targets }, key }: Setting, tls: ChannelTls | undefined, name = 'a'): Promise<string> {
   const client = connect(targets[0] ?? '', tls);
   try {

@@ -130,8 +130,8 @@ for (const kind of kinds) {
         const random = seededRandomness(seed);
         const objects = randomObjects(random, 0.15);
         /**
-         * Returns a random object to write. Some objects carry the last-applied annotation of client-side apply, with
-         * either the live object or an unrelated one.
+         * Returns a random object to write. Some objects carry the last-applied annotation of client-side apply. The
+         * annotation contains either the live object or an unrelated one.
          */
         const sent = (live: KubeObject | undefined): KubeObject => {
           const object = objects.object(kind);

@@ -1,7 +1,7 @@
 /**
  * The fixed histories (sequences of steps) of the differential test. They include regression cases in which Flotilla
- * differed from Kubernetes, cases that wait for a timer, which random histories avoid, and the witnesses that
- * demonstrate each accepted difference.
+ * differed from Kubernetes, cases that wait for a timer, which random histories avoid, and cases that demonstrate each
+ * accepted difference.
  */
 import {
   daemonSets,

@@ -1,6 +1,6 @@
 /**
- * Finds the differences between the views of the two control planes, ignoring those that result from races in
- * Kubernetes.
+ * Finds the differences between the normalized objects of the Kubernetes and the Flotilla control plane, ignoring those
+ * that result from races in Kubernetes.
  */
 import type { Observation } from '../accepted.ts';
 import type { Both } from './planes.ts';

@@ -116,8 +116,8 @@ function mayLinger(object: KubeObject, all: readonly KubeObject[]): boolean {
 export function restless(all: readonly KubeObject[]): KubeObject | undefined {
   const isDeleted = (kind: string): boolean =>
     all.some((one) => one.kind === kind && one.metadata.deletionTimestamp !== undefined);
-  // This state is final: a pod that never terminates keeps the workloads of a deleted namespace alive, and they cannot
-  // create replacement pods there.
+  // A terminating namespace with a terminating pod counts as settled. A pod that never terminates keeps the workloads
+  // of a deleted namespace alive, and they cannot create replacement pods there.
   if (isDeleted('Namespace') && isDeleted('Pod')) return undefined;
   const pods = all.filter(isPod);
   const isBlocked = pods.some((pod) => isTerminating(pod) || (isActive(pod) && !isReady(pod)));

@@ -386,8 +386,8 @@ const quota: Subject = (pick) => {
 const storage: Subject = (pick, place) => {
   const { namespace } = place;
   const volumeBindingMode = pick('Immediate', 'WaitForFirstConsumer');
-  // Use a missing provisioner only with Immediate binding, because a pod that waits for that provisioner would stay in
-  // its binding cycle for ten minutes.
+  // Use the nonexistent provisioner `example.com/absent` only with Immediate binding, because a pod that waits for that
+  // provisioner would stay in its binding cycle for ten minutes.
   const none = 'kubernetes.io/no-provisioner';
   const provisioner = pick(none, volumeBindingMode === 'Immediate' ? 'example.com/absent' : none);
   const sizes = { small: '1Gi', large: '5Gi' };
@@ -462,8 +462,8 @@ const manualEndpoints: Subject = (pick) => {
       () => patch(endpoints, 'web', { subsets: subsets() }),
       () => patch(endpoints, 'web', { metadata: { labels: skip() } }),
       () => patch(endpoints, 'web', { metadata: { annotations: { note: pick('a', null) } } }),
-      // Remove the selector again right away, because Kubernetes does not immediately revert a user's edit of Endpoints
-      // that it manages.
+      // Give the Service a selector and remove it again right away. With a selector, Kubernetes manages the Endpoints,
+      // and it would revert later edits of them only after a delay.
       () => [labels, null].map((selector) => patch(services, 'web', { spec: { selector } })),
       () => [remove(services, 'web'), addService],
       () => [remove(endpoints, 'web'), addEndpoints()],

@@ -65,8 +65,8 @@ const isFirstRolloutWithoutPods = (object: KubeObject): boolean =>
 const sets = /^(endpoints|subsets|ports|status\.active|metadata\.finalizers)$|^subsets\[\d+\]\.\w+$/;
 
 /**
- * Returns a function that computes the current view of one namespace. It remembers generated names and hashes between
- * calls, because other objects may still refer to a deleted object.
+ * Returns a function that computes the current objects of one namespace, normalized for comparison. It remembers
+ * generated names and hashes between calls, because other objects may still refer to a deleted object.
  */
 export function viewer(plane: Plane, namespace: string): () => View {
   const generated = new Map<string, string>();
@@ -95,8 +95,8 @@ export function viewer(plane: Plane, namespace: string): () => View {
         .replace(/[\da-z]{6,}/g, (word) => hashes.get(word) ?? word);
       for (const [pattern, replacement] of [...chance, ...(isFirstRolloutWithoutPods(object) ? [] : rolloutChance)])
         text = text.replace(pattern, replacement);
-      // Mask observedGeneration, because a budget that cannot be computed keeps the value from its last successful
-      // sync, which may have happened before there were pods.
+      // Mask observedGeneration, because a PodDisruptionBudget that cannot be computed keeps the value from its last
+      // successful sync, which may have happened before there were pods.
       if (isUncounted(object)) text = text.replace(/"observedGeneration":\d+/g, '"observedGeneration":null');
       if (isSetDeleted) text = text.replace(/"current(Revision|Replicas)":[^,}]+/g, '"current$1":null');
       const { apiVersion: _, ...plain } = JSON.parse(text) as KubeObject;
@@ -183,8 +183,8 @@ function reasonsOf(
   all: readonly KubeObject[],
   events: readonly Event[],
 ): readonly (readonly [string, string])[] {
-  // Ignore UnmanagedPods in this case, because the retries for a budget that cannot be computed may use up its burst of
-  // 25 Events, after which that warning is dropped.
+  // Ignore the UnmanagedPods Event if a PodDisruptionBudget cannot be computed. The Events from the controller's
+  // retries may use up the rate limit's burst of 25, after which UnmanagedPods is dropped.
   const mayBeDropped = events.some(({ reason }) => reason === 'CalculateExpectedPodCountFailed') && 'UnmanagedPods';
   return events
     .filter(({ reason }) => reason !== mayBeDropped)

@@ -17,8 +17,8 @@ import { type Case, type Exchange, type Request, type Send, hangUp, isStored, is
 import type { Seed, Version } from './seeds.ts';
 
 /**
- * Chooses the options of a request that its title does not show. Each method is called whenever a request needs that
- * option.
+ * Chooses the secondary options of a request: strict field validation, a forced apply, and the directive in a strategic
+ * merge patch. Each method is called whenever a request needs that option.
  */
 export interface RequestStyle {
   isStrict(): boolean;
@@ -45,7 +45,7 @@ export interface Write {
   readonly isDryRun: boolean;
 }
 
-/** Returns the seed object with the name that it has in the case with this index. */
+/** Returns the object that a test case starts from (its "seed"), with the name that it has in case number `index`. */
 function named({ object, life }: Seed, index: number): JsonObject {
   if (life === 'standing') return JSON.parse(JSON.stringify(object).replaceAll('standing', 'fresh')) as JsonObject;
   if (life === 'review') return object;
@@ -138,7 +138,7 @@ export function createCaseWriter({ seed, index, send, style }: CaseWriterOptions
   const identity = (): JsonObject => ({ kind: object['kind'], metadata: { name } });
 
   return {
-    /** The seed object without its status, with the name that it has in this case. */
+    /** The object that this test case starts from, without its status and with the name that it has in this case. */
     object,
     status,
     /** Returns the object as the real server last stored it. */
@@ -147,14 +147,18 @@ export function createCaseWriter({ seed, index, send, style }: CaseWriterOptions
     lastApplied: (manager: string, subresource: string) => applied.get(`${manager} ${subresource}`),
     /** Returns an apply configuration that contains only the kind and the name. */
     identity,
-    /** Returns an apply configuration that contains the whole seed object, or only its status. */
+    /**
+     * Returns an apply configuration that contains either the whole object that the test case starts from, or only its
+     * status.
+     */
     whole: (part: 'object' | 'status'): JsonObject => {
       if (part === 'status') return { ...identity(), status: status ?? {} };
       return life === 'standing' ? seed.object : object;
     },
     write,
     /**
-     * Reads the shared, pre-existing ("standing") object of this seed. All later writes of the case target that object.
+     * Reads the "standing" object: one that was created in advance and that several test cases share. All later writes
+     * of the case target that object.
      */
     async getStanding(): Promise<void> {
       name = nameIn(seed.object);

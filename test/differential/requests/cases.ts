@@ -24,8 +24,8 @@ export interface Selection {
 }
 
 /**
- * Yields cases from the real API server: first the fixed witness cases, and then an endless sequence of random cases.
- * If `only` is set, it yields just those cases.
+ * Yields cases from the real API server: first the fixed cases that demonstrate the accepted differences, and then an
+ * endless sequence of random cases. If `only` is set, it yields just those cases.
  */
 export async function* realCases(
   t: Teardown,

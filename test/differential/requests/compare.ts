@@ -179,10 +179,10 @@ function ownedPaths(entries: readonly JsonObject[]): readonly string[] {
 }
 
 /**
- * Compares the owned fields, and reports only the first field that just one side has, because the others usually have
- * the same cause. Fields with a known cause are considered last: those that contain or lie inside an empty collection
- * of the request, atomic values that contain a non-canonically spelled value, and the timestamps that change with
- * either.
+ * Compares the fields that each field manager owns on the two servers. It reports only the first difference, because
+ * the others usually have the same cause. Differences with a known cause are reported only if there is no other. The
+ * known causes are an empty list or map in the request, and a non-canonical spelling inside an atomic value. Both also
+ * affect the managers' timestamps.
  */
 function compareManagers(
   realPaths: readonly string[],

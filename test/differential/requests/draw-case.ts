@@ -23,8 +23,8 @@ export async function drawCase({ seed, seeds, writes, published, send }: CaseSou
   const dice = createDice(seededRandomness(Math.imul(seed, 0x9e3779b1) ^ Math.imul(index + 1, 0x85ebca6b)));
   const { chance, pick } = dice;
   const drawEdit = editDrawer(dice, published);
-  // The first cases use each seed object once. Later cases prefer large objects, because they have more validation
-  // rules.
+  // The first cases use each sample object ("seed") once. Later cases prefer large objects, because they have more
+  // validation rules.
   const chosen = seeds[index] ?? pick(seeds.flatMap((one) => Array<Seed>(weightOf(one)).fill(one)));
   const { versions, life, subresources } = chosen;
   const [own] = versions as [Version];
@@ -72,7 +72,8 @@ export async function drawCase({ seed, seeds, writes, published, send }: CaseSou
     await write({ ...common, verb: 'merge patch', base: {}, edits });
   }
   for (let left = writes; left > 0 && stored(); left--) await change(stored() as JsonObject);
-  // It comes last, because the managers mostly differ after it: see docs/divergence/accepted.md.
+  // Scaling is the last change in a test case, because afterwards the two servers usually have different
+  // `managedFields` (see docs/divergence/accepted.md).
   if (stored() && subresources.includes('scale') && chance(0.5)) await scale();
   if (life === 'own')
     await writer.delete(pick([{}, { propagationPolicy: pick(['Orphan', 'Foreground']) }, { gracePeriodSeconds: 0 }]));

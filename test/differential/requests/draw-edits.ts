@@ -79,7 +79,8 @@ const long = (length: number): string => 'a'.repeat(length);
 
 /**
  * The values to try for each scalar type. The first value of each type is valid in most fields. No timestamp is recent
- * and no number is in the node port range, because such values are masked as chosen by the server.
+ * and no number is in the node port range, because the comparison would take such values for ones that the server
+ * chose, and ignore them.
  */
 const scalars: Readonly<Record<string, readonly unknown[]>> = {
   string: ['other', '', '', 'Bad_ x&', 'Upper', 'a.b', 'a.b/c', '*', '1', long(64), long(254)],
@@ -115,7 +116,7 @@ export interface EditScope {
 }
 
 export function editDrawer({ chance, pick }: Dice, published: Published): (scope: EditScope) => Edit {
-  /** Returns a random value for a field that has a fair chance of being valid. */
+  /** Returns a random value for a field. The value has a fair chance of being valid. */
   function plausible(slot: Slot, depth: number): unknown {
     const { schema } = slot;
     const known = examples.get(slotKey(slot));

@@ -28,7 +28,10 @@ export interface Exchange {
   readonly isDryRun: boolean;
   /** The paths of the empty lists and maps in the object that the request would produce. */
   readonly empty?: readonly string[];
-  /** The paths of the values in that object that the server stores in a different, canonical spelling. */
+  /**
+   * The paths of the values, such as quantities and times, that the request spells differently from the canonical form
+   * that the server stores.
+   */
   readonly respelled?: readonly string[];
   /** The response of the real API server. */
   readonly answer: Answer;

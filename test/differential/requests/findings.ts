@@ -8,8 +8,8 @@ import { isWitness } from './witness-case.ts';
 
 export interface Finding {
   /**
-   * The aspect and the field or message of the difference. Paths inside a pod template or job template are shortened to
-   * `spec.`, so that one cause has one signature.
+   * Identifies a difference by its type and by the field or message that differs. Paths inside a pod template or job
+   * template are shortened to `spec.`, so that one cause has one signature.
    */
   readonly signature: string;
   readonly status: 'failure' | 'accepted' | 'minor';
@@ -20,8 +20,8 @@ export interface Finding {
 
 export interface Outcome {
   /**
-   * The number of random requests. Requests of the fixed witness cases are counted only in `witnessRequests` and
-   * `failed`.
+   * The number of random requests. Requests of the fixed test cases (the "witnesses") are counted only in
+   * `witnessRequests` and `failed`.
    */
   requests: number;
   witnessRequests: number;

@@ -66,8 +66,8 @@ try {
     for (const text of describeFindings(outcome, SHOW === 'accepted' || SHOW === 'minor' ? SHOW : 'failure'))
       console.log(text);
     if (outcome.failed > 0) console.log(`To repeat these alone: CASE=${[...outcome.failedCases].join(',')}`);
-    // Skip the checks of the pattern list when `KINDS` or `CASE` is set, because a selection has neither all witness
-    // cases nor the mix of kinds for which the maximum shares were set.
+    // Do not check the list of accepted differences when `KINDS` or `CASE` selects only some cases. Such a run does not
+    // demonstrate every listed difference, and it lacks the mix of kinds that the list's frequency limits assume.
     const { tally } = outcome;
     const listProblems =
       KINDS || CASE ? [] : [...tally.describeUnwitnessed(), ...tally.describeExcesses(outcome.requests)];

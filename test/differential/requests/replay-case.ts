@@ -53,8 +53,9 @@ function hasRepeats(object: JsonObject | undefined): boolean {
 }
 
 /**
- * Returns a suffix for the difference's signature that names a known cause in Kubernetes' object, so that a pattern can
- * accept the difference for such objects only.
+ * If a known property of Kubernetes' object explains a difference, returns a phrase that names it, such as " of an
+ * ExternalName". The phrase is appended to the difference's description, so that the difference can be accepted for
+ * such objects only.
  */
 function causeIn({ place }: Difference, stored: JsonObject | undefined, answer: JsonObject): string {
   if (place === 'adds all' && (hasRepeats(stored) || hasRepeats(answer))) return ' with repeats in metadata';

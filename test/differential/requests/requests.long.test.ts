@@ -12,7 +12,8 @@ import { startOurServer } from './servers.ts';
 import { listWitnesses } from './witness-case.ts';
 
 /**
- * The cases to run. The small size runs the fixed witness cases, and one short case for each object in `seeds.yaml`.
+ * The cases to run. The small size runs the fixed cases that demonstrate the accepted differences, and one short case
+ * for each object in `seeds.yaml`.
  */
 const selection = sized<{ only?: number[]; writes: number }>({
   small: { only: [...listWitnesses(seeds), ...seeds.keys()], writes: 12 },

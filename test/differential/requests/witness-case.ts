@@ -18,7 +18,7 @@ const witnesses = parse(
   readFileSync(new URL('../../../test/differential/requests/witnesses.yaml', import.meta.url), 'utf8'),
 ) as readonly Readonly<Record<string, string>>[];
 
-/** The case index of the first witness. No random case has an index this high. */
+/** The case index of the first fixed test case ("witness"). No random case has an index this high. */
 const firstIndex = 1_000_000;
 
 export const isWitness = (index: number): boolean => index >= firstIndex;
@@ -31,7 +31,7 @@ function readWitness(index: number): { readonly seed: Seed; readonly titles: rea
   return { seed, titles: requests.trim().split('\n') };
 }
 
-/** Returns the case indexes of the witnesses that start from one of the selected seed objects. */
+/** Returns the indexes of the fixed test cases ("witnesses") that start from one of the `selected` objects. */
 export function listWitnesses(selected: readonly Seed[]): readonly number[] {
   return witnesses.map((_, i) => firstIndex + i).filter((index) => selected.includes(readWitness(index).seed));
 }

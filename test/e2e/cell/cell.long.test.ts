@@ -42,8 +42,8 @@ async function testTwoDeadMembers(t: Test, cluster: Cluster): Promise<void> {
       );
   const { metadata } = await write('before');
   const leader = await leadingBrain(cluster);
-  // Freeze the members until the write has succeeded, and kill them only then, because the supervisor would restart a
-  // killed member immediately.
+  // Freeze two store members, including the leader, until a write has succeeded, and kill them only then, because the
+  // supervisor would restart a killed member immediately.
   const dead = [leader, leader === 'brain-1' ? 'brain-2' : 'brain-1'];
   const pids = dead.map((name) => cluster.pidOf(name));
   for (const pid of pids) process.kill(pid, 'SIGSTOP');

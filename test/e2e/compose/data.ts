@@ -120,8 +120,8 @@ services:
 
   await cluster.stop();
   await cluster.start();
-  // Wait until the StackService's phase is current, because `up` acts on it and it lags two controllers behind the
-  // pod's phase.
+  // Wait until the phase of the StackService (the object for one Compose service) reflects the restart, because `up`
+  // acts on that phase. A change in the pod's phase passes through two controllers before it shows there.
   const phase = ['get', '-n', 'anon', 'stackservice/db', '-o', 'jsonpath={.status.phase}'];
   const isSettled = async () =>
     /Completed|Failed/.test((await cluster.kubectl(...phase)).stdout) || (await project.run('exec db true')).code === 0;

@@ -71,7 +71,8 @@ volumes: {v: }`,
   project.write({ note: 'second\n' });
   t.equal(await project.output('run --rm -T --build app cat /note'), 'second\n');
 
-  // The program exits when its stdin ends. The shell closes that stdin once the hook's failure has been reported.
+  // The program exits when its stdin ends. The shell closes that stdin once the failure of the `post_start` hook has
+  // been reported.
   const program = 'touch /started; until [ -e /hooked ]; do sleep 0.1; done; echo both; cat';
   const input = 'until grep -qs "post_start has failed: oops" log; do sleep 0.1; done';
   const result = await project.sh(`(${input}) | $compose run --rm -T hooked sh -c '${program}' 2>log`);
@@ -106,8 +107,8 @@ async function testOtherUser(t: Test, cluster: Cluster): Promise<void> {
 }
 
 /**
- * Simulates an upgrade: it first deploys a file that yields the StackService specs that an earlier Flotilla version
- * wrote for the final file, and then runs `up` with the final file.
+ * Simulates an upgrade of Flotilla. It first deploys a compose file that is written to produce the objects that an
+ * earlier Flotilla version would have created. It then runs `up` with the real compose file.
  */
 async function testUpgrade(t: Test, cluster: Cluster): Promise<void> {
   const { project, uid, me } = openWithUser(cluster, 'upgraded');

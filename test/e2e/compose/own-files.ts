@@ -94,8 +94,9 @@ services:
 }
 
 /**
- * Tests that existing files stay usable once a service keeps the user's ids. The volume and the directory are first
- * written as an earlier Flotilla version wrote them: by containers that do not keep the user's ids.
+ * Tests that existing files stay usable once a service runs with the host user's ids mapped to the same ids in its
+ * container. A volume and a bind-mounted directory are first written by containers without that mapping, as in an
+ * earlier Flotilla version.
  */
 export async function testExistingFiles(t: Test, cluster: Cluster): Promise<void> {
   const { project, files, ownerOf, uid, me } = await openOwnFiles(cluster, 'existing');

@@ -42,7 +42,8 @@ function startCandidate(t: Test, given: Pick<CandidateSettings, 'election' | 'id
     untilLeading: () => until(`${given.identity} leads ${given.election}`, () => count('started-leading') > 0),
     block: (ms: number) => order({ type: 'block', ms }, 'blocking'),
     /**
-     * Makes the candidate write an object, and returns the create revision of the fence with which the write succeeded.
+     * Makes the candidate write an object, and returns the fencing token with which the write succeeded (the create
+     * revision of the leader's election key).
      */
     async write(): Promise<number | undefined> {
       await order({ type: 'write' }, 'wrote');

@@ -32,8 +32,9 @@ const storeKey = '/registry/endpointslices/default/guarded';
 const shape = { brains: 1, apiServers: 1, schedulers: 0, controllers: 0, kubelets: 0 };
 
 /**
- * The environment in which the API server leaves the compares of its guards out of each transaction. It is created at
- * every test size, so that CI notices when the mutation no longer matches the code.
+ * Environment variables that disable fencing. They mutate the API server's code, so that its store transactions omit
+ * the comparisons that reject a deposed leader. They are computed at every test size, so that CI notices when the
+ * mutation no longer matches the code.
  */
 const withoutFencing = mutatedEnvironment({ find: String.raw`\.\.\.guard\d*\.compares`, replace: '' });
 

@@ -63,7 +63,8 @@ const logger: Logger = {
 };
 
 const credential = await loadKubeconfig(kubeconfig);
-// The long timeout lets a call outlast the pause, because the test checks how that call ends.
+// The long timeout lets a call outlast the time for which the test pauses this process, because the test checks how
+// that call ends.
 const client = createApiClient({ ...credential, server, transport: 'grpc', timeoutMs: 600_000 });
 const leaderElection = { ttlSeconds: Number(ttl) };
 const controllers = await startControllers({ client: reportingClient(client), identity, leaderElection, logger });

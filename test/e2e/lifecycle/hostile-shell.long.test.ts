@@ -19,8 +19,9 @@ const up = `hostile up --state-dir ${home}/state`;
 const token = '/var/run/secrets/kubernetes.io/serviceaccount/token';
 
 /**
- * Shell code that defines the function `hostile`. It runs `flotilla` with the hostile profile's limits and variables, a
- * private copy of Node.js, broken tools in PATH, ignored and blocked signals, and an extra open file descriptor.
+ * Shell code that defines the function `hostile`. It runs `flotilla` with the unusual resource limits and variables
+ * from `hostile-profile.ts`, a private copy of Node.js, broken tools in PATH, ignored and blocked signals, and an extra
+ * open file descriptor.
  */
 const prelude = `
 flotilla() { command=$1; shift; node ${flotillaCommand} $command "$@" --state-dir ${home}/state; }

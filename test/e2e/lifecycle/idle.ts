@@ -10,8 +10,9 @@ import { readProcessActivity } from '../support/processes.ts';
 import { median } from '../support/timing.ts';
 
 /**
- * The limit on wake-ups per second for all processes together. About 80 is normal. The rate is 125 if kubelets and
- * election candidates do not coalesce their lease renewals, and store members wake up between heartbeats.
+ * The limit on wake-ups per second for all processes together. About 80 is normal. The rate is 125 without two
+ * optimizations: kubelets and election candidates coalesce their lease renewals, and store members sleep between
+ * heartbeats.
  */
 const maxWakeUpsPerSecond = 100;
 const windowMs = 5000;

@@ -115,7 +115,8 @@ try {
     await until('pods run', podsRun);
   });
   for (let i = 0; i < Number(times); i++) {
-    // The second term makes the runs that last until pods are running alternate between the two process modes as well.
+    // Alternate between the two process modes. Without the `Math.floor` term, every fourth run, which is killed only
+    // once its pods are running, would always use the same mode.
     const cluster = up((i + Math.floor(i / livesAFullOne)) % 2 === 0 ? 'one' : 'separate');
     const ended = once(cluster, 'exit');
     if (i % livesAFullOne === 0) await until('pods run', podsRun);

@@ -44,8 +44,8 @@ async function killUp(cluster: Cluster): Promise<void> {
 type Damage = (text: string) => string;
 
 /**
- * Returns a damage that makes a file look as if it were from an earlier boot. Every process that the file names gets
- * the id and start time of `pid`, which simulates pid reuse after a reboot.
+ * Returns a function that rewrites a file's content as if it were from an earlier boot. Every process that the file
+ * names gets the id and start time of `pid`, which simulates pid reuse after a reboot.
  */
 function ofEarlierBoot(pid: number): Damage {
   const bootId = readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim();

@@ -38,7 +38,8 @@ export function tracesOnMachine(uid: number): Traces {
   const namespaces = ['self', ...pids].flatMap((pid) =>
     kinds.flatMap((kind) => ifThere(() => readlinkSync(`/proc/${pid}/ns/${kind}`)) ?? []),
   );
-  // The cgroups are shared with the whole machine, where the same user may be logged in to another test's host.
+  // Skip the cgroups of the simulated hosts of other tests (`flotilla-hosts-*`). They are visible here too, and the
+  // same user may own cgroups in them.
   const search = ['-name', 'flotilla-hosts-*', '-prune', '-o', '-type', 'd', '-uid', String(uid), '-print'];
   const owned = spawnSync('find', ['/sys/fs/cgroup', ...search], { encoding: 'utf8' });
   return {

@@ -50,7 +50,8 @@ await t.test(
       return stdout.trim();
     };
     /**
-     * Runs a SQL query with kubectl. It uses the merged kubeconfig, which must stay valid when the cluster's state moves.
+     * Runs a SQL query with kubectl. It uses the user's own kubeconfig, into which the cluster's context was merged.
+     * That context must stay valid when the cluster's state moves.
      */
     const sql = async (query: string): Promise<string> => {
       await until(

@@ -408,7 +408,8 @@ async function testLostQuorum(t: Test, bench: Bench): Promise<void> {
   const holder = await findHolder(servers);
   const others = servers.filter((server) => server !== holder);
   for (const server of others) await stopAll(server);
-  // Wait for twice the Lease's duration, to check that the holder keeps the address although it cannot renew the Lease.
+  // Wait for twice the Lease's duration, to check that the Lease's holder keeps the virtual IP address although it
+  // cannot renew the Lease.
   await delay(14_000);
   t.strictSame([await fetch(virtual), await fetch(`${virtual}:8000`)], ['web', 'web'], 'the holder goes on serving');
   t.strictSame(takeHistory(), { changes: 0, mostHolders: 1 });

@@ -57,7 +57,7 @@ function databaseAt(server: Host) {
     sql,
     untilAnswering: () => eventually('PostgreSQL answers', async () => (await sql('select 1')) === '1'),
     insertRows: (first: number, last: number) => sql(`insert into rows select generate_series(${first}, ${last})`),
-    /** Returns the count, the lowest and the highest of the row numbers. */
+    /** Returns the number of distinct values in the table `rows`, and the lowest and the highest value. */
     summary: () => sql('select count(distinct n), min(n), max(n) from rows'),
     node: () => kubectl('get', 'pod', 'db-0', '--output=jsonpath={.spec.nodeName}'),
     log: () => kubectl('logs', 'db-0'),

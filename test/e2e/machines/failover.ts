@@ -113,8 +113,8 @@ async function describeStages(api: ApiClient, victim: Machine, cutAtMs: number):
 }
 
 /**
- * Powers off the leader's machine, and measures how long the cluster takes to recover. The `web` Deployment must have a
- * pod on each machine. The machine is not powered on again.
+ * Powers off the machine of the leading controller manager, and measures how long the cluster takes to recover. The
+ * `web` Deployment must have a pod on each machine. The machine is not powered on again.
  */
 export async function cutLeadersPower(cluster: MachineCluster): Promise<PowerLoss> {
   const machines = [...cluster.servers, cluster.worker];
@@ -140,8 +140,8 @@ export async function cutLeadersPower(cluster: MachineCluster): Promise<PowerLos
 }
 
 /**
- * Powers off the leader's machine, checks that its pods move, and powers it on again. Call {@link deployOnAllMachines}
- * first.
+ * Powers off the machine of the leading controller manager, checks that its pods move, and powers it on again. Call
+ * {@link deployOnAllMachines} first.
  */
 export async function testPowerLoss(t: Test, cluster: MachineCluster): Promise<PowerLoss> {
   const loss = await cutLeadersPower(cluster);

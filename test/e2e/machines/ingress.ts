@@ -1,4 +1,7 @@
-/** Ingresses on machines, and the process of their controller. The Deployment and the Service `web` must exist. */
+/**
+ * Tests Ingresses and the ingress controller's process in a cluster of several machines. The Deployment and the Service
+ * `web` must exist.
+ */
 import { writeFileSync } from 'node:fs';
 import { text } from 'node:stream/consumers';
 import { ingresses, services } from '@flotilla/api';

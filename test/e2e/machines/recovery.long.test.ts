@@ -33,7 +33,8 @@ async function testOneServer(t: Test): Promise<void> {
   t.match(restored.daemon.output(), /claim default\/data has lost its data/, 'it names the volume that is gone');
   t.match((await host.flotilla('status')).stdout, /^! claim default\/data has lost its data/m);
   await host.sh('flotilla volume reset data');
-  // This takes a while, because the leader election leases from the backup have to expire first.
+  // The restored cluster takes a while to become healthy, because the leader election leases from the backup have to
+  // expire first.
   const isWell = async (): Promise<boolean> =>
     /^All is well[^]*voter +leader/.test((await host.flotilla('status')).stdout);
   await t.resolves(until('status says that all is well', isWell));

@@ -57,8 +57,8 @@ async function startSlowPod(api: ApiClient, host: Host) {
 }
 
 /**
- * Checks which images survive disk pressure. It shares two images, runs both on the node, stops sharing one of them,
- * and fills the disk. Only that image may be garbage-collected.
+ * Checks which images survive disk pressure. It shares two images with the whole cluster, runs both on the node, stops
+ * sharing one of them, and fills the disk. Only the image that is no longer shared may be garbage-collected.
  * @param listImages returns the names of the images in the node's runtime
  */
 async function testDiskPressure(t: Test, api: ApiClient, host: Host, listImages: () => Promise<string>): Promise<void> {

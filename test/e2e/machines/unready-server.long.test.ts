@@ -51,8 +51,8 @@ void t.test(
     await t.test(
       'a server whose disk is completely full is removed from the endpoints of the kubernetes Service, but still answers requests',
       async (t) => {
-        // Use up the member's reserved disk space. Truncating a log file to its own size frees the blocks that were
-        // preallocated beyond its end.
+        // Remove the disk space that the store member has reserved for itself. Truncating a log file to its own size
+        // frees the blocks that were preallocated beyond its end.
         const dropReserve = `cd "$1/brain/a"; kill -STOP "$2"; sleep 0.2; rm -r reserve
       perl -e 'truncate $_, -s for @ARGV' log/*; kill -CONT "$2"`;
         await first.sh(dropReserve, stateDirectory, String(a.processOf('brain')?.pid));

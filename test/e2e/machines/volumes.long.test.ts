@@ -244,8 +244,8 @@ void t.test(
       "flotilla leave and node remove ask for confirmation if the node holds a claim's data, and leave does not delete that data",
       async (t) => {
         await a.sh(`flotilla volume export ${claim} -o /var/lib/db.tar.gz`);
-        // This row is added after the export, so only the copy on the worker has it. A later test would notice if that copy
-        // were mounted.
+        // This row is added after the volume was exported, so only the volume's copy on the worker has it. A later test
+        // would notice if that copy were mounted.
         await sql('insert into marks values (-1)');
         const question = { code: 1, stderr: /^ {2}default\/data-db-0$[^]*confirm with --yes/m };
         t.match(await a.flotilla('node', 'remove', 'w'), question);

@@ -62,7 +62,10 @@ const rules: Readonly<Record<string, string>> = {
   health: 'count(count by (job) (kubernetes_healthcheck == 1)) == 6',
 };
 
-/** A PromQL expression that checks that the 1 MiB that the Job `long` writes to its loop device is counted. */
+/**
+ * A PromQL expression that checks the metric for disk writes. The metric must include the 1 MiB that the Job `long`
+ * writes to its loop device.
+ */
 const diskWrites = 'container_fs_writes_bytes_total{device=~"/dev/loop.+"} >= 1048576';
 
 function configOf({ targets, token, caFile }: Monitored, rulesFile: string): object {

@@ -1,6 +1,6 @@
 /**
- * Tests how the multicluster add-on deploys templates and Helm charts, and how it isolates tenants. They use the real
- * kubectl and helm against a default `flotilla up` cluster that has joined itself as a child cluster.
+ * Tests how the multicluster add-on deploys templates and Helm charts, and how it isolates tenants. The tests use the
+ * real kubectl and helm against a default `flotilla up` cluster that has joined itself as a child cluster.
  */
 import { once } from 'node:events';
 import { copyFileSync, mkdirSync, mkdtempSync, chmodSync, readFileSync, rmSync, writeFileSync } from 'node:fs';

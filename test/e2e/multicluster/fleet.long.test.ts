@@ -160,7 +160,8 @@ t.test(
         }
         await first.machine.ready();
         await untilReplicas(first, shares);
-        // All children have reconnected now. If one of them was late, `shop` may still have that child's replica.
+        // All child clusters have reconnected now. A child that was late may have been tainted and lost its replica to
+        // the child `shop`, so wait until the taints are gone and the replicas are back.
         await eventually('no child is tainted', async () =>
           (await listChildren(first.api)).every(({ spec }) => !spec.taints?.length),
         );

@@ -168,7 +168,8 @@ t.test(
         t.notMatch(moved, webUrl);
         t.match(await get(webUrl), /^10\.244\./);
         t.match(await get(await copy.sh('flotilla url web')), /^10\.245\./);
-        // The copy's Ingress has the original's address until the copy's ingress controller has started.
+        // In the copied cluster, the Ingress keeps its address from the original cluster until the ingress controller
+        // has started.
         const ingressAddress = "kubectl get ingress shop -o 'jsonpath={..ip}'";
         const original = await first.sh(ingressAddress);
         await until(

@@ -103,8 +103,8 @@ async function testMachineAccess(t: Test, { keepsRoot }: { readonly keepsRoot: b
       const items = [{ ...range, spec: { cidrs: ['10.200.0.0/24'] } }, service('further', { clusterIP: '10.200.0.7' })];
       writeFileSync(file, JSON.stringify({ apiVersion: 'v1', kind: 'List', items }), { mode: 0o644 });
       await until('the service is taken', async () => (await cluster.kubectl('apply', '-f', file)).code === 0);
-      // The program first waits until an unused address in the new range is refused. That shows that the node handles the
-      // range itself and no longer routes it outside.
+      // The program first waits until a packet to an unused address in the new ServiceCIDR is refused. That shows that
+      // the node handles the range itself and no longer routes it outside.
       const program = `
 import socket, time, urllib.request
 probe = socket.socket(type=socket.SOCK_DGRAM); probe.connect(("10.200.0.8", 80))

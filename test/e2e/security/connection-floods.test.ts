@@ -46,7 +46,7 @@ async function flood(t: Test, file: string, args: readonly string[]): Promise<nu
   return Buffer.isBuffer(line) ? Number(line.toString()) : NaN;
 }
 
-/** The supervisor and the ingress controller. */
+/** Returns the ids of the processes that accept connections: the supervisor and the ingress controller. */
 const listeningPids = (cluster: Cluster): readonly number[] => [cluster.running().pid, cluster.pidOf('ingress')];
 
 async function assertServes(t: Test, cluster: Cluster, name: string): Promise<void> {

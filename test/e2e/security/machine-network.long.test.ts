@@ -48,7 +48,7 @@ const ipv6Router = ({ number }: Machine): string => `fd00:10:244:${number}::1`;
 const podRanges = ({ number }: Machine): string[] => [`10.244.${number}.0/24`, `fd00:10:244:${number}::/64`];
 
 /**
- * Creates a network namespace and a link for a pod whose addresses end in `last`. Call it with 2, 3, … in order,
+ * Creates a network namespace and a veth pair for a pod whose addresses end in `last`. Call it with 2, 3, … in order,
  * because the `host-local` IPAM plugin assigns addresses in that order.
  */
 async function addPod(machine: Machine, last: number): Promise<PodPlace> {

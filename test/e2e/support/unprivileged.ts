@@ -15,7 +15,8 @@ const nobody = 65_534;
 /**
  * Returns the `spawn` options for running as the user `uid` (default: `nobody`). Returns no options, which means the
  * current user, if the test is not running as root or if that user cannot read `command`.
- * @throws Error instead of returning no options for root if a release is being checked, which must not skip this case
+ * @throws Error if the test runs as root during a release check and cannot switch to that user, because a release must
+ *   be tested without root
  */
 export function unprivilegedUser(command: string, uid = nobody): RunAs {
   if (process.getuid?.() !== 0) return {};

@@ -20,13 +20,16 @@ function createTerminal(host: Host, prefix: readonly string[]): Terminal {
   return { host, argv: (script) => [...prefix, 'bash', '-c', `${session}\n${script}`] };
 }
 
-/** The home directory of the ordinary user. `/home` of a test host is the real machine's, so the directory can't be there. */
+/**
+ * The home directory of the ordinary user. It cannot be in `/home`, because a test host shares `/home` with the real
+ * machine.
+ */
 const userHome = '/var/lib/you';
 
 /** Adds a host with an ordinary user, and opens a terminal for that user. */
 export async function openUserTerminal(hosts: Hosts): Promise<Terminal> {
   const host = await hosts.add('laptop', { diskMegabytes: 8192 });
-  // The `flotilla` on a host's PATH is below this directory.
+  // Let the ordinary user enter this directory, because it contains the test host's `flotilla` command.
   chmodSync(hosts.directory, 0o711);
   await host.sh('useradd --create-home --no-log-init --user-group --home-dir "$1" you', userHome);
   const becomeUser = ['setpriv', '--reuid=you', '--regid=you', '--init-groups'];
@@ -39,7 +42,7 @@ export async function openRootTerminal(host: Host): Promise<Terminal> {
   return createTerminal(host, ['nsenter', `--target=${pid}`, '--all']);
 }
 
-/** Runs a script that is no part of the page. @throws if the script fails */
+/** Runs a setup script that the tutorial does not show. @throws if the script fails */
 export async function prepare(terminal: Terminal, script: string, input = ''): Promise<void> {
   const { code, stdout } = await terminal.host.run(terminal.argv(script), { input });
   if (code !== 0) throw new Error(`${script}\nexited with ${code}: ${stdout}`);

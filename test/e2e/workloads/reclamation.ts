@@ -1,8 +1,8 @@
 /**
  * Tests resource reclamation (running batch pods on resources that production pods request but do not use) with real
- * pods on one node with cgroups. The capacity controller runs inside the test. This lets the test skip the hours that a
- * reservation takes to decay, and show the controller a small node that one pod can fill cheaply. All other components
- * are the cluster's own.
+ * pods on one node with cgroups. The capacity controller runs inside the test. This lets the test skip the hours that
+ * it takes for a pod's reservation (its estimated need) to fall toward its usage. The test can also show the controller
+ * a small node that one pod can fill cheaply. All other components are the cluster's own.
  */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -94,8 +94,8 @@ export async function testReclamation(t: Test, cluster: Cluster): Promise<void> 
     return { production: of('production'), steady: of('steady') };
   };
   /**
-   * Waits until the pod `name` has used `seconds` more CPU time than in `since`, and returns the total CPU times of
-   * both pods.
+   * Waits until the pod `name` has used `seconds` more CPU time than in `since`, and returns the total CPU times of the
+   * pods `production` and `steady`.
    */
   const untilUsed = async (
     name: 'production' | 'steady',
@@ -121,7 +121,8 @@ export async function testReclamation(t: Test, cluster: Cluster): Promise<void> 
   const get = async (name: string): Promise<Pod | undefined> => (await listPods(cluster, `app=${name}`))[0];
   const offer = async () => batchAmountsIn((await client.resource(nodes).list()).items[0]?.status?.allocatable);
 
-  // Delete the pods of earlier tests in this cluster, because their requests would fill the small node.
+  // Delete the pods of earlier tests in this cluster, because their requests would fill the node, which this test
+  // presents to the capacity controller as very small.
   for (const { metadata } of (await client.resource(pods).list()).items)
     await client.resource(pods).delete(metadata, { gracePeriodSeconds: 0 });
   const batchClass = {

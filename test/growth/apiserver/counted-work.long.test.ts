@@ -23,14 +23,15 @@ t.teardown(() => server.stop());
 const size = 64;
 
 /**
- * The body length from which the API server makes one more pass over an object, in `checkManyEmptyItems`. The pass is
- * linear, but it would look like growth if only the larger request of a pair caused it.
+ * If a request body is at least this long, the API server makes one more pass over the object, in
+ * `checkManyEmptyItems`. The pass is linear, but it would look like superlinear growth if only the larger of two
+ * compared requests caused it.
  */
 const longBodyLength = 150_000;
 
 const isLong = ({ body = '' }: Call): boolean => body.length >= longBodyLength;
 
-/** Appends spaces to a JSON or YAML body until it is long. */
+/** Appends spaces to a JSON or YAML body until it has at least `longBodyLength` characters. */
 const padded = (call: Call): Call =>
   typeof call.body === 'string' ? { ...call, body: call.body.padEnd(longBodyLength) } : call;
 
@@ -38,7 +39,7 @@ type Task = readonly [Subject, readonly Operation[]];
 
 /**
  * Sends each task's requests at both sizes, and returns the file and function of each place whose work grows faster
- * than linearly. Several subjects are measured together, because reading the counters is slower than a request.
+ * than linearly. Several tasks are measured together, because reading the counters is slower than a request.
  */
 async function placesThatGrow(tasks: readonly Task[]): Promise<readonly string[]> {
   const [small, large]: [Call[], Call[]] = [[], []];
@@ -74,8 +75,8 @@ testInBatches(
   6,
 );
 
-// Skip the large shapes that contain a whole pod template. The `siblings` shapes of Pod cover the same fields at a
-// fraction of the cost.
+// A "shape" describes which lists and maps of a test object grow. Skip the large shapes that contain a whole pod
+// template, because Pod's shapes with the `siblings` layout cover the same fields at a fraction of the cost.
 const shapes = sampled(writtenKinds, 12)
   .flatMap((kind) => (['valid', 'duplicate'] as const).flatMap((items) => generateShapes(kind, { items })))
   .filter((shape) => isRepresentative(shape) && shape.parts.length < 60);

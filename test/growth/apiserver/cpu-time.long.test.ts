@@ -1,7 +1,7 @@
 /**
  * Checks that the API server's CPU time grows about linearly, by comparing REST requests with N and with 8 N items.
- * Each list and map of each kind is written with valid and with invalid items. Where a field occurs for the first time,
- * it is also tested with all other generated shapes and all operations.
+ * Each list and map of each kind is written with valid and with invalid items. A field that occurs in several places is
+ * tested more thoroughly in the first of them, with all generated variants of the object and all operations.
  */
 import { sampled, sampledTests, seed } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
@@ -60,15 +60,15 @@ function operationsOf(shape: GeneratedShape, subject: Subject, index: number): r
   if (!isRepresentative(shape))
     return layout === 'alone' && (items === 'valid' || items === 'invalid') ? all.slice(0, 1) : [];
   if (items === 'valid' && layout !== 'along') return all;
-  // Use the first operation, plus one other that the seed selects. The last one, reading as a table, is excluded
+  // Use the first operation, plus one other that the random seed selects. The last one, reading as a table, is excluded
   // because it only applies to valid objects.
   const others = all.slice(1, -1);
   return [...all.slice(0, 1), ...others.filter((_, at) => at === (index + seed) % others.length)];
 }
 
 /**
- * The number of items (N) in the small request for a shape with one collection. With fewer items, the fixed cost of a
- * request would hide a cheap quadratic loop.
+ * The number of items (N) in the small request when only one list or map of the object grows. With fewer items, the
+ * fixed cost of a request would hide a cheap quadratic loop.
  */
 const itemsPerObject = Number(process.env['ITEMS'] ?? 250);
 

@@ -108,7 +108,10 @@ export interface Trial {
 
 let storedCount = 0;
 
-/** Starts a trial, which prepares the requests for one subject. Operations of the same size share one stored object. */
+/**
+ * Starts a trial, which prepares the requests for one subject (a family of test objects that differ only in size).
+ * Operations of the same size share one stored object.
+ */
 export function startTrial(server: GrowthServer, subject: Subject): Trial {
   const { kind, subresource } = subject;
   const collection = collectionPath(kind);

@@ -1,6 +1,6 @@
 /**
- * Selects the kinds and generated shapes that the API server's growth tests use, and turns each shape into test
- * subjects.
+ * Selects the kinds and the "shapes" (the ways in which an object can be large) that the API server's growth tests use.
+ * Each shape is turned into test subjects, which build the object at any size.
  */
 import { type Kind, kinds, pods } from '@flotilla/api';
 import { findCollections } from '../collections.ts';
@@ -33,8 +33,8 @@ for (const kind of writtenKinds) {
 const firsts = new Set(firstPlaces.values());
 
 /**
- * Returns true if a shape should be tested thoroughly: it grows the first occurrence of a field, or all collections of
- * its kind together.
+ * Returns true if a shape (a choice of lists and maps to enlarge) should be tested thoroughly: it grows the first
+ * occurrence of a field, or all collections of its kind together.
  */
 export function isRepresentative({ kind, collection, layout, parts }: GeneratedShape): boolean {
   const isFirst = (path: string): boolean => firsts.has(`${kind.apiVersion} ${kind.kind} ${path}`);
@@ -49,8 +49,8 @@ export function shapesFor(kind: Kind): readonly GeneratedShape[] {
 }
 
 /**
- * Returns one subject for each endpoint (the main resource or a subresource) through which a part of the shape is
- * written.
+ * Returns one test subject for each endpoint (the main resource or a subresource) that is needed to write the lists and
+ * maps that `shape` enlarges.
  */
 export function subjectsForShape(shape: Shape): readonly Subject[] {
   const { kind, name, parts } = shape;

@@ -253,8 +253,8 @@ function runScenario(consumer: Consumer, text: string): Promise<number> {
     };
   });
   return withSharedSession(consumer, async ({ bench, running }) => {
-    // Two collections move the parsed objects to the old generation. Otherwise the time that the garbage collector needs
-    // to move them could be attributed to the component.
+    // Two minor garbage collections move the parsed objects to the old generation. Otherwise the time that the garbage
+    // collector needs to move them could be attributed to the component.
     collectGarbage({ type: 'minor' });
     collectGarbage({ type: 'minor' });
     const startMs = processCpuMs();

@@ -1,6 +1,6 @@
 /**
- * Regression cases: objects that once made a component do superlinear work. The shape generator does not build them,
- * because they need specific values or objects of several kinds.
+ * Regression cases: objects that once made a component do superlinear work. The generator of large objects does not
+ * build them, because they need specific values or objects of several kinds.
  */
 import type { Consumer } from './bench.ts';
 import { capacity, compose, controllers, scheduler } from './control-plane.ts';

@@ -20,9 +20,10 @@ t.teardown(stopConsumers);
 const largeSize = 1600;
 
 /**
- * Returns true if a generated shape should be tested. Shapes that grow a single collection always are. Shapes that grow
- * several collections are much slower, and are skipped where they would repeat others: for init and ephemeral
- * containers, and deep inside a pod template, which components copy but do not interpret.
+ * Returns true if a generated shape (a choice of lists and maps to enlarge) should be tested. Shapes that grow a single
+ * collection always are. Shapes that grow several collections are much slower, and are skipped where they would repeat
+ * others: for init and ephemeral containers, and deep inside a pod template, which components copy but do not
+ * interpret.
  */
 function isChosen({ layout, collection: { path } }: GeneratedShape, kind: Kind): boolean {
   if (layout === 'alone' || layout === 'together') return layout === 'alone';

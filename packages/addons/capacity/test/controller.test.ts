@@ -275,8 +275,8 @@ await t.test(
     cell.usage.set('production', { cpu: '1', memory: '90Gi' });
     await cell.minutes(1);
     const message = 'Other pods on node node need the memory that this batch pod was lent';
-    // The grace period of `lingering` is 1 s because its deletion began earlier. When a shortened grace period has
-    // already elapsed, the API server sets it to one second.
+    // The pod `lingering` was already terminating when its eviction shortened its grace period. The shortened period
+    // had already elapsed, in which case the API server sets it to 1 s.
     for (const [name, seconds] of [
       ['starting', 3],
       ['running', 10],

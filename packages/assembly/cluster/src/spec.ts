@@ -182,7 +182,10 @@ export interface NetworkSpec {
    * CIDR.
    */
   readonly podCidr?: string;
-  /** The CIDRs that contain the pod CIDRs of all current and future workers. Used when `podCidr` is not set. */
+  /**
+   * The CIDRs that contain the pod CIDRs of all current and future workers. Used when each worker has a fixed pod CIDR
+   * instead of one allocated from the cluster's `podCidr`.
+   */
   readonly workerPodCidrs?: readonly string[];
   /** The CIDR from which Services of type LoadBalancer get their addresses. Absent if they get no dedicated address. */
   readonly loadBalancerCidr?: string;

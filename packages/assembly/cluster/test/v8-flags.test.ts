@@ -139,11 +139,12 @@ async function churn(liveMebibytes: number): Promise<{ young: number; old: numbe
     import { GCProfiler } from 'node:v8';
     import { tuneForServer } from ${JSON.stringify(engine)};
     tuneForServer();
-    // Half a MiB, which lives long enough to be promoted.
+    // Allocates half a MiB, which is kept alive long enough to be promoted to V8's old generation.
     const part = () => Array.from({ length: 8 }, () => new Array(8192).fill(0));
     const kept = [];
     while (kept.length < ${2 * liveMebibytes}) kept.push(await setImmediate(part()));
-    // The first collection changes the flags, and the second one sets its limit by them.
+    // Collect garbage twice. After the first collection, the tuning code adjusts V8's heap growth flags. In the second,
+    // V8 computes its next heap limit from those flags.
     for (const step of [gc, setImmediate, setImmediate, setImmediate, gc]) await step();
     const profiler = new GCProfiler();
     profiler.start();

@@ -280,7 +280,8 @@ async function check(t: Test): Promise<void> {
   await run('sh', '-ec', 'mount -t tmpfs none /dev/shm; mount --make-rshared /');
   const mounts = readFileSync('/proc/self/mountinfo', 'utf8');
   const senders = await startServers(t);
-  // All providers reuse the same namespaces, just as successive runs of a cluster reuse namespaces that were kept.
+  // All egress providers are tested in the same Linux namespaces, just as a restarted cluster reuses the namespaces
+  // that were kept from its last run.
   const cluster = await openNamespaces(t);
   const { inside, start } = cluster;
 

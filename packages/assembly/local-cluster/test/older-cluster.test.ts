@@ -1,4 +1,7 @@
-/** `stopOlderCluster` with real processes in the roles of a supervisor and of containers. `test/upgrade/` runs it on a real cluster. */
+/**
+ * Tests `stopOlderCluster`, which stops a cluster that an older version started. Real processes stand in for the
+ * supervisor and the containers. `test/upgrade/` tests the function on a real cluster.
+ */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';

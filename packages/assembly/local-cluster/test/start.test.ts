@@ -93,7 +93,8 @@ void t.test(
   'a cluster does not choose a port that another cluster has chosen but does not listen on yet',
   onOwnMachine(),
   async (t) => {
-    // Each call of `setUp` draws the same sequence of ports.
+    // Each call of `setUp` tries the same sequence of ports, so the second cluster must skip those that the first one
+    // chose.
     t.strictSame(await setUp(t).ports(), [0, 1, 2, 3, 4]);
     t.strictSame(await setUp(t).ports(), [5, 6, 7, 8, 9]);
   },

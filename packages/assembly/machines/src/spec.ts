@@ -38,10 +38,12 @@ export const machinePorts = {
 } as const;
 
 /**
- * The profile of `init`. docs/divergence/machines.md compares it with Kubernetes' defaults.
+ * The default timings of a cluster that `flotilla init` creates. docs/divergence/machines.md compares them with
+ * Kubernetes' defaults.
  *
- * A node that is paused for 10 s is silent for at most 14 s, because it renews its Lease four times a grace period. When the machine of
- * all leaders dies, the store elects in 2 s and the controllers in 7 s more; a full grace period follows, and pods move after 25 s.
+ * A node renews its Lease every 4 s, so a node that is paused for 10 s is silent for at most 14 s, which is within the
+ * grace period of 16 s. If a machine that runs all the leaders dies, the store elects a new leader in 2 s, and the
+ * controllers elect theirs in another 7 s. A full grace period follows, so that machine's pods are evicted after 25 s.
  */
 export const machineTimings: Timings = {
   electionTtlSeconds: 6,
@@ -79,7 +81,7 @@ export interface MachineSpecOptions extends Pick<ClusterSpec, 'stateDirectory'> 
   readonly servers: readonly string[];
   /**
    * Additional SANs for the API server's certificate: the machine's host name, its addresses, and a name that encodes
-   * the cluster's generation.
+   * the cluster's generation (a number that increases with each restore).
    */
   readonly ownNames: readonly string[];
   /** The connection settings of the external etcd, if the cluster uses one. */

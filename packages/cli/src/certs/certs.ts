@@ -47,7 +47,8 @@ export async function runCerts(options: CertsCommandOptions): Promise<string> {
   const { directory, force, nowMs } = options;
   const problems: string[] = [];
   // If the user names only members or only clients, do not add the default member or client, so that their existing
-  // certificates are kept. The exception is a new CA, which also gets the client "root".
+  // certificates are kept. The exception is the first run, which creates the CA: it also adds the default client "root"
+  // if no client is named.
   const isFirst = !hasAuthority(directory);
   const memberTexts = options.members.length === 0 && options.clients.length === 0 ? ['default'] : options.members;
   const members = memberTexts.map((member) => memberOf(member, problems));

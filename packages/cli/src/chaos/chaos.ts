@@ -36,7 +36,10 @@ interface Run extends Subject, Targets {
   readonly signal: AbortSignal;
 }
 
-/** The time limit for reading the store at the end, and for deleting the namespace. */
+/**
+ * The time limit for each of the two final steps of a chaos run: reading the test's writes from the store, and deleting
+ * the test namespace.
+ */
 const cleanupTimeoutMs = 300_000;
 
 /**

@@ -117,7 +117,10 @@ async function untilLeader(options: RoundOptions, deposed: Leader | undefined): 
   return leader;
 }
 
-/** Waits until each probe has completed an operation that began after this call. */
+/**
+ * Waits until each of the workload's probes (writes, scheduling and controllers) has completed an operation that began
+ * after this call.
+ */
 export function untilWorking(options: Subject & Pick<RoundOptions, 'workload' | 'signal'>): Promise<void> {
   const sinceMs = options.clock.monotonicMs();
   return waitFor({ ...options, pollMs: 20 }, () => Promise.resolve(options.workload.stalledSince(sinceMs)));

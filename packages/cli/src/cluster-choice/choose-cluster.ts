@@ -108,8 +108,8 @@ function flagToStart(name: string, { config, stateDir }: ClusterChoice): string 
   if (config === undefined && state && existsSync(state.lastStart)) return ` --name ${name}`;
   if ((config ?? resolveConfigFile(name)) === shippedConfig(name)) return ` --config ${name}`;
   if (config !== undefined) return ` --config ${pathWord(config)}`;
-  // The hint has a placeholder for the config file, because a cluster that an older version created has no record of
-  // its config.
+  // The suggested command has a placeholder for the config file, because a cluster that an older version created has no
+  // record of its config.
   return state ? ' --config FILE' : ` --name ${name}`;
 }
 

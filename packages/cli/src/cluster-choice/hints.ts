@@ -15,7 +15,7 @@ export const ownCommand = commandWord(process.argv[1] ?? 'flotilla');
 function commandWord(script: string): string {
   const directory = dirname(script);
   // A `node_modules/.bin` directory does not count as being on the PATH, because npm and the README's instructions add
-  // it for one shell only.
+  // it to the PATH of the current shell only.
   const isOnPath = basename(directory) !== '.bin' && (process.env['PATH'] ?? '').split(delimiter).includes(directory);
   return isOnPath ? basename(script) : pathWord(script, './');
 }

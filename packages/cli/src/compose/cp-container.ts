@@ -47,9 +47,9 @@ const runsInSandbox = ({ status }: Pod): boolean =>
   status?.containerStatuses?.[0]?.containerID?.startsWith('sandbox://') === true;
 
 /**
- * Returns true if `compose cp` should run as root in this pod. If the container has dropped DAC_OVERRIDE, only the
- * sandbox runtime can restore that capability. With other runtimes, the container's own user can then access more of
- * its files than root can.
+ * Returns true if `compose cp` should run as root in this pod. If the container has dropped DAC_OVERRIDE, only
+ * Flotilla's own sandbox runtime can restore that capability. With other runtimes, the container's own user can then
+ * access more of its files than root can.
  */
 export function copiesAsRoot(pod: Pod): boolean {
   const { privileged, capabilities: { add = [], drop = [] } = {} } = pod.spec.containers[0]?.securityContext ?? {};

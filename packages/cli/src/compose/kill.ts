@@ -30,8 +30,8 @@ export async function kill(session: Session, flags: KillFlags): Promise<void> {
     } else {
       await Promise.all(runningPods(service).map((pod) => signalPod(session, pod, flags.signal)));
       const { generation } = service.object.metadata;
-      // Also stop waiting if the service's generation changes, because another command may remove the service or start
-      // it again.
+      // After a fatal signal, wait until the service has stopped. Also stop waiting if the service's generation
+      // changes, because another command may remove the service or start it again.
       if (isFatal)
         await followed.until(
           (now) => now.get(name)?.object.metadata.generation !== generation || isStopped(now.get(name)),

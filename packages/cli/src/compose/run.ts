@@ -85,8 +85,8 @@ export async function run(loud: Session, flags: RunFlags, images: Images): Promi
     await reportPorts(session, current());
     session.signal.throwIfAborted();
   } catch (error) {
-    // Remove the container, because its program has not started yet. The exception is a detached container after
-    // Ctrl-C, whose program may already be running.
+    // After a failure or Ctrl-C at this point, the container can safely be removed, because its program has not started
+    // yet. The exception is a detached container after Ctrl-C, whose program may already be running.
     if (!(flags.detach && session.signal.aborted)) await discard(session, oneOff);
     throw error;
   }

@@ -146,7 +146,7 @@ async function react(
 
 /**
  * Returns true if files can be copied into the service's containers and will survive a restart. That requires running
- * containers and the sandbox runtime, the only one that keeps such files.
+ * containers and Flotilla's own sandbox runtime, which is the only runtime that keeps such files.
  */
 function canSyncAndRestart(service: ServiceState | undefined): boolean {
   const ids = runningPods(service).map(({ status }) => status?.containerStatuses?.[0]?.containerID ?? '');

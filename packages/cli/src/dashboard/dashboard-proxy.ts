@@ -24,8 +24,8 @@ import { ownCommand } from '../cluster-choice/hints.ts';
 
 export interface DashboardProxy {
   /**
-   * The dashboard's URL, including the secret. Until `close` is called, anyone on this machine who knows it has the
-   * kubeconfig's permissions.
+   * The dashboard's URL, including the secret path prefix that grants access. Until `close` is called, anyone on this
+   * machine who knows it has the kubeconfig's permissions.
    */
   readonly link: string;
   close(): void;
@@ -58,8 +58,8 @@ export async function startDashboardProxy(kubeconfig: string, port = 0): Promise
   const prefix = `/${randomBytes(16).toString('base64url')}/`;
 
   /**
-   * Starts a copy of the browser's request to the API server. Returns undefined if the request's path does not begin
-   * with the secret.
+   * Starts forwarding the browser's request to the API server. Returns undefined if the request's path lacks the secret
+   * prefix that grants access to this proxy.
    */
   const forward = ({ url = '', method, headers }: IncomingMessage, more = {}): ClientRequest | undefined => {
     if (!timingSafeEqual(Buffer.from(url.slice(0, prefix.length).padEnd(prefix.length), 'latin1'), Buffer.from(prefix)))
@@ -128,8 +128,9 @@ function relayResponse(call: ClientRequest, response: ServerResponse): void {
   response.on('close', () => call.destroy());
   call.on('error', (error) => refuse(response, 502, `The API server does not answer: ${error.message}`));
   call.on('response', (answer) => {
-    // Every response except the dashboard's own page gets a policy that forbids scripts. Pods' pages are reachable
-    // through the API server's proxy, and a script in one could read the secret from the URL.
+    // Every response except the dashboard's own page gets a Content-Security-Policy that forbids scripts. Pods' pages
+    // are reachable through the API server's proxy, and a script in one could read the secret path prefix that grants
+    // access to this proxy.
     const ownPolicy = call.path === '/dashboard/' ? answer.headers['content-security-policy']?.toString() : undefined;
     response.writeHead(answer.statusCode ?? 502, {
       ...chosen(answer.headers, responseHeaders),

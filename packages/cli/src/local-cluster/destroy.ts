@@ -59,7 +59,8 @@ export async function runDestroy(
 
 /**
  * Throws if the cluster is recorded under another project path, for example because the project was renamed. The only
- * link between the two is then the pointer file in the project, which is not trusted enough to destroy a cluster.
+ * evidence that the cluster belongs to this project is then a file in the project that holds the project's ID, and that
+ * file is not trusted enough to destroy a cluster.
  */
 function refuseIfNotAdopted(state: StateDirectory, stateDir: string): void {
   const [path, recorded] = [projectPath(stateDir), projectOfCluster(state)?.path];

@@ -122,7 +122,8 @@ export async function runUp(options: UpCommandOptions): Promise<void> {
         const how =
           cluster.unready === undefined ? `after ${seconds()} s` : 'but not ready; `status` shows what is missing';
         const greeting = `Cluster ${config.name} is up ${how}. ${where}`;
-        // Only warn if the initial objects are rejected, so that a user's webhook can't keep the cluster from starting.
+        // If the API server rejects the cluster's initial objects, only print a warning, so that a user's webhook can't
+        // keep the cluster from starting.
         await applyTo(cluster, initial, { tell: screen.print, onlyCreates: true }).catch((error: unknown) =>
           screen.print(`Warning: ${config.initialObjects}: ${errorMessageOf(error)}`),
         );
@@ -266,8 +267,8 @@ async function show(cluster: ShownCluster, options: ShowOptions): Promise<void> 
   const { startDashboardProxy } = await import('../dashboard/dashboard-proxy.ts');
   const proxy = await startDashboardProxy(state.kubeconfig);
   const dashboard = `Dashboard: ${proxy.link}`;
-  // A service has no parent process to send the failure to, so print it. `up --service` reads this output from the log
-  // file, up to the `Logs:` line.
+  // When `up` runs as a user service, it has no parent process to send the failure to, so print it. `up --service`
+  // reads this output from the log file, up to the `Logs:` line.
   if (cluster.failure && options.env[detachedVariable] === 'service') screen.print(`flotilla: ${cluster.failure}`);
   screen.print(['', greeting, '', ...steps, '', dashboard, logs].join('\n'));
   const warnings = cluster.failure === undefined || isDetached(options.env) ? [] : [`! ${cluster.failure}`];

@@ -75,8 +75,8 @@ export function toStartRequest(flags: StartFlags, base: string): StartRequest {
     );
   }
   const last = existing?.last;
-  // A cluster that an older version created has no record of its last start, so fall back to the shipped config with
-  // the cluster's name.
+  // A cluster that an older version created has no record of its last start, so fall back to the bundled config file
+  // that has the same name as the cluster.
   const shipped = shippedConfig(existing && existsSync(shippedConfig(name)) ? name : defaultConfigName);
   const configFile = flags.config ?? last?.config ?? shipped;
   // Reuse the remembered `--nodes` and `--members` only if the config file is the same. A different config defines the

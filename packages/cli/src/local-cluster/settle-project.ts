@@ -84,8 +84,9 @@ export function settledBase(stateDir: string): string {
 }
 
 /**
- * Returns the unconfirmed state directories that `--adopt` could take over: those whose names differ from all of the
- * project's clusters.
+ * Returns the unconfirmed state directories that `--adopt` could take over. An unconfirmed directory is one in the
+ * project's `.flotilla` that looks like a cluster, but could be forged. It can be adopted unless the project already
+ * has a cluster of that name.
  */
 function adoptable({ clusters, unconfirmed }: ProjectClusters): readonly StateDirectory[] {
   return unconfirmed.filter((state) => !clusters.map(clusterName).includes(clusterName(state)));
@@ -113,8 +114,8 @@ function chooseRecord(found: ProjectClusters, flags: SettleFlags & { readonly pa
 }
 
 /**
- * Prevents `up` from creating an empty cluster while the project contains an unconfirmed state directory, which may be
- * the user's old cluster.
+ * Prevents `up` from creating an empty cluster while the project contains an unconfirmed state directory. That is a
+ * directory in `.flotilla` that may be the user's old cluster, but could also be forged.
  * @throws OperatingError `PROJECT_CONFLICT` if there is such a directory and `--new` is not given
  */
 export function refuseToStartEmpty(state: StateDirectory, flags: SettleFlags): void {

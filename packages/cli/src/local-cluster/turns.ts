@@ -105,7 +105,7 @@ function findAddressedClusters(
 
 /**
  * Returns the directory that contains the cluster state directories for a `--state-dir`. Returns undefined for a
- * project that has no record of its own.
+ * project that is not registered under its current path.
  */
 function findBase(stateDir: string): string | undefined {
   const path = projectPath(stateDir);

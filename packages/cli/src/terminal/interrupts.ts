@@ -41,7 +41,8 @@ export function createInterrupts({ clock, exit }: { readonly clock: Clock; exit(
     askedMs = clock.monotonicMs();
     if (!first.signal.aborted) first.abort();
     else if (isSecondClaimed && !second.signal.aborted) second.abort();
-    // If this process is the supervisor of `up`, its components notice that it has exited, and exit too.
+    // Exiting at once is safe even if this process is the supervisor of `up`: the cluster's components notice that it
+    // has exited, and exit too.
     else exit();
   };
   return {

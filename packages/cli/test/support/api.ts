@@ -63,7 +63,7 @@ async function serveDiscovery({ transport }: ApiClient, routes: Map<string, Rout
       });
     }
   }
-  // The same two responses also serve clients that request aggregated discovery.
+  // The responses for `/api` and `/apis` serve both legacy discovery and aggregated discovery.
   routes.set('/api', core);
   routes.set('/apis', { ...others, groups: named });
 }

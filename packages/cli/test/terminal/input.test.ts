@@ -52,8 +52,8 @@ void t.test(
   'a repeated Ctrl-C is ignored for 500 ms, and after that either exits flotilla or, if the command is stopping pods, kills those pods',
   async (t) => {
     /**
-     * Each case has whether the command claims the second Ctrl-C, the signals as `PAUSE_MS SIGNAL`, and the expected
-     * state after each signal.
+     * Each case lists three things: whether the command handles the second Ctrl-C itself, the signals to send (each as
+     * `PAUSE_MS SIGNAL`), and the expected state after each signal.
      */
     const cases = [
       [false, ['0 SIGTERM', '500 SIGINT', '1 SIGTERM'], ['asked', 'asked', 'exited']],

@@ -1,14 +1,15 @@
 /**
- * Records core/v1 Events about objects: what a person reads under `kubectl describe`.
+ * Records core/v1 Events about objects, which `kubectl describe` shows.
  *
- * - `record` never waits and never throws; events are for people, no work may depend on them.
- * - The same event again raises the count of the first instead of making another.
- * - As in client-go, the tenth message for one object and reason, and those after it, share one event: "(combined from
- *   similar events)". That ends after ten minutes without one.
- * - One object gets a burst of 25 events of each type, and then one every five minutes. The rest are dropped, and so are
- *   events that arrive while 10,000 wait to be written.
- * - Events are written in batches where the transport has them, and yield to other work while the server is busy. Once 5,000
- *   wait, the recorder stops yielding, and writes more batches at once the further it falls behind, so that a large rollout loses none.
+ * - `record` never waits and never throws. Events are meant for people, so no work may depend on them.
+ * - A repeated event increments the count of the existing Event instead of creating another one.
+ * - As in client-go, the tenth and later distinct messages for one object and reason share one Event, marked "(combined
+ *   from similar events)". The combining ends after ten minutes without such a message.
+ * - One object gets a burst of 25 events of each type, and then one every five minutes. The rest are dropped, and so
+ *   are events that arrive while 10,000 others are waiting to be written.
+ * - Events are written in batches if the transport supports that. The recorder pauses between batches to leave a busy
+ *   server time for other work. Once 5,000 events are waiting, it stops pausing, and the further it falls behind, the
+ *   more batches it writes concurrently. That way a large rollout loses no events.
  * - As in client-go, a write that gets no response is retried for about two minutes. An event that the server rejects is dropped.
  */
 import { type Event, type KubeObject, events, timestamp } from '@flotilla/api';
@@ -38,7 +39,10 @@ export type EventSubject = Pick<KubeObject, 'apiVersion' | 'kind' | 'metadata'>;
 
 export interface EventRecorder {
   record(about: EventSubject, event: EventDraft): void;
-  /** Resolves when everything recorded so far was written or dropped. An event that gets no response meanwhile is not retried. */
+  /**
+   * Resolves when all events recorded so far have been written or dropped. During the flush, a write that gets no
+   * response is not retried.
+   */
   flush(): Promise<void>;
   /** Stops the recorder and drops the events that have not been written yet. */
   close(): void;
@@ -75,9 +79,12 @@ const batchMax = 100;
 /** After writing a batch, the recorder pauses for the duration of that write multiplied by this factor. */
 const pausePerWrite = 4;
 const pauseMaxMs = 3000;
-/** With this many waiting events, the recorder does not pause between batches. */
+/** Once this many events are waiting to be written, the recorder no longer pauses between batches. */
 const urgentWaiting = maxWaiting / 2;
-/** For each this many events beyond `urgentWaiting`, one more batch is written at the same time. */
+/**
+ * Once more than `urgentWaiting` events are waiting, the recorder writes one more batch concurrently each time the
+ * backlog grows by this many events.
+ */
 const waitingPerExtraBatch = 500;
 const triesMax = 16;
 const retryMs = { first: 500, most: 10_000 };
@@ -101,7 +108,10 @@ interface Update {
 interface PendingWrite {
   readonly series: Series;
   readonly update: Update;
-  /** The writes of one batch share this client, and with it their calls. */
+  /**
+   * The client for this write. All writes of one batch share a client, so that it can combine them into fewer API
+   * calls.
+   */
   readonly resource: ResourceClient<Event>;
 }
 
@@ -132,7 +142,9 @@ export function createEventRecorder(options: EventRecorderOptions): EventRecorde
     }
     return writes;
   };
-  /** Returns the write if it got no response, and may be retried. */
+  /**
+   * Tries to write an Event once. Returns the writes to retry: this write if it got no response, and none otherwise.
+   */
   const attempt = async (write: PendingWrite): Promise<readonly PendingWrite[]> => {
     try {
       await writeEvent(write, { options, randomness, signal: closing.signal });
@@ -197,7 +209,10 @@ export function createEventRecorder(options: EventRecorderOptions): EventRecorde
   };
 }
 
-/** Updates the Event of a series, or creates it. @throws the error of the call */
+/**
+ * Updates the Event object that counts the occurrences of one event, or creates that object. Rejects if an API call
+ * fails.
+ */
 async function writeEvent(
   { series, update, resource }: PendingWrite,
   { options, randomness, signal }: { options: EventRecorderOptions; randomness: Randomness; signal: AbortSignal },

@@ -157,7 +157,8 @@ t.test('the Event recorder drops no events under a sustained load of 2,000 event
   };
   const client = clientOver({ ...server.client().transport, writeMany }, { fieldManager: 'test', fence: undefined });
   const recorder = createEventRecorder({ client, component: 'test', clock });
-  // 2,000 events a second are four times what one batch at a time carries without any pause.
+  // The load of 2,000 events per second is four times what the recorder could write if it sent one batch at a time,
+  // even without pauses.
   const total = 14_000;
   for (let i = 1; i <= total; i++) {
     const metadata = { ...about.metadata, uid: `u${i}` };
@@ -167,7 +168,8 @@ t.test('the Event recorder drops no events under a sustained load of 2,000 event
   const flushed = recorder.flush();
   for (let step = 0; step < 300; step++) await clock.advance(100).then(() => yieldTurn());
   await flushed;
-  // A call with a single write bypasses `writeMany`, and reaches the server.
+  // A single write bypasses the fake `writeMany` and reaches the in-memory server, so the Events stored there are
+  // counted too.
   t.equal(written + (await recorded()).length, total);
 });
 

@@ -49,7 +49,7 @@ function termClient({ terms }: Candidate): ApiClient {
   return terms[0].client;
 }
 
-/** Starts a write whose failure is examined later. */
+/** Starts a write that the test awaits later. A failure in the meantime does not count as an unhandled rejection. */
 function write(client: ApiClient, name: string): Promise<unknown> {
   const written = client.resource(configMaps).create(configMap(name));
   markHandled(written);

@@ -89,8 +89,9 @@ export function sameWhenStored<T extends KubeObject>({ codec }: { readonly codec
 }
 
 /**
- * Returns the object without the top-level fields that it shares by reference with `other`. This avoids decoding them,
- * and most callers change only the status.
+ * Returns the object without the top-level fields that it shares by reference with `other`. Such fields are known to be
+ * equal, so a comparison need not decode them. That usually leaves little to decode, because most callers change only
+ * the status.
  */
 function apartFrom(object: KubeObject, other: KubeObject): unknown {
   return Object.fromEntries(Object.entries(object).filter(([key, part]) => part !== Reflect.get(other, key)));
@@ -106,8 +107,8 @@ export function decodeBody<T extends Partial<Pick<KubeObject, 'apiVersion' | 'ki
   fieldValidation: FieldValidation,
 ): Decoded<T> {
   const value = parseBody(text, type);
-  // A body that serializes back to the same text has no duplicate keys. That holds for most bodies, which are compact
-  // JSON, and the check is much cheaper than searching for duplicates.
+  // A body that serializes back to the same text has no duplicate keys. Most bodies are compact JSON and pass this
+  // test, which is much cheaper than searching for duplicates.
   const mayRepeatKeys = fieldValidation !== 'Ignore' && JSON.stringify(value) !== text.trimEnd();
   const { object, strictProblems: unknown } = decodeObject(type, value);
   if (fieldValidation === 'Ignore') return { object, strictProblems: [] };

@@ -66,8 +66,8 @@ export function inStoredForm<T>(schema: Schema, value: T, stored: unknown): T {
 }
 
 /**
- * Returns `stored` with each quantity spelled as it is in `value`, if the two are the same amount, such as `1Gi` and
- * `1073741824`.
+ * Returns `stored` with each quantity spelled as it is in `value`, wherever both spellings denote the same amount, such
+ * as `1Gi` and `1073741824`.
  */
 export function respellQuantities<T>(schema: Schema | undefined, stored: T, value: unknown): T {
   if (!schema || deepEqual(stored, value)) return stored;

@@ -42,7 +42,10 @@ export interface Part {
    * @throws ApiError if the change is not allowed.
    */
   merged(sent: KubeObject, stored: KubeObject, now: string): KubeObject;
-  /** For a subresource of another kind: maps an applied configuration to the fields of the parent object. */
+  /**
+   * Converts the body of a server-side apply to the corresponding fields of the parent object. It is for a subresource
+   * whose kind differs from its parent's, such as Scale.
+   */
   readonly appliedFields?: (configuration: unknown) => object;
   /**
    * Selects the strategy and validation for a write: those of an object update, those of a status update, none, or
@@ -99,7 +102,10 @@ export interface Strategy<T extends KubeObject = KubeObject> {
    * manager.
    */
   readonly statusKeeps?: readonly (readonly string[])[];
-  /** Whether the writer of a status update becomes the field manager of `spec` fields that it tries to change. */
+  /**
+   * Whether the writer of a status update becomes the field manager of `spec` fields that it tries to change, even
+   * though those changes are discarded.
+   */
   readonly statusOwnsSpec?: boolean;
   /**
    * Paths of fields, in addition to `status`, that an update of the main resource cannot change. The writer does not
@@ -126,7 +132,8 @@ export interface Strategy<T extends KubeObject = KubeObject> {
   defaultTimes?(object: T, now: string): T;
   /**
    * Removes the fields whose feature gate is off. `prepareForCreate` and `prepareForUpdate` begin with this step. It
-   * therefore runs after `managedFields` are computed, and a client owns a dropped field, as it does in Kubernetes.
+   * therefore runs after `managedFields` are computed, so a client that sent a dropped field is still recorded as its
+   * manager, as in Kubernetes.
    */
   dropDisabledFields?(object: T): T;
   /**

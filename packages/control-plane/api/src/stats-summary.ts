@@ -4,7 +4,7 @@
  */
 export interface CpuStats {
   readonly time: string;
-  /** CPU usage in nanocores, averaged over the window; absent until there are two samples. */
+  /** CPU usage in nanocores, averaged over the last `window` seconds; absent until there are two samples. */
   readonly usageNanoCores?: number;
   /** The sampling window, in seconds. */
   readonly window?: number;

@@ -4,7 +4,7 @@
  */
 
 export interface StoreMembers {
-  /** The highest revision of any member; 0 if none responds. */
+  /** The highest revision of any member of the store, or 0 if no member responds. */
   readonly revision: number;
   readonly members: readonly StoreMember[];
 }

@@ -20,8 +20,8 @@ export function serviceUrls(service: Service): readonly string[] {
   const served = messageOf(service, servedCondition);
   if (served !== undefined) return served.split(' ').filter((url) => /^(https?|udp):\/\//u.test(url));
   const hosts = (service.status?.loadBalancer?.ingress ?? []).flatMap(({ ip, hostname }) => ip ?? hostname ?? []);
-  // A loopback address gives no URL until the Served condition is set, because until then the port may be remapped or
-  // belong to another program.
+  // A loopback address gives no URL until the local cluster sets the condition `flotilla.dev/Served` on the Service.
+  // Until then, the port may be remapped or belong to another program.
   if (hosts.some((host) => host.startsWith('127.'))) return [];
   const ports = (service.spec.ports ?? []).filter(({ protocol }) => protocol !== 'SCTP');
   return ports.flatMap((port) => hosts.map((host) => portUrl(port, { host, port: port.port })));

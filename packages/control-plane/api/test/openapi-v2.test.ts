@@ -114,7 +114,8 @@ void t.test(
     t.match(definitions['io.k8s.apimachinery.pkg.api.resource.Quantity'], { type: 'string' });
     const schema = definitions['io.k8s.apiextensions-apiserver.pkg.apis.apiextensions.v1.JSONSchemaProps'];
     t.strictSame(schema?.properties?.['enum']?.items, {}, 'the values of an enum have any type');
-    // These two models are excluded because they have a property named `default`.
+    // These two models are excluded from the check that no schema uses the keyword `default`, because they have a
+    // property with that name.
     const {
       'io.k8s.api.core.v1.LimitRangeItem': _,
       'io.k8s.api.resource.v1.CapacityRequestPolicy': _policy,

@@ -16,8 +16,8 @@ import {
 import t from 'tap';
 
 /**
- * Fixtures for the schema of a CustomResourceDefinition. It is written by hand because the type is recursive, and some
- * of its keywords accept either a schema or another type.
+ * Fixtures for the schema of a CustomResourceDefinition. The schema is written by hand because the type is recursive,
+ * and some of its keywords accept either a schema or another type.
  */
 const text = { type: 'string' };
 const definitionSchema = {
@@ -167,7 +167,8 @@ void t.test(
   (t) => {
     const whole = encodeProtobuf({ ...fullObject(kinds[0]?.model as Model), apiVersion: 'v1', kind: 'ConfigMap' });
     for (let length = 0; length < whole.length; length++) {
-      // Not every prefix must throw, because a body that is cut between two fields is still a valid message.
+      // A truncated body does not always make the decoder throw, because a body that is cut between two fields is still
+      // a valid message.
       try {
         decodeProtobuf(whole.subarray(0, length));
       } catch (error) {

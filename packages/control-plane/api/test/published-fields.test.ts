@@ -29,7 +29,10 @@ function className({ name }: Model): string {
   return classes.has(long) ? long : `${capital(version)}${struct}`;
 }
 
-/** This model is skipped because the client's class with that name describes the Preconditions of meta/v1. */
+/**
+ * This model is skipped because the class with the same name in the Kubernetes JavaScript client describes the
+ * Preconditions of meta/v1.
+ */
 const unpublished = 'io.k8s.api.core.v1.Preconditions';
 
 function attributesOf(model: Model): readonly Attribute[] {

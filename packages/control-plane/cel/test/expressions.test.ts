@@ -173,8 +173,8 @@ void t.test('random CEL expressions never crash and never cost more than twice t
       const self = read(object);
       const { cost } = compiled.evaluate((name) => (name === 'self' ? self : undefined));
       const { max } = compiled.estimate(declared.size);
-      // The factor 2 is needed because an element of a list built at run time costs one unit more than estimated, as in
-      // Kubernetes.
+      // The actual cost may be up to twice the estimate, because each element of a list that is built at run time costs
+      // one unit more than estimated, as in Kubernetes.
       if (cost > 2 * max) throw new Error(`${source} cost ${cost}, estimated ${max}`);
       return true;
     }),

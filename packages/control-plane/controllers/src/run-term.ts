@@ -104,8 +104,8 @@ async function runController(
   const account = serviceAccount === undefined ? undefined : { namespace: 'kube-system', name: serviceAccount };
   const own = account && context.clientAs?.(account, manager);
   const client = batchesWrites ? (own ?? manager).withBatchedWrites() : (own ?? manager);
-  // Events are written with the manager's client, because the RBAC roles of some controllers do not permit creating
-  // Events.
+  // Events are written with the controller manager's client, because the RBAC roles of some controllers do not permit
+  // creating Events.
   const recorder = createEventRecorder({ client: manager, component: eventSource, clock, randomness, logger });
   const undos: (() => void)[] = [];
   const feed = createChangeFeed(caches, queue);

@@ -70,8 +70,8 @@ async function startSigning(lifeMs = 1000 * hourMs): Promise<{ cluster: Cluster;
     certificateAuthority,
     certificateLifeMs: 100 * hourMs,
     controllers: ['signing', 'cleaner'].map((name) => `certificatesigningrequest-${name}-controller`),
-    // There is no other candidate, so a long lease is safe. It avoids many lease renewals when the test advances the
-    // clock by hours.
+    // No other controller manager competes for leadership, so a long lease is safe. It avoids many lease renewals when
+    // the test advances the clock by hours.
     leaderElection: { ttlSeconds: 100_000 },
   });
   return { cluster, authority: new X509Certificate(certificateAuthority.certificate) };

@@ -108,7 +108,10 @@ t.test(
 
 const idleKeys = Array.from({ length: 300 }, (_, i) => `default/idle-${i}`);
 
-/** A change feed for 300 ConfigMaps, of which the oldest has just lost one of its two pods. */
+/**
+ * Sets up a change feed, which fills a work queue from the caches. The caches hold 300 ConfigMaps. The oldest ConfigMap
+ * owned two pods, one of which has just been deleted.
+ */
 async function setUpFeed(t: Test) {
   const client = createMemoryServer({ clock: createManualClock() }).client();
   const createConfigMap = (name: string) =>

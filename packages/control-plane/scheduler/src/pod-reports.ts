@@ -87,8 +87,9 @@ export function createPodReports(options: PodReportsOptions): PodReports {
       try {
         await written;
       } finally {
-        // Concurrent loops skipped this pod while its write was in flight, so this loop must write any newer report for
-        // it. There is no await before the next iteration.
+        // Concurrent calls of `writeWaiting` skipped this pod while its write was in flight, so this call must write
+        // any newer report for it. There is no await before the next iteration, so no other call can take the freed
+        // write slot first.
         writing.delete(uid);
       }
     }

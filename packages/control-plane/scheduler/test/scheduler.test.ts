@@ -212,7 +212,8 @@ t.test(
 const examples = join(dirname(fileURLToPath(import.meta.url)), '../../../../examples/scheduler-plugin');
 
 t.test('the scheduler loads a custom plugin from the module that its configuration names', async (t) => {
-  // The example is in TypeScript, so it is compiled next to a copy of its configuration.
+  // The example plugin is written in TypeScript, so compile it into a temporary directory that also holds a copy of its
+  // scheduler configuration.
   const directory = t.testdir({
     'package.json': '{ "type": "module" }',
     'scheduler.yaml': readFileSync(join(examples, 'scheduler.yaml'), 'utf8'),

@@ -15,8 +15,8 @@ t.test('iterating over an InFlightMap sees the entries that are added and delete
 });
 
 t.test('entries deleted from an InFlightMap are freed by a minor garbage collection', async (t) => {
-  // Only the spaces that hold objects are measured. The space for compiled code grows by whole pages of 256 KiB, and
-  // their number depends on when the background compiler finishes.
+  // The program measures only the V8 heap spaces that hold objects. The space for compiled code grows by whole pages of
+  // 256 KiB, and their number depends on when the background compiler finishes.
   const program = `
     import { getHeapSpaceStatistics } from 'node:v8';
     import { InFlightMap } from ${JSON.stringify(new URL('../dist/cache/in-flight-map.js', import.meta.url))};

@@ -69,7 +69,10 @@ async function connectPair(test: Test): Promise<readonly [Socket, Socket]> {
   return [near, far];
 }
 
-/** Returns a client and a server, and the two sockets between them, which are yet to be joined. */
+/**
+ * Opens two connections that simulate a proxy: `client` to `front`, and `back` to `server`. The test must join the
+ * proxy's sockets, `front` and `back`.
+ */
 async function openRelay(test: Test) {
   const [[client, front], [back, server]] = await Promise.all([connectPair(test), connectPair(test)]);
   return { client, front, back, server };
@@ -124,7 +127,8 @@ t.test(
   (t) => {
     const before = process.memoryUsage().arrayBuffers;
     for (let count = 0; count < 24 * 16; count++) countSpentBytes(Buffer.allocUnsafeSlow(64 << 10).length);
-    // V8 frees the Buffers of one collection in the background, at the latest before the next collection.
+    // The limit of 12 MiB allows for Buffers that were garbage collected but not yet freed. V8 frees them in the
+    // background, at the latest before the next collection.
     t.ok(process.memoryUsage().arrayBuffers - before < 12 << 20);
     t.end();
   },

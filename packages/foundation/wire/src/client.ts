@@ -161,7 +161,8 @@ function callOf(channel: CallChannel, method: Method): unknown {
 
 /**
  * Returns a function that encodes the request headers for calls to one method. Consecutive calls usually have the same
- * headers, so the last encoded block is reused. The server can then also recognize the block by its bytes.
+ * headers, so the last encoded block is reused. The server can then also recognize the identical bytes and skip
+ * decoding them.
  */
 function headsOf({ options }: CallChannel, path: string): (call: CallOptions) => EncodedHead {
   const { scheme, authority } = options;

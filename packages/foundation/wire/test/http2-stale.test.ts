@@ -34,7 +34,7 @@ const watchFields = { ...putFields, ':path': '/etcdserverpb.Watch/Watch' };
 
 interface Opened {
   connect(options?: { readonly stalled?: boolean }): RawConnection;
-  /** The method paths of the calls that have ended, and so have released their admission slot. */
+  /** The method paths of the calls that the server has admitted and that have since ended. */
   readonly over: string[];
 }
 

@@ -11,8 +11,8 @@ const { WatchResponse } = etcdserverpb;
 const ids = Array.from({ length: 200 }, (_, i) => i);
 
 /**
- * Returns a run with one watch response for each ID in `ids`. The `cancel_reason` of each response has `reasonChars`
- * characters.
+ * Returns a run (a series of nearly identical responses) with one watch response for each ID in `ids`. The
+ * `cancel_reason` of each response has `reasonChars` characters.
  */
 function runOf(reasonChars: number): EncodedRun {
   return {

@@ -44,7 +44,7 @@ export interface NodeRuntime {
    * user's uid and gid are the same inside a container (`ContainerConfig.user_files`).
    */
   readonly ownUser?: number | undefined;
-  /** True if the runtime supports `ContainerConfig.kept_layer`. */
+  /** True if the runtime can keep a container's writable layer for a later container (`ContainerConfig.kept_layer`). */
   readonly keepsLayers?: boolean;
   /**
    * True if the runtime reads the machine's CDI specs itself. Default: false, and the kubelet converts CDI devices to

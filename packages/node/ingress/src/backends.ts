@@ -1,4 +1,4 @@
-/** Keeps the caches from which the ingress controller learns where the requests for a backend may go. */
+/** Maintains the informer caches in which the ingress controller looks up the endpoints of each Ingress backend. */
 import { type Secret, type Service, endpointSlices, secrets, services } from '@flotilla/api';
 import { type ApiClient, type Informer, createInformer, nameKey } from '@flotilla/api-client';
 import {
@@ -33,7 +33,10 @@ export interface Backends {
   readonly informers: readonly Pick<Informer<Service>, 'start' | 'waitForSync'>[];
   readonly services: Informer<Service>;
   readonly secrets: Informer<Secret>;
-  /** Lists where a request may go, and begins with the next endpoint at each call. */
+  /**
+   * Returns the backend's endpoints in the order in which to try them. Each call rotates the list by one, for
+   * round-robin load balancing.
+   */
   targetsOf(backend: Backend): readonly ProxyTarget[];
 }
 
@@ -66,7 +69,10 @@ export function createBackends(options: BackendOptions): Backends {
     return { preferred: preferred.map(toTarget), suspected: suspected.map(toTarget) };
   };
 
-  /** The results of `resolve`. All are dropped whenever one of its inputs changes. */
+  /**
+   * Caches the endpoints that `resolve` has found for each backend. The whole cache is cleared whenever a Service, an
+   * EndpointSlice, a Namespace or the set of unreachable nodes changes.
+   */
   let resolved = new WeakMap<Backend, Targets>();
   const forget = (): void => void (resolved = new WeakMap());
   for (const informer of [caches.services, caches.slices, checks.informers.namespaces])

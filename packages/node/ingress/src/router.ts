@@ -12,9 +12,12 @@ import type { Certificates } from './tls/certificates.ts';
 interface Router {
   /** Replaces the routes and certificates. Calls must not overlap. */
   update(ingresses: readonly Ingress[], owners: HostOwners): Promise<void>;
-  /** Resolves after the first update. */
+  /** Resolves once the first call to `update` has loaded the routes and certificates. */
   readonly serving: Promise<void>;
-  /** Returns false, and leaves the connection untouched, before the first update and after `close`. */
+  /**
+   * Serves a client connection. Before the first `update` and after `close`, it returns false and leaves the connection
+   * untouched.
+   */
   accept(...connection: Parameters<Accept>): boolean;
   /** Closes all connections. */
   close(): void;

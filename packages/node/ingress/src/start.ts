@@ -43,11 +43,14 @@ export interface IngressOptions extends EntryPointOptions {
    */
   readonly suspects?: Suspects | undefined;
   /**
-   * Offers each new connection to a worker. It resolves to false if no worker has taken the connection, which this controller then serves.
-   * Default: there are no workers.
+   * Offers each new connection to a worker process. It resolves to false if no worker has taken the connection, and
+   * this controller then serves the connection itself. Default: there are no workers.
    */
   readonly handOver?: ((socket: Socket, scheme: 'http' | 'https') => Promise<boolean>) | undefined;
-  /** A worker only serves the connections that `accept` gets. It opens no port, and writes no status and no record. Default: false. */
+  /**
+   * If true, this controller runs as a worker, which only serves the connections that are passed to `accept`. It opens
+   * no ports, and writes neither the status of Ingresses nor the records of host ownership. Default: false.
+   */
   readonly isWorker?: boolean;
   readonly clock?: Clock;
 }
@@ -57,7 +60,10 @@ export interface IngressController extends Running {
   readonly ports: Pick<Listening, 'http' | 'https'> | undefined;
   /** Resolves once there is an Ingress, and its routes are known. */
   readonly serving: Promise<void>;
-  /** Serves a connection that was accepted elsewhere. Returns false, and leaves it untouched, before `serving` and after `close`. */
+  /**
+   * Serves a connection that was accepted elsewhere. Before `serving` has resolved and after `close`, it returns false
+   * and leaves the connection untouched.
+   */
   accept(...connection: Parameters<Accept>): boolean;
 }
 

@@ -134,8 +134,8 @@ export function createReporter({ client, events, clock }: ReporterOptions): Repo
     report,
     backendRefused({ ingress, backend: { service } }, reason) {
       const message = `Not connecting to the backend of Service ${service?.name}: ${reason}. Point the Service at pods of this namespace or at a host outside the cluster`;
-      // The topic omits the reason, because the reason contains the resolved address, which may differ on every
-      // request.
+      // The last argument is the key by which warnings are deduplicated. It omits the reason for the refusal, because
+      // that contains the resolved address, which may differ on every request.
       warn(ingress, { reason: 'BackendRefused', message }, `backend ${service?.name}`);
     },
   };

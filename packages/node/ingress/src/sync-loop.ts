@@ -22,7 +22,7 @@ export function createSyncLoop(settle: () => Promise<boolean>, { isSynced, signa
   let retry: Timer | undefined;
   let scheduled = false;
   let settling = Promise.resolve();
-  /** A burst of changes causes only one rebuild of the table. */
+  /** Schedules a sync. A burst of changes causes only one rebuild of the route table. */
   const schedule = (): void => {
     if (scheduled || !isSynced()) return;
     scheduled = true;

@@ -271,7 +271,10 @@ t.test(
   },
 );
 
-/** Starts a controller whose only Ingress sends all requests to `pod`. `start` starts a further one on the same API server. */
+/**
+ * Starts a controller whose only Ingress sends all requests to `pod`. The returned `start` function starts another
+ * controller on the same API server.
+ */
 async function openDefaultBackend(t: Test, pod: Server, options: Partial<IngressOptions> = {}) {
   const client = createMemoryServer().client();
   const apiVersion = 'networking.k8s.io/v1';

@@ -145,8 +145,8 @@ export interface KubeletOptions {
   /** Names of sysctls, or prefixes that end in `*`, which pods may set besides the safe ones. Default: none. */
   readonly allowedUnsafeSysctls?: readonly string[];
   /**
-   * The file that the proxy creates once it has loaded the NetworkPolicies. Pods without `hostNetwork` start only after
-   * this file exists. Default: pods do not wait.
+   * The file that the Service proxy creates once it has loaded the NetworkPolicies. Pods without `hostNetwork` start
+   * only after this file exists. Default: pods do not wait.
    */
   readonly policiesLoadedFile?: string | undefined;
   /**
@@ -511,7 +511,10 @@ function startRenewals(options: MeteredOptions, context: RenewalContext): void {
   rotate(withRenewalMetrics(renewal, { use: 'server', metrics, clock }));
 }
 
-/** Extends the node's Lease, unless the machine is shutting down or the Lease is already long enough. */
+/**
+ * Extends the node's Lease, so that its pods are not evicted while the kubelet restarts. Does nothing if the machine is
+ * shutting down or the Lease is already long enough.
+ */
 async function announceRestart(options: KubeletOptions, shutdown: NodeShutdown): Promise<void> {
   const { restartLeaseDurationSeconds: durationSeconds = 0, clock = systemClock } = options;
   const usualSeconds = options.nodeLeaseDurationSeconds ?? kubeletDefaults.nodeLeaseDurationSeconds;

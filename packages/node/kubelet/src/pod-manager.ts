@@ -189,8 +189,8 @@ export function createPodManager(options: PodManagerOptions): PodManager {
         directories.freeMemory().catch((error: unknown) => {
           logger.warn('failed to remove memory-backed volumes', { reason: errorMessageOf(error) });
         });
-      // `endAll` frees the memory-backed volumes even if stopping the pods fails. That happens when `flotilla up` was
-      // killed, and its cluster namespaces with it.
+      // `endAll` frees the memory-backed volumes even if stopping the pods fails. Stopping fails if `flotilla up` was
+      // killed, because the cluster's Linux namespaces end with it.
       return endAll([() => stopAllPods(specs, { runtime, clock, kill, createStops }), freeMemory]);
     },
   };

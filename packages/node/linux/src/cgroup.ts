@@ -57,8 +57,8 @@ export function readProcessCgroup(pid: number | 'self'): Cgroup {
  *
  * On v1 it is this process's own cgroup, so that limits on Flotilla include its pods. The exception is the cgroup of a
  * systemd service, because the pods must outlive the service. On v2 a cgroup that has processes cannot have children
- * with limits, so it is the highest writable ancestor that enables the memory controller: the root cgroup for root, and
- * a delegated cgroup such as systemd's `user@1000.service` for other users.
+ * with limits. There the result is the highest writable ancestor that enables the memory controller: the root cgroup
+ * for root, and a delegated cgroup such as systemd's `user@1000.service` for other users.
  */
 export function delegatedCgroup(): Cgroup {
   return readProcessCgroup('self').flatMap((own): Cgroup => {

@@ -23,7 +23,10 @@ export interface MemoryDirectory {
 
 interface Owner {
   readonly directory: string;
-  /** The owner's mount namespace. The path in `directory` is meaningful only in that namespace. */
+  /**
+   * The mount namespace of the process that owns the memory directory. The path in `directory` is meaningful only in
+   * that namespace.
+   */
   readonly mountNamespace: string;
   readonly process: ProcessIdentity;
 }
@@ -70,8 +73,9 @@ export function openMemoryDirectory(onDisk: string, mode = 0o700): MemoryDirecto
   return {
     path() {
       known = existing() ?? mkdtempSync(prefix);
-      // The owner file may have to be written again: when systemd removes the user's files from /dev/shm, it leaves
-      // behind a directory that contains files of subordinate IDs.
+      // The directory may exist without the file that names its owning process, so write that file again if needed.
+      // When systemd removes the user's files from /dev/shm, it deletes that file but keeps a directory that still
+      // contains files of subordinate IDs.
       return existsSync(join(known, ownerFile)) ? known : claim(known);
     },
     entries,

@@ -68,8 +68,8 @@ export async function distinctAddressSpaces(pids: readonly number[]): Promise<re
     const { code, stdout } = await runProgram(argv, { env: toolEnvironment() });
     return code === 0 ? (stdout.match(/\d+/g) ?? []).map(Number) : pids;
   } catch (error) {
-    // Perl is not installed, or the container has used up the memory or PIDs needed to start it. Count all processes,
-    // because the container's limit must still be enforced.
+    // The Perl helper could not start: Perl is not installed, or the container that is being measured has used up the
+    // memory or PIDs. Return all PIDs, because that container's memory limit must still be enforced.
     if (errorCodeOf(error) === undefined) throw error;
     return pids;
   }

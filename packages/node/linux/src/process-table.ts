@@ -58,8 +58,8 @@ export function initOfNamespace(leader: ProcessIdentity): number | undefined {
 }
 
 /**
- * Returns true if the process runs in a container. Its `NSpid` line then has three PIDs, one for each nested PID
- * namespace, whereas a process that is only in the cluster's namespaces has two.
+ * Returns true if the process runs in a container. Its `NSpid` line then has three PIDs, one each for the PID
+ * namespaces of the host, the cluster and the container. A process that is only in the cluster's namespaces has two.
  */
 function isInContainer(pid: number): boolean {
   return /^NSpid:(?:\t\d+){3}/m.test(readProcFile(`/proc/${pid}/status`) ?? '');

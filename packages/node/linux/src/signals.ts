@@ -19,8 +19,8 @@ export function killMarked({ variable, prefix }: { readonly variable: string; re
 }
 
 /**
- * Kills the processes of a process group whose main thread has begun to exit. Returns true if there was no such
- * process, which means that all processes killed earlier have closed their files.
+ * Kills each process in a process group if that process's main thread has begun to exit. Returns true if there was no
+ * such process, which means that all processes killed earlier have closed their files.
  */
 export function killExiting(groupId: number): boolean {
   const found = sendSignal(-groupId, 0) ? findExiting(groupId) : [];

@@ -30,8 +30,8 @@ import { type FileTable, createDirectory, createFiles } from './support/bench.ts
 const options = onOwnMachine();
 
 /**
- * Simulates cgroup hierarchies in a temporary directory by covering this process's /proc files. The returned `enter`
- * function sets the lines of its /proc/PID/cgroup.
+ * Simulates cgroup hierarchies in a temporary directory by bind-mounting fake files over this process's /proc files.
+ * The returned `enter` function sets the lines of its /proc/PID/cgroup.
  */
 function mountHierarchies(t: Test, files: FileTable) {
   const top = createDirectory(t, files);

@@ -1,6 +1,7 @@
 /**
- * Tests keep-id, and the directory walks that change or remove files according to their owner. Most tests run as root,
- * which needs no user namespace for these walks and is itself ID 0.
+ * Tests keep-id mode (in which the host user has the same uid inside a container), and the directory walks that change
+ * or remove files according to their owner. Most tests run as root, which needs no user namespace for these walks and
+ * is itself ID 0.
  */
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -188,8 +189,8 @@ t.test(
     const { directory, sh } = openDirectory(t, withAttributes);
     const [path, record] = [join(directory, 'v'), join(directory, '.kept-ids/v')];
     await exchangeOwners(path, ids);
-    // Simulate a kill during the last step: remove that step from the record, and chown the file, which clears its
-    // setuid bit and capabilities.
+    // Simulate a kill during the last step of `exchangeOwners`. Remove that step from the file that records the
+    // progress, and chown `v/root`, which clears its setuid bit and capabilities.
     writeFileSync(record, readFileSync(record, 'utf8').slice(0, -1));
     sh('chown 1000:100 v/root');
     await exchangeOwners(path, ids);
@@ -203,7 +204,8 @@ t.test(
   async (t) => {
     const module = JSON.stringify(new URL('../dist/container-files/kept-ids.js', import.meta.url));
     const program = `import(${module}).then((m) => m.exchangeOwners(process.cwd() + '/v', ${JSON.stringify(ids)})).catch((e) => console.log(e.code, e.message))`;
-    // A read-only mount on `v` makes the first step of the swap fail, and one on `v/user` the second.
+    // A read-only mount on `v` makes the first step of `exchangeOwners` fail, and one on `v/user` makes the second step
+    // fail.
     for (const path of ['v', 'v/user']) {
       const { directory, sh } = openDirectory(t, `${withAttributes}; rm v/hard`);
       const before = sh(listOwners);

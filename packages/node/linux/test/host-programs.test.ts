@@ -38,7 +38,8 @@ const rootless = '         0       1000          1\n         1     100000      6
 /** Makes this process appear to be root in a user namespace that the user alice has created. */
 function becomeAlice(t: Test) {
   const passwd = 'root:x:0:0::/root:/bin/sh\nalice:x:1000:1000::/home/alice:/bin/sh\n';
-  // Covering /etc breaks the programs that are symlinks through /etc/alternatives, but these tests run none of those.
+  // Mounting a fake directory over /etc breaks the programs that are symlinks through /etc/alternatives, but these
+  // tests run none of those.
   coverDirectory(t, '/etc', { passwd });
   return {
     setUids: coverFile(t, `/proc/${process.pid}/uid_map`, rootless),
@@ -162,7 +163,8 @@ t.test(
     ] as const;
     for (const [index, [verdict, flags, trials]] of cases.entries()) {
       standIn(t, 'unshare', `echo "$*" >> /run/trials-${index}; ${verdict}`);
-      // Import a fresh instance of the module for each case, because the module caches the result of its trial.
+      // Import a fresh instance of the module for each case, because the module caches the result of its trial run of
+      // `unshare`.
       const url = new URL(`../dist/user-namespace.js?${index}`, import.meta.url).href;
       const fresh = (await import(url)) as typeof import('../dist/user-namespace.js');
       t.strictSame(fresh.newUserNamespaceArgs(), ['--user', '--map-root-user', ...flags]);

@@ -1,6 +1,6 @@
 /**
- * Tests the functions that read processes from /proc and send signals. For states that are hard to reach, a real
- * process's /proc directory is covered with files that the test writes.
+ * Tests the functions that read processes from /proc and send signals. For states that are hard to reach, the test
+ * bind-mounts its own files over a real process's /proc directory.
  */
 import { coverDirectory, coverFile, onOwnMachine, sh } from './support/own-machine.ts';
 import { once } from 'node:events';
@@ -292,8 +292,8 @@ t.test(
     const exited = once(child, 'exit');
     signalGroup({ ...leader, startTime: '1' }, 'SIGKILL');
     signalGroup(leader, 'SIGTERM');
-    // Busy-wait without yielding. In a later turn of the event loop Node.js closes the leader's stdin, which would end
-    // the member even without the signal.
+    // Busy-wait without yielding. In a later turn of the event loop Node.js closes the stdin of the process group's
+    // leader, which would end its child `member` even without the signal.
     while (isRunning(member));
     t.strictSame(await exited, [null, 'SIGTERM']);
   },

@@ -3,9 +3,10 @@
  * never reads or copies any data. See docs/decisions/connections-are-handed-over.md.
  *
  * A socket that has been sent to a server cannot be taken back. So a server receives one socket at a time, and only
- * right after it has answered a ping or accepted the previous socket. A server that hangs then holds only a ping, and a
- * server that dies has not read from the socket. Meanwhile clients wait in a single queue, which also covers the start
- * of a cluster, when clients are up before the API servers.
+ * right after it has answered a ping or accepted the previous socket. A hung server therefore leaves only a ping
+ * unanswered, and does not hold up a client. If a server dies before it accepts a socket, it has not read from that
+ * socket, which can go to another server. Meanwhile clients wait in a single queue, which also covers the start of a
+ * cluster, when clients are up before the API servers.
  */
 import { type AddressInfo, type Server, type Socket, createServer } from 'node:net';
 import { type Clock, type Logger, type Timer, limitConnections } from '@flotilla/base';
@@ -26,7 +27,7 @@ export interface Acceptor {
 }
 
 interface ConnectionDetails {
-  /** The limit of the listener that has accepted the connection. */
+  /** The maximum number of connections per client, as configured for the listener that has accepted this connection. */
   readonly maxPerClient?: number | undefined;
   /** Tells a server that also speaks plain HTTP that the connection came to a port for TLS. */
   readonly isTls?: boolean;

@@ -58,7 +58,8 @@ export function chooseNetwork(flags: NetworkFlags, allocated?: string): NetworkC
   if (!ownRanges.every((range) => parseIpRange(range) && isWithin(range, clusterRanges))) {
     throw invalid(`--pod-cidr must be a subnet of --cluster-cidr (${clusterRanges.join(',')}) that no other node uses`);
   }
-  // A managed machine defaults to VXLAN, because most clouds drop packets with a pod's address, even within a subnet.
+  // A machine that was set up by `flotilla init` or `flotilla join` defaults to VXLAN, because most clouds drop packets
+  // with a pod's address, even within a subnet.
   const mode = wanted === 'vxlan' || (wanted === 'auto' && isManaged) ? 'vxlan' : 'direct';
   const privatePorts = flags['private-ports'].map(Number);
   return {

@@ -2,10 +2,11 @@
  * Detects from this machine which other nodes are down. The control plane takes several seconds to mark a node as lost,
  * and may be down itself.
  *
- * Once a second, this code connects to the probe address of every other node, where the kernel answers with a TCP reset
- * regardless of the state of Flotilla's processes. A node is suspected if it has answered before and no longer does. A
- * node that has never answered, such as a kubeadm node, is not suspected. A false suspicion only unbalances the load,
- * provided that the caller falls back to suspected endpoints when it has no others.
+ * Once a second, this code connects to the probe address of every other node, which is the last address of its pod
+ * CIDR. There the kernel answers with a TCP reset regardless of the state of Flotilla's processes. A node is suspected
+ * if it has answered before and no longer does. A node that has never answered, such as a kubeadm node, is not
+ * suspected. A false suspicion only unbalances the load, provided that the caller falls back to suspected endpoints
+ * when it has no others.
  */
 import { type Node, internalAddressOf, nodes, probeAddressIn } from '@flotilla/api';
 import { type ApiClient, createInformer } from '@flotilla/api-client';

@@ -20,7 +20,7 @@ import { answersProbe } from './peer-health.ts';
 export interface ProbeTargets {
   /** TCP servers, as `host:port`. */
   readonly servers: readonly string[];
-  /** The probe addresses of other nodes. */
+  /** The probe address of each other node: the last address of its pod CIDR, at which its kernel answers. */
   readonly peers: readonly string[];
   /** The probe addresses of nodes that are probably down. Each is tried only once. */
   readonly silentPeers: readonly string[];

@@ -58,8 +58,8 @@ export interface PodRoutes {
  */
 const checkMs = 2_000;
 /**
- * A full pass runs at least this often even without a kernel notification, because changes inside the probe namespace
- * produce none.
+ * A full pass runs at least this often even without a kernel notification, because changes inside the separate network
+ * namespace `flotilla-probe` produce none.
  */
 const resyncMs = 60_000;
 
@@ -79,8 +79,8 @@ export function createPodRoutes(options: PodRoutesOptions): PodRoutes {
   };
   const keeper = createTableKeeper({
     onProblem: problems.setTablesProblem,
-    // A change of another table also triggers a pass, because the kubelet's iptables rules are stored in an nftables
-    // table that the keeper does not manage.
+    // Also reconcile when an nftables table that the table keeper does not manage changes, because the kubelet's
+    // iptables rules are stored in such a table.
     onOtherTableChange: requestPass,
     clock,
     logger,

@@ -78,7 +78,8 @@ t.test(
     );
     const client = send(`CONNECT 127.0.0.1:${target.port} HTTP/1.1\r\n\r\n`);
     await until(() => proceed);
-    // A tunnel needs two descriptors, so a budget of one evicts the client.
+    // A CONNECT tunnel needs two file descriptors, so leaving only one for connections makes the proxy close the
+    // client's connection.
     squeezeBudget(1);
     t.equal(await text(client), '');
     t.match(logger.take(), [['warn', /too many open files/, { listener: proxy.socketPath }]]);

@@ -212,9 +212,11 @@ function imagesOfIndex(
     const { manifest, bytes } = manifestAt(members, descriptor, platform);
     const [annotated] = nameAnnotations.flatMap((key) => descriptor.annotations[key] ?? []);
     const names = dockerNames.find(([digest]) => digest === manifest.config.digest)?.[1];
-    // In many archives the annotation is only a tag, such as `latest`, which is not enough to name an image.
+    // In many archives the index annotation for the image's name holds only a tag, such as `latest`, which is not
+    // enough to name an image.
     const isWhole = typeof annotated === 'string' && /[:/]/.test(annotated);
-    // Docker's `manifest.json` cannot list a reference by digest, so take such a name from the annotation.
+    // Docker's `manifest.json` cannot list a reference by digest, so take such a name from the annotation in
+    // `index.json`.
     if (names?.length === 0 && isWhole && annotated.includes('@')) return { manifest, bytes, names: [annotated] };
     return { manifest, bytes, names: names ?? (isWhole ? [annotated] : []) };
   });

@@ -15,7 +15,10 @@ export interface ImagesOptions {
   readonly library: ImageLibrary;
   /** The user namespace that owns the layers' files. */
   readonly users: UserNamespace;
-  /** The swapped IDs for containers that use keep-id. Default: no container uses keep-id. */
+  /**
+   * The uid and gid to swap with root's for containers in keep-id mode, in which the host user has the same IDs inside
+   * the container. Default: no container uses keep-id.
+   */
   readonly keptIds?: KeptIds | undefined;
   readonly clock: Clock;
 }
@@ -31,8 +34,8 @@ export interface Images {
   prepare(config: ContainerConfig, directory: string): Promise<PreparedImage | undefined>;
   /**
    * Unpacks an image, and protects it from garbage collection as long as `directory` exists.
-   * @param options with `keepsIds`, returns a separate copy of the layers whose owners are swapped for a keep-id
-   *   container
+   * @param options with `keepsIds`, returns a separate copy of the layers in which root and the host user are swapped
+   *   as file owners, for a container in which that user keeps the same uid
    * @throws OperatingError `INVALID_CONTAINER` if the image is missing or unusable
    */
   layersOf(name: string, directory: string, options?: Partial<UseOptions>): Promise<UnpackedImage>;

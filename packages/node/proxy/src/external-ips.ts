@@ -19,8 +19,8 @@ import { type Clock, type Logger, type TaskGroup, parseIpRange, shortIpv6, sleep
 
 export interface ExternalIpFilter {
   /**
-   * Waits until the allow list has been loaded, if any of the Services has external IPs that need it. Resolves after 10
-   * s at the latest; no external IP is then served until the list arrives.
+   * Waits until the ConfigMap that lists the allowed external IPs has been loaded, if any of the Services has external
+   * IPs that need it. Resolves after 10 s at the latest; no external IP is then served until the list arrives.
    */
   prepare(services: readonly Service[]): Promise<void>;
   /**

@@ -84,9 +84,10 @@ export function chooseAddresses(
 
 export interface AddressFollower {
   /**
-   * Waits until the address settings have been loaded, if any of the Services depends on them. Otherwise a restarted
-   * proxy would briefly remove the rules of the previous process. Resolves after 10 s at the latest; the setting
-   * `cluster` is then assumed until the settings arrive.
+   * Waits for the settings that choose which of the machine's addresses serve Services, if any of the given Services
+   * depends on those settings. Otherwise a restarted proxy would briefly remove the rules of the previous process.
+   * Resolves after 10 s at the latest; the value `cluster`, which selects no additional addresses, is then assumed
+   * until the settings arrive.
    */
   prepare(services: readonly Service[]): Promise<void>;
   /**

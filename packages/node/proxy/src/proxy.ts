@@ -282,8 +282,9 @@ function createClashFilters(
   const routeClashes = createPortClashes({ ...machinePorts, servesBySockets });
   const healthClashes = createPortClashes({ ...machinePorts, servesBySockets: true });
   /**
-   * Returns the route table without the external routes whose ports are in use. A host-side proxy skips this check: it
-   * detects a conflict when its socket fails to bind, and reports that in the Service's status.
+   * Returns the route table without the external routes whose ports are in use. A proxy that runs on the host, outside
+   * the cluster network, skips this check: it detects a conflict when its socket fails to bind, and reports that in the
+   * Service's status.
    */
   const withoutClashes = (table: RouteTable): RouteTable => {
     const taken = routeClashes.findClashes(

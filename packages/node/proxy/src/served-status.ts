@@ -1,7 +1,7 @@
 /**
- * Writes status conditions on each Service that list the URLs at which the host-side proxy serves it, and the addresses
- * that the proxy cannot serve. A URL is listed only after this proxy has bound its port, so it never leads to another
- * program.
+ * Writes status conditions on each Service that list the URLs at which the proxy on the host (outside the cluster
+ * network) serves it, and the addresses that the proxy cannot serve. A URL is listed only after this proxy has bound
+ * its port, so it never leads to another program.
  */
 import { type Service, type ServicePort, deepEqual, hasNodePorts, services, timestamp } from '@flotilla/api';
 import { type ApiClient, type Informer, createWorkQueue, keyOf, runWorkers } from '@flotilla/api-client';

@@ -314,8 +314,8 @@ t.test(
   standsBy,
   async (t) => {
     const delaysMs: number[] = [];
-    // A manual clock is used because, on the real clock, the first short retry timer could fire before the holder's guard
-    // socket has answered.
+    // A manual clock is used because, on the real clock, the first short retry timer could fire before the standby has
+    // connected to the guard socket, through which the port's holder signals its release.
     const stopped = createManualClock();
     const clock: Clock = {
       ...stopped,

@@ -239,8 +239,8 @@ for (const how of ['1', '2']) {
       const [file, disk] = [join(directory, 'ext4'), join(directory, 'disk')];
       mkdirSync(disk);
       execFileSync('mkfs.ext4', ['-q', file, '32M'], { stdio: 'ignore' });
-      // The crashed disk is later mounted from a copy, because the mount namespaces of other tests would keep the
-      // original file system alive.
+      // After the simulated power loss, the test mounts a copy of the disk image. The original cannot be mounted
+      // afresh, because the mount namespaces of other tests would keep its file system alive.
       const mount = (source: string): void => void execFileSync('mount', ['-o', 'loop', source, disk]);
       const unmount = (): void => void execFileSync('umount', ['--lazy', disk]);
       mount(file);

@@ -107,7 +107,7 @@ for (const top of bareV2.length > 0 ? [delegated, bareV2] : [delegated]) {
       const orphans = listDescendants(owner.pid ?? 0).flatMap((pid) => identifyProcess(pid) ?? []);
       owner.kill('SIGKILL');
       await until(() => childCgroupNames(parent).length === 0);
-      // Wait for all processes to exit before the directory is removed, because a container's waiter may still be
+      // Wait for all processes to exit before the directory is removed, because a container's parent shell may still be
       // writing the exit code into it.
       await until(() => !orphans.some(isRunning));
     },

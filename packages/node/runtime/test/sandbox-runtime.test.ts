@@ -162,8 +162,8 @@ await t.test(
     const bench = await openFor(test);
     const place = (name: string): string => join(bench.directory, name);
     for (const name of ['outer', 'inner', 'outside']) mkdirSync(place(name));
-    // The attacker script creates and removes the symlink in a loop. If the container has created a directory in its
-    // place, the script renames that directory out of the way.
+    // The attacker script repeatedly creates and removes a symlink that leads from a volume to a host directory outside
+    // it. If the container has created a directory in its place, the script renames that directory out of the way.
     const swap = `const [way, target] = process.argv.slice(1);
     console.log('swapping');
     for (let n = 0; ; n++) {
@@ -179,7 +179,8 @@ await t.test(
         readonly: false,
       })),
     ];
-    // Each start may fail or succeed, depending on who wins the race.
+    // Each pod start races with the attacker script that swaps a symlink into its mount path, so it may fail or
+    // succeed.
     await Promise.allSettled(
       ['a', 'b', 'c', 'd'].map((name) => startPod(bench, name, containerConfig(['true'], { mounts }))),
     );
@@ -289,8 +290,8 @@ await t.test(
   async (test) => {
     const bench = await openFor(test);
     const { id } = await startPod(bench, 'pod', containerConfig(['sleep', '1d']));
-    // `/proc/self/exe` is the host's Perl. The script sets the mode that the file already has, so it does no harm if it
-    // succeeds.
+    // The command tries to chmod `/proc/self/exe`, which is the host's Perl executable. It sets the mode that the file
+    // already has, so it does no harm if it succeeds.
     const command = [
       '/proc/self/exe',
       '-e',
@@ -416,7 +417,8 @@ await t.test(
     const inside = descendants.filter(({ network }) => network !== networkOf(process.pid));
     test.ok(inside.length >= 5, 'init, two programs of a container, their parent, the socket helper');
     owner.kill('SIGKILL');
-    // The processes outside of the namespaces must exit too. The log process may still be creating its socket.
+    // Wait until all descendants of the killed process have exited, including those outside the cluster's namespaces.
+    // One of those, the process that writes container logs, may still be creating its socket.
     await until(() => descendants.every(({ pid, network }) => networkOf(pid) !== network));
     // The kernel destroys a namespace, with its mounts and network links, when its last process exits, so the host's
     // mounts must be unchanged.
@@ -424,7 +426,7 @@ await t.test(
   },
 );
 
-/** Lists the network and PID namespaces of pods that exist in the cluster's /run. */
+/** Lists the pods' network and PID namespaces, as found in the cluster's /run directory. */
 function namespacesOf({ namespaces }: SandboxBench): readonly string[] {
   const kept = readdirSync(`/proc/${namespaces.identity.pid}/root/run`, { recursive: true, encoding: 'utf8' });
   return kept.filter((name) => /^(netns|pids)\//.test(name));

@@ -57,8 +57,8 @@ function undefinedIfAbsent(error: unknown): undefined {
 }
 
 /**
- * Schedules the nodes' first Lease renewals evenly over the period, so that the API server gets a steady stream of
- * writes.
+ * Schedules the nodes' first Lease renewals evenly over one renewal interval, so that the API server gets a steady
+ * stream of writes.
  */
 export function spreadFirstRenewals(queue: WorkQueue, names: readonly string[], periodMs: number): void {
   for (const [i, name] of names.entries()) queue.addAfter(name, (i * periodMs) / names.length);

@@ -68,8 +68,8 @@ export interface SimulatedNodes extends Running {
 const workers = 64;
 
 /**
- * The Pod resource without its `model`, which saves the client from scanning each pod for null lists. The simulation
- * reads none of those lists.
+ * The Pod resource without its `model`. With a model, the client would scan each received pod for list fields that are
+ * null. The simulation reads none of those lists.
  */
 const pods: ResourceType<Pod> = { ...podKind, model: undefined };
 

@@ -1,6 +1,6 @@
 /**
- * Starts and controls the child process that runs a test cluster with real pods or replicas (`real-cluster.ts`). If the
- * test process is killed, the child survives it and cleans up the cluster.
+ * Starts and controls the child process that runs a test cluster with real pods or a replicated control plane
+ * (`real-cluster.ts`). If the test process is killed, the child survives it and cleans up the cluster.
  */
 import { fileURLToPath } from 'node:url';
 import { OperatingError } from '@flotilla/base';

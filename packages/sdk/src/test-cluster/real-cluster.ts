@@ -1,6 +1,7 @@
 /**
- * The child process that `startCluster` uses for real pods or replicas. It runs the supervisor of `flotilla up` in a
- * temporary directory. It stops the cluster and removes the directory when its parent sends `close` or exits.
+ * The child process that `startCluster` uses for a cluster with real pods or a replicated control plane. It runs the
+ * supervisor of `flotilla up` in a temporary directory. It stops the cluster and removes the directory when its parent
+ * sends `close` or exits.
  */
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';

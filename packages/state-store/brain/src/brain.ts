@@ -120,8 +120,8 @@ export async function startBrain(given: BrainOptions): Promise<Brain> {
         : endAll([
             () => stopping.abort(),
             () => member.handOver(),
-            // Close the watches now, because they never end by themselves. Other calls stay open, since those that wait
-            // for the new leader may still complete.
+            // Close the watches now, because they never end by themselves. Other calls stay open, since they may still
+            // complete once a new leader has taken over.
             () => member.machine.watchHub.close(),
             () => ports.closeToClients(closeGraceMs),
             () => member.close(),

@@ -36,7 +36,8 @@ interface Behind {
   readonly servers: Servers;
   readonly tls: MemberTls;
   /**
-   * Servers that already listen on the peer URLs, in the same order. They are taken over before `openPorts` returns.
+   * Servers that already listen on the peer URLs, in the order of those URLs. Their listening sockets are taken over
+   * before `openPorts` returns.
    */
   readonly peerListeners?: readonly Server[] | undefined;
 }

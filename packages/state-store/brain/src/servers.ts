@@ -99,7 +99,8 @@ export function serveClients({ member, stopping, environment, servers }: Serving
   add(lockService, lockHandlers(member, clientOf));
   add(electionService, electionHandlers(member, clientOf));
   add(healthService, healthHandlers(stopping));
-  // Reflection is registered without `add`, because it has no route in the JSON gateway and learners must serve it too.
+  // gRPC server reflection bypasses the `add` helper above, which would also expose it to the JSON gateway and make
+  // learners reject it. Reflection has no gateway route, and learners must serve it.
   const handlers = { ServerReflectionInfo: createReflectionHandler(tables) };
   for (const table of reflectionServices)
     servers.client.add(table, guardHandlers(member, { table, handlers, guards: reflectionGuards }));

@@ -41,7 +41,10 @@ export interface BrainOptions {
   readonly openStateDirectory?: (path: string) => StateDirectory;
   /** Size at which the log rolls over to a new segment, in bytes. Default: 64 MiB. */
   readonly segmentBytes?: number;
-  /** Servers that already listen on the peer URLs, in the same order. The member takes them over. */
+  /**
+   * Servers that already listen on the peer URLs, in the order of those URLs. The member takes over their listening
+   * sockets.
+   */
   readonly peerListeners?: readonly Server[];
 }
 

@@ -95,7 +95,8 @@ t.test('a leader that was paused during an election serves no stale read when it
   const other = clients[(leader + 1) % 3];
   await other?.kv.Put({ key: key('n'), value: key('old') });
   members[leader]?.child.kill('SIGSTOP');
-  // A paused process keeps its connections and port open, so only the election timeout can detect it. Retry until then.
+  // A paused process keeps its connections and port open, so only the election timeout can reveal that the leader is
+  // gone. Retry the write until a new leader is elected.
   await until(async () => {
     const written = await other?.kv
       .Put({ key: key('n'), value: key('new') }, { timeoutMs: 2000 })

@@ -11,7 +11,10 @@ export interface ClusterPin {
    * @throws RpcError `UNAVAILABLE` if the member's ID differs from the pinned ID, or the member does not respond
    */
   check(channel: Channel): Promise<void>;
-  /** Marks all channels as unchecked, because an unused channel may have reconnected to a different member. */
+  /**
+   * Requires the cluster ID to be verified again on every gRPC channel, because an unused channel may have reconnected
+   * to a different member.
+   */
   recheck(): void;
 }
 

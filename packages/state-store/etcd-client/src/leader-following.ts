@@ -20,7 +20,7 @@ const writesUntilSearch = 32;
  */
 const silenceMs = 500;
 
-/** The part of a write's response that leader following needs: the header with the Raft term. */
+/** The part of a write's response that the client needs in order to track the leader: the header with the Raft term. */
 export interface Written {
   readonly header?: etcdserverpb.ResponseHeader.$Properties | null;
 }
@@ -98,8 +98,8 @@ export class LeaderFollowing {
 
   /**
    * Called when an endpoint's writes have had no response for a while. If another member leads a newer term than the
-   * silent endpoint knows, switches to that leader and disconnects. An endpoint that knows the leader's term is merely
-   * slow, and may still respond.
+   * silent endpoint knows, switches to that leader and disconnects from the silent endpoint. An endpoint that knows the
+   * leader's term is merely slow, and may still respond.
    */
   async #escape(silent: Endpoint): Promise<void> {
     const silence = this.#silences.get(silent);

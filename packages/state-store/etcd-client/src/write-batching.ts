@@ -9,8 +9,8 @@
 import type { Clock, Timer } from '@flotilla/base';
 
 /**
- * Number of unanswered writes from which further writes are held. Below it nothing is held, so a client that writes
- * little gets no added latency.
+ * Once this many writes are awaiting a response, further writes are held back to be sent as a batch. Below this number
+ * nothing is held, so a client that writes little gets no added latency.
  */
 const busyWrites = 2;
 /**

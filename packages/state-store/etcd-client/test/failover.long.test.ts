@@ -57,7 +57,8 @@ void t.test(
     t.teardown(mute.close);
     const client = createEtcdClient({ endpoints: [mute.endpoint] });
     t.teardown(client.close);
-    // The outcome is known, because gRPC opens no stream before it has received the peer's first SETTINGS frame.
+    // The client knows that the write was never sent, because gRPC opens no stream before it has received the peer's
+    // first SETTINGS frame.
     await t.rejects(client.kv.put({ key: 'k' }, { timeoutMs: 200 }), { code: 'ETCD_TIMEOUT' });
   },
 );

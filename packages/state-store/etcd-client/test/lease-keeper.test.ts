@@ -23,8 +23,9 @@ void t.test(
     const { id, ttlSeconds } = await observer.lease.grant({ ttlSeconds: 600 });
     const keeper = client.lease.keepAlive(id, { ttlSeconds });
     const isFresh = async (): Promise<boolean> => (await observer.lease.timeToLive(id)).ttlSeconds > ttlSeconds - 2;
-    // A new leader also resets every lease to its full TTL, but only once. The round after the kill therefore proves a
-    // real renewal.
+    // Each round waits for the lease's remaining TTL to drop and then be reset. The second round kills a member, and a
+    // new leader also resets every lease's TTL, but only once. So the third round proves that the keeper really renews
+    // the lease.
     for (let round = 0; round < 3; round++) {
       if (round === 1) await cluster.members[0]?.kill();
       while (await isFresh()) await new Promise((resolve) => setTimeout(resolve, 100));

@@ -13,8 +13,8 @@ import { noNode } from './entry.ts';
 
 /**
  * A change to one member. `voter` adds the member or promotes a learner, `learner` adds the member or demotes a voter,
- * and `remove` removes it. `update` does not change Raft's configuration; it only orders a change of the driver's own
- * data, such as a member's addresses, relative to the other changes.
+ * and `remove` removes it. `update` does not change Raft's configuration; it only orders a change of the application's
+ * own data, such as a member's addresses, relative to the other changes.
  */
 export interface MemberChange {
   readonly type: 'voter' | 'learner' | 'remove' | 'update';
@@ -28,7 +28,9 @@ export interface MemberChange {
  */
 export type Transition = 'auto' | 'implicit' | 'explicit';
 
-/** One membership change. `context` belongs to the driver and is opaque to raft. */
+/**
+ * One membership change. `context` belongs to the driver (the application code that runs Raft) and is opaque to raft.
+ */
 export type ConfChange =
   | {
       readonly kind: 'change';

@@ -90,8 +90,8 @@ function applyTo(draft: Draft, { type, id }: MemberChange): void {
   draft.learners.delete(id);
   draft.learnersNext.delete(id);
   if (type === 'voter') draft.voters.add(id);
-  // A demoted voter keeps its vote in the outgoing half, so it becomes a learner only when the joint configuration is
-  // left.
+  // A demoted voter keeps its vote among the old (outgoing) voters of a joint configuration, so it becomes a learner
+  // only when that configuration is left.
   if (type === 'learner') (draft.votersOutgoing.has(id) ? draft.learnersNext : draft.learners).add(id);
 }
 

@@ -110,7 +110,7 @@ function lastCommitted({ log }: Member): Pick<VoteResponse, 'committed'> {
  * cannot start while 2 and 3 report different memberships. The commit index in 3's vote lets 2 apply the removal, which
  * ends the deadlock.
  *
- * A vote request. Member 1 leads alone, promotes 2, applies the promotion, and then loses entries in a power failure
+ * A vote request. Member 1 leads alone, promotes 2, applies the promotion, and then, in a power failure, loses entries
  * that 2 already has. Member 2 loses only its knowledge of the commit. Its log is longer, so it rejects 1, and it does
  * not campaign while it still considers itself a learner. The commit index in 1's request tells 2 that it is a voter.
  */

@@ -1,7 +1,10 @@
 /** Sends the leader's heartbeats, which maintain its leadership and confirm ReadIndex rounds. */
 import type { Member } from './member.ts';
 
-/** Sends a heartbeat to every other member, with the number of the newest read round. */
+/**
+ * Sends a heartbeat to every other member, with the number of the newest ReadIndex round (a batch of reads that the
+ * heartbeat responses confirm).
+ */
 export function broadcastHeartbeat(member: Member): void {
   const { id: from, term, round, log } = member;
   for (const [to, peer] of member.progress) {

@@ -99,7 +99,7 @@ export interface Member {
   readRounds: ReadRound[];
   /** The number of reads in `waitingReads` and `readRounds` together. */
   pendingReads: number;
-  /** The number of the newest read round since this member became leader. */
+  /** The number of the newest ReadIndex round since this member became leader. */
   round: number;
 
   /** A received snapshot whose installation is not durable yet. */
@@ -114,7 +114,10 @@ export interface Member {
 
 const noVoters: Halves<Progress> = { voters: [], votersOutgoing: [] };
 
-/** Clears all state of a candidate or leader. A new term also clears the vote and the held messages of the old term. */
+/**
+ * Clears all state of a candidate or leader. A new term also clears the vote and the old term's messages that were
+ * waiting for a disk sync.
+ */
 export function resetRole(member: Member, { term }: { term: number }): void {
   if (term !== member.term) {
     member.term = term;

@@ -1,7 +1,7 @@
 /**
  * Quorum arithmetic: computes the index or the election result on which a majority of the voters agrees. A joint
- * configuration needs a majority of each half. Learners never count, and an empty half agrees to every index and every
- * vote.
+ * configuration needs a majority of each of its two halves, the old voters and the new voters. Learners never count,
+ * and an empty half agrees to every index and every vote.
  *
  * A leader computes the quorum index on every acknowledgement, so that computation allocates nothing.
  */
@@ -9,7 +9,10 @@ import type { Config, NodeId } from './entry.ts';
 
 export type VoteResult = 'won' | 'lost' | 'pending';
 
-/** The two halves of a configuration's voters. A `Voter` is an id, or the leader's `Progress` of that member. */
+/**
+ * A configuration's two sets of voters: the current voters and, in a joint configuration, the outgoing ones. A `Voter`
+ * is an id, or the leader's `Progress` of that member.
+ */
 export interface Halves<Voter> {
   readonly voters: readonly Voter[];
   /** The voters from before the change in a joint configuration. Empty otherwise. */
@@ -43,12 +46,12 @@ export function isVoter(config: Config, id: NodeId): boolean {
   return config.voters.includes(id) || config.votersOutgoing.includes(id);
 }
 
-/** All members, each once: voters of both halves, then learners. */
+/** Returns the ids of all members, each once: the current and outgoing voters, and then the learners. */
 export function allMemberIds(config: Config): NodeId[] {
   return [...new Set([...config.voters, ...config.votersOutgoing, ...config.learners])];
 }
 
-/** The buffer in which the indexes of one half are sorted. It grows to the size of the largest half. */
+/** A reusable buffer for sorting the log indexes that a set of voters has reached. It grows to fit the largest set. */
 let descending = new Float64Array(8);
 
 /**

@@ -263,8 +263,8 @@ class RaftMember implements Raft {
       messagesAfterSync: mustSync ? member.held : nothing,
     };
     if (this.#outstanding !== undefined) return write;
-    // If nothing needs a sync, everything that the held messages acknowledge is already durable, so they can be sent
-    // now.
+    // `held` contains the messages that wait for a disk sync. If nothing needs a sync, everything that they acknowledge
+    // is already durable, so they can be sent now.
     if (!mustSync) for (const message of member.held) member.messages.push(message);
     member.held = [];
     return write;

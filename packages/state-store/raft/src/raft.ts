@@ -1,6 +1,6 @@
 /**
- * Declares the `Raft` interface, the contract with the driver: the driver passes in ticks, messages and proposals, and
- * takes out a `Ready`. All calls are synchronous and deterministic.
+ * Declares the `Raft` interface, the contract with the driver, which is the code that runs Raft and does its I/O. The
+ * driver passes in ticks, messages and proposals, and takes out a `Ready`. All calls are synchronous and deterministic.
  */
 import type { ConfChange } from './conf-change.ts';
 import type { Config, Entry, NodeId, SnapshotMeta } from './entry.ts';

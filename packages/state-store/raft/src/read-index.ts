@@ -19,8 +19,8 @@ export function enqueueRead(member: Member, read: PendingRead): boolean {
 }
 
 /**
- * Whether waiting reads may start a round. A leader knows the commit index only after it has committed an entry of its
- * own term.
+ * Whether waiting reads may start a ReadIndex round. A leader knows the commit index only after it has committed an
+ * entry of its own term.
  */
 export function readRoundDue({ role, waitingReads, log, term }: Member): boolean {
   return role === 'leader' && waitingReads.length > 0 && log.termAt(log.committed) === term;

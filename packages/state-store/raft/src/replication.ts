@@ -133,7 +133,8 @@ function sendNext(member: Member, to: NodeId, peer: Progress): void {
 
 function sendSnapshot(member: Member, to: NodeId, peer: Progress): void {
   const { log, term, id: from, configs } = member;
-  // Choose the oldest useful state whose configuration is known. A new member needs one that includes all conf changes.
+  // Choose the snapshot's index: the lowest one, at or after the compaction point, whose configuration is known. A new
+  // member needs a snapshot that includes all conf changes.
   const known = peer.next > log.compacted.index ? configIndex(member) : (configs[0] as ConfigSince).index;
   const snapshot = snapshotAt(member, Math.max(log.compacted.index, known));
   peer.becomeSnapshot(snapshot.index);

@@ -127,7 +127,8 @@ function followLeader(member: Member, { from, term }: FromLeader): void {
 
 function handleTimeoutNow(member: Member): void {
   if (mayCampaign(member)) startElection(member, { transfer: true });
-  // A committed conf change blocks the campaign. The driver will apply it soon, so remember to campaign then.
+  // This member may not campaign while a committed conf change is unapplied. The change will be applied soon, so
+  // remember to campaign then.
   else if (member.role === 'follower') member.campaignOwed = true;
 }
 

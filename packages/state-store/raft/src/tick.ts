@@ -16,8 +16,8 @@ export function tick(member: Member): void {
 
 function tickFollower(member: Member): void {
   member.electionElapsed++;
-  // A member that may not campaign still counts ticks, because only after the election timeout may it vote for another
-  // candidate, which may need its vote.
+  // A member that may not campaign still counts ticks. Another candidate may need its vote, and it grants votes only
+  // after an election timeout without a leader.
   if (member.electionElapsed < member.electionTimeout || !mayCampaign(member)) return;
   member.electionElapsed = 0;
   campaign(member);

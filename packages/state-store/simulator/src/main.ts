@@ -10,7 +10,10 @@ import { Marks, markNames } from './environment/marks.ts';
 const seeds = Number(process.env['SEEDS'] ?? 100);
 const from = Number(process.env['FROM'] ?? 1);
 const threads = Number(process.env['JOBS'] ?? availableParallelism());
-/** If at least this many seeds are counted, `make sim` fails unless they reach every coverage mark. */
+/**
+ * If at least this many seeds had enough activity to be meaningful, `make sim` fails unless together they reach every
+ * coverage mark (a situation that the simulation is meant to exercise).
+ */
 const seedsForAllMarks = 500;
 
 const marks = new Marks();

@@ -78,8 +78,8 @@ t.test(
   },
 );
 
-// In one seed the slow member installs a snapshot, and in the other it receives 18 entries at a time. A sync on their
-// disks takes at least half a second.
+// Both seeds in this test give one member a disk on which a sync takes at least half a second. That member catches up
+// by snapshot in one seed, and by receiving 18 entries at a time in the other.
 t.test("the simulator's liveness phase gives a member on a very slow disk enough time to catch up", async (t) => {
   for (const { seed, violation, profile } of await runSeedsInThread(sampled([332, 2330], 2))) {
     t.equal(violation, undefined, `seed ${seed}`);

@@ -1,5 +1,6 @@
 /**
- * Runs many simulator seeds, and checks that none violates a property and that together they reach every coverage mark.
+ * Runs many simulator seeds, and checks that none violates a property and that together they reach every coverage mark
+ * (a situation that the simulation is meant to exercise).
  */
 import { fullSizeOnly, seed, sized } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
@@ -14,8 +15,8 @@ t.test(
   },
 );
 
-// This test uses fixed seeds, because some coverage marks are so rare that a few hundred fresh seeds could miss one by
-// chance.
+// This test uses fixed seeds, because some of the situations that the runs must reach (coverage marks) are so rare that
+// a few hundred fresh seeds could miss one by chance.
 t.test(
   'the first 300 simulator seeds pass every check, and together reach every situation that the simulator is meant to cover',
   fullSizeOnly,

@@ -169,7 +169,7 @@ t.test(
   },
 );
 
-t.test('Lessor.allFallen returns every unexpired lease that has less time left than the log records', (t) => {
+t.test('Lessor.allFallen returns every unexpired lease that has less time left than its last checkpoint says', (t) => {
   const store = createStore();
   grant(store, 7n, 40);
   grant(store, 8n, 1);

@@ -25,7 +25,10 @@ const countedNames = [
  */
 const slowSteps = { names: /^etcd_server_slow_(apply|read_indexes)_total /, minMs: 100 };
 
-/** Names that etcd 3.4 used. Later versions dropped them, and they count as messages what is none (docs/divergence/etcd.md). */
+/**
+ * Metrics that are compared only with etcd 3.4. Later versions dropped these `etcd_debugging_mvcc` counters, and etcd
+ * 3.7 also counts the end of a stream and the rejection of a call as gRPC messages (docs/divergence/etcd.md).
+ */
 const oldNames = [
   /^etcd_debugging_mvcc_(put|delete|range|txn)_total /,
   /^grpc_server_msg_(received|sent)_total.*(KV|Lease|Watch|Auth|Maintenance)/,
@@ -53,8 +56,8 @@ async function startKind(name: string): Promise<Server> {
   return await kind.start({});
 }
 
-// `/health` is tested separately from the load, because since 3.5 etcd counts its read as a range, although no client
-// sent one.
+// `/health` has its own test, because it would distort the comparison of request counters. Since 3.5, etcd counts the
+// health check's internal read as a Range request.
 t.test(
   'the store counts successful /health requests in its metrics, as etcd does',
   { skip: !hasEtcd && 'etcd is not installed' },
@@ -93,10 +96,10 @@ async function countsOfLoad(
     const startedMs = performance.now();
     const before = await linesOf(target);
     await runLoad(client, options);
-    // Wait for the gauge to drop, because a server notices a closed stream only after a delay.
+    // Wait for the number of watch streams to drop to 0, because a server notices a closed stream only after a delay.
     await until(async () => ((await linesOf(target)).get('etcd_debugging_mvcc_watch_stream_total ') ?? 0) === 0);
-    // Fetch the metrics again, because etcd collects them one by one: the first page without the stream may still count
-    // its watcher.
+    // Fetch the metrics again, because etcd collects them one by one. The first response that shows no watch stream may
+    // still count the closed stream's watcher.
     const after = await linesOf(target);
     const tookMs = performance.now() - startedMs;
     return [...after]

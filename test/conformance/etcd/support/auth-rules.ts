@@ -8,7 +8,7 @@ import { type RuleOptions, type Setting, conformance } from './rules.ts';
 
 export const { READ, WRITE, READWRITE } = authpb.Permission.Type;
 
-/** Outcomes that many tests expect, in the format that `refusal` returns. */
+/** Outcomes that many tests expect, as text: `answered` for a successful call, and `code message` for a gRPC error. */
 export const ok = 'answered';
 export const noUser = '3 etcdserver: user name is empty';
 export const denied = '7 etcdserver: permission denied';

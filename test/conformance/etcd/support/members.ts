@@ -10,9 +10,9 @@ const unanswered = 'no answer';
 const answerTimeoutMs = 10_000;
 
 /**
- * Makes a membership change, and returns its outcome as `refusal` formats it. It retries in two cases. etcd reports an
- * unhealthy cluster until the members have been connected for five seconds. etcd also silently drops a change that
- * arrives while it is still applying the previous change.
+ * Makes a membership change, and returns `answered` on success, or the gRPC error as `code message`. It retries in two
+ * cases. etcd reports an unhealthy cluster until the members have been connected for five seconds. etcd also silently
+ * drops a change that arrives while it is still applying the previous change.
  */
 export async function whenHealthy(call: () => Promise<unknown>): Promise<string> {
   let answer = '';

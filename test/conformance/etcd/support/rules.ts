@@ -23,13 +23,16 @@ export interface Setting {
 }
 
 export interface RuleOptions {
-  /** The first etcd release to which the rule applies. Default: all releases. */
+  /** The first etcd release to which the test applies. Default: all releases. */
   readonly since?: Level;
-  /** We differ from etcd here: the bold title, without its period, of the entry in `docs/divergence/etcd.md`. */
+  /**
+   * Set if the test covers an intentional difference from etcd. The value is the bold title of that difference in
+   * `docs/divergence/etcd.md`, without the final period.
+   */
   readonly divergence?: string;
-  /** The first etcd release that has the divergence, if earlier releases behave like Flotilla. */
+  /** The first etcd release that differs from Flotilla in this test, if earlier releases behave like Flotilla. */
   readonly differsSince?: Level;
-  /** True if the rule needs a cluster of more than one member. */
+  /** True if the test needs a cluster of more than one member. */
   readonly cluster?: boolean;
 }
 
@@ -43,7 +46,7 @@ export interface Rules {
   rule(name: string, options: RuleOptions, hold: (setting: Setting) => Promise<void>): void;
 }
 
-/** Registers the rules that the callback `state` declares as tests, and runs them against every kind of server. */
+/** Calls `state` to declare conformance tests ("rules"), and runs them against every kind of server. */
 export function conformance(
   service: string,
   state: (rules: Rules) => void,

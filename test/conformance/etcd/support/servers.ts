@@ -71,8 +71,8 @@ export const leaderlessKinds: readonly ServerKind[] = [
 ];
 
 /**
- * The data of a cluster before all its members are stopped: `writesBeforeDeath` writes of this key, starting at
- * revision 2.
+ * The key that tests of `--force-new-cluster` write before they stop all members. It is written `writesBeforeDeath`
+ * times, starting at revision 2.
  */
 export const keyBeforeDeath = 'before';
 export const writesBeforeDeath = 5;
@@ -116,8 +116,8 @@ async function survivor(starting: Promise<RunningServer>): Promise<Server> {
   const kv = connectService(channel, kvService);
   const key = Buffer.from(keyBeforeDeath);
   for (let i = 1; i <= writesBeforeDeath; i++) await kv.Put({ key, value: Buffer.from(`write ${i}`) });
-  // Write some more, because with `--force-new-cluster` etcd discards entries that it has not yet persisted as
-  // committed, which includes at least the last write.
+  // Add two writes that may be lost, because with `--force-new-cluster` etcd discards entries that it has not yet
+  // persisted as committed, which includes at least the last write.
   for (let i = 0; i < 2; i++) await kv.Put({ key: Buffer.from('after') });
   const { header } = await kv.Range({ key });
   channel.close();

@@ -39,8 +39,8 @@ const places = [...new Map(rows.map((row) => [`${row.subject}|${row.namespace}`,
 type Cell = Omit<Row, 'allowed'>;
 
 function isInTable({ subject, namespace, thing }: Cell, verb: string): boolean {
-  // The table has a line for a named object only where the name changes the decision, so fall back to the line of its
-  // resource.
+  // `decisions.tsv` has a line for a named object only where the name changes the decision, so fall back to the line of
+  // its resource.
   const [plain = ''] = thing.split(' ');
   const lines = [thing, plain].map((one) => allowedAt.get(`${subject}|${namespace}|${one}`));
   return (lines[0] ?? lines[1])?.includes(verb) === true;

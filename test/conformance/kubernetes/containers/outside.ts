@@ -11,8 +11,8 @@ import type { Teardown } from '../../../e2e/support/cluster.ts';
 export const outsideAddress = '192.0.2.1';
 
 /**
- * The script that creates the outside address. It disables the ICMP rate limit, so that every packet to an unreachable
- * address gets an ICMP error.
+ * The script that creates the IP address that stands for a host outside the cluster. It disables the ICMP rate limit,
+ * so that every packet to an unreachable address gets an ICMP error.
  */
 const setUp = `ip link set lo up
 ip link add outside up type veth peer name beyond
@@ -21,8 +21,8 @@ ip address add ${outsideAddress}/24 dev outside
 echo 0 > /proc/sys/net/ipv4/icmp_ratemask`;
 
 /**
- * Creates the outside address and starts its TCP and DNS servers. The calling process must be in its own network
- * namespace.
+ * Creates the IP address that stands for a host outside the cluster, and starts its TCP and DNS servers. The calling
+ * process must be in its own network namespace.
  */
 export async function openOutside(t: Teardown): Promise<void> {
   execFileSync('sh', ['-ec', setUp]);

@@ -92,8 +92,8 @@ async function define(ask: Ask, spec: Json, round: number): Promise<Answer> {
 }
 
 /**
- * Waits until the server uses the given round's definition, which is detected by the default value of the `round`
- * field.
+ * Waits until the server uses the given round's CustomResourceDefinition. Each round's schema has the round number as
+ * the default of its `round` field, so a dry-run create shows which schema is in use.
  */
 async function untilServed(ask: Ask, round: number): Promise<void> {
   const body = { apiVersion: 'example.com/v1', kind: 'Thing', metadata: { name: 'probe' } };

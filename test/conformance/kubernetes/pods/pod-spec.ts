@@ -221,8 +221,8 @@ export const wishRules: readonly Rule[] = [
   {
     name: "a pod with hostUsers: false gets its own user namespace or is rejected, and never runs with the node's users",
     manifest: pod('hostUsers: false', '', 'cat /proc/self/uid_map; exec sleep 3600'),
-    // Both outcomes are accepted, because it depends on the runtime, its version and the user whether the pod gets its
-    // own id range or is rejected.
+    // The pod may either get its own range of user ids or be rejected. The outcome depends on the runtime, its version
+    // and the user who runs it.
     steps: [
       [
         'kubectl logs target; kubectl events --for pod/target',
@@ -256,7 +256,8 @@ export const wishRules: readonly Rule[] = [
     steps: [
       ready,
       [
-        // Of all pods with a CPU limit that run at the same time, only the first one gets this Event.
+        // Of all pods with a CPU limit that run at the same time, only the first one gets the CPULimitNotEnforced
+        // Event.
         'kubectl events --for pod/target | grep -o "CPULimitNotEnforced.*flotilla doctor" || ' +
           'sed -nE "s,^0::(.*),\\1/cpu.max,p; s,.*[:]cpu(.cpuacct)?:(.*),/cpu\\2/cpu.cfs_quota_us,p" /proc/$(pgrep -f "^sleep 4545")/cgroup | ' +
           'while read -r file; do grep -s . "/sys/fs/cgroup$file" || :; done',

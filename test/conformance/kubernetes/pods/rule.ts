@@ -11,9 +11,12 @@ export type RuntimeName = 'process' | 'sandbox' | 'containerd';
 export interface Rule {
   /** The title of the test, as a sentence. */
   readonly name: string;
-  /** The runtimes on which the rule runs. Default: all. On containerd, the image contains only the busybox programs. */
+  /**
+   * The runtimes on which the test case runs. Default: all. On containerd, the image contains only the busybox
+   * programs.
+   */
   readonly on?: readonly RuntimeName[];
-  /** A YAML manifest that is applied before the steps, in a namespace that is created for this rule. */
+  /** A YAML manifest that is applied before the steps, in a namespace that is created for this test case. */
   readonly manifest?: string;
   /**
    * The shell commands to run, each with its expected output. A command is retried until its output matches, because

@@ -88,7 +88,7 @@ export const exhaustionAttacks: readonly Attack[] = [
       const doubling = Array.from({ length: 40 }, (_, n) => ({ name: `V${n + 1}`, value: `$(V${n})$(V${n})` }));
       await apply(arena.cluster, { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: 'large' }, data: large });
       const items = Array.from({ length: 400 }, (_, n) => ({ key: 'value', path: String(n) }));
-      // Each of the two volumes is below the size limit by itself. Only their sum exceeds it.
+      // Each of the two volumes is below the size limit of 64 MiB by itself. Only their sum exceeds it.
       const volumes = ['large', 'twin'].map((name) => ({ name, configMap: { name: 'large', items } }));
       const bombs: readonly (readonly [Omit<HostilePod, 'attack'>, string])[] = [
         [{ container: { env: [large, ...doubling] } }, 'variables exceed 4 MiB'],

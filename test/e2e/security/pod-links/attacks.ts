@@ -1,6 +1,6 @@
 /**
- * Network attacks that a pod can attempt on its link to the machine and on the VXLAN tunnel. Each `attack…` function
- * returns the names of the attacks that succeeded.
+ * Network attacks that a pod can attempt on its link (veth pair) to the machine and on the VXLAN tunnel. Each `attack…`
+ * function returns the names of the attacks that succeeded.
  */
 import type { Host } from '../../../hosts/host.ts';
 import { type Packet, type PodPlace, listen, received, send } from './endpoints.ts';
@@ -80,7 +80,7 @@ export async function attackMachine(
   ];
 }
 
-/** Returns the name and the MAC address of the machine's end of the pod's link. */
+/** Returns the name and the MAC address of the machine's end of the pod's veth pair. */
 export async function findLink({ host, address }: PodPlace): Promise<readonly string[]> {
   const [, link = ''] = / dev (\S+)/.exec(await host.sh('ip route get "$1"', address)) ?? [];
   const [listed] = JSON.parse(await host.sh('ip -json link show "$1"', link)) as { address: string }[];
@@ -123,7 +123,7 @@ export async function attackTunnel(
   return received(listener);
 }
 
-/** Flushes the host's ruleset, and makes `nft` fail there until the returned function is called. */
+/** Flushes the host's nftables ruleset, and makes `nft` fail there until the returned function is called. */
 export async function flushAndBreakNft(host: Host): Promise<() => Promise<unknown>> {
   const nft = await host.sh('command -v nft');
   await host.sh('cp "$1" /run/nft; mount --bind /bin/false "$1"; /run/nft flush ruleset', nft);

@@ -1,6 +1,6 @@
 /**
- * Tests in which a tenant's pods attack their links to the machines and the VXLAN tunnel, and in which another firewall
- * flushes Flotilla's rules. `machine-network.long.test.ts` has more cases.
+ * Tests in which a tenant's pods attack their network links (veth pairs) to the machines and the VXLAN tunnel, and in
+ * which another firewall flushes Flotilla's rules. `machine-network.long.test.ts` has more cases.
  */
 import type { Test } from 'tap';
 import type { Machine } from '../../machines/machines.ts';

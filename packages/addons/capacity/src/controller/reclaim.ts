@@ -73,8 +73,9 @@ export function createReclaimer(dependencies: Dependencies): Reconcile {
     states.set(name, state);
     const steps = perResource((one) => Math.max(1, allocatable[one] * offerStep));
     const rounded = perResource((one) => Math.floor(offer[one] / steps[one]) * steps[one]);
-    // Publish the lower offer before evicting, so that the scheduler does not place an evicted pod's replacement on
-    // this node. The evictions are in `finally` so that they happen even if that write fails.
+    // Publish the node's reduced capacity for batch pods before evicting, so that the scheduler does not place an
+    // evicted pod's replacement on this node. The evictions are in `finally` so that they happen even if that write
+    // fails.
     try {
       await publish(client, node, rounded, signal);
     } finally {

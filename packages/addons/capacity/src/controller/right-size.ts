@@ -174,8 +174,8 @@ async function applyUpdate(
         if (!isInvalid(error)) throw error;
       });
     if (method !== 'resize') await evict(true);
-    // Dry-run the resize before claiming the disruption. Otherwise a resize that a ResourceQuota rejects would use up
-    // the claim and block other workloads in the namespace.
+    // Dry-run the resize before `claim` reserves the namespace's next turn to disrupt a pod. Otherwise a resize that a
+    // ResourceQuota rejects would use up that turn and block other workloads in the namespace.
     if (method === 'restart') await resize(true);
     if (isDisruptive(update) && !claim(update)) return;
     await (method === 'evict' ? evict(false) : resize(false));

@@ -43,7 +43,10 @@ export const byPort = 'port';
 const byObject = 'object';
 const byNamespace = 'namespace';
 const byNetwork = 'network';
-/** The name of the index, by namespace, of StackServices whose pods resolve other services through /etc/hosts. */
+/**
+ * The name of an informer index that groups StackServices by namespace. It covers only those whose pods resolve other
+ * services through /etc/hosts.
+ */
 const byHostsNamespace = 'hosts namespace';
 
 /**
@@ -137,8 +140,9 @@ export function observeService(
   ];
   const own = ownedBy(owned.Service, service);
   const all = caches.nodes.list();
-  // `isPortTaken` below checks the ports in the other Service's status. A LoadBalancer Service keeps its old status
-  // while it requests a new port that it cannot get, so its spec does not prove that it has the port.
+  // To tell whether another Service holds a port, `isPortTaken` below checks that Service's status. A LoadBalancer
+  // Service keeps its old status while it requests a new port that it cannot get, so its spec does not prove that it
+  // has the port.
   return {
     service,
     cluster: {

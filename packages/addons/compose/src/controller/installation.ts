@@ -122,8 +122,8 @@ async function isServed(client: ApiClient, signal: AbortSignal | undefined): Pro
     await client.resource(stackServices).list({ namespace: 'default', limit: 1, signal });
     return true;
   } catch (error) {
-    // Treat Forbidden as served: the user may have permissions only in other namespaces. If the add-on is in fact
-    // disabled, the user's first write will fail.
+    // On Forbidden, assume that the API server serves StackServices: the user may have permissions only in other
+    // namespaces. If the add-on is in fact disabled, the user's first write will fail.
     if (isForbidden(error)) return true;
     if (isNotFound(error)) return false;
     throw error;

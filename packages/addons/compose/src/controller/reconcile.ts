@@ -186,7 +186,7 @@ function specOf(object: KubeObject): Readonly<Record<string, unknown>> {
 
 /**
  * Returns an object's `spec.replicas`. It is compared separately because `kubectl scale` changes it without updating
- * the plan annotation.
+ * the hash annotation that the controller otherwise uses to detect changes.
  */
 function replicasOf(object: KubeObject): unknown {
   return specOf(object)['replicas'];

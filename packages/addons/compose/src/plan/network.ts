@@ -164,7 +164,7 @@ function virtualIpServices(subject: Subject): readonly Service[] {
   });
 }
 
-/** Returns the fixed addresses that the service can't have, because it has no virtual IP. */
+/** Returns the fixed IP addresses that the service requests but cannot get because it has no virtual IP. */
 export function findUnservedAddresses(subject: Subject): readonly string[] {
   return hasVirtualIp(subject) ? [] : networkAttachmentsOf(subject.spec.task).flatMap(({ address }) => address ?? []);
 }

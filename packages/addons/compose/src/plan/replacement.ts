@@ -14,7 +14,8 @@ export interface Replacement {
   /** The workloads to create or update now. */
   readonly wanted: readonly Workload[];
   /**
-   * Old workloads that must not be deleted yet, because the rolling update has not reached or not finished their slot.
+   * Old workloads that must not be deleted yet, because the rolling update has not finished replacing the replicas that
+   * they run.
    */
   readonly kept: readonly Workload[];
 }

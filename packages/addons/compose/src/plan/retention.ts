@@ -31,8 +31,8 @@ import type {
 import { type Subject, type VolumeRecord, findRestartLimit, isGlobal, isJob } from './subject.ts';
 
 /**
- * The slot under which the anonymous volumes of a global service are recorded. All its replicas share one claim per
- * volume, which is backed by a separate directory on each node.
+ * The slot (replica ID) under which anonymous volumes are recorded for a global service, which runs one replica per
+ * node. All its replicas share one claim per volume, which is backed by a separate directory on each node.
  */
 const everyNodeSlot = 'node';
 
@@ -104,8 +104,8 @@ export function nextVolumeRecord({ service, pods }: RecordInput, status: StackSe
   const { volumesId } = retention;
   const { name, uid, generation } = service.metadata;
   const reported = [...new Set([...(status.imageVolumes ?? []), ...pods.flatMap(missingImageVolumes.read)])].sort();
-  // Keep the previous list if the newly reported image volumes would exceed the limit. The pods then keep waiting, and
-  // their status names the missing volumes.
+  // Keep the previous list of the image's VOLUME directories if the newly reported list would give the service more
+  // than `anonymousVolumesMax` volumes. The pods then keep waiting, and their status names the missing volumes.
   const imageVolumes =
     [reported, status.imageVolumes ?? []].find(
       (some) => countAnonymousVolumes({ spec, volumes: { imageVolumes: some } }) <= anonymousVolumesMax,
@@ -152,7 +152,8 @@ const wholeVolumesOf = memoizedWeakly(({ task: { mounts = [] } }: StackServiceSp
  * volume that replaces a named volume at the same path inherits that volume.
  */
 function namedVolumeAt({ volumesId, slot, target }: Place, previous: StackServiceSpec): string | undefined {
-  // Compare the slot number instead of listing the slots, because a job may have billions of replicas.
+  // Check whether the replica existed by comparing its number with the replica count. Listing all replicas would be too
+  // expensive, because a job may have billions of them.
   const hadSlot = isGlobal(previous) ? slot === everyNodeSlot : Number(slot) <= (previous.replicas ?? 1);
   return hadSlot && previous.task.retention?.volumesId === volumesId ? wholeVolumesOf(previous).get(target) : undefined;
 }
@@ -197,9 +198,9 @@ export function anonymousClaims({ namespace, name, volumes }: Subject): readonly
 
 /**
  * Returns true if all replicas of a service store their writable layers under the same key, so that any replica may
- * reuse any layer that is free. That is the case for a service with a restart limit that is global or has no anonymous
- * volumes. Earlier versions ignored the limit and ran all replicas of such a service in one workload with one key, and
- * the layers that they stored must still be found after an upgrade.
+ * reuse any layer that is free. That is the case if the service has a restart limit and, in addition, either runs in
+ * global mode or has no anonymous volumes. Earlier Flotilla versions ignored the restart limit and ran all replicas of
+ * such a service in one workload with one key. The layers that they stored must still be found after an upgrade.
  */
 export function sharesLayerKey(subject: VolumeSubject): boolean {
   const { spec } = subject;

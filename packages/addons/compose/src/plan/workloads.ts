@@ -46,7 +46,7 @@ export function hasWorkloadPerReplica(subject: Subject): boolean {
   return canEndForGood(spec) ? !isJob(spec) : !isGlobal(spec) && anonymousTargets(subject).length > 0;
 }
 
-/** Returns the replicas' slots, or undefined if one workload runs all replicas. */
+/** Returns the ID ("slot") of each replica, or undefined if one workload runs all replicas. */
 export function replicaSlots(subject: Subject): readonly string[] | undefined {
   if (!hasWorkloadPerReplica(subject)) return undefined;
   return isGlobal(subject.spec) ? eligibleNodes(subject).map(nodeSlot) : numberedSlots(subject.spec);

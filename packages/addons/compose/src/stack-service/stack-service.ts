@@ -372,7 +372,10 @@ export interface StackServiceStatus {
   readonly phase?: Phase | undefined;
   /** Why the service is `Waiting`, `Starting`, `Unhealthy` or `Failed`. */
   readonly message?: string | undefined;
-  /** The revision of the current task. That task's pods carry it in the label `compose.flotilla.dev/revision`. */
+  /**
+   * A hash of the settings that the current replicas run with. Their pods carry it in the label
+   * `compose.flotilla.dev/revision`.
+   */
   readonly revision?: string | undefined;
   readonly replicas?: ReplicaCounts | undefined;
   /** The ports from the spec, each with the `published` port number filled in. */
@@ -400,7 +403,7 @@ export interface AnonymousVolume {
   readonly slot: string;
   readonly target: string;
   readonly claim: string;
-  /** True if the claim belongs to a named volume that an earlier task mounted at this target. */
+  /** True if the claim belongs to a named volume that an earlier spec of the service mounted at the same path. */
   readonly isNamed?: boolean | undefined;
 }
 
@@ -420,7 +423,7 @@ export type Phase = 'Waiting' | 'Starting' | 'Running' | 'Unhealthy' | 'Ready' |
 
 export interface ReplicaCounts {
   readonly desired: number;
-  /** The number of running replicas, including replicas of earlier tasks. */
+  /** The number of running replicas, including those that still run an earlier version of `spec.task`. */
   readonly running: number;
   /** The number of replicas of the current task that are running and healthy. */
   readonly ready: number;

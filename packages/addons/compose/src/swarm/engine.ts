@@ -147,8 +147,8 @@ function versionOf(Version: string): object {
 }
 
 async function infoOf(call: Call, version: string): Promise<object> {
-  // A 403 is ignored because `docker stack deploy` requests /info first, even for a user who has access only to the
-  // namespace and cannot list Nodes.
+  // Ignore a 403 from listing the Nodes. `docker stack deploy` always requests /info first, which must also work for a
+  // user who has access only to the `swarm` namespace.
   const all = await listNodes(call).catch((error: unknown) => {
     if (httpStatusOf(error) === 403) return [];
     throw error;

@@ -46,8 +46,8 @@ await t.test(
       [replicated(500, { mounts: anonymous(10) }), /^$/],
       [replicated(500, { mounts: anonymous(11) }), /5000 anonymous volumes/],
       [replicated(500, { mounts: [{ type: 'volume', target: `/${long}` }] }), /5000 anonymous volumes/],
-      // The length of a named volume is limited too, because the next spec could turn it into an anonymous volume that is
-      // recorded once per replica.
+      // The length of a volume's name is limited too. The next spec could turn the named volume into an anonymous one,
+      // and the status would then repeat the name for each replica.
       [replicated(500, { mounts: [{ type: 'volume', target: '/a', source: long }] }), /253 characters/],
     ];
     for (const [spec, problem] of cases) t.match(findSpecProblems(spec).join(), problem);

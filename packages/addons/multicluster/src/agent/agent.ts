@@ -39,8 +39,9 @@ import { runReporter } from './report.ts';
 
 export interface AgentOptions extends Partial<Pick<LinkOptions, 'onProblem' | 'clock' | 'logger'>> {
   /**
-   * A client of the child cluster with administrator rights. It must use REST, because forwarded requests and Helm
-   * cannot send fenced writes. The caller must close it.
+   * A client of the child cluster with administrator rights. It must use the REST transport, because forwarded requests
+   * and Helm cannot send fenced writes (writes that fail once the sender has lost leadership). The caller must close
+   * it.
    */
   readonly client: ApiClient;
   /**
@@ -58,8 +59,8 @@ export interface AgentOptions extends Partial<Pick<LinkOptions, 'onProblem' | 'c
 }
 
 /**
- * The agents' leader election. The TTL is short enough for another agent to take over before the parent's grace period
- * ends.
+ * The agents' leader election. The TTL is short enough for another agent to take over before the parent cluster
+ * considers this child lost.
  */
 const election = { name: 'clusternet-agent', ttlSeconds: 10 };
 const restartMs = 5_000;
@@ -94,8 +95,8 @@ export function startAgent(options: AgentOptions): Running {
   };
 
   /**
-   * Runs the leader election and the agent for the current membership, if there is one. Returns when the cluster joins
-   * or leaves a parent.
+   * If this cluster has joined a parent cluster, runs the leader election and the agent for that parent. Returns when
+   * the cluster joins or leaves a parent.
    */
   const runMembership = async (): Promise<void> => {
     const [membership, changed] = [current(), new AbortController()];

@@ -68,8 +68,9 @@ export function createLink({ membership, onVisit, onServers, onProblem, clock, l
     current = transport;
     events.emit('up');
     const learn = (announced: readonly string[]): void => {
-      // The announced list is adopted only if it contains the address in use. Otherwise the parent is behind NAT or a
-      // load balancer, and its own addresses would not work from here.
+      // Adopt the API server addresses that the parent announces only if they include the address of the current
+      // connection. Otherwise the parent is behind NAT or a load balancer, and its own addresses would not work from
+      // here.
       if (announced.includes(server) && announced.join() !== servers.join()) onServers((servers = announced));
     };
     try {

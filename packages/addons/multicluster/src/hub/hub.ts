@@ -48,8 +48,9 @@ const discovery = {
 };
 
 /**
- * Matches the path of a socket request. It allows no percent-escapes or empty segments before the child's path, so that
- * the extracted cluster name is the one that the API server authorized.
+ * Matches `/sockets/CLUSTER`, optionally followed by `/proxy/…` and a path to request from that child cluster.
+ * Percent-escapes and empty segments are not allowed before that path, so the extracted cluster name is the one that
+ * the API server authorized.
  */
 const socketRoute = /^\/sockets\/([a-z0-9-]+)(?:\/proxy\/([a-z]+)(?:\/|(?=\?|$))(.*))?$/;
 /**

@@ -120,7 +120,8 @@ export function hubInstallationObjects({
       { kind: 'Group', name: invitedGroup },
       rule(['create'], proxiesApi.group, 'registrations'),
     ),
-    // Every child may request any socket here, because the hub itself checks that a child opens only its own.
+    // This role lets every child cluster request any `sockets` object (a tunnel endpoint), because the hub itself
+    // checks that a child opens only its own tunnel.
     ...grant({ name: 'clusternet:connect' }, children, rule(['get'], proxiesApi.group, 'sockets')),
     { type: clusterRoles, object: { metadata: { name: childRole }, rules: childRules } },
     {

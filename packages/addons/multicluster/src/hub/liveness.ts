@@ -1,7 +1,8 @@
 /**
- * This file maintains the Ready condition and the lost taint of each child cluster. A hub drops a child from its Lease
- * at most 8 s after the child's link fails, and then the grace period starts. The outage is measured in ticks of the
- * current leader, so time during which the parent was down or paused does not count.
+ * This file maintains each child cluster's Ready condition, and the taint that marks the cluster as lost. Each hub (a
+ * tunnel server in the parent) lists its connected children in a Lease, and drops a child at most 8 s after its
+ * connection fails. A grace period then starts. It is counted in one-second timer ticks of the current leader, so time
+ * during which the parent was down or paused does not count.
  */
 import { timestamp } from '@flotilla/api';
 import { type Informer, keyOf } from '@flotilla/api-client';
@@ -11,8 +12,8 @@ import type { Hubs } from './presence.ts';
 
 const tickMs = 1_000;
 /**
- * The grace period, in ticks, before a disconnected child is marked as not ready. It is long enough for an agent to
- * restart or to switch to another API server.
+ * The grace period, in one-second timer ticks, before a disconnected child cluster is marked as not ready. It is long
+ * enough for an agent to restart or to switch to another API server.
  */
 const graceTicks = 15;
 
@@ -52,8 +53,9 @@ export function setUpLivenessMonitor(term: ControllerTerm, clusters: Informer<Ma
   let silences = new Map<string, Silence>();
   const timer = clock.every(tickMs, () => {
     const [alive, all, before] = [hubs.alive(), clusters.list(), silences];
-    // The tick is skipped if not even the local hub can renew its Lease, because then the parent's API server or store
-    // is down. The leader can stay elected through such an outage.
+    // Skip this check of the child clusters if no hub has renewed its Lease, not even the local one. That means the
+    // parent's own API server or store is down. This controller can remain the leader during such an outage, and must
+    // not blame the children for it.
     if (alive.length === 0) return;
     const isHeard = ({ metadata }: ManagedCluster) =>
       alive.some(({ children }) => children.has(metadata.namespace ?? ''));

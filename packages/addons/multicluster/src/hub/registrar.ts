@@ -31,7 +31,10 @@ import {
 import { childRole, childrenNamespace, requestName, secretHashAnnotation } from '../clusters/names.ts';
 import type { CustomType } from '../clusters/schema.ts';
 
-/** The maximum number of child clusters. All of them must fit into the list in a single hub's Lease. */
+/**
+ * The maximum number of child clusters. Each hub lists its connected children in a Lease object, and that list must
+ * have room for all of them.
+ */
 const maxChildren = 2_000;
 
 export function setUpRegistrar(term: ControllerTerm, clusters: Informer<ManagedCluster>): void {

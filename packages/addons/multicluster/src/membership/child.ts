@@ -60,7 +60,8 @@ export async function joinParent(child: ApiClient, options: JoinOptions): Promis
       clusterNamespace: options.namespace,
       clusterLabels: labels,
     },
-    // The secret is derived from the parent's CA certificate, so that one parent cannot replay it at another parent.
+    // Send an HMAC of the parent's CA certificate instead of the child's secret itself, so that one parent cannot
+    // replay the value at another parent.
     secret: createHmac('sha256', secret).update(authority).digest('hex'),
   });
   await setAdminRole(child, adminRole);

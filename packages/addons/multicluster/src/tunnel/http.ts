@@ -207,7 +207,7 @@ function passOn(from: Duplex, to: Duplex): void {
 const visitorHeader = 'x-flotilla-visitor';
 
 export interface Visitor {
-  /** The requesting user's name. Empty if the request has no visitor header. */
+  /** The requesting user's name. Empty if the request has no `x-flotilla-visitor` header. */
   readonly user: string;
   readonly groups: string[];
 }

@@ -19,8 +19,8 @@ export const serviceId = '/Service/shop/web';
 export type SiteFields = Partial<Omit<Site, 'releases'>> & { readonly releases?: Readonly<Record<string, Release>> };
 
 /**
- * Returns a child cluster with its name in the label `name`. It has no base and no releases of the Subscription unless
- * `fields` provides them.
+ * Returns a child cluster with its name in the label `name`. It has no scheduling decision (`base`) and no releases
+ * unless the second argument provides them.
  */
 export function site(name: string, { releases = {}, ...fields }: SiteFields = {}): Site {
   const identity = { name, namespace: `clusternet-${name}`, clusterId: `id-${name}`, labels: { name } };

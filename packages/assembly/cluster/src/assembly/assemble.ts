@@ -15,7 +15,10 @@ import { createPlanManager } from './plan-manager.ts';
 export interface AssemblyOptions extends Pick<LaunchContext, 'clock' | 'randomness' | 'env' | 'logger'> {
   /** Called when a daemon becomes ready or exits. `serves` is the `host:port` on which the daemon listens, if any. */
   readonly onEvent?: (event: ProcessEvent, serves: string | undefined) => void;
-  /** Called after the demand for a daemon has changed. A daemon that is no longer needed has left `processes` by then. */
+  /**
+   * Called after an on-demand daemon, such as the ingress controller, has become needed or unneeded. An unneeded daemon
+   * has already been removed from the assembly's `processes` by then.
+   */
   readonly onDemandChanged?: () => void;
   /**
    * Called with a description of the problem when an in-process component is stuck, and with undefined when the problem
@@ -126,7 +129,8 @@ export function assembleCluster<Spec extends ClusterSpec>(
     get processes() {
       return manager.components.flatMap(({ plan: { name, kind, isDaemon, runsOnDemand }, instance }) => {
         if (!isDaemon || !instance) return [];
-        // The cluster is not unhealthy while such a daemon starts for the first time.
+        // Omit an on-demand daemon while it starts for the first time, so that it does not make the cluster look
+        // unhealthy.
         if (runsOnDemand && instance.state === 'starting' && instance.restarts === 0) return [];
         return { name, component: kind, pid: instance.pid, state: instance.state, restarts: instance.restarts };
       });

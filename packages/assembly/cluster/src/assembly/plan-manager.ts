@@ -11,7 +11,10 @@ import {
 import type { ComponentPlan } from '../plan/planning.ts';
 import type { Instance } from './launch.ts';
 
-/** Its `ready` never waits for an add-on or a daemon that runs on demand, whose start may depend on what users have stored. */
+/**
+ * Creates a component manager that runs an add-on's components only while the add-on is enabled. The manager's `ready`
+ * never waits for add-ons or on-demand daemons, because their start may depend on objects that users have stored.
+ */
 export function createPlanManager(
   options: ComponentManagerOptions<ComponentPlan, Instance>,
 ): ComponentManager<ComponentPlan, Instance> {

@@ -2,13 +2,19 @@
 import type { Timer } from '@flotilla/base';
 import type { ComponentContext } from '../manager/component.ts';
 
-/** The process outlives the last Ingress by this time, so that it can release the Ingress's hosts, and a redeployment needs no restart. */
+/**
+ * How long the ingress controller keeps running after the last Ingress is deleted. This gives it time to release that
+ * Ingress's host names, and avoids a restart if the Ingress is deployed again.
+ */
 const lingerMs = 60_000;
 
 export interface IngressDemand {
-  /** An Ingress of any class counts, because the controller tells its owner if no controller serves it. */
+  /**
+   * Starts or stops the ingress controller according to the cluster's state. An Ingress of any class counts, because
+   * the controller also warns users about an Ingress that no controller serves.
+   */
   update(state: 'has an Ingress' | 'has no Ingress' | 'disabled'): void;
-  /** Leaves the process as it is. */
+  /** Cancels any pending delayed stop. It neither starts nor stops the ingress controller's process. */
   close(): void;
 }
 

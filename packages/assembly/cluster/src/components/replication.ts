@@ -36,8 +36,8 @@ export function createReplication(settings: ReplicaSettings): Replication {
   if (ownAddress === undefined)
     throw new OperatingError('INVALID_OPTIONS', `${directory} is not the state directory of \`init\` or \`join\``);
   const knownServers = followApiServers(state.apiServers);
-  // Servers that are down still count as other servers. Otherwise a leader could take a long lease just before its
-  // standby replicas come back.
+  // Servers that are down still count as other servers. Otherwise a leader could take the long lease that is meant for
+  // a sole replica just before its standby replicas come back.
   const otherApiServers = (): readonly string[] =>
     knownServers().filter((one) => splitHostPort(one).host !== ownAddress);
   return { isSoleReplica: () => isSole || otherApiServers().length === 0, otherApiServers };

@@ -65,8 +65,8 @@ const earlyTurbofan = ['--interrupt-budget=11264', '--minimum-invocations-after-
 const freesJobsAtOnce = '--no-maglev-destroy-on-background';
 
 /**
- * The environment variable that marks a process as part of a cluster. `sizedEnvironment` sets it to the process's entry
- * in `semiSpaceMebibytes`.
+ * The environment variable that marks a process as part of a cluster. Its value, set by `sizedEnvironment`, is the
+ * process's V8 semi-space size in MiB.
  */
 const clusterVariable = 'FLOTILLA_IN_CLUSTER';
 
@@ -163,8 +163,8 @@ function sizeHeapByLiveData(): void {
     const isBusy = performance.now() - collectedMs < busyPeriodMs;
     collectedMs = performance.now();
     semiSpace = isLarge ? largeFactor * leastSemiSpace : leastSemiSpace;
-    // The headroom includes both semi-spaces, because V8 counts the young generation and new buffers against the old
-    // generation's limit.
+    // `headroom` is how much the heap may grow between full collections. For a large process it includes both
+    // semi-spaces, because V8 counts the young generation and new buffers against the old generation's limit.
     const headroom = isLarge ? headroomMebibytes.large + 2 * semiSpace : headroomMebibytes.small;
     const percent = Math.min(Math.max(growthPercent.least, isBusy ? (100 * headroom) / live : 0), growthPercent.most);
     setFlags(`--heap-growing-percent=${Math.round(percent)}`);
@@ -226,18 +226,25 @@ const semiSpaceMebibytes: Readonly<Record<string, number>> = {
   ingress: 4,
 };
 
-/** The ingress controller allocates and frees half a megabyte for each read of a download. glibc must not return it to the kernel each time. */
+/**
+ * The ingress controller allocates and frees half a megabyte for each read of a download. This higher trim threshold
+ * keeps glibc from returning that memory to the kernel each time.
+ */
 const ingressMalloc = { MALLOC_TRIM_THRESHOLD_: String(16 * mebibyte) };
 
-/** Adds the settings that a process of the control plane, or the ingress controller, reads only at its start. The user's own settings win. */
+/**
+ * Returns `env` with malloc and V8 heap settings added for a control plane process or the ingress controller. These
+ * settings are read only when a process starts. Values that the user has set take precedence.
+ */
 export function sizedEnvironment(kind: string, env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
   const size = semiSpaceMebibytes[kind];
   if (size === undefined) return env;
   const sized = { ...malloc, ...env, [clusterVariable]: String(size) };
   if (kind === 'ingress' && sized.MALLOC_TRIM_THRESHOLD_ === malloc.MALLOC_TRIM_THRESHOLD_)
     Object.assign(sized, ingressMalloc);
-  // Skip the flag before V8 13, where the default is 16 MiB and the flag would invalidate the precompiled code of
-  // Node's built-in modules. Also skip it if Node no longer supports it, because Node would refuse to start.
+  // Skip `--max-semi-space-size` before V8 13, where the default is 16 MiB and the flag would invalidate the
+  // precompiled code of Node's built-in modules. Also skip it if Node no longer supports it, because Node would refuse
+  // to start.
   if (v8Major < 13 || !process.allowedNodeEnvironmentFlags.has('--max-semi-space-size')) return sized;
   return { ...sized, NODE_OPTIONS: `--max-semi-space-size=${largeFactor * size} ${env['NODE_OPTIONS'] ?? ''}`.trim() };
 }

@@ -30,7 +30,10 @@ export interface ManifestFolderOptions {
   /** Formats a path for use in a message. Default: the path is shown unchanged. */
   readonly showPath?: (path: string) => string;
   readonly tell: (line: string) => void;
-  /** Called with a description of the current problem, or with undefined when all files have been applied. */
+  /**
+   * Called with an error message when a manifest file cannot be applied, and with undefined when all files have been
+   * applied.
+   */
   readonly onProblem: (problem: string | undefined) => void;
   readonly clock: Clock;
   readonly signal: AbortSignal;

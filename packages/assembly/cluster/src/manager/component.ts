@@ -77,11 +77,14 @@ export interface ComponentContext {
    * undefined once the problem is resolved.
    */
   readonly onProblem?: ((problem: string | undefined) => void) | undefined;
-  /** Makes the supervisor start or stop a daemon that runs on demand. The demand outlives the component that has set it. */
+  /**
+   * Makes the supervisor start or stop a daemon that runs on demand. The request stays in effect even after the
+   * component that made it has stopped.
+   */
   readonly setDemand?: ((demand: Demand) => void) | undefined;
 }
 
-/** Whether the daemon of a catalog entry with `runsOnDemand` should run. */
+/** A request to start or stop an on-demand daemon, which is one that runs only while another component needs it. */
 export interface Demand {
   readonly kind: string;
   readonly isNeeded: boolean;

@@ -45,7 +45,10 @@ export interface ProcessSpec {
   readonly command: string;
   readonly args: readonly string[];
   readonly env: Readonly<Record<string, string | undefined>>;
-  /** Its stdout and stderr are appended to this file. Undefined: it shares those of this process. */
+  /**
+   * The file to which the child process's stdout and stderr are appended. If undefined, the child inherits the streams
+   * of this process.
+   */
   readonly logFile: string | undefined;
 }
 
@@ -91,7 +94,7 @@ export interface SupervisedProcessOptions {
   readonly clock: Clock;
   readonly randomness: Randomness;
   readonly onEvent: (event: ProcessEvent) => void;
-  /** Called when a component in the process has called its `setDemand`. */
+  /** Called when a component in the child process asks for an on-demand daemon to be started or stopped. */
   readonly setDemand?: ((demand: Demand) => void) | undefined;
   /** Whether the process is restarted when it exits. Default: true. */
   readonly restart?: boolean;

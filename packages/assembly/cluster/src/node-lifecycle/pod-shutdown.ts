@@ -44,7 +44,10 @@ export interface PodWait {
   readonly kill: AbortSignal;
   /** A message that explains to the user how to trigger `kill`. It is shown once, if the pods are slow to stop. */
   readonly killHint?: string | undefined;
-  /** Monitors the later waits for the cluster's processes to exit, after the pods have stopped. */
+  /**
+   * Shows progress and applies `--timeout` while the command waits for the cluster's processes to exit, after the pods
+   * have stopped.
+   */
   readonly waits?: WaitMonitor | undefined;
 }
 

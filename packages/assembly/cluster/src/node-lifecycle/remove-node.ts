@@ -43,7 +43,8 @@ export async function removeNode(
   const node = await findNode(api, name, signal);
   const hasMember = (await member?.exists()) ?? false;
   if (!node && !hasMember) {
-    // Free the name anyway, because an interrupted `join` may have reserved it without creating a Node.
+    // Release the node name even though no such node exists, because an interrupted `flotilla join` may have reserved
+    // the name without creating a Node.
     await revokeNode(api, name);
     throw new OperatingError('NODE_NOT_FOUND', `there is no node ${name}: see \`flotilla get nodes\``);
   }

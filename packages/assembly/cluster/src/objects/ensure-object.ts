@@ -8,8 +8,8 @@ import type { WantedObject } from './wanted-objects.ts';
 const resyncMs = 60_000;
 const [firstRetryMs, lastRetryMs] = [250, 8_000];
 /**
- * How long startup waits for the first attempt. The wait is limited because an unresponsive webhook can delay a write
- * by up to 30 s.
+ * How long startup waits for the first attempt to create the cluster's required API objects. The wait is limited
+ * because an unresponsive webhook can delay a write by up to 30 s.
  */
 const firstAttemptMs = 5_000;
 

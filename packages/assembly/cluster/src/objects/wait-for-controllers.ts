@@ -33,7 +33,8 @@ export function waitForControllers<T>(
     context,
     work,
     async ({ measure }, signal) => {
-      // Skip the request in the first round, because most waits end before the second round.
+      // Do not measure the API server's latency in the first polling round, because most waits end before the second
+      // round.
       if (!isFirstRound) await measure(askServer(signal));
       isFirstRound = false;
       return missing;

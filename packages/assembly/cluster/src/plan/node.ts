@@ -34,8 +34,8 @@ export function planKubelet(input: PlanInput): readonly Planned<PlannedKubeletOp
     'root-dir': state.node(name),
     'cluster-id': clusterIdOf(spec),
     'stop-pods-on-exit': !keepPods,
-    // This is needed only in a single-process cluster. A kubelet in a separate process is restarted if it is killed,
-    // and stops its pods itself if the supervisor exits.
+    // Pods need to be killed together with the kubelet only in a single-process cluster. A kubelet in a separate
+    // process is restarted if it is killed, and stops its pods itself if the supervisor exits.
     'end-pods-when-killed': spec.supervision.processes === 'one' && !keepPods,
     'shutdown-grace-period': `${shutdownGraceSeconds}s`,
     'shutdown-grace-period-critical-pods': `${Math.floor(shutdownGraceSeconds / 3)}s`,

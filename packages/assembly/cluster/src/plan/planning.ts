@@ -17,8 +17,9 @@ export interface ClusterInput<Spec extends ClusterSpec = ClusterSpec> {
   readonly spec: Spec;
   readonly state: StateDirectory;
   /**
-   * The outputs of the components that are ready. An option that needs a missing output is left unset. That is safe
-   * because its component is still waiting to start.
+   * Values that are known only after a component has started, such as its bound address. An option that depends on a
+   * value that is not available yet is left unset. That is safe because the component that takes the option is still
+   * waiting to start.
    */
   readonly outputs: Outputs;
 }
@@ -71,7 +72,10 @@ export interface ComponentPlan extends ManagedComponent, Pick<Planned<object>, '
    * startup does not wait for it.
    */
   readonly addon?: AddonSwitch | undefined;
-  /** It runs only while another component demands it, and no start waits for it. */
+  /**
+   * If true, this component runs only while another component requests it with `setDemand`, and the cluster's startup
+   * does not wait for it.
+   */
   readonly runsOnDemand?: true;
   /** A counter that is incremented to restart the component when the rest of its plan is unchanged. */
   readonly generation: number;
@@ -181,8 +185,8 @@ export function storeEndpoints({ spec, outputs }: ClusterInput): readonly string
 }
 
 /**
- * Returns true if store clients should use the first of `storeEndpoints` as long as it serves requests. A learner does
- * not serve requests.
+ * Returns true if store clients should use the first of `storeEndpoints` whenever that member can serve requests. It
+ * cannot while it is down or is still a learner (a non-voting member).
  */
 export function prefersFirstEndpoint({ store }: ClusterSpec): boolean {
   return store.type === 'replicated' && store.prefersFirst === true;

@@ -95,8 +95,9 @@ export function readRunning(file: string): RunningCluster | undefined {
 function isCopy(file: string, { kubeconfig, directoryId }: RunningCluster): boolean {
   const own = readDirectoryId(file);
   try {
-    // A copy differs both from the directory whose ID was recorded, and from the directory now at the recorded path.
-    // The path alone is not enough, because a kubelet may recreate it after the state directory was renamed.
+    // This state directory is a copy only if its ID (device and inode) differs both from the ID recorded in
+    // `running.json` and from the ID of the directory that is now at the recorded path. The path alone is not enough,
+    // because a kubelet may recreate it after the state directory was renamed.
     return own !== directoryId && own !== readDirectoryId(kubeconfig);
   } catch {
     // The recorded path no longer exists, so the directory was moved while its cluster was running, not copied.

@@ -90,7 +90,10 @@ export interface KeyPairFiles {
   readonly publicKey: string;
 }
 
-/** The name of the directory that marks a project's root. It contains the pointer to the project's state directory. */
+/**
+ * The name of the directory that marks a project's root. It contains the file `project-id`, which links the project to
+ * its state directory.
+ */
 export const projectMarker = '.flotilla';
 export const defaultMachineState = '/var/lib/flotilla';
 /**

@@ -51,7 +51,8 @@ async function measureDisk(directories: readonly WatchedDirectory[]): Promise<Di
 
 /**
  * The thresholds for disk findings. A disk is full below its eviction threshold or below `floor`, whichever is higher.
- * The "nearly full" warning starts at least `margin` above that, or a tenth of the capacity on a small disk.
+ * The "nearly full" warning starts at least `margin` above that level. On a small disk, the margin is reduced to a
+ * tenth of the capacity.
  */
 const limits = {
   bytes: { floor: 32 * mebibyte, margin: gibibyte, format: formatBytes },

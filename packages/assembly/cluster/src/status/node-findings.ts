@@ -11,7 +11,8 @@ type ClusterType = CheckContext['clusterType'];
 export function nodeFindings(survey: NodeSurvey, clusterType: ClusterType): readonly Finding[] {
   const isUp = ({ node }: SurveyedNode): boolean | undefined =>
     clusterType === 'machines' ? isMachineUp(node, survey) : undefined;
-  // The probe results are checked too, because a Node stays Ready for a few seconds after its machine has died.
+  // A node also counts as gone if its kubelet did not respond and the other nodes' network probes cannot reach it. The
+  // Ready condition alone is not enough, because a Node stays Ready for a few seconds after its machine has died.
   const isGone = (one: SurveyedNode): boolean =>
     findCondition(one.node, 'Ready')?.status === 'Unknown' || (one.answer.type === 'failed' && isUp(one) === false);
   const alive = survey.nodes.filter((one) => !isGone(one));

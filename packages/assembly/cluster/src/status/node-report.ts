@@ -27,7 +27,10 @@ export type NetworkReport =
   | { readonly type: 'probed'; readonly failures: readonly ProbeFailure[]; readonly missingTables: readonly string[] }
   /** There is no pod network to probe, because pods of the process runtime use the machine's network. */
   | { readonly type: 'none' }
-  /** The pod network was not probed, because Flotilla does not manage it and so the node has no probe namespace. */
+  /**
+   * The pod network was not probed. Flotilla does not manage it, so the node has no network namespace from which to
+   * send probes.
+   */
   | { readonly type: 'foreign' }
   | { readonly type: 'failed'; readonly reason: string };
 

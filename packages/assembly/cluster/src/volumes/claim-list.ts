@@ -29,8 +29,8 @@ export interface ClaimInfo extends ClaimName {
   /** The name of the PersistentVolume. */
   readonly volume: string | undefined;
   /**
-   * The node that stores the claim's data. Undefined if all nodes share the directory, or if the claim is unbound or
-   * external.
+   * The node that stores the claim's data. Undefined if all nodes share the directory, if the claim is unbound, or if
+   * its volume is not from the built-in provisioner.
    */
   readonly node: string | undefined;
   /**
@@ -39,7 +39,10 @@ export interface ClaimInfo extends ClaimName {
    */
   readonly isPerNode: boolean;
   readonly state: ClaimState;
-  /** Set for an external claim that points to the directory of another Compose project's claim. */
+  /**
+   * Set if the claim has no directory of its own, and instead points to the directory of another Compose project's
+   * claim.
+   */
   readonly isLink?: true;
   /**
    * A sentence that describes the problem and its remedy, if the claim's state is `missing`, `stranded` or

@@ -34,9 +34,11 @@ const pollMs = 250;
 const releaseTimeoutMs = 20_000;
 
 export interface Hold {
-  /** The context for work done under the hold. Its signal is also aborted if the hold is lost. */
+  /**
+   * The context for work that is done while the claim is held (locked). Its signal is also aborted if the lock is lost.
+   */
   readonly context: VolumeContext;
-  /** The volume as it was when the hold began. */
+  /** The PersistentVolume as it was when this hold (an exclusive lock) was placed on it. */
   readonly volume: PersistentVolume;
   /**
    * Deletes the pods that use the volume, respecting their grace period, and waits until they have stopped.
@@ -82,8 +84,8 @@ export async function holdClaim<T>(
   try {
     const listLinks = () => listLinkedClaims(own.context, own.volume.metadata.name);
     let held = own.context;
-    // Also hold each linked volume that shares the directory. A kubelet can read only the PersistentVolumes of its own
-    // pods, so it would not see the hold on the original.
+    // Other Compose projects may use the same directory through their own PersistentVolumes, so lock those too. A
+    // kubelet can read only the PersistentVolumes of its own pods, so it would not see the lock on the original volume.
     for (const link of await listLinks()) {
       const hold = await holdVolume(held, { claim: link, name: link.volume.metadata.name, purpose });
       holds.push(hold);

@@ -31,7 +31,7 @@ export async function moveClaim(context: VolumeContext, claim: ClaimName, to: st
   const move = { claim, to };
   const volume = await getVolume(context, claim);
   if (nodeOfVolume(volume) !== to) {
-    // Run all checks before taking the hold, so that a rejected move does not stop any pod.
+    // Run all checks before locking the claim, so that a rejected move does not stop any pod.
     await findSource(context, move, volume);
     await checkPods(context, move);
     await copyAndSwitch(context, move);
@@ -77,7 +77,8 @@ async function copyAndSwitch(context: VolumeContext, move: Move): Promise<void> 
   await checkNotShared(context, claim, (await getVolume(context, claim)).metadata.name);
   const hold = await acquireHold(context, claim, `a move to node ${to}`);
   try {
-    // Another command that held the claim while we waited may already have moved it to the same node.
+    // While this command waited for the lock on the claim, another command may already have moved the claim to the same
+    // node.
     if (nodeOfVolume(hold.volume) === to) return;
     const source = await findSource(hold.context, move, hold.volume);
     await hold.stopPods();

@@ -42,13 +42,13 @@ import { deleteReplacedCopy, switchCopy } from './switch-copy.ts';
 
 export interface Replacement {
   /**
-   * Opens an uncompressed tar archive. It is called once, after all checks have passed and the claim is held. If the iteration throws,
-   * nothing is replaced.
+   * Opens an uncompressed tar archive. It is called once, after all checks have passed and the claim has been locked.
+   * If the iteration throws, nothing is replaced.
    */
   readonly archive: (signal: AbortSignal) => AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
   /**
-   * The node that receives the data. Default: the claim's current node or, for a stranded or unbound claim, a Ready
-   * node on which its pods can run.
+   * The node that receives the data. Default: the claim's current node. If that node has been removed or the claim is
+   * unbound, the default is a Ready node on which the claim's pods can run.
    */
   readonly node?: string | undefined;
   /** Whether the claim's existing files may be discarded. */
@@ -76,7 +76,7 @@ export async function replaceClaim(
   replacement: Replacement,
 ): Promise<Replaced> {
   await provision(context, claim, replacement.node);
-  // Run all checks before taking the hold, so that a rejected replacement does not stop any pod.
+  // Run all checks before locking the claim, so that a rejected replacement does not stop any pod.
   const before = await getVolume(context, claim);
   await checkNotShared(context, claim, before.metadata.name);
   await planReplacement(context, { claim, volume: before, replacement });
@@ -118,8 +118,8 @@ export async function resetClaim(
     throw unusableClaimError(claim, found.problem ?? 'has not lost its data, so there is nothing to reset');
   if (found.state === 'missing' || nodeOfVolume(volume) !== everyNode)
     return replaceClaim(context, claim, { archive: emptyArchive, node, replace: false });
-  // The volume has a directory on every node, so it is enough to remove the stranded node's directory from the volume's
-  // record.
+  // The volume has a separate directory on every node, so it is enough to drop the removed node from the
+  // PersistentVolume annotation that lists those directories.
   await changeVolume(context, volume.metadata.name, (current) => {
     const kept = [...(recordedDirectories(current) ?? [])].filter(([name]) => name !== node);
     return withAnnotations(current, { [directoriesAnnotation]: JSON.stringify(Object.fromEntries(kept)) });

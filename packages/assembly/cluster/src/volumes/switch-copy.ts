@@ -1,5 +1,6 @@
 /**
- * Switches a held volume to a new copy of its data. This is the last step of import, restore, reset and move.
+ * Switches a volume to a new copy of its data, while the caller has a hold (an exclusive lock) on it. This is the last
+ * step of import, restore, reset and move.
  *
  * The data is written to a new directory whose name is never reused. A single update of the PersistentVolume then
  * switches to that directory and releases the hold. Pods mount the old directory before that update and the new one
@@ -40,8 +41,8 @@ export interface Switch extends Pick<Upload, 'archive' | 'original'> {
   /** The node that gets the data. */
   readonly node: string;
   /**
-   * The old copy to delete after the switch. Undefined if that copy is missing or stranded; it is then kept in case its
-   * disk or node comes back.
+   * The old copy to delete after the switch. Undefined if that copy is missing or is on a removed node; it is then kept
+   * in case its disk or node comes back.
    */
   readonly replaced: Copy | undefined;
   /** If true, an archive that contains no files is rejected. */

@@ -1,4 +1,7 @@
-/** When the ingress controller's process runs, and when it starts and uses workers. */
+/**
+ * Tests when the ingress controller's process is started and stopped, and when it starts worker processes and passes
+ * connections to them.
+ */
 import { Socket } from 'node:net';
 import { createManualClock, silentLogger } from '@flotilla/base';
 import type { Acceptor } from '@flotilla/network';
@@ -9,7 +12,8 @@ import { createIngressWorkers } from '../../dist/components/node/ingress-workers
 void t.test(
   "the ingress controller's process is started when the first Ingress appears, and stopped a minute after the last Ingress is deleted",
   async (t) => {
-    // Each step is a state, or a number of seconds that pass.
+    // Each case lists its steps, and then the expected requests to start (true) or stop (false) the ingress controller.
+    // A step is either a new cluster state or a number of seconds to wait.
     const cases = [
       [['has no Ingress'], []],
       [['has an Ingress', 'has an Ingress'], [true]],
@@ -39,7 +43,10 @@ void t.test(
   },
 );
 
-/** A controller that may start two workers. A worker is ready once the test has given it an acceptor. */
+/**
+ * Creates a fake ingress controller that may start up to two workers. A worker becomes ready when the test calls
+ * `makeReady` with a function that accepts its connections.
+ */
 function openController() {
   const clock = createManualClock();
   const started: { acceptor: Acceptor | undefined; isClosed: boolean }[] = [];
@@ -66,7 +73,10 @@ function openController() {
     busyPeriods: () => busyPeriods,
     close: workers.close,
     connect: () => workers.handOver(new Socket(), 'https'),
-    /** Spends two seconds with this share of a core, and returns the number of workers. */
+    /**
+     * Simulates two seconds in which the controller uses the fraction `share` of a CPU core, and returns the number of
+     * workers started so far.
+     */
     async work(share: number): Promise<number> {
       cpuMs += 2000 * share;
       await clock.advance(2000);

@@ -66,7 +66,10 @@ export const hostProxy: Component<HostProxyOptions> = {
 
 export type IngressAddresses = Pick<LocalhostSpec, 'ingressAddress' | 'podIngressAddress' | 'ingressPorts'>;
 
-/** Keeps the default IngressClass. Once there is an Ingress, it routes pods to the ingress controller and demands that controller's process. */
+/**
+ * A component that maintains the default IngressClass. Once an Ingress exists, it also sets up routes from pods to the
+ * ingress controller, and asks the supervisor to start that controller.
+ */
 export const hostIngress: Component<IngressAddresses> = {
   async start(options, context) {
     const { defaultIngressClass } = await import('@flotilla/cluster/ingress-class');
@@ -81,7 +84,8 @@ export const hostIngress: Component<IngressAddresses> = {
     let isRouted = false;
     const reconcile = async () => {
       const hasIngress = informer.list().length > 0;
-      // An Ingress gets its address only after this first attempt, so that pods can use the address at once.
+      // Try to set up the pods' routes before starting the ingress controller, which gives each Ingress its address.
+      // Pods can then use that address as soon as it appears.
       if (hasIngress) isRouted ||= await routePodsToIngress(options, context);
       demand.update(hasIngress ? 'has an Ingress' : 'has no Ingress');
       return hasIngress && !isRouted ? { requeueAfterMs: routeRetryMs } : undefined;
@@ -94,7 +98,10 @@ export const hostIngress: Component<IngressAddresses> = {
 
 const routeRetryMs = 10_000;
 
-/** Returns false, and reports the problem, if it should be tried again. */
+/**
+ * Sets up the routes from pods to the ingress controller. If that fails and should be retried, reports the problem and
+ * returns false.
+ */
 async function routePodsToIngress(
   { ingressAddress, podIngressAddress, ingressPorts }: IngressAddresses,
   { shared, logger, onProblem }: ComponentContext,

@@ -72,7 +72,8 @@ export const clusterNamespaces: Component<NamespacesOptions> = {
     const endings: EndStep[] = [() => namespaces.close()];
     try {
       const { identity, access } = namespaces;
-      // Do not await this yet: its external programs can run while the socket helper for the listeners is starting.
+      // Do not await `connectPods` yet. The programs that it spawns can run while the helper process that opens the
+      // listeners below is starting.
       const connecting = connectPods(namespaces, options, { clock, logger });
       endings.unshift(async () => (await connecting).close?.());
       const [apiListener] = await Promise.all([
@@ -169,8 +170,8 @@ export function removeKeptNamespaces(state: StateDirectory, clock: Clock): Promi
 }
 
 /**
- * Returns the namespaces kept by an earlier run, if any. Throws if the network layout has changed since, because their
- * links and routes would no longer match.
+ * Returns the Linux namespaces kept by an earlier run, if any. Throws if the cluster's network layout has changed
+ * since, because their interfaces and routes would no longer match it.
  */
 function adopt({ network, keepPods }: NamespacesOptions, state: StateDirectory): OwnedNamespaces | undefined {
   const kept = keepPods ? findKeptNamespaces(state.keptNamespaces) : undefined;

@@ -164,9 +164,11 @@ async function reserveRandomPort(taken: ReadonlySet<number>, { randomness, portL
 
 /** Locks a TCP port for this cluster. Resolves to false if another cluster has locked it, or a program listens on it. */
 async function reservePort(port: number, locks: SocketLocks): Promise<boolean> {
-  // An older version may have saved a port of the NodePort range. A lock on it would block a Service's UDP node port.
+  // An older Flotilla version may have saved a port in the NodePort range. Do not lock such a port: the lock is a UDP
+  // socket bound to it, which would block a Service's UDP node port.
   if (port >= firstPort + portCount) return isFree(port);
-  // The lock is taken first, because `isFree` briefly listens on the port, which could disturb the lock's holder.
+  // Lock the port before testing it. `isFree` briefly listens on the port, which could disturb another cluster that has
+  // locked it.
   if (!(await locks.take(loopback, port))) return false;
   if (await isFree(port)) return true;
   locks.release(loopback, port);

@@ -30,8 +30,8 @@ export function createSocketLocks(): SocketLocks {
         return true;
       } catch (error) {
         socket.close();
-        // Only EADDRINUSE means that the lock is taken. Other errors occur on macOS, where 127.0.0.1 is the only
-        // loopback address, so that no cluster competes for the others.
+        // Only EADDRINUSE means that the lock is taken. Other errors count as success. They occur on macOS, where
+        // loopback addresses other than 127.0.0.1 cannot be bound, so no cluster competes for them.
         return errorCodeOf(error) !== 'EADDRINUSE';
       }
     },

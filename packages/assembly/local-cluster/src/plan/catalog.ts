@@ -14,8 +14,8 @@ import * as nodes from './nodes.ts';
 const standard = standardComponents;
 
 /**
- * Makes a component wait for the cluster namespaces, because the cluster's addresses depend on whether those could be
- * created.
+ * Makes a component wait for the Linux namespaces in which the nodes run, because the cluster's addresses depend on
+ * whether those namespaces could be created.
  */
 const afterNamespaces = () => ({ waitsFor: ['namespaces'] });
 

@@ -90,7 +90,7 @@ export const planDns = onLocalhost<PlannedDnsOptions>((input) =>
       kubeconfig: componentKubeconfigPath(input, dnsIdentity),
       address,
       'resolv-conf': input.state.resolver,
-      // These servers must not read /etc/hosts. The DNS relay on the host does that, and gives the config's
+      // The cluster's DNS servers must not read /etc/hosts. The DNS relay on the host does that, and gives the config's
       // `network.hosts` precedence.
       'hosts-file': '/dev/null',
       ...monitoringOptions(input, { name: `dns-${i + 1}`, address }),
@@ -117,7 +117,8 @@ export const planCsrApprover = withAdminClient<CsrApproverOptions>(({ spec }) =>
 
 export const planHostProxy = withAdminClient<HostProxyOptions>(({ spec }) => {
   const workers = spec.machines.flatMap(({ name, worker }) => (worker ? name : []));
-  // With the process runtime, the list is empty because each node's own proxy serves its host ports.
+  // `nodes` lists the nodes whose host ports are served by the proxy on the user's machine. It is empty with the
+  // process runtime, where each node's own proxy serves them.
   return workers.length === 0 ? undefined : { nodes: spec.sandbox ? workers : [] };
 });
 
@@ -133,7 +134,10 @@ export const planHostIngress = withAdminClient<IngressAddresses>(({ spec: { loca
  */
 export const ingressIdentity: Identity = { id: 'ingress', user: 'flotilla-ingress', group: 'system:masters' };
 
-/** The ingress controller stays on the machine, where its ports are, and reaches pods through the network between the nodes. */
+/**
+ * Plans the ingress controller. It runs in the host's network namespace, where it must listen, and connects to pods
+ * through the network namespace that links the nodes.
+ */
 export const planIngress = onLocalhost<PlannedIngressOptions>((input) => {
   const { localhost } = input.spec;
   const { namespaces } = input.outputs;

@@ -30,7 +30,7 @@ export interface HostDnsOptions {
    * search domains and options.
    */
   readonly resolverFile: string;
-  /** The gateway's address. */
+  /** The address of the nodes' default gateway, on which the DNS relay listens. */
   readonly address: string;
   /** Configured hosts and zones, which take precedence over the host's /etc/hosts and name servers. Default: none. */
   readonly names?: ConfiguredNames;
@@ -39,8 +39,8 @@ export interface HostDnsOptions {
 }
 
 /**
- * Starts a DNS relay at the gateway's address. The returned `settings` function gives the host's resolver settings with
- * this relay as the name server.
+ * Starts a DNS relay at the address of the nodes' default gateway. The returned `settings` function gives the host's
+ * resolver settings with this relay as the name server.
  */
 export async function startHostDns(
   namespaces: OwnedNamespaces,

@@ -29,7 +29,10 @@ export interface Project {
   readonly id: string;
   /** The project's last known directory, with symlinks resolved. */
   readonly path: string;
-  /** Identifies the project's directory even after a rename. See `directoryFingerprint`. */
+  /**
+   * The inode number and birth time of the project's directory, which identify it even after it has been renamed. See
+   * `directoryFingerprint`.
+   */
   readonly fingerprint?: string | undefined;
   /** The directory that contains the state directories of the project's clusters. */
   readonly base: string;

@@ -107,7 +107,10 @@ interface Launched {
   /** Aborted when the cluster begins to stop, for whatever reason. */
   readonly ended: AbortSignal;
   readonly layout: () => Layout;
-  /** Reconciles the components with a changed layout. */
+  /**
+   * Changes inputs of the cluster spec, such as the runtime or the nodes, and reconciles the running components with
+   * the new spec.
+   */
   readonly change: (change: Partial<Layout>) => void;
   /** The shutdown steps, which stop the components and release the resources acquired during startup. */
   readonly closeSteps: readonly EndStep[];
@@ -230,8 +233,8 @@ async function serve(cluster: Launched, whileUp: (cluster: LocalCluster) => Prom
   const waiting = { assembly, clock, signal, waits: options.waits, logs: state.log('*') };
   await untilStarted(['apiserver'], waiting);
   await untilStarted(['brain', 'admin', 'api-load-balancer'], waiting);
-  // The name is recorded only after a successful start: a state directory from an older version may have been renamed,
-  // and must still be able to start under its old name.
+  // Record the cluster's original name only after a successful start. A state directory from an older version may have
+  // been renamed, and must still be able to start under its old name.
   if (!existsSync(state.firstName)) replaceFile(state.firstName, options.config.name, { flush: true });
 
   const admin = requireProvided(assembly.shared.admin, "the administrator's client");
@@ -318,8 +321,8 @@ async function stopPodsIn(directories: readonly string[], { options }: Launched)
 }
 
 /**
- * Loads the control plane's code while this thread would otherwise be idle, waiting for the certificates and the trial
- * pod. It yields once so that those two tasks begin first.
+ * Loads the control plane's code while this thread would otherwise be idle, waiting for the certificates to be issued
+ * and for a trial pod to test the sandbox runtime. It yields once so that those two tasks begin first.
  */
 async function preloadControlPlane(): Promise<void> {
   await setImmediate();

@@ -29,8 +29,8 @@ const nameOf = ({ metadata }: Pod): string => `${metadata.namespace}/${metadata.
 const graceSecondsOf = ({ spec }: Pod): number => spec.terminationGracePeriodSeconds ?? 30;
 
 /**
- * Stops the cluster's pods gracefully, and asks its supervisor to exit. It does nothing if the cluster has no running container, or if
- * its config keeps the pods or sets a shutdown period.
+ * Stops the cluster's pods gracefully, and asks its supervisor to exit. It does nothing if the cluster has no running
+ * container, or if its config sets `nodes.keepPods` or a positive `nodes.shutdownGraceSeconds`.
  * @throws OperatingError `PODS_NOT_STOPPED` if the API server does not list the pods; the cluster then keeps running
  */
 export async function stopOlderCluster(running: RunningCluster, wait: PodWait): Promise<void> {

@@ -82,7 +82,8 @@ export function setEntry(
   }
   for (const [field, value] of Object.entries(fields)) {
     entry.setIn([kind, field], value);
-    // `kubectl config view --flatten` embeds files, and kubectl rejects an entry that has both forms.
+    // Remove the embedded form of the field, such as `client-key-data`, which `kubectl config view --flatten` writes.
+    // kubectl rejects an entry that has both the file path and the embedded data.
     entry.deleteIn([kind, `${field}-data`]);
   }
 }

@@ -40,7 +40,7 @@ export async function createStore(
     'initial-advertise-peer-urls': [peerUrl],
     'initial-cluster': `${name}=${peerUrl}`,
     'initial-cluster-token': randomUUID(),
-    // The settings accept an https peer URL only if TLS is enabled. No listener is actually started here.
+    // A store member's settings accept an https peer URL only if TLS is enabled. No listener is actually started here.
     'peer-auto-tls': true,
   });
   await restoreMember(settings, { file: snapshot, logger, bumpRevisionBy: datastoreRevision + revisionGap });
@@ -86,8 +86,8 @@ export async function snapshotOfDatastore(etcd: EtcdClient, file: string, signal
 
 /**
  * Revokes the leases of the leader election candidates that were restored from a snapshot. Those candidates ran in the
- * old cluster. If the old cluster had a single server, its leases would otherwise keep a server with a different name
- * waiting for 90 s.
+ * old cluster. If that cluster had a single server, its leases last 90 s, and a restored server with a different name
+ * could not become the leader until they expired.
  * @param snapshotRevision the snapshot's last revision. Candidates that registered after it are not affected.
  */
 export async function revokeRestoredCandidates(

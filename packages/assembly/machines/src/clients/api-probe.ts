@@ -42,8 +42,8 @@ const silentAfterMs = 250;
 
 export function openApiProbe(state: StateDirectory, { answerMs, connectMs }: ProbeLimits): ApiProbe {
   const ca = readFileSync(certificateFiles(state.pki, 'ca').certificate);
-  // TLS session resumption is disabled, because the server's generation is read from its certificate, which a resumed
-  // session does not provide.
+  // TLS session resumption is disabled, because a resumed session does not provide the server's certificate. The probe
+  // needs the certificate to read the server's generation, a number that increases with each restore of the cluster.
   const agent = new Agent({ keepAlive: true, ca, servername: apiServerName, maxCachedSessions: 0 });
   const generations = new Map<string, number>();
   let isClosed = false;

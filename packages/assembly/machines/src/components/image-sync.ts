@@ -98,7 +98,8 @@ export async function syncImages(
       const isUnwanted = withdrawn.has(manifest) && !digests.has(manifest);
       if (isUnwanted && clock.wallMs() - createdAtMs > unlistedMs) store.forget(name);
     }
-    // A digest without a copy is dropped from `withdrawn`, which would otherwise grow with every image that was ever shared.
+    // Once this server has no copy of an image, the image's digest is dropped from `withdrawn`. That set would
+    // otherwise grow with every image that was ever shared.
     const copied = new Set(store.list().map(({ manifest }) => manifest));
     for (const digest of withdrawn) if (!copied.has(digest)) withdrawn.delete(digest);
     await store.sweep();

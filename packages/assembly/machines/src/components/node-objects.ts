@@ -1,4 +1,8 @@
-/** Keeps the default StorageClass, the allow list for `externalIPs` and the objects of `data-plane-objects.ts`. It runs on every server; all of them write the same. It also tells its server's supervisor when to run the ingress controller. */
+/**
+ * This component maintains the default StorageClass, the allow list for `externalIPs`, and the API objects for DNS and
+ * ingress that `data-plane-objects.ts` defines. It runs on every server, and all servers write the same objects. It
+ * also tells its server's supervisor when to run the ingress controller.
+ */
 import {
   endpointSlices,
   ingressClasses,

@@ -27,7 +27,7 @@ export const resolveConfigPath = (path: string): string => resolve(dirname(machi
 
 export const defaultManifestFolder = (): string => resolveConfigPath('manifests');
 
-/** Returns a warning if a worker has a folder of manifests. */
+/** Returns a warning if a worker has a folder of manifests, because only servers apply manifests. */
 export function unusedFolderWarnings(role: MachineRecord['role']): readonly string[] {
   const path = defaultManifestFolder();
   return role === 'worker' && existsSync(path)

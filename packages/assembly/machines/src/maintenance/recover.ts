@@ -1,7 +1,8 @@
 /**
  * Implements `flotilla recover`, which restarts one server as a new single-member store, from its own data or from a
- * snapshot. Until the two final directory renames, the old data stays in place and the command can be repeated. A
- * member that has no data refuses to start.
+ * snapshot. The new data directory replaces the old one by two renames at the end. Until then, the old data stays in
+ * place and the command can be repeated. A crash between the renames cannot start an empty store, because a member that
+ * has no data refuses to start.
  */
 import { existsSync, renameSync, rmSync } from 'node:fs';
 import { dirname } from 'node:path';

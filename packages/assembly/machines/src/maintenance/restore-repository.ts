@@ -180,8 +180,8 @@ async function finishRestore(session: Restoring, chosen: ClusterBackups, request
   const { items } = await api.resource(nodes).list({ signal });
   const oldNodes = items.filter(({ metadata: { uid = '' } }) => oldNodeUids.includes(uid));
   const oldNames = oldNodes.map(({ metadata }) => metadata.name);
-  // Readiness is only checked after an earlier restore has finished, because right after a restore every node still
-  // looks Ready. Later, a Ready node has rejoined, and has newer data than the backup.
+  // An old node that is Ready has rejoined, and has newer data than the backup. This is checked only when the command
+  // is repeated after a finished restore, because right after a restore every node still looks Ready.
   const returned = oldNodes.filter((node) => isFinished && whyNotReady(node) === undefined);
   throwOnProblems(
     returned.map(

@@ -67,7 +67,8 @@ export async function clusterStatus(
   const published = readPublished(api, limit);
   const getMembers = async (): Promise<readonly MemberReport[]> =>
     observed ?? (JSON.parse((await published)['members'] ?? '[]') as readonly MemberReport[]);
-  // Failures to read these tables are ignored here, because the findings already report the cause.
+  // These reads supply the tables of `flotilla status`. Their failures are ignored here, because the health checks
+  // already report the cause.
   const tables = Promise.allSettled([
     published,
     getMembers(),

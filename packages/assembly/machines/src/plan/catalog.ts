@@ -24,7 +24,10 @@ const addons = addonEntries<MachineSpec>({
   multicluster: extendEntry(addonControllers.multicluster, server.extendMulticluster),
 });
 
-/** These run in the supervisor's process, except the member and the ingress controller. */
+/**
+ * The components that belong to no process group. They run in the supervisor's process, except for the store member and
+ * the ingress controller.
+ */
 const ungrouped: readonly Entry[] = [
   standard.memberCertificates,
   standard.certificates,
@@ -127,8 +130,8 @@ export const machineCatalog: Catalog<MachineSpec> = {
     ...agent.map((one) => ({ ...one, group: 'agent' })),
   ],
   groups: {
-    // The control plane waits for the local store member. If that member is rejected, for example after a restore on
-    // another machine, this server must not serve the API through the other members.
+    // The control plane waits for the local store member. If the other members reject it, for example after a restore
+    // on another machine, this server must not serve the API through the other members.
     'control-plane': { waitsFor: ['kubeconfigs', 'brain'], uses: [] },
     agent: { waitsFor: ['kubeconfigs', 'loopback-balancer'], uses: ['control-plane'] },
   },

@@ -113,7 +113,8 @@ export function extendKubelet(input: MachineInput): Addition<PlannedKubeletOptio
     'device-plugin-dir': devicePluginDirectory,
     'node-log-dir': nodeLogDirectory,
     'image-servers': state.apiServers,
-    // A node's pods are evicted as soon as its Lease expires, and on a busy machine a restart outlasts the usual Lease.
+    // The node's Lease is extended while the kubelet restarts. On a busy machine, a restart takes longer than the usual
+    // Lease duration, and a node's pods are evicted as soon as its Lease expires.
     'restart-lease-duration-seconds': 120,
     ...configuredKubeletOptions(input.spec.config.kubelet),
   };
@@ -167,7 +168,8 @@ export function planIngress(input: MachineInput): readonly Planned<PlannedIngres
     'publish-service': `${ingressService.namespace}/${ingressService.name}`,
     'probe-nodes': true,
   };
-  // The controller has its own credential, and needs nothing from the agent. `node-objects` demands it.
+  // The ingress controller has its own credential, so it does not depend on the agent process. It runs only when the
+  // `node-objects` component requests it.
   const dependencies = { ...apiClient, waitsFor: ['kubeconfigs', 'loopback-balancer'], uses: ['control-plane'] };
   return server ? [{ ...dependencies, options }] : [];
 }

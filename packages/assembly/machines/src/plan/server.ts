@@ -64,7 +64,7 @@ export const extendScheduler = () => ({ waitsFor: ['apiserver'] });
 
 /**
  * Returns the extra controller manager options for a server. The controller manager issues node certificates, and
- * approves only requests that the node's registered identity covers.
+ * approves a signing request only if it matches the identity that is registered for the node.
  */
 export function extendControllers({ spec, state, machine }: MachineInput): Addition<PlannedControllersOptions> {
   const { certificate, key } = certificateFiles(state.pki, kubeletAuthority);

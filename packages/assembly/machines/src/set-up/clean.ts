@@ -76,8 +76,8 @@ export async function cleanMachine(context: MachineContext, record: MachineRecor
 /**
  * Removes pulled images when the machine leaves its cluster, so that its next cluster cannot run this cluster's private
  * images. Images that were built or loaded locally are the user's data, and are kept. When a failed setup is undone,
- * only the images pulled since it began are removed. The image store is root's: it is in the default state directory,
- * and local clusters use it too.
+ * only the images pulled since it began are removed. The images are in the root user's image store, which is in the
+ * default state directory and is shared with root's local clusters.
  */
 async function removeImages({ state, clock, report }: MachineContext, record: MachineRecord): Promise<void> {
   const directory = defaultImageDirectory();

@@ -32,8 +32,8 @@ const settling = { rounds: 4, pauseMs: 1_100, maxMs: 8_000 };
 export async function checkPodServices(record: MachineRecord, context: MachineContext): Promise<void> {
   const { clock, signal } = context;
   const namespace = `/run/netns/${probeNamespace}`;
-  // Without the probe namespace, other CNI plugins manage the pod network. `checkWholeCluster` then reports that the
-  // network was not checked.
+  // Flotilla's pod network creates this network namespace for its probes. If the namespace is missing, other CNI
+  // plugins manage the pod network. `checkWholeCluster` then reports that the network was not checked.
   if (!existsSync(namespace)) return;
   const { serviceCidr } = record.settings;
   const api = { service: `${ipAddressIn(serviceCidr, serviceOffsets.api)}:443`, servers: [] };
@@ -42,7 +42,8 @@ export async function checkPodServices(record: MachineRecord, context: MachineCo
   let own: readonly Finding[] = [];
   const probe = async (): Promise<string | undefined> => {
     own = serviceFindings(record.nodeName, await probePodNetwork(options), api);
-    // The message omits the specific reasons, because the wait would treat any changed message as progress.
+    // The message omits the specific reasons, because `findLastingProblem` would treat any change in the message as
+    // progress, and keep waiting.
     return own.length === 0 ? undefined : `pods on ${record.nodeName} do not reach the API or DNS`;
   };
   const waiting = { stallMs, pids: () => machinePids(context), retries: () => false };

@@ -51,8 +51,8 @@ import {
 import { type JoinRequest, newRecord } from './request.ts';
 
 /**
- * The file that holds this machine's claim on a server token. It is outside the state directory, so that the token
- * still works after a failed join has been undone.
+ * The file that holds this machine's claim: a random secret to which a server's join token is bound at its first use.
+ * The file is outside the state directory, so that the token still works after a failed join has been undone.
  */
 export const claimFile = '/run/flotilla-server-token.claim';
 
@@ -231,7 +231,8 @@ export function withLearner(record: MachineRecord, context: MachineContext, star
       const initialCluster = await addLearner(store, ownMember(record));
       const isDialed = async ({ measure }: Round): Promise<string | undefined> => {
         const [problem] = await peerReachProblems(record.address, signal);
-        // A slow member may connect late, so the store's response time is measured to extend the wait accordingly.
+        // The other store members may not have connected yet just because they are slow. Measuring the store's response
+        // time extends the timeout of this check accordingly.
         if (problem !== undefined) await measure(listMembers(store));
         return problem;
       };

@@ -157,8 +157,8 @@ async function withdraw(
   // The member is removed before the machine is stopped, because its own vote may be needed to commit the removal.
   if (store && (await removeMember(store, nodeName))) report('left the store');
   await stopMachine(context);
-  // The supervisor has removed the virtual address from its interface, but may have failed to release the Lease,
-  // because its store member was already removed.
+  // The supervisor has removed the virtual address from its interface, but may have failed to release that address's
+  // Lease, because its store member was already removed.
   if (role === 'server' && record.settings.virtualAddress !== undefined) {
     await releaseLease(api, nodeName, signal).catch((error: unknown) => {
       if (!isReason(error, 'Conflict')) throw error;
@@ -210,7 +210,10 @@ export async function undoSetUp(interrupted: MachineContext): Promise<string | u
   return left;
 }
 
-/** Returns a warning if a join has requested the node's certificate without getting it, and so can't free its name. */
+/**
+ * Returns a warning that the node's name may stay reserved, if a failed join requested the node's certificate but never
+ * received it. Without that certificate, the rollback cannot free the name.
+ */
 function describeReservedName({ origin, nodeName }: MachineRecord, { state }: MachineContext): string | undefined {
   if (origin !== 'join' || existsSync(nodeCertificateFile(state, nodeName))) return undefined;
   if (!existsSync(pendingKeyFile(state, nodeName))) return undefined;

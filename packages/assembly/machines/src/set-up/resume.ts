@@ -43,8 +43,8 @@ export async function resumeMachine(record: MachineRecord, request: MachineReque
   if (request.type === 'join') {
     const isOurs = request.join.caHash === authorityHash(authority);
     throwOnProblems(isOurs ? [] : ['this machine belongs to another cluster: `flotilla leave` that one first']);
-    // A server does not save the virtual address, because it also uses this list to find the store, and no store member
-    // listens on that address.
+    // A server leaves the virtual address out of its saved list of API servers, because it also uses that list to find
+    // the store, and no store member listens on that address.
     const isUsable = (server: string): boolean =>
       record.role === 'worker' || splitHostPort(server).host !== record.settings.virtualAddress;
     rememberApiServers(state.apiServers, request.join.servers.filter(isUsable));

@@ -19,8 +19,8 @@ import { checkVirtualAddress } from './virtual-address.ts';
 
 const dayMs = 86_400_000;
 /**
- * A certificate is reported if it expires within this time. A one-year certificate should have been renewed with 120
- * days left.
+ * A certificate is reported if it expires within this time. A one-year certificate is normally renewed with 120 days
+ * left, so its renewal is long overdue by then.
  */
 const expiryWarningMs = 30 * dayMs;
 

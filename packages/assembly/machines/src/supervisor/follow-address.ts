@@ -59,8 +59,8 @@ export function chooseOwnAddress(history: AddressHistory, situation: Situation):
     prefixLength === 32 && history.prefixLength !== 32;
   const leased = fresh.find((one) => one.isDynamic && !looksFloating(one));
   if (leased || goneForMs < staticWaitMs) return leased;
-  // A leased /32 address is accepted if the old prefix length is unknown, as on a machine that was just upgraded,
-  // because some clouds lease /32 addresses.
+  // A /32 address usually indicates a floating address, but some clouds assign /32 addresses by DHCP. One from DHCP is
+  // therefore accepted if the old address's prefix length is unknown, as on a machine that was just upgraded.
   return fresh.find((one) => !looksFloating(one) || (one.isDynamic && history.prefixLength === undefined));
 }
 

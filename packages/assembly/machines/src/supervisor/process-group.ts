@@ -44,8 +44,8 @@ export function processGroup(name: string): Daemon<typeof table> {
       const manager = createPlanManager({
         clock,
         launch(plan) {
-          // Jobs and add-ons retry a failed start, because it may depend on objects that users have created, such as a
-          // webhook. Such a failure must not stop the daemons.
+          // Add-ons, and components that are not daemons, retry a failed start, because their start may depend on
+          // objects that users have created, such as a webhook. Such a failure must not stop the daemons.
           const retriesStart = !plan.isDaemon || plan.addon !== undefined;
           return launch(plan, { ...context, shared, retriesStart, onEvent: () => undefined, onFailure });
         },

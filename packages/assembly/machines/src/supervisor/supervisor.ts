@@ -99,8 +99,8 @@ async function runAtAddress(record: MachineRecord, context: SupervisorContext): 
   };
   const retire = (): void => {
     report('this server was removed from the store, and runs nothing more; `flotilla leave` cleans it');
-    // The change is deferred until the current event has been handled, because the process that exited is about to be
-    // restarted.
+    // A spec without machines stops all processes. It is applied only after the current exit event has been handled,
+    // because the process that exited is about to be restarted.
     queueMicrotask(() => assembly.apply({ ...spec, machines: [] }));
   };
   const onEvent = (event: ProcessEvent): void => {

@@ -53,8 +53,8 @@ export function restoreForwarding(): string | undefined {
   const staysOn = newLinks.length > 0 || isForwardingConfigured();
   if (!staysOn && isOn('ip_forward')) {
     writeFileSync(join(sysctls, 'ip_forward'), '0');
-    // The default is checked too, because a firewall that was enabled in the meantime disables redirects there, and
-    // that must not be undone.
+    // `conf/default/accept_redirects` is checked too, because a firewall that was enabled after Flotilla's setup
+    // disables ICMP redirects there, and they must then stay disabled.
     const acceptsRedirects = before.acceptsRedirects && isOn('conf/default/accept_redirects');
     writeFileSync(join(sysctls, 'conf/all/accept_redirects'), acceptsRedirects ? '1' : '0');
   }

@@ -39,7 +39,8 @@ export async function checkPodNetwork({ kubeconfig, nodeName, ...waiting }: PodN
   let peers: readonly Node[] = [];
   let stopped: readonly Node[] = [];
   const whoIsSilent = async ({ measure }: Round): Promise<string | undefined> => {
-    // The time of this call is measured to extend the wait, so that a slow cluster is not mistaken for a blocked port.
+    // The duration of this call is measured to extend the timeout of the network check, so that a slow cluster is not
+    // mistaken for a blocked port.
     const all = await measure(listNodes(client, context));
     peers = all.filter((node) => node.metadata.name !== nodeName && isReadyHost(node));
     const silent = await silentAmong(peers, sockets.dial);

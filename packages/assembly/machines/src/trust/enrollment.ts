@@ -47,8 +47,9 @@ export function enrollNode(enrollment: Enrollment): Promise<void> {
 }
 
 /**
- * Like `enrollNode`, but goes on for up to 10 s after the signal is aborted. The cluster binds the name to the key when
- * it approves the request, and a rollback can free that name only with the certificate.
+ * Like `enrollNode`, but goes on for up to 10 s after the signal is aborted. Once the cluster approves the certificate
+ * request, it reserves the node's name for the node's key. The rollback of an interrupted join needs the certificate to
+ * free that name.
  */
 export async function enrollJoiningNode(enrollment: Enrollment): Promise<void> {
   const { signal } = enrollment;
@@ -63,7 +64,10 @@ export async function enrollJoiningNode(enrollment: Enrollment): Promise<void> {
   }
 }
 
-/** Returns the file that holds a node's new key while the cluster may have bound it, but has not yet certified it. */
+/**
+ * Returns the file that holds a node's new private key until its certificate arrives. In the meantime, the cluster may
+ * already have reserved the node's name for that key.
+ */
 export function pendingKeyFile(state: StateDirectory, nodeName: string): string {
   return join(state.node(nodeName), 'pki', 'kubelet-client.key.tmp');
 }
@@ -102,7 +106,8 @@ async function enrollOnce(enrollment: Enrollment): Promise<void> {
   await withClient(enrollment, credential, obtain).catch((error: unknown) => {
     signal.throwIfAborted();
     const failure = explained(error, enrollment);
-    // The name is bound to another machine's key, so this key reserves nothing.
+    // The node's name belongs to another machine, so the cluster has not reserved it for this machine's pending key,
+    // and the key can be deleted.
     if (errorCodeOf(failure) === 'NODE_NAME_TAKEN') rmSync(keyFile, { force: true });
     throw failure;
   });

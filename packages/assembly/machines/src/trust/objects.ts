@@ -116,8 +116,8 @@ export function joinObjects(settings: JoinSettings, info: ClusterInfo): readonly
   return [
     ...rights,
     configMap(flotillaConfig, { podCidr, serviceCidr, virtualAddress }),
-    // These initial values preserve the behavior of an upgraded cluster. For a new cluster, `flotilla init` changes
-    // them.
+    // These initial address settings keep a cluster that was upgraded from an older version behaving as before. For a
+    // new cluster, `flotilla init` changes them.
     { ...configMap(addressSettings, { loadBalancers: 'cluster', nodePorts: 'cluster' }), isEditable: true },
     configMap(kubeadmConfig, { ClusterConfiguration: clusterConfiguration(settings) }),
     { ...configMap(kubeletConfig, { kubelet: kubeletConfiguration(settings) }), isEditable: true },

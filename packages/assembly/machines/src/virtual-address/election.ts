@@ -58,7 +58,8 @@ export function createElection(options: ElectionOptions): Election {
     const ages = { unchangedForMs: nowMs - seen.sinceMs, readableForMs: nowMs - failedMs };
     if (!mayWriteLease(lease, { nodeName, isHealthy, ...ages })) return;
     const next = renewedLease(lease, { nodeName, isHealthy, rival: options.rival(), wallMs: clock.wallMs() });
-    // A write may mark the Lease as degraded even if its response never arrives.
+    // An unhealthy server marks the Lease as degraded, which lets a healthy server take it over. `isRevocable` is set
+    // before the write, because the write may succeed even if its response never arrives.
     isRevocable ||= !isHealthy;
     try {
       await (lease ? resource.update(next, { signal }) : resource.create(next, { signal }));

@@ -94,7 +94,7 @@ export function stepHolder(state: HolderState, input: HolderInput): HolderStep {
   if (!holdsLease(lease)) return { ...idle, actions: [] };
   const sinceClaimMs = state.type === 'idle' ? Infinity : nowMs - state.claimedMs;
   const isContested = heardAnswer || (lease === 'revocable' && heardClaim);
-  // The count of unanswered claims restarts after a long pause, because old claims do not show that the address is
+  // The count of unanswered ARP claims restarts after a long pause, because old claims do not show that the address is
   // still free.
   const silentClaims = state.type === 'idle' || isContested || sinceClaimMs > lifetimeMs ? 0 : state.silentClaims;
   if (state.type === 'claiming' && sinceClaimMs < probeEveryMs)

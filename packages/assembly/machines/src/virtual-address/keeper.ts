@@ -17,8 +17,8 @@ export interface KeeperOptions extends Pick<ElectionOptions, 'api' | 'nodeName' 
 const retryMs = 1_000;
 const releaseTimeoutMs = 1_000;
 /**
- * Another machine is reported as a rival once it has answered for the virtual address for this long, with no gap as
- * long as this. The delay is needed because a former holder also answers briefly.
+ * Another machine is reported as a rival once it has kept answering ARP requests for the virtual address for this long.
+ * A silence of the same length resets the timer. The delay is needed because a former holder also answers briefly.
  */
 const rivalAfterMs = 5_000;
 

@@ -31,7 +31,7 @@ const headStartMs = 2_500;
 
 export interface Candidacy {
   readonly nodeName: string;
-  /** False while this server's agent, which has the proxy, does not answer. */
+  /** False while this server's agent process, which runs the Service proxy, is not responding. */
   readonly isHealthy: boolean;
   /** How long this server has seen the Lease unchanged. */
   readonly unchangedForMs: number;

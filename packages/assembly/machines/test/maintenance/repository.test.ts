@@ -207,7 +207,7 @@ await t.test(
     await serveKubelet(t, two, onTwo);
 
     await t.test(
-      'repeating a finished restore keeps the current data, and fails if the user says that the old machines are off while an old Node is Ready',
+      'repeating a finished restore keeps the current data, and fails if a Node that the user has declared to be off is still Ready',
       async (t) => {
         const { record, outcome } = await restoreFromRepository(
           { ...request, backup: '00000007', tlsSans: ['third.example', 'old.example'] },

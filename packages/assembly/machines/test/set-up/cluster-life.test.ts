@@ -395,7 +395,8 @@ await t.test(
 
     await t.test("join is rejected if the flotilla-config ConfigMap lacks the cluster's CIDR ranges", async (t) => {
       const place = { namespace: 'kube-system', name: 'flotilla-config' };
-      // The server repairs the ConfigMap every 30 s, so the test may have to try again.
+      // The server restores the ConfigMap every 30 s. If that happens between the patch and the join, the test tries
+      // again.
       const attempt = async (): Promise<string> => {
         await founder()
           .api.resource(configMaps)

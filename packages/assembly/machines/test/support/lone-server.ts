@@ -98,7 +98,7 @@ async function specOf(state: StateDirectory, port: number): Promise<MachineSpec>
     runtime: { type: 'sandbox' },
     settings,
   };
-  // The record is written because the controllers read it to find out whether they have other replicas.
+  // The machine record is written because the controllers read it to find out whether they have other replicas.
   writeMachineRecord(state, record);
   const spec = machineSpec(record, {
     stateDirectory: state.root,

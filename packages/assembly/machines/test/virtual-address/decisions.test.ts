@@ -240,7 +240,8 @@ function createSimulation(random: () => number) {
     }
   };
   const run = (server: Server): void => {
-    // A server that starts again removes the address, in case its killed predecessor has left it on the interface.
+    // A restarted server first removes the virtual address, in case its killed process has left the address on the
+    // interface.
     if (server.nextRoundMs === 0) perform(server, 'drop');
     if (nowMs >= server.nextRoundMs) campaign(server);
     if (nowMs < server.nextStepMs && server.heard.size === 0) return;
@@ -282,7 +283,8 @@ function simulate(runSeed: number): string | undefined {
   let sharedUntilMs = 0;
   for (let round = 0, nowMs = 0; round < 40; round++) {
     const before = holders();
-    // During a handover, the address is free for a moment whether or not the store has a quorum.
+    // While the virtual address moves to another server, nobody holds it for a moment, whether or not the store has a
+    // quorum. The cluster therefore does not count as settled during such a handover.
     const isInHandover = servers.some(
       (server) => server !== before[0] && server.ownUntilMs > nowMs && !server.isForeign,
     );

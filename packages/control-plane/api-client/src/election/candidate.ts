@@ -11,8 +11,9 @@ import { type LeaseSession, openLeaseSession } from './lease-session.ts';
 import { createLeaseStretch } from './lease-stretch.ts';
 
 /**
- * The duration of the Lease object, as a multiple of the election's TTL. Fenced candidates never wait for the Lease
- * object to expire, so it can last longer than the TTL and be renewed less often.
+ * The duration of the Lease object, as a multiple of the election's TTL. Failover between candidates that use fencing
+ * tokens does not wait for the Lease object to expire, so that object can last longer than the TTL and be renewed less
+ * often.
  */
 const leaseObjectTtls = 3;
 /**
@@ -87,8 +88,9 @@ export function createFencedCandidate(elections: ElectionService, options: Elect
   };
 
   /**
-   * Revokes the current leader's lease for as long as that lease is one of this replica's earlier leases. This is safe
-   * even if the holder is still alive, because revoking the lease also invalidates the holder's fencing token.
+   * Revokes the current leader's lease if it is an earlier lease of this same replica, and then repeats that for the
+   * next leader. This is safe even if the holder is still alive, because revoking the lease also invalidates the
+   * holder's fencing token.
    */
   const revokeStaleLeases = async (own: bigint, signal: AbortSignal): Promise<void> => {
     try {
@@ -138,8 +140,8 @@ export function createFencedCandidate(elections: ElectionService, options: Elect
       }
     },
     acquireLock({ fence, session }, stopped) {
-      // The Lease object must last at least as long as the election lease. Otherwise it would expire during the long
-      // stall that a long election lease is meant to survive.
+      // The Kubernetes Lease object must last at least as long as the etcd-style lease of the election. A long election
+      // lease is meant to survive a long stall of the leader, and the Lease object must not expire during that stall.
       lockSeconds = Math.min(Math.max(usualLockSeconds, session.requestedSeconds), int32Max);
       const signal = AbortSignal.any([stopped, session.signal]);
       return retrying(() => lock.acquire(client.withFence(fence), signal), signal);

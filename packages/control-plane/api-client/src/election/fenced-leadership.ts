@@ -21,7 +21,7 @@ import { type ElectionOptions, type Leadership, untilReplicated } from './electi
 import type { Acquisition } from './lease-object.ts';
 import { createTermFence } from './term-fence.ts';
 
-/** The part of a term during which one fence is valid and the Lease object is renewed. */
+/** The part of a leadership term during which one fencing token is valid and the Lease object is renewed. */
 interface Tenure {
   readonly victory: Victory;
   readonly acquisition: Acquisition;
@@ -39,8 +39,8 @@ interface LeadershipContext extends ElectionOptions {
 interface Interruption {
   readonly reason: string;
   /**
-   * True if only the Lease object has expired. The leader then keeps its election key, and therefore stays ahead of the
-   * standbys in the election queue.
+   * True if the Kubernetes Lease object has expired, but the etcd-style lease of the election has not. The leader then
+   * keeps its election key, and therefore stays ahead of the standbys in the election queue.
    */
   readonly keepsKey?: boolean;
 }
@@ -78,7 +78,8 @@ export function keepLeadership(first: Tenure, context: LeadershipContext): Leade
   return {
     fence: termFence.fence,
     // If the previous holder of the Lease object did not use fencing, it may still have written after this candidate
-    // won the election. So the revision at which the Lease object was acquired is used instead.
+    // won the election. So the revision at which the Lease object was acquired is used instead of the revision at which
+    // the election was won.
     electedRevision: acquisition.followsUnfenced
       ? parseResourceVersion(acquisition.lease.metadata.resourceVersion)
       : victory.electedRevision,

@@ -50,7 +50,8 @@ export interface LeaseSessionOptions {
   readonly ttlSeconds: number;
   /**
    * The normal TTL, in seconds. A response that takes at least a sixth of this time is considered late. If `ttlSeconds`
-   * is longer, the lease is considered stretched (see lease-stretch.ts). Default: `ttlSeconds`.
+   * is longer, the lease is considered to have been extended for a slow cluster (see lease-stretch.ts). Default:
+   * `ttlSeconds`.
    */
   readonly usualSeconds?: number;
   /** Called when the lease is lost. */

@@ -12,8 +12,8 @@ export interface LeaseStretch {
 }
 
 /**
- * The maximum extended TTL. It is below `longLeaseSeconds` (the TTL of a sole replica), because a lease that long gets
- * no backup renewal thread.
+ * The maximum extended TTL. It is below `longLeaseSeconds` (the TTL of a sole replica), because a lease that long is
+ * not renewed by a worker thread while the main thread is busy.
  */
 const longestSeconds = 60;
 

@@ -53,7 +53,10 @@ export interface Reflector {
 const shortWatchMs = 1000;
 /** How long a new watch may take to reach the revision that `catchUp` requested. After that, the reflector relists. */
 const catchUpMs = 1000;
-/** Further time for each cached object. Listing 150,000 pods again takes about 30 s, so a slow watch is still the faster way. */
+/**
+ * Milliseconds that are added for each cached object to `catchUpMs`, the time that a new watch gets to catch up before
+ * the reflector relists. Relisting 150,000 pods takes about 30 s, so waiting for a slow watch is still faster.
+ */
 const catchUpMsPerObject = 0.2;
 /** The number of objects in one page of a list, the same as in client-go. */
 const pageSize = 500;

@@ -32,8 +32,9 @@ export {
 } from './processor-time.ts';
 
 /**
- * The lease duration from which no backup renewal thread is needed. A lease is renewed after a third of its duration,
- * so a lease this long survives any stall that is shorter than `hungAfterMs`.
+ * The minimum duration of a lease that needs no backup renewal thread. That thread only covers stalls of the main
+ * thread that are shorter than `hungAfterMs`. A lease this long survives such a stall by itself, because it is renewed
+ * after a third of its duration.
  */
 export const longLeaseSeconds = (1.5 * hungAfterMs) / 1000;
 

@@ -126,8 +126,9 @@ export function grpcElections(channel: Channel, calls: GrpcCalls, access: () => 
         elections.Campaign(request, rpc),
       );
       assert(leader !== null && leader !== undefined, 'a won campaign names its leader key');
-      // The server has sent a bookmark on each of the winner's watches. Bookmarks that arrived in the same socket read
-      // as this response have not reached the informer caches yet, so yield to the event loop first.
+      // When a candidate wins, the server sends a bookmark on each of its watches, to advance its informer caches.
+      // Bookmarks that arrived in the same socket read as this response have not reached the informer caches yet, so
+      // yield to the event loop first.
       await yieldTurn();
       return {
         fence: { key: Uint8Array.from(leader.key ?? []), createRevision: toSafeInteger(leader.rev) },

@@ -163,8 +163,8 @@ function isNullInGo({ unset }: Partial<Field>, value: unknown): boolean {
 }
 
 /**
- * Compares the old and the new list item that have one key. Several items with the same key are treated as a single
- * atomic value, which is distinct from one item with that key.
+ * Compares the old and the new list item that share a merge key. Several items with the same key are treated as a
+ * single atomic value, which is distinct from one item with that key.
  */
 function compareItem(one: Inner | undefined, other: Inner | undefined, form: Form): Comparison {
   const place = (one ?? other)?.place;

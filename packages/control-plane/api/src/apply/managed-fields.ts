@@ -85,7 +85,8 @@ function unmanagedPart(object: KubeObject): KubeObject {
 
 /**
  * Converts an object to the API version of another manager. A custom resource without a conversion webhook keeps its
- * metadata unchanged. The conversion would drop an empty map such as `labels: {}`, and its owners would lose the map.
+ * metadata unchanged. Converting the metadata would drop an empty map such as `labels: {}`, and the field managers that
+ * own that map would lose their ownership.
  */
 function convertForComparison(object: KubeObject, { from, to }: Readonly<Record<'from' | 'to', Kind>>): KubeObject {
   const converted = to.fromStored(from.toStored(object));
@@ -115,7 +116,8 @@ function comparisons(
         unmanagedPart(shown(object)),
         form,
       );
-    // For a custom resource, Kubernetes ignores the reset fields only when it compares in the request's API version.
+    // For a custom resource, Kubernetes ignores `resetFields` (the fields that this endpoint does not change, such as
+    // `status`) only when it compares in the request's API version.
     const ignored = kind.conversion && version !== kind ? emptySet : setOfPaths(resetFields);
     const left = all && {
       added: fieldsOutside(all.added, ignored),
@@ -144,7 +146,10 @@ export function trackUpdate(write: TrackedWrite, object: KubeObject, managers: r
   return atOnce(trackInSteps(write, object, managers));
 }
 
-/** Does the same as `trackUpdate`, and yields between its steps. */
+/**
+ * A generator version of `trackUpdate`, which updates `managedFields` after an update. It yields between steps, so that
+ * other work can run.
+ */
 export function* trackInSteps(
   write: TrackedWrite,
   object: KubeObject,
@@ -209,7 +214,10 @@ export function applyConfiguration(write: TrackedWrite, configuration: Configura
   return atOnce(applyInSteps(write, configuration));
 }
 
-/** Does the same as `applyConfiguration`, and yields between its steps. */
+/**
+ * A generator version of `applyConfiguration`, which performs a server-side apply. It yields between steps, so that
+ * other work can run.
+ */
 export function* applyInSteps(write: TrackedWrite, { fields, force }: Configuration): Steps<KubeObject> {
   const { kind, live, writer, resetFields } = write;
   const place = rootPlace(kind);

@@ -20,8 +20,8 @@ export const deviceScope: Scope = { ...scopeWith(new Map([['device', device]])),
 
 const driverSize = { max: 63 };
 /**
- * Returns the size bounds of a map, for cost estimation. It also sets `fields`, because CEL can select a map's values
- * with field syntax.
+ * Returns the size bounds of a map, for cost estimation. The values' bounds are also given under `fields`, because CEL
+ * can read a map's value as `map.key`.
  */
 const mapSize = (keys: DeclaredSize, items: DeclaredSize): DeclaredSize => ({
   max: 32,

@@ -78,8 +78,8 @@ function reachableModels(roots: readonly Model[]): readonly Model[] {
     if (schema.type === 'map') return visit(schema.values);
     if (schema.type !== 'model' || found.has(schema.name)) return;
     found.set(schema.name, schema);
-    // The fields are not followed if the model has a ready-made schema, because such a schema references no model other
-    // than `ObjectMeta`.
+    // The model's fields are not visited if it has a ready-made OpenAPI schema (`published`), because such a schema
+    // references no model other than `ObjectMeta`.
     if (schema.published) return visit(loadModel('meta/v1', 'ObjectMeta'));
     for (const field of Object.values(schema.fields)) visit(field.schema);
   };

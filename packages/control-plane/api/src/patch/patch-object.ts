@@ -85,7 +85,10 @@ export function patchObject<T extends KubeObject>(request: PatchRequest<T>): Dec
   return atOnce(patchInSteps(request));
 }
 
-/** Does the same as `patchObject`, and yields between its steps. */
+/**
+ * A generator version of `patchObject`, which applies a patch and decodes the result. It yields between steps, so that
+ * other work can run.
+ */
 export function* patchInSteps<T extends KubeObject>(request: PatchRequest<T>): Steps<Decoded<T>> {
   const { type, body, contentType, fieldValidation } = request;
   const mediaType = contentType.split(';')[0]?.trim() ?? '';

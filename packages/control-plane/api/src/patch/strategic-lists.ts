@@ -139,9 +139,9 @@ export function mergeScalarLists(
 }
 
 /**
- * Reproduces an ordering quirk of Kubernetes, which merges inside the Go slice of the live list if its capacity (the
- * next power of two) is large enough. New items then take the positions of duplicates: merging `z` into `a a b` gives
- * `a z b`, but merging `z` into `a b` gives `z a b`.
+ * Reproduces an ordering quirk of Kubernetes. Kubernetes merges in place if the Go slice that holds the live list has
+ * enough capacity, which is its length rounded up to a power of two. New items then take the positions of duplicates:
+ * merging `z` into `a a b` gives `a z b`, but merging `z` into `a b` gives `z a b`.
  */
 function inPlaceOfRepeats(live: readonly unknown[], items: readonly unknown[]): readonly unknown[] {
   if (live.length + items.length > 2 ** Math.ceil(Math.log2(live.length))) return live;

@@ -18,8 +18,8 @@ import type { Field, Model, Schema } from '../schema/schema.ts';
 import { isMarked, mergeObjectLists, mergeScalarLists } from './strategic-lists.ts';
 
 /**
- * The merge yields after each map with more keys than this, because a patch may merge into the same large map many
- * times.
+ * After each map with more keys than this, the merge yields so that other work can run. A patch may merge into the same
+ * large map many times, which takes long.
  */
 const manyKeys = 1_000;
 const patchDirective = '$patch';
@@ -170,7 +170,7 @@ export function applyStrategicMergePatch(model: Model, target: unknown, patch: J
   return atOnce(strategicMergeInSteps(model, target, patch));
 }
 
-/** Does the same as `applyStrategicMergePatch`, and yields between its steps. */
+/** A generator version of `applyStrategicMergePatch`. It yields between steps, so that other work can run. */
 export function strategicMergeInSteps(model: Model, target: unknown, patch: JsonObject): Steps<JsonObject> {
   return mergeObject(model, isRecord(target) ? target : {}, patch);
 }

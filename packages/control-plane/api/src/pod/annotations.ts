@@ -39,8 +39,8 @@ export function validatePodAnnotations(pod: PodTemplateSpec, path: string): read
 }
 
 /**
- * Rejects changes to the mirror pod annotation and the AppArmor annotations. If a running pod could be turned into a
- * mirror pod, it would keep running unnoticed.
+ * Rejects changes to the mirror pod annotation and the AppArmor annotations. A kubelet treats a mirror pod as a mere
+ * copy of a static pod, so a running pod that was turned into a mirror pod would keep running unnoticed.
  */
 export function fixedAnnotationErrors(pod: Pod, old: Pod): readonly FieldError[] {
   const [next, before] = [pod.metadata.annotations ?? {}, old.metadata.annotations ?? {}];

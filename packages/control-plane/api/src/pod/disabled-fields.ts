@@ -30,13 +30,13 @@ interface TemplateHolder {
   readonly template?: PodTemplateSpec | undefined;
 }
 
-/** Drops the disabled fields of the pod template in `template`. */
+/** Drops the fields whose feature gate is off from the pod template in `holder.template`. */
 export function dropDisabledTemplateFields<T extends TemplateHolder>(holder: T): T {
   const template = holder.template && dropDisabledPodFields(holder.template);
   return template === holder.template ? holder : { ...holder, template };
 }
 
-/** Drops the disabled fields of the pod template in `spec.template`. */
+/** Drops the fields whose feature gate is off from the pod template in a workload's `spec.template`. */
 export function dropDisabledWorkloadFields<T extends { readonly spec: TemplateHolder }>(workload: T): T {
   const spec = dropDisabledTemplateFields(workload.spec);
   return spec === workload.spec ? workload : { ...workload, spec };

@@ -30,7 +30,8 @@ export const dockerAnnotations = {
   keptLayer: 'flotilla.dev/kept-layer',
   /**
    * Pod annotation, set to `true` together with `keptLayer`, for a pod that only accesses the files of an earlier
-   * container. The pod gets the kept layer even if its image differs, and waits while another pod is using the layer.
+   * container. The pod gets that container's writable layer even if its image differs, and waits while another pod is
+   * using the layer.
    */
   visitsLayer: 'flotilla.dev/visits-layer',
   /**
@@ -49,13 +50,13 @@ export const dockerAnnotations = {
    */
   keepId: 'flotilla.dev/keep-id',
   /**
-   * Pod annotation: comma-separated names of PersistentVolumeClaims. If the pod keeps the user's UID and GID (see
-   * `keepId`), the node does not change the ownership of the files in these volumes.
+   * Pod annotation: comma-separated names of PersistentVolumeClaims. If the pod keeps the UID and GID of the user who
+   * runs the node (see `keepId`), the node does not change the ownership of the files in these volumes.
    */
   protectedClaims: 'flotilla.dev/protected-claims',
   /**
-   * Service annotation: comma-separated `KEY=COUNT` pairs. Each node retains up to COUNT unused writable layers for
-   * `SERVICE/KEY` (see `keptLayer`).
+   * Service annotation: comma-separated `KEY=COUNT` pairs. Each node retains up to COUNT unused writable container
+   * layers, for reuse by pods whose `keptLayer` annotation is `SERVICE/KEY`.
    */
   keptLayers: 'flotilla.dev/kept-layers',
   /** Pod annotation: `DockerOptions` as JSON. */
@@ -105,8 +106,8 @@ const missingVolumesReason = 'ImageVolumesMissing';
 const missingVolumesPrefix = "waiting for volumes for the image's VOLUME directories:";
 
 /**
- * Writes and reads the container waiting state with which the kubelet reports VOLUME directories of the image that have
- * no mount. It applies to pods with `dockerAnnotations.imageVolumes`.
+ * If the image declares VOLUME directories that have no mount, the kubelet reports them in the container's waiting
+ * state. This object builds and parses that state. It applies to pods with `dockerAnnotations.imageVolumes`.
  */
 export const missingImageVolumes = {
   reason: missingVolumesReason,

@@ -39,12 +39,13 @@ export function qosClassOf({ containers, initContainers = [], resources: ofPod }
 }
 
 /**
- * The names of Koordinator's resources for batch pods, which represent capacity that the other pods on a node leave
- * unused. The `capacity` add-on advertises them. `batch-cpu` is measured in millicores, so `500` is half a core.
+ * The names of the resources that batch pods request, as defined by the Koordinator scheduling project. These resources
+ * represent capacity that the other pods on a node leave unused. The `capacity` add-on advertises them. `batch-cpu` is
+ * measured in millicores, so `500` is half a core.
  */
 export const batchResources = { cpu: 'kubernetes.io/batch-cpu', memory: 'kubernetes.io/batch-memory' } as const;
 
-/** The lowest pod priority in Koordinator's production priority band. */
+/** The lowest priority of a production (as opposed to batch) pod, as defined by the Koordinator scheduling project. */
 export const productionPriority = 9000;
 
 export function isBatchResource(name: string): boolean {
@@ -53,7 +54,7 @@ export function isBatchResource(name: string): boolean {
 
 /**
  * Returns true for a batch pod, which yields to all other pods. A batch pod requests batch resources but no regular CPU
- * or memory, and has a priority below the production band.
+ * or memory, and has a priority below `productionPriority`.
  */
 export function isBatchPod({ spec }: Pod): boolean {
   const requestsThem = spec.containers.some(({ resources }) =>

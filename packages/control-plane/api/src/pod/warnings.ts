@@ -157,7 +157,8 @@ function containerWarnings({ resources, env }: Container, path: string): readonl
     ...fractionalByteWarnings(`${path}.resources.limits`, resources?.limits),
     ...fractionalByteWarnings(`${path}.resources.requests`, resources?.requests),
     ...checkEach(env, `${path}.env`, ({ name, value = '' }, at, index) => {
-      // A duplicate that extends the earlier definition, such as `PATH=$(PATH):/opt`, gets no warning.
+      // A duplicate environment variable that extends its earlier definition, such as `PATH=$(PATH):/opt`, gets no
+      // warning.
       const reference = `$(${name})`;
       if (!repeatedNames.has(index) || (value !== reference && value.includes(reference))) return [];
       return [`${at}: hides previous definition of ${JSON.stringify(name)}, which may be dropped when using apply`];

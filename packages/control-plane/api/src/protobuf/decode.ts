@@ -28,8 +28,8 @@ interface Envelope {
 
 /**
  * Decodes a protobuf request body into a JSON object.
- * @param readAs maps the API version in the envelope to another version with the same messages. By default, the
- *   envelope's version is used.
+ * @param readAs maps the API version declared in the body to the version to decode it as, which must have the same
+ *   protobuf messages. By default, the declared version is used.
  * @throws WireFormatError if the message is malformed or its type has no protobuf encoding.
  */
 export function decodeProtobuf(body: Uint8Array, readAs?: (apiVersion: string, kind: string) => string): Json {

@@ -40,8 +40,9 @@ export function withoutGoEscapes(json: string): string {
 }
 
 /**
- * Serializes a value with Go's key order. JavaScript moves integer keys to the front of an object. In Go, only maps can
- * have such keys, and their keys are written in sorted order.
+ * Serializes a value with Go's key order. JavaScript moves integer keys to the front of an object, so the original
+ * order of an object with such keys is lost. In Go, that object can only be a map, and Go sorts map keys, so its keys
+ * are sorted here.
  */
 function inGoOrder(value: unknown): string {
   if (Array.isArray(value)) return `[${value.map((item: unknown) => inGoOrder(item ?? null)).join(',')}]`;

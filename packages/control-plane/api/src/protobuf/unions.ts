@@ -9,7 +9,7 @@ import type { FieldFacts } from '../schema/facts.ts';
 type Json = Readonly<Record<string, unknown>>;
 
 export interface Union {
-  /** The name of the message. */
+  /** The name of the protobuf message that encodes this union type. */
   readonly type: string;
   readonly fields: readonly WrittenField[];
   /** Converts the decoded fields of the message to the JSON value. */

@@ -102,8 +102,9 @@ const batchResourceFor = (name: string): string => batchResources[name.endsWith(
 
 /**
  * Returns an error message that lists the requests and limits that a quota requires and a pod lacks, such as
- * `must specify cpu for: main; memory for: main`. Returns undefined if nothing is missing. A batch resource can
- * substitute for CPU or memory, but only if the quota also limits that batch resource.
+ * `must specify cpu for: main; memory for: main`. Returns undefined if nothing is missing. A batch resource (unused
+ * node capacity that is offered to batch pods) can substitute for CPU or memory, but only if the quota also limits that
+ * batch resource.
  */
 export function missingForQuota(limited: readonly string[], resource: Named, object: KubeObject): string | undefined {
   if (resource.group !== '' || resource.plural !== 'pods') return undefined;

@@ -58,7 +58,7 @@ export interface KindDefinition<T extends KubeObject> {
   readonly nameRule: NameRule;
   /**
    * If true, `nameRule` is checked only on create, so an update may set a `generateName` that violates the rule. Status
-   * updates never check it.
+   * updates never check `nameRule`.
    */
   readonly checksNameOnCreateOnly?: boolean;
   /** Overrides of the metadata validation rules that apply to status updates. */

@@ -94,8 +94,8 @@ function fieldFacts(section: string, line: string): FieldFacts {
 
 function mergingOf(markers: readonly string[]): Merging {
   const mapKeys = valuesOf(markers, '+listMapKey');
-  // The marker values are not validated here. A test checks that every marker in the field table has a value that
-  // `Merging` allows.
+  // The values of markers such as `+listType` are not validated here. A test checks that every marker in the field
+  // table has a value that `Merging` allows.
   return Object.fromEntries(
     Object.entries({
       patchStrategy: valuesOf(markers, 'patchStrategy')[0],

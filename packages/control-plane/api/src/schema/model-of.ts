@@ -108,8 +108,8 @@ const namedMeta = lazyModel(objectMeta.name, () => {
 });
 
 /**
- * The ObjectMeta model of claim templates, which may have only labels and annotations. Empty lists are kept so that
- * validation can reject them too.
+ * The ObjectMeta model of claim templates, which may have only labels and annotations. Empty lists, such as
+ * `finalizers: []`, are kept so that validation can reject those fields even when they are empty.
  */
 const claimTemplateMeta = lazyModel(objectMeta.name, () => {
   const fields = Object.entries(objectMeta.fields).map(

@@ -12,8 +12,9 @@ export function undecodableError(text: string): OperatingError {
 }
 
 /**
- * Returns the name that Go's decoding errors use for the JSON type of `value`. If an integer was expected, the number
- * itself is included, because it must be out of range or fractional.
+ * Returns the name that Go's decoding errors use for the JSON type of `value`. If `value` is a number and an integer
+ * was expected, the result includes the value, as in `number 1.5`. Such a number was rejected for being fractional or
+ * out of range.
  */
 export function goJsonTypeName(value: unknown, wanted: string): string {
   if (Array.isArray(value)) return 'array';

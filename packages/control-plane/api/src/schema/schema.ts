@@ -106,7 +106,10 @@ export interface Field {
   /** Whether the decoder keeps an empty list, because it has a different meaning from an absent list. */
   readonly keepsEmpty?: boolean;
   readonly merging: Merging;
-  /** The default value of the field. It is used when the field is a key of a list item and is omitted. */
+  /**
+   * The default value of the field. It is used to identify a list item that omits this field, if the field is one of
+   * the list's merge keys.
+   */
   readonly initial?: unknown;
 }
 

@@ -65,8 +65,8 @@ export interface ClusterAddresses {
 /**
  * Classifies a canonical IP address by who it belongs to. An address classified as `outside` may still be another
  * address of the caller's machine (see `isOwnAddress`).
- * @param namespace the namespace on whose behalf the address is checked. If undefined, no pod or Service is classified
- *   as `namespace`.
+ * @param namespace the namespace on whose behalf the address is checked. The result `'namespace'` means that the
+ *   address belongs to a pod or Service in it, so that result never occurs if this is undefined.
  */
 export function addressHolder(
   address: string,
@@ -78,7 +78,8 @@ export function addressHolder(
   if (nodes.some(({ status }) => status?.addresses?.some((one) => shortIpv6(one.address) === address)))
     return 'machine';
   const service = known.services.find((one) => clusterIps(one).includes(address));
-  // A Service without a selector is not attributed to its namespace, because its endpoints can point anywhere.
+  // The cluster IP of a Service without a selector is not treated as belonging to the Service's namespace, because its
+  // endpoints can point anywhere.
   const selectsPods = Object.keys(service?.spec.selector ?? {}).length > 0;
   if (service) return service.metadata.namespace === namespace && selectsPods ? 'namespace' : 'cluster';
   const podCidrs = nodes.flatMap(({ spec }) => spec.podCIDRs ?? spec.podCIDR ?? []);

@@ -46,8 +46,8 @@ export interface ExternalIpRules {
   /** The cluster IPs of all Services. */
   readonly clusterIps: ReadonlySet<string>;
   /**
-   * The cluster's virtual IP, which fails over between the servers. Only the server that holds it knows which of its
-   * ports are in use. Default: none.
+   * The cluster's virtual IP, which fails over between the servers. It is never served as an external IP, because only
+   * the server that holds it knows which of its ports are in use. Default: none.
    */
   readonly virtualAddress?: string | undefined;
 }

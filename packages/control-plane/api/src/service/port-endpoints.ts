@@ -82,8 +82,8 @@ function byPortKey<T extends NamedPort>(ports: readonly T[]): ReadonlyMap<string
   return new Map(ports.map((port) => [portKey(port), port] as const).reverse());
 }
 
-// These port indexes are memoized because a slice or pod is searched once for each port of a Service, and each of them
-// may have thousands of ports.
+// These port indexes are memoized because a slice or pod is searched once for each port of a Service, and the Service,
+// the slice and the pod may each have thousands of ports.
 const portsOfSlice = memoizedWeakly(({ ports }: EndpointSlice) => byPortKey(ports ?? []));
 const portsOfPod = memoizedWeakly(({ containers, initContainers = [] }: PodSpec) => {
   const sidecars = initContainers.filter(({ restartPolicy }) => restartPolicy === 'Always');

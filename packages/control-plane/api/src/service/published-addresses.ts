@@ -25,8 +25,8 @@ export const publicAddressesAnnotation = 'flotilla.dev/public-addresses';
 export const publicAddressesMax = 16;
 
 /**
- * The parsed address settings. A machine serves LoadBalancer Services and node ports on those of its additional
- * addresses that fall within the respective CIDRs.
+ * The parsed address settings. `loadBalancers` and `nodePorts` are lists of CIDRs. Besides its cluster address, a
+ * machine serves LoadBalancer Services or node ports on each of its addresses that the corresponding list covers.
  */
 export interface AddressSettings {
   readonly loadBalancers: readonly string[];

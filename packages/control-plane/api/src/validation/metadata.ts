@@ -127,7 +127,7 @@ function validateNamespace(namespace: string, namespaced: boolean): readonly Fie
 
 export function validateName({ name = '', generateName = '' }: ObjectMeta, nameRule: NameRule): readonly FieldError[] {
   // `generateName` may end with a dash, because random characters are appended. As in Kubernetes, the dash and the
-  // character before it are replaced before the check.
+  // character before it are replaced with `a` before the check.
   const prefixProblems = generateName === '' ? [] : nameRule(generateName.replace(/.-$/u, 'a'));
   const prefixErrors = invalidAll('metadata.generateName', generateName, prefixProblems);
   if (name === '') return [...prefixErrors, requiredField('metadata.name', 'name or generateName is required')];

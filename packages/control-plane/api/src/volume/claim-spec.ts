@@ -29,7 +29,7 @@ function sourceErrors(source: TypedObjectReference | undefined, path: string): r
 
 /**
  * Checks that `dataSource` and `dataSourceRef` agree if both are set. `dataSource` must be unset if `dataSourceRef` has
- * a namespace. As in Kubernetes, the error shows an empty value.
+ * a namespace. As in Kubernetes, the error reports `{}` as the invalid value.
  */
 function sourcesDiffer({ dataSource, dataSourceRef }: PersistentVolumeClaimSpec, path: string): readonly FieldError[] {
   if (!dataSource || !dataSourceRef) return [];

@@ -10,8 +10,8 @@ export const localProvisioner = 'flotilla.dev/local-path';
 export const provisionedByAnnotation = 'pv.kubernetes.io/provisioned-by';
 
 /**
- * A fixed path that links to the volume directory on each machine. PersistentVolumes use this path so that they do not
- * depend on the location of a machine's state directory.
+ * A path that is the same on every machine, and links to the directory in which that machine stores its volumes.
+ * PersistentVolumes use this path so that they do not depend on the location of a machine's state directory.
  */
 export const nodeVolumesPath = '/run/flotilla/volumes';
 /**
@@ -36,7 +36,7 @@ export const volumePerNodeAnnotation = 'flotilla.dev/volume-per-node';
 export const sharedVolumeLabel = 'flotilla.dev/shares-volume';
 /**
  * Node annotation: the comma-separated PersistentVolumes whose directories the node has removed. Every node that stores
- * volumes has it. The list is on the Node because nodes may not write PersistentVolumes.
+ * volumes has this annotation. The list is on the Node because nodes may not write PersistentVolumes.
  */
 export const removedVolumesAnnotation = 'flotilla.dev/removed-volumes';
 
@@ -51,8 +51,8 @@ export function isReclaimable({ metadata, status }: PersistentVolume): boolean {
 
 /**
  * Returns the directory name of a volume of the built-in provisioner, or undefined for other volumes. Only the last
- * path element is used, because the parent directory may have been moved or copied. The name must begin with the
- * volume's name, so a user who can write a PersistentVolume cannot point it at another volume's directory or an
+ * path element is used, because the parent directory may have been moved or copied. The directory name must begin with
+ * the volume's name, so a user who can write a PersistentVolume cannot point it at another volume's directory or an
  * arbitrary path.
  */
 export function volumeDirectoryName({ metadata, spec }: PersistentVolume): string | undefined {

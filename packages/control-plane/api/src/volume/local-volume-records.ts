@@ -135,7 +135,7 @@ export function withAnnotations(
 
 /**
  * Returns advice for the user on how to recover a volume whose directory is missing. A local cluster has no backups, so
- * there the advice is to import an export.
+ * there the advice is to import a file to which the volume was exported earlier.
  * @param node the node on which the directory is missing.
  */
 export function missingVolumeRemedy(volume: PersistentVolume, node: string): string {

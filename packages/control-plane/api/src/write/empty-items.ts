@@ -16,13 +16,13 @@ const manyEmptyItems = 50_000;
 /** The shortest body that can contain `manyEmptyItems` empty items. Shorter bodies skip the check. */
 const manyEmptyItemsMinLength = 3 * manyEmptyItems;
 /**
- * The number of empty items of each type that are kept for the early validation. Validation of a list stops before it
- * reaches this many invalid items anyway.
+ * An object with a huge number of empty list items is validated early, with most of them removed. This is how many
+ * empty items of each type are kept. Validation of a list stops before it reaches this many invalid items anyway.
  */
 const keptOfEachType = 2_000;
 /**
- * The early validation rejects an object only above this number of errors. Fewer errors are not caused by the empty
- * items, and admission might still fix them.
+ * An object with a huge number of empty list items is rejected before admission only if it has more validation errors
+ * than this. If it has fewer, the empty items are not the cause, and admission might still fix the errors.
  */
 const manyErrors = 1_000;
 
@@ -38,7 +38,8 @@ type Counts = Map<Model, { readonly empty: unknown; count: number }>;
  * @throws ApiError Invalid if the object is rejected.
  */
 export function checkManyEmptyItems(object: KubeObject, body: string, { kind, name }: Target): void {
-  // Custom resources do not need this check, because their validation stops early and their defaulting has a limit.
+  // Custom resources do not need the check for huge numbers of empty list items, because their validation stops early
+  // and the amount of defaulting is limited.
   if (body.length < manyEmptyItemsMinLength || !kind.codec.isCompiled) return;
   const counts: Counts = new Map();
   const thinned = withFewEmptyItems(kind.model, object, counts) as KubeObject;

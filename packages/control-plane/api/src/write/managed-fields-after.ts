@@ -57,7 +57,7 @@ export function* managedFieldsAfter(
   const live = stored && kind.fromStored(stored);
   // A write to a subresource cannot set `managedFields`, so the entries that it sent are ignored.
   const managers = managersOfWrite(live, request.subresource === '' ? sent : undefined);
-  // An existing object without `managedFields` is not tracked until the first server-side apply.
+  // If an existing object has no `managedFields`, field ownership is not tracked until its first server-side apply.
   if (live && managers.length === 0) return undefined;
   // Field ownership cannot be computed for a custom resource whose values do not match its schema, so the old
   // `managedFields` are kept. Built-in objects always match their schema.

@@ -35,7 +35,8 @@ export function newMetadata(metadata: NamedMeta, { kind, namespace }: Target): N
     namespace: _namespace,
     ...rest
   } = metadata;
-  // Only a positive numeric resourceVersion is rejected. Any other value is ignored, as in Kubernetes.
+  // A new object must not have a resourceVersion, but only a positive number is rejected. Any other value is ignored,
+  // as in Kubernetes.
   if (/^0*[1-9]\d*$/u.test(resourceVersion ?? '')) {
     throw badRequest('resourceVersion should not be set on objects to be created');
   }

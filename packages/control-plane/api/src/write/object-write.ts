@@ -237,8 +237,8 @@ function replacement(
       if (!stored) return yield* created().propose(undefined);
       const sent = yield* desired(stored);
       yield;
-      // The UID is a precondition, except in a patch of the object itself. There, validation rejects a different UID as
-      // a change of an immutable field.
+      // A UID in the request body is a precondition, except in a patch whose body has the object's own kind (unlike a
+      // Scale, for example). There, validation rejects a different UID as a change of an immutable field.
       if (operation !== 'patch' || part.type !== target.kind)
         checkPreconditions({ uid: sent.metadata.uid }, stored, target);
       // A server-side apply skips the resourceVersion check unless its configuration includes a resourceVersion.

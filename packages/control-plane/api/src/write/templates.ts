@@ -7,7 +7,7 @@ import type { KubeObject } from '../object.ts';
 import type { WriteRequest } from './object-write.ts';
 
 interface Template {
-  /** All inputs other than the body that the cached result depends on. */
+  /** The inputs that the cached result depends on, apart from the request body. */
   readonly circumstances: readonly unknown[];
   readonly object: KubeObject;
   readonly warnings: readonly string[];

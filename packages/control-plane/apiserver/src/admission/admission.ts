@@ -138,7 +138,8 @@ function isIdle({ configuredBy }: AdmissionPlugin, cluster: ClusterReader): bool
 function concernedAmong(plugins: readonly AdmissionPlugin[]): (resource: GroupResource) => Concerned {
   const named = new Set(plugins.flatMap(({ resources = [] }) => resources));
   const byResource = new Map([...named].map((name) => [name, concerned(plugins, name)]));
-  // All resources that no plugin names share one entry, so that custom resources add nothing to the map.
+  // Resources that are not in any plugin's `resources` list share one set of plugins, so that `byResource` does not
+  // grow with custom resources.
   const forOthers = concerned(plugins, '');
   return (resource) => byResource.get(qualifiedName(resource)) ?? forOthers;
 }

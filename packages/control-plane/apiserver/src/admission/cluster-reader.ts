@@ -68,8 +68,8 @@ export function clusterReaders(
 
   /**
    * Creates a reader that gets its caches from `cacheFor`.
-   * @param readings collects the lookups of a decision's first run. Without it `hasNone` always returns false, because
-   *   its result could not be rechecked.
+   * @param readings collects the cache lookups, so that they can be checked for stale data if admission rejects the
+   *   request. Without it, `hasNone` always returns false, because its result could not be rechecked.
    */
   const readerOf = (cacheFor: (kind: Kind) => Promise<KindCache>, readings?: Reading[]): ClusterReader => {
     const read = async <T extends KubeObject>(kind: Kind, look: Look): Promise<readonly T[]> => {
@@ -118,8 +118,8 @@ export function clusterReaders(
         if (!(error instanceof ApiError)) throw error;
         const areOld = await Promise.all(readings.map((reading) => isOld(reading, signal)));
         if (!areOld.includes(true)) throw error;
-        // The second run waits for the latest state on every read, because it may read kinds that the first run did
-        // not.
+        // The rejection was based on stale data, so `decision` runs again. This time every read waits for the latest
+        // state, because the second run may read kinds that the first did not.
         return await decision(readerOf((kind) => newest(kind, signal)));
       }
     },

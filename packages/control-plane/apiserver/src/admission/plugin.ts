@@ -119,7 +119,7 @@ export async function existingNamespace(cluster: ClusterReader, name: string): P
   return found;
 }
 
-/** The guards and operations that a plugin adds to the transaction that writes the object. */
+/** The guards (preconditions) and store operations that a plugin adds to the transaction that writes the object. */
 export interface Reservation {
   readonly guards: readonly Guard[];
   readonly operations: readonly Operation[];
@@ -174,8 +174,8 @@ export interface AdmissionPlugin {
    */
   validate?(attributes: AdmissionAttributes, cluster: ClusterReader): void | Promise<void>;
   /**
-   * The last hook to run. It adds guards and operations to the write's transaction, for rules that must be enforced
-   * exactly, such as quotas.
+   * The last hook to run. It adds guards (preconditions) and store operations to the write's transaction, for rules
+   * that must be enforced exactly, such as quotas.
    * @param after the object that the write will store, or undefined if the write removes the object.
    * @throws ApiError to reject the request.
    */

@@ -35,8 +35,8 @@ import { type AggregationNetwork, type ServerAccess, serverAccess } from './serv
 export interface AggregatedApi {
   readonly access: ServerAccess;
   /**
-   * True if the APIService is marked `Available`, or if the backend passed this API server's last check. Otherwise one
-   * API server that cannot reach the backend would disable the API on all API servers.
+   * True if the APIService is marked `Available`, or if the backend passed this API server's last check. If only the
+   * shared condition counted, one API server that cannot reach the backend would disable the API on all API servers.
    */
   readonly isAvailable: boolean;
   /**

@@ -60,8 +60,8 @@ export async function keepOwnApiServices(options: OwnApiServicesOptions): Promis
   const stored = changesBelow(storeWatch, [apiServices.resource.storagePrefix]);
   let redefined = new AbortController();
   kinds.onReplace(() => redefined.abort());
-  // The desired APIServices of the previous round. Undefined in the first round, which repairs every APIService that
-  // has the `automanaged` label.
+  // The desired APIServices of the previous round of reconciliation. Undefined in the first round, which repairs every
+  // APIService that has the `automanaged` label.
   let before: ReadonlyMap<string, APIService> | undefined;
   while (!signal.aborted) {
     redefined = new AbortController();
@@ -110,7 +110,7 @@ function ownApiServices(served: readonly Kind[], now: string): ReadonlyMap<strin
 interface Compared {
   readonly one: APIService;
   readonly wanted: ReadonlyMap<string, APIService>;
-  /** The desired APIServices of the previous round. Undefined in the first round. */
+  /** The desired APIServices of the previous round of reconciliation. Undefined in the first round. */
   readonly before: ReadonlyMap<string, APIService> | undefined;
 }
 
@@ -129,8 +129,8 @@ async function putRight(
     if (own) {
       if (!deepEqual(one.spec, own.spec))
         await registry.write(buildMergePatchWrite(target, { metadata: { uid }, spec: own.spec }), context);
-      // Another API server may see a new CustomResourceDefinition before this server does. So after the first round,
-      // delete only APIServices that this server served in the previous round.
+      // Another API server may see a new CustomResourceDefinition before this server does. So after the first round of
+      // reconciliation, delete only APIServices that this server served in the previous round.
     } else if (!before || before.has(name)) {
       await registry.delete(target, { preconditions: { uid } }, context);
     }

@@ -20,8 +20,8 @@ export function userHeaders({ name, uid = '', groups, extra = {} }: User): Reado
 }
 
 /**
- * Returns true if aggregated servers read the user's identity from this header. They get the same front proxy settings
- * from a ConfigMap.
+ * Returns true if aggregated servers read the user's identity from this header. Those servers use the same header names
+ * as `settings`, which they read from a ConfigMap.
  */
 export function namesUser(header: string, settings: FrontProxySettings): boolean {
   const { usernameHeaders, uidHeaders, groupHeaders, extraHeaderPrefixes } = settings;

@@ -115,8 +115,8 @@ interface ClientRules {
 function guardClients({ caches, objects, accepts, userOf }: ClientRules): NodeKeyGuard {
   const connections = new Map<TLSSocket, { readonly node: string; readonly certificate: ClientCertificate }>();
   /**
-   * The certificates that have been accepted at least once. Only their connections are closed on revocation. Other
-   * connections stay open so that the client can receive its 401 response.
+   * The certificates that have been accepted at least once. Only their connections are closed on revocation. A
+   * connection whose certificate was never accepted stays open, so that the client can receive its 401 response.
    */
   const accepted = new WeakSet<ClientCertificate>();
   onRevocations(caches, (changed) => {

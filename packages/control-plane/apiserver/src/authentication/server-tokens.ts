@@ -8,10 +8,10 @@ import type { KnownObjects } from '../cache/known-objects.ts';
 import { authenticatedUser } from '../request/user.ts';
 import type { TokenAuthenticator } from './authenticator.ts';
 
-/** The files that a server token is exchanged for. */
+/** The cluster's key files, which a joining server receives in exchange for its join token. */
 export interface ServerKeyFiles {
   readonly directory: string;
-  /** Paths relative to the directory. */
+  /** The paths of the key files, relative to `directory`. */
   readonly names: readonly string[];
 }
 

@@ -1,8 +1,9 @@
 /**
- * The authorizer that is enabled together with node identities. It denies every request from a node key that is no
- * longer bound, which matters when a kubelet checks such a key with a SubjectAccessReview. It also allows a node to
- * leave the cluster by deleting its own Node or identity ConfigMap. Kubernetes forbids that, because the node could
- * drop its taints by registering again. Here it is safe, because the deletion revokes the node's keys.
+ * The authorizer for clusters that enforce node identities, which bind each node's name to its keys. It denies every
+ * request from a node key that is no longer bound, which matters when a kubelet checks such a key with a
+ * SubjectAccessReview. It also allows a node to leave the cluster by deleting its own Node or identity ConfigMap.
+ * Kubernetes forbids that, because the node could drop its taints by registering again. Here it is safe, because the
+ * deletion revokes the node's keys.
  */
 import { configMaps, nodeKeyExtra, nodeOfIdentity, nodes } from '@flotilla/api';
 import { type ResourceAttributes, groupResource } from '../request/attributes.ts';

@@ -149,8 +149,8 @@ function createJudges({
     configmaps: single(read, (node, { namespace, name }) =>
       named(node, namespace, (names) => names.configMaps.has(name)),
     ),
-    // Unlike in Kubernetes, a kubelet may get the namespaces of its pods, because it checks the Pod Security level
-    // before it runs a host program.
+    // Unlike in Kubernetes, a kubelet may get the namespaces of its pods, because it checks the namespace's Pod
+    // Security level before it runs a pod's program directly on the host.
     namespaces: (node, at) => (at.verb === 'get' ? namespaceOfPod(node, at) : unknown),
     persistentvolumeclaims: (node, at) => (at.subresource === 'status' ? claimStatus : claim)(node, at),
     persistentvolumes: single(['get'], (node, { name }) => mounts(node, found(persistentVolumes, name))),

@@ -1,8 +1,8 @@
 /**
  * Reconciles the Service `default/kubernetes`, through which pods reach the API servers. While an API server is ready,
- * it holds a key with a lease in the store, and it derives the Service's endpoints from all such keys. A dead server is
- * removed when its lease expires. The endpoints are never empty: if no server is ready, a server that can still write
- * lists its own address.
+ * it keeps a key in the store, attached to a lease. It derives the Service's endpoints from all such keys. A dead
+ * server is removed when its lease expires. The endpoints are never empty: if no server is ready, a server that can
+ * still write lists its own address.
  */
 import { randomUUID } from 'node:crypto';
 import { type KubeObject, type Service, applyPatchType, isReason } from '@flotilla/api';
@@ -27,7 +27,9 @@ export interface AdvertiseOptions {
   readonly registry: Registry;
   readonly client: EtcdClient;
   readonly storeWatch: StoreWatch;
-  /** The Service CIDR. The `kubernetes` Service gets the first address in this range. */
+  /**
+   * The CIDR from which Services get their cluster IPs. The `kubernetes` Service gets the first address in this range.
+   */
   readonly range: AddressRange;
   readonly context: WriteContext;
   readonly clock: Clock;
@@ -75,8 +77,9 @@ async function keepService(options: AdvertiseOptions): Promise<void> {
 }
 
 /**
- * Keeps this server's key in the store while its readiness checks pass. Each check may take the store client's full
- * timeout, so that a server that is merely slow is not removed.
+ * Keeps the store key that marks this server as ready, for as long as the server's readiness checks pass. Each check
+ * may take the store client's full timeout, so that a server that is merely slow is not removed from the Service's
+ * endpoints.
  */
 async function keepPresence(options: AdvertiseOptions): Promise<void> {
   const { readiness, context, clock, logger } = options;
@@ -106,7 +109,7 @@ async function keepPresence(options: AdvertiseOptions): Promise<void> {
 interface Presence {
   /** Creates the key that shows that this server is ready, if it is missing. */
   ensure(): Promise<void>;
-  /** Removes the key. Idempotent. */
+  /** Removes the store key that marks this server as ready. Idempotent. */
   end(): Promise<void>;
 }
 
@@ -174,7 +177,10 @@ async function writeService(options: AdvertiseOptions, servers: readonly Adverti
   } as KubeObject);
 }
 
-/** Deletes the Service if it does not have the range's first address, because a cluster IP is immutable. */
+/**
+ * Deletes the `kubernetes` Service if its cluster IP is not the first address of the Service CIDR. A cluster IP is
+ * immutable, so the Service has to be recreated.
+ */
 async function removeMisplaced({ registry, context }: AdvertiseOptions, clusterIP: string): Promise<void> {
   const target = { kind: kindOf(registry, 'services'), namespace, name };
   try {

@@ -50,7 +50,7 @@ function bytesOf({ previous }: CacheEvent): number {
 
 /**
  * Creates an empty event window.
- * @param start the revision of the list that the events follow.
+ * @param start the revision at which the window starts, such as the one at which the cache listed its objects.
  */
 export function createEventWindow({ limits, clock, onAged }: WindowOptions, start: number): EventWindow {
   const { capacity, maxBytes, maxAgeMs } = limits;

@@ -270,7 +270,7 @@ export class KindCache implements Subscriber {
     this.#drafts.delete(key);
   }
 
-  /** Tries to extend the window back to `revision`. Check `windowStart` for the result. */
+  /** Tries to extend the window of recent events back to `revision`. Check `windowStart` for the result. */
   reachBack(revision: number): Promise<void> {
     return this.#recent.reachBack(revision);
   }
@@ -304,8 +304,8 @@ export class KindCache implements Subscriber {
     this.#watchers.end();
     this.#drafts.clear();
     this.#pending = [];
-    // Don't wait for a reader to start the load. Followers such as the index of RBAC roles use their old state until
-    // the load succeeds.
+    // Reload the cache now instead of on the next read. Listeners of the cache, such as the index of RBAC roles, use
+    // their old state until the load succeeds.
     void this.loadWithRetries();
   }
 
@@ -339,7 +339,8 @@ export class KindCache implements Subscriber {
         const pending: StoreChange[] = [];
         this.#pending = pending;
         const list = await this.#read();
-        // If `onLost` has replaced the buffer meanwhile, changes after the list may be missing, so list again.
+        // If the store watch missed changes during the list, `onLost` has replaced the `#pending` buffer, and the
+        // objects must be listed again.
         if (this.#pending === pending) return this.#replaceContents(list, pending);
       }
     } catch (error) {

@@ -16,14 +16,14 @@ type Pieces = readonly string[];
 interface Base {
   readonly text: string;
   readonly pieces: Pieces;
-  /** The position of each piece in `text`. */
+  /** The position of each piece in `text`, which is split into pieces at its double quotes. */
   readonly starts: readonly number[];
 }
 
 const separator = '"';
 /**
- * Maximum ratio of packed size to original size. A version that compresses less than this stays unpacked and becomes
- * the new base.
+ * Maximum ratio of packed size to original size. An object version with a higher ratio stays unpacked, and becomes the
+ * base against which later versions are delta-compressed.
  */
 const packedShareMax = 0.4;
 const basesMax = 64;
@@ -37,7 +37,10 @@ class PackedVersion implements Version {
   readonly fields: Version['fields'];
   readonly size: number;
   readonly #base: Base;
-  /** The index and text of each piece that differs from the base, joined by `separator`. */
+  /**
+   * The differences from the base object. The JSON is split into pieces at its double quotes, and this holds the index
+   * and text of each piece that differs, joined by `separator`.
+   */
   readonly #changes: string;
 
   constructor({ key, revision, apiVersion, labels, fields, bytes }: Version, base: Base, changes: string) {

@@ -28,7 +28,10 @@ const historyTimeoutMs = 10_000;
 export class RecentEvents {
   readonly #options: RecentEventsOptions;
   #window: EventWindow;
-  /** Events before this revision cannot be fetched: the store has compacted them, or the window is full. */
+  /**
+   * Events before this revision cannot be fetched: the store has compacted them, or the in-memory event window has no
+   * room for them.
+   */
   #reachable = 0;
   /** The oldest revision that a watch is waiting for and that no history read covers yet. */
   #wanted = Infinity;
@@ -150,8 +153,8 @@ async function* changesBetween(
   const isWanted = ({ kv: { key, modRevision } }: WatchEvent): boolean => {
     return modRevision > after && modRevision <= upTo && prefixBytes.equals(key.subarray(0, prefixBytes.length));
   };
-  // Start at `after` itself: a compaction at the next revision may have removed a deletion there without causing an
-  // error.
+  // Start at `after`, not at `after + 1`. A compaction at `after + 1` may have removed a deletion made at that
+  // revision, and a watch that starts there would miss it without an error.
   for await (const batch of client.watch({ ...allKeys, startRevision: after, prevKv: true, signal })) {
     if (batch.type !== 'events') continue;
     for (const event of batch.events) if (isWanted(event)) yield event;

@@ -6,8 +6,8 @@ import type { Version } from './version.ts';
 import { queueWake } from './wake-queue.ts';
 
 /**
- * The encoded frames, by object version and encoding. The map is replaced instead of cleared, for the reason that is
- * documented at `InFlightMap`.
+ * The encoded frames, by object version and encoding. The map is replaced instead of cleared, because V8 can keep the
+ * removed entries of a long-lived Map in memory (see `InFlightMap`).
  */
 let frames = new Map<Version, Map<string, Buffer>>();
 

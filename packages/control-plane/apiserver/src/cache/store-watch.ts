@@ -86,8 +86,8 @@ export function createStoreWatch(
   const take = (batch: WatchBatch, missed: boolean): void => {
     switch (batch.type) {
       case 'created':
-        // Advance only if the watch starts at the store's current revision. A resumed watch has not yet received the
-        // events between its start revision and `batch.revision`.
+        // Advance `revision` only if the watch starts at the store's current revision. A resumed watch has not yet
+        // received the events between its start revision and `batch.revision`.
         if (revision === 0 || missed) advance(batch.revision);
         if (missed) for (const set of subscriptions.values()) for (const subscriber of set) subscriber.onLost();
         announceStanding();

@@ -10,8 +10,8 @@ const backslash = 0x5c;
 const [openingBracket, closingBracket, openingBrace, closingBrace] = [0x5b, 0x5d, 0x7b, 0x7d];
 
 /**
- * Returns the JSON without `metadata.managedFields`. The JSON is returned unchanged unless it has no whitespace and
- * `metadata` is its first nested object.
+ * Returns the JSON without `metadata.managedFields`. This works only for JSON that has no whitespace and whose first
+ * nested object is `metadata`. Any other JSON is returned unchanged.
  */
 export function withoutManagedFields(json: Buffer): Buffer {
   const start = json.indexOf(field);

@@ -74,8 +74,8 @@ const retryMs = 500;
  */
 function shapeOf(definition: CustomResourceDefinition): string {
   const { metadata, status } = definition;
-  // Ignore the generation increase that starting a deletion causes. Otherwise the watches would be closed before they
-  // report the deletion of each object.
+  // Marking a definition for deletion increments its generation. Ignore that increment. Otherwise the watches would be
+  // closed before they report the deletion of each object.
   const generation = (metadata.generation ?? 0) - Number(isTerminating(definition));
   return JSON.stringify([metadata.uid, generation, status?.acceptedNames, isServed(definition)]);
 }

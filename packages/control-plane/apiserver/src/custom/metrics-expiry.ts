@@ -6,7 +6,10 @@ import type { Kind, LiveKinds } from '@flotilla/api';
 import { type Clock, type TaskGroup, sleep } from '@flotilla/base';
 import type { Metrics } from '@flotilla/base/metrics';
 
-/** The series stay for this long, so that the last requests can end and Prometheus can scrape the final values. */
+/**
+ * How long the metric series of a custom resource are kept after its definition is deleted. The delay lets the last
+ * requests end and Prometheus scrape the final values.
+ */
 const retentionMs = 120_000;
 
 export function expireMetricsOfRemovedResources(options: {

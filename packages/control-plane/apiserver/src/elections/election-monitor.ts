@@ -1,10 +1,12 @@
 /**
- * Monitors all leader elections for the `/flotilla/elections` endpoint: the store's Raft election, fenced elections,
- * and elections that use only a Lease object. Each API server keeps the history of leaders in memory.
+ * Monitors all leader elections for the `/flotilla/elections` endpoint: the store's Raft election, fenced elections (in
+ * which a deposed leader's writes are rejected), and elections that use only a Lease object. Each API server keeps the
+ * history of leaders in memory.
  *
  * A dead leader remains the holder of its election until its lease expires. To show this earlier, an API server that
  * sees a keep-alive stream break writes a "disconnected" marker key to the store, and the server to which the holder
- * reconnects deletes the marker. The markers are informational only: no election and no fence depends on them.
+ * reconnects deletes the marker. The markers are informational only: they affect neither who leads nor whose writes are
+ * accepted.
  */
 import { type ElectionReport, type Lease, builtinElections, leases } from '@flotilla/api';
 import { type Clock, type Logger, errorMessageOf, sleep } from '@flotilla/base';
@@ -92,7 +94,8 @@ export class ElectionMonitor {
     return ({ isBroken }) => {
       this.#streams.delete(stream);
       if (!isBroken || [...this.#streams].some((other) => other.lease === lease)) return;
-      // The put fails if the holder has revoked its lease, in which case no marker is needed.
+      // Write the marker key that shows the lease's holder as disconnected. The put fails if the holder has revoked its
+      // lease, in which case no marker is needed.
       this.#options.client.kv.put({ key: disconnectedKey(lease), lease }).catch((error: unknown) => {
         this.#options.logger.debug('failed to mark a lease as disconnected', { error: errorMessageOf(error) });
       });
@@ -211,7 +214,7 @@ export class ElectionMonitor {
   }
 
   /**
-   * Returns the holder and state of a fenced election.
+   * Returns the holder and state of a fenced election (one in which a deposed leader's writes are rejected).
    * @param line the candidates of the election, oldest first.
    */
   async #fencedHolder(

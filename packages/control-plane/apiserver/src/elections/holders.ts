@@ -26,17 +26,20 @@ export interface LeaseTimes {
  */
 const fencedRenewal = 'flotilla.dev/fenced-renew-time';
 /**
- * Maximum number of ended elections that stay in the list. The limit is needed because a user can create and end
- * elections much faster than they expire from the list.
+ * Maximum number of ended elections that stay in the `/flotilla/elections` list. The limit is needed because a user can
+ * create and end elections much faster than they expire from the list.
  */
 const maxGoneListed = 1024;
 const maxChanges = 5;
-/** How long an election that is not built in stays in the list after it becomes vacant. */
+/**
+ * How long an election stays in the `/flotilla/elections` list after it becomes vacant. This limit does not apply to
+ * the elections of built-in components.
+ */
 const vacantListedMs = 600_000;
 
 /**
- * Returns true if a leader has not renewed its lease for more than half of its duration. Leaders normally renew every
- * third of the duration or sooner. The extra second allows for the store's rounding.
+ * Returns true if a leader has not renewed its lease for more than half of the lease's duration. Leaders normally renew
+ * every third of the duration or sooner. The extra second allows for the store's rounding.
  */
 function isOverdue({ durationSeconds, secondsSinceRenewal }: LeaseTimes): boolean {
   return secondsSinceRenewal > durationSeconds / 2 + 1;
@@ -62,8 +65,8 @@ export function electionNameOfLease({ metadata: { namespace, name } }: Lease): s
 }
 
 /**
- * Returns true if a Lease object only mirrors a fenced election. Such a Lease is not authoritative: it still names the
- * last holder after the holder's key is deleted.
+ * Returns true if a Lease object only mirrors a fenced election, which is decided by candidate keys in the store. Such
+ * a Lease is not authoritative: it still names the last holder after the holder's key is deleted.
  */
 export function mirrorsFencedElection({ metadata, spec }: Lease): boolean {
   return spec?.renewTime !== undefined && metadata.annotations?.[fencedRenewal] === spec.renewTime;

@@ -49,9 +49,10 @@ export function checkValue({ length }: Uint8Array): void {
 }
 
 /**
- * Deletes the oldest last-winner records of elections without candidates, keeping at most `maxVacantRecords`. No fence
- * depends on such a record. If it is missing, a former leader that wins again cannot tell that there was no other
- * leader in between, and starts a new term.
+ * The store records the last winner of each election. This function deletes the oldest records of elections without
+ * candidates, keeping at most `maxVacantRecords`. No current leader needs such a record in order to write. If it is
+ * missing, a former leader that wins again cannot tell that there was no other leader in between, and starts a new
+ * term.
  */
 export async function pruneLastWinners({ kv }: EtcdClient, signal: AbortSignal): Promise<void> {
   const { count } = await kv.range({ ...prefixRange(lastWinnersPrefix), countOnly: true }, { signal });

@@ -5,8 +5,8 @@
  *     [heartbeat batching] → [priority and fairness] → [node pacing] → authorization → (handler) → metrics
  *
  * The steps in brackets can delay a request and are part of the server's `FlowControl`. Of those steps, kube-apiserver
- * has only priority and fairness. Handshake pacing applies to new connections and the lockstep to REST requests, and
- * both run before the code in this file.
+ * has only priority and fairness. Handshake pacing spreads out the TLS handshakes of new connections. The lockstep
+ * starts the REST requests of one event loop iteration together. Both run before the code in this file.
  *
  * A *call* is one HTTP request or one gRPC call. It carries one API request or a batch of them (such as `CreateMany`).
  * Authentication, impersonation and the flow control seat are handled once per call. Audit, authorization and metrics

@@ -121,8 +121,9 @@ export function createFlowControl(options: FlowControlOptions): FlowControl {
       if (!flow || !level) throw tooMany();
       if (level.isExempt) {
         // Exempt levels have no configured limit, but the server's memory is finite, so each user is limited to the
-        // server's total number of seats. Non-resource requests such as health checks are not limited, because anybody
-        // could otherwise use up the limit under the same user name as the real probes.
+        // server's total number of seats. Non-resource requests such as health checks are not limited. Otherwise
+        // anybody could send requests under the same user name as the health probes, such as `system:anonymous`, and
+        // use up that user's limit.
         const own = level.takenBy.get(limitedName(request.user.name)) ?? 0;
         if (request.attributes.type === 'resource' && own >= seats) throw rejection(flow, 'concurrency-limit');
         return seatIn(level, flow, request);

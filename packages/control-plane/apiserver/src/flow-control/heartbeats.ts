@@ -12,8 +12,8 @@ import type { Attributes } from '../request/attributes.ts';
 const periodMs = 100;
 const busyCount = 5;
 /**
- * Maximum number of renewals that wait in one period. This is twenty times what 5,000 nodes send in a period, and a
- * larger batch would not save more work.
+ * Maximum number of node Lease renewals that are held back until the end of a batching period. This is twenty times
+ * what 5,000 nodes send in a period, and a larger batch would not save more work.
  */
 const maxWaitingHeartbeats = 1_000;
 
@@ -40,8 +40,8 @@ export class HeartbeatBatcher {
   }
 
   /**
-   * Counts a Lease renewal. Returns a promise to await if the renewal must wait for the end of the period, and
-   * otherwise undefined.
+   * Counts a Lease renewal. Returns a promise to await if the renewal must wait for the end of the current batching
+   * period, and otherwise undefined.
    */
   gather(): Promise<void> | undefined {
     const period = (this.#period ??= this.#beginPeriod({ followsBusyOne: false }));

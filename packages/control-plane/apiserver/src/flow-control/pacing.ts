@@ -26,9 +26,9 @@ const leastRequestsPerTurn = 8;
  */
 const requestSharePerTurn = 1 / 64;
 /**
- * Paced work pauses while new connections arrive, because Node.js accepts only one connection per event loop iteration
- * from the kernel's FIFO backlog. It pauses only in every other period of this length, so that a connection flood
- * cannot stop it completely.
+ * Node.js accepts only one connection from the kernel's FIFO backlog per event loop iteration. To keep iterations short
+ * while new connections arrive, queued TLS handshakes and node requests are held back. This happens only in every other
+ * period of this length, so that a connection flood cannot stop them completely.
  */
 const acceptPeriodMs = 100;
 

@@ -8,7 +8,8 @@ import { tooMany } from './seat.ts';
 
 export interface PendingCalls {
   /**
-   * Counts a new pending call.
+   * Counts a gRPC call whose request message has not fully arrived. It counts against the limit of a pool of similar
+   * callers, such as all nodes.
    * @param caller the user, or a promise of the user while the token is being verified.
    * @returns an idempotent function that removes the call.
    * @throws ApiError TooManyRequests if the pool or the user's share of it is full.
@@ -17,9 +18,9 @@ export interface PendingCalls {
 }
 
 /**
- * Maximum number of pending calls in each pool (`all`) and for each user (`each`). A tenant that calls as its user, as
- * its ServiceAccounts and anonymously uses three of the four shares of `others`, which leaves one share for everyone
- * else.
+ * Maximum number of pending calls in each pool (`all`) and for each user (`each`). The pool `others` has room for four
+ * users at their limit. One tenant can count as three users (its own user, its ServiceAccounts and the anonymous user),
+ * which still leaves a quarter of the pool for everyone else.
  */
 const limits = {
   nodes: { all: 400, each: 40 },
@@ -62,8 +63,8 @@ export function createPendingCalls(): PendingCalls {
         change((keys = others), 1);
       };
       const remove = (): void => moveTo([]);
-      // Once the token is verified, count the call only against its user and not against a pool. Otherwise stalled
-      // calls that each use a new token could fill a pool.
+      // Once the token is verified, count the call only against its user and not against a limit that several users
+      // share. Otherwise stalled calls that each use a new token could exhaust that shared limit.
       if (caller instanceof Promise) caller.then((user) => moveTo(keysOf(poolOf(user), user.name).slice(1)), remove);
       return remove;
     },

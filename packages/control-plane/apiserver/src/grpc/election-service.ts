@@ -1,7 +1,8 @@
 /**
  * The gRPC service `flotilla.v1.Election`, which implements etcd's election API on the store. Each candidate has a key
  * under the election's prefix, attached to one of the caller's leases, and the oldest candidate is the leader. A second
- * key records that the caller's identity is a candidate, so that its unfenced writes can be rejected (see fence.ts).
+ * key records that the caller's identity is a candidate, so that its writes can be rejected if they carry no fencing
+ * token (see fence.ts).
  */
 import { decodeUtf8 } from '@flotilla/base';
 import { type EtcdClient, type KeyValue, type RangeResponse, prefixRange } from '@flotilla/etcd-client';
@@ -157,8 +158,8 @@ async function enter(
   context: CallContext,
 ): Promise<number> {
   const { key, lease, identity, name } = candidate;
-  // This transaction ignores the caller's cancellation. Otherwise a candidacy over the limit could be created and never
-  // withdrawn.
+  // This transaction ignores the caller's cancellation. Otherwise a candidacy that exceeds the per-user limit could be
+  // created and never withdrawn.
   const { header, succeeded, responses } = await storeCall(() =>
     client.kv.txn({
       compare: [{ key, target: 'createRevision', result: 'equal', operand: 0 }],
@@ -216,8 +217,9 @@ async function awaitElection(
 }
 
 /**
- * Records the oldest candidate as the election's winner, which makes its fence valid. No fence is valid without this
- * record, so every leader that was able to write has been recorded.
+ * Records the oldest candidate as the election's winner, which makes its fencing token (the proof of leadership that it
+ * sends with each write) valid. No token is valid without this record, so every leader that was able to write has been
+ * recorded.
  * @returns the create revision of the previous winner's key, or 0 if there is none.
  */
 async function recordWinner(client: EtcdClient, { name, key }: Candidate, createRevision: number): Promise<number> {

@@ -53,8 +53,9 @@ export function leaseHandlers(
             const id = toId(request.ID);
             if (!own.has(id) && (await ownsLease(client, id, electionIdentity(requester), context)))
               own.set(id, monitor.noteStream(id));
-            // No user can have more than `maxPerUser` live leases, so beyond that some entries have expired. Forget the
-            // oldest entry. If that lease is still alive, its next renewal adds it again.
+            // No user can have more than `maxPerUser` live leases, so if `own` has more entries than that, some of
+            // those leases have expired. Forget the oldest entry. If that lease is still alive, its next renewal adds
+            // it again.
             for (const [oldest, noteEnd] of own) {
               if (own.size <= maxPerUser) break;
               own.delete(oldest);
@@ -87,7 +88,7 @@ export function leaseHandlers(
 
 /**
  * Grants a lease and records its owner. It ignores the caller's cancellation, because stopping halfway could leave a
- * lease that is not counted against the limit.
+ * lease that is not counted against the per-user limit on leases.
  * @throws RpcError RESOURCE_EXHAUSTED if the identity has too many leases.
  */
 async function grant(
@@ -99,7 +100,8 @@ async function grant(
   if ((await client.kv.range(counted)).count >= maxPerUser) throw tooMany('leases', identity);
   const wanted = { ttlSeconds: Math.min(clampInteger(request.TTL), maxTtlSeconds), id: toId(request.ID) };
   const { header, id: lease, ttlSeconds } = await client.lease.grant(wanted);
-  // Count again inside the transaction, because concurrent calls may all have passed the first check.
+  // Count the user's leases again inside the transaction, because concurrent calls may all have passed the limit check
+  // above.
   const { responses } = await client.kv.txn({
     success: [
       { type: 'range', ...counted },

@@ -99,8 +99,8 @@ function locate(
   ref: Ref,
 ): Pick<ResourceInfo, 'target' | 'subresource'> {
   const { group, version, resource, subresource, namespace, name } = partsOf(ref);
-  // Reject an aggregated API even if this server could serve the group itself. On this error, Flotilla's client repeats
-  // the call over REST.
+  // Reject an aggregated API even if this server has its own implementation of the same API group. On this error,
+  // Flotilla's client repeats the call over REST.
   if (isAggregated({ group, version })) throw unknownResource();
   const kind = registry.kinds.current.byResource({ group, version, resource });
   if (!kind) throw missing();

@@ -210,8 +210,8 @@ async function list(
 }
 
 /**
- * Serves a list and then sends a bookmark to each of the caller's gRPC watches. This shows the caller that its idle
- * caches are as fresh as the list, without restarting its watches.
+ * Serves a list and then sends a bookmark to each of the caller's gRPC watches. The bookmarks tell the caller that even
+ * the caches whose watches had no events are as fresh as the list, so it need not restart those watches.
  */
 const listWithBookmarks: typeof list = async (service, message, call) => {
   const result = await list(service, message, call);

@@ -75,7 +75,7 @@ export function parseIncludeObject(query: URLSearchParams): IncludeObject {
 
 export function parseFieldValidation(text: string | null): FieldValidation {
   switch (text ?? '') {
-    // `Warn` has been Kubernetes' default since 1.27.
+    // `Warn` has been Kubernetes' default for `fieldValidation` since 1.27.
     case '':
     case 'Warn':
       return 'Warn';

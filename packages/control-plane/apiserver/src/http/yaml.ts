@@ -38,11 +38,11 @@ function describeSyntaxError({ reason, mark }: Yaml.YAMLException): string {
 const tooMuch = 'the document is too large after its aliases are expanded';
 
 /**
- * Returns a parser listener that limits the total size of lists during parsing. This is needed because the parser joins
- * a list that is used as a map key into one string, before `checkWritten` can check it.
+ * Returns a parser listener that limits the total size of lists during parsing. If a list is used as a map key, the
+ * parser joins its items into one string. That happens before `checkWritten` can check the size of the result.
  */
 function listCounter(maxLength: number): (event: Yaml.EventType, state: Yaml.State) => void {
-  // The budget is doubled because the parser reports some lists twice.
+  // The limit on the total size of lists is doubled because the YAML parser passes some lists to this listener twice.
   let left = 2 * maxLength;
   return (event, { result }) => {
     if (event !== 'close' || !Array.isArray(result)) return;

@@ -134,8 +134,8 @@ async function continuedPage(
   try {
     return await storePage(sources, target, selected, token, limit, context);
   } catch (error) {
-    // A Timeout here means that the token's revision is in the future, because the store was restored from a backup. It
-    // is treated like an expired token.
+    // A Timeout here means that the continue token's revision is in the future, because the store was restored from a
+    // backup. It is treated like an expired token.
     if (!(error instanceof ApiError) || !['Expired', 'Timeout'].includes(error.reason)) throw error;
     throw expired(inconsistentPage, encodeContinue({ ...token, revision: anyRevision }));
   }

@@ -57,8 +57,8 @@ export async function keepSystemConfigMap(
       }
     } catch (error) {
       if (signal.aborted) break;
-      // AlreadyExists and Conflict are not logged, because they mean that another API server wrote first. That write
-      // also ends the retry delay.
+      // AlreadyExists and Conflict are not logged, because they mean that another API server wrote first. The watch
+      // event for that write triggers the retry at once.
       if (!isReason(error, 'AlreadyExists') && !isReason(error, 'Conflict')) {
         logger.warn('failed to reconcile a ConfigMap', { name, error: errorMessageOf(error) });
       }

@@ -19,7 +19,10 @@ import { type StoredObject, readStored, storedObject } from '../cache/stored-obj
 
 /** The effect of a write on the stored object. */
 export interface Change {
-  /** The store operation. `keep`, and a `put` of an unchanged object, write nothing, but fences are still checked. */
+  /**
+   * The store operation. Nothing is written for `keep`, or for a `put` of an unchanged object, but the writer's fencing
+   * token (proof of leadership) is still checked.
+   */
   readonly type: 'put' | 'delete' | 'keep';
   readonly object: KubeObject;
   /** Additional operations to include in the transaction. */
@@ -65,7 +68,8 @@ const attemptsMax = 100;
 /**
  * Computes and commits a write, and retries if another writer changed the object in between.
  * @param target the object to write. Its name may be missing for a create, for example with `generateName`.
- * @throws ApiError LeaderFenced if the fence is invalid, Conflict after too many attempts, or any error from `compute`.
+ * @throws ApiError LeaderFenced if the writer's fencing token (proof of leadership) is invalid, Conflict after too many
+ *   attempts, or any error from `compute`.
  */
 export async function transactWrite(target: Target, context: WriteContext, attempt: Attempt): Promise<Transacted> {
   const { client, cache, known, compute } = attempt;

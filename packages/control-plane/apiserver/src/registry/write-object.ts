@@ -107,7 +107,8 @@ async function written(
 ): Promise<Written> {
   const { client } = sources;
   const { target, operation, subresource } = write;
-  // A write to a subresource never creates the object, so its namespace and definition need not be checked.
+  // A write to a subresource never creates the object, so its namespace and CustomResourceDefinition need not be
+  // checked.
   const lives = subresource === '' ? sources.lives(target) : [];
   const isCreation = operation === 'create' && subresource === '';
   let isNew = false;
@@ -118,8 +119,8 @@ async function written(
     known: isCreation ? 'nothing' : readCached(cache, objectKey(target)),
     compute(stored) {
       isNew = stored === undefined;
-      // No code that can fail may follow this call, because its admission reservations are released only when the
-      // transaction ends.
+      // Nothing after this call may throw. Admission can take reservations, such as a lock on a namespace's quotas,
+      // which are released only when the transaction ends.
       return admitted(sources, { target, operation, subresource, lives }, rules, stored, context);
     },
   });

@@ -17,9 +17,9 @@ export interface Requester {
 }
 
 /**
- * Returns the user name that owns the requester's leases, candidacies and fences. This is always the authenticated
- * user, so impersonation grants permissions but cannot be used to take over another user's leadership or to evade one's
- * own fence.
+ * Returns the user name that owns the requester's leases, candidacies and fencing tokens in leader elections. This is
+ * always the authenticated user, so impersonation grants permissions but cannot be used to take over another user's
+ * leadership or to keep writing after losing one's own.
  */
 export function electionIdentity({ user, impersonator }: Requester): string {
   return (impersonator ?? user).name;

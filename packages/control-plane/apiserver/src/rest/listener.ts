@@ -37,8 +37,8 @@ export interface ListenerOptions {
 
 export function createListener(options: ListenerOptions): HttpHandler {
   const { logger, signal } = options;
-  // Running requests are aborted by one shared listener. Adding a listener to the signal for each request would take
-  // time proportional to the number of open watches.
+  // When the server stops, a single listener on its `signal` aborts all running requests. Adding a listener to the
+  // signal for each request would take time proportional to the number of open watches.
   const running = new InFlightMap<HttpRequest, () => void>();
   signal.addEventListener('abort', () => [...running.values()].forEach((abort) => abort()), { once: true });
   return (request, response) => {

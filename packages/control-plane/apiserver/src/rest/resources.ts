@@ -304,8 +304,8 @@ async function* lines(
 }
 
 /**
- * Parses the fence in the headers `Flotilla-Fence-Key` (base64) and `Flotilla-Fence-Revision`. Returns undefined if
- * both are absent.
+ * Parses the fence (a leader's proof that it still leads) in the headers `Flotilla-Fence-Key` (base64) and
+ * `Flotilla-Fence-Revision`. Returns undefined if both are absent.
  * @throws ApiError BadRequest if the fence is incomplete or malformed.
  */
 function fenceOf(headers: IncomingHttpHeaders): Fence | undefined {

@@ -133,8 +133,9 @@ function limitOf(query: URLSearchParams): number {
 }
 
 /**
- * Removes a trailing slash from the path, except for updates and deletes. Otherwise `DELETE …/pods/NAME` with an empty
- * name, `.` or `..` would delete all pods or their namespace.
+ * Removes a trailing slash from the path, except for updates and deletes. In `DELETE …/pods/NAME`, a name that is
+ * empty, `.` or `..` gives a path that ends with a slash. Without that slash, the request would delete all pods or
+ * their namespace.
  */
 function withoutLastSlash(path: string, method: string): string {
   return readMethods.has(method) || method === 'POST' ? path.replace(/\/$/u, '') : path;

@@ -66,7 +66,7 @@ export interface SecurePort {
  */
 const limitsWithoutCertificate = { maxConcurrentStreams: 1000 };
 
-/** How often a connection's certificate is checked again after it was rejected for its dates. */
+/** How often a connection's certificate is checked again after it was rejected as expired or not yet valid. */
 const validityCheckMs = 2_000;
 
 /**
@@ -145,16 +145,17 @@ export async function openSecurePort(options: SecurePortOptions): Promise<Secure
 }
 
 /**
- * Closes a connection whose client certificate was rejected for its dates, as soon as those dates include the present.
- * A certificate is verified only in the handshake. A client that has connected while this machine's clock was wrong
- * would otherwise be answered with 401 for as long as it keeps its connection.
+ * Closes a connection whose client certificate was rejected as expired or not yet valid, as soon as the clock is within
+ * the certificate's validity period. A certificate is verified only in the handshake. A client that has connected while
+ * this machine's clock was wrong would otherwise be answered with 401 for as long as it keeps its connection.
  */
 function closeOnceValid(socket: TLSSocket, certificate: PeerCertificate): void {
   const reason = String(socket.authorizationError);
   if (reason !== 'CERT_NOT_YET_VALID' && reason !== 'CERT_HAS_EXPIRED') return;
   const [fromMs, toMs] = [Date.parse(certificate.valid_from), Date.parse(certificate.valid_to)];
   const isValid = (): boolean => fromMs <= systemClock.wallMs() && systemClock.wallMs() < toMs;
-  // If the certificate itself is valid, then its CA has expired. That will last, and the client may be using a token.
+  // If the client certificate itself has not expired, the error refers to its CA. Reconnecting would not fix that, and
+  // the client may be authenticating with a token, so keep the connection open.
   if (reason === 'CERT_HAS_EXPIRED' && isValid()) return;
   const timer = systemClock.every(validityCheckMs, () => void (isValid() && socket.destroy()), { unref: true });
   socket.once('close', () => timer.cancel());

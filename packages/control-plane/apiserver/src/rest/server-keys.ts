@@ -72,7 +72,7 @@ function alreadyUsed(by: string): Error {
 }
 
 /**
- * Parses the node name and the claim from a request body.
+ * Parses the node name and the claim (a random secret that identifies the joining machine) from a request body.
  * @throws ApiError BadRequest if the body is invalid.
  */
 function claimOf(body: Buffer): Claim {
@@ -90,7 +90,8 @@ function claimOf(body: Buffer): Claim {
 }
 
 /**
- * Marks a server token as used, by recording the node name and the claim's hash in the token's Secret.
+ * Marks a server token as used, by recording the node name and the hash of the joining machine's random secret in the
+ * token's Secret.
  * @throws ApiError 409 if the node name is taken, in which case the token stays unused, or 403 if another machine used
  *   the token first.
  */

@@ -67,7 +67,7 @@ interface Settings {
 }
 
 interface Storage {
-  /** The underlying store client, without encryption and without the outage guard. */
+  /** The underlying store client, without the wrappers that encrypt values and fail fast during a store outage. */
   readonly rawClient: EtcdClient;
   readonly client: EtcdClient;
   readonly checkStore: GuardedStore['check'];

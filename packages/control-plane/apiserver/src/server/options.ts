@@ -30,8 +30,9 @@ export interface ApiServerOptions extends AccessOptions {
   /** Interval between compactions of the store; 0 disables them on this server. Default: 5 minutes. */
   readonly compactionIntervalMs?: number;
   /**
-   * How long after the cache of pods the server loads the watch caches of the other built-in resources, so that it can
-   * take over the watches of another API server. Default: those caches load on their first use.
+   * The delay between loading the watch cache of pods and loading the caches of the other built-in resources. Loading
+   * them in advance lets this server take over the watches of another API server. Default: those caches load on their
+   * first use.
    */
   readonly cacheWarmUpDelayMs?: number;
   /** The IP address to listen on. Default: 127.0.0.1. */

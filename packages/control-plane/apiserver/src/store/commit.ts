@@ -26,7 +26,10 @@ export interface Write {
 
 export type Outcome =
   | { readonly type: 'done'; readonly revision: number }
-  /** The write must be computed again, because the object has changed or a guard used outdated data. */
+  /**
+   * The write must be computed again, because the object has changed or a guard (an additional precondition) used
+   * outdated data.
+   */
   | { readonly type: 'stale'; readonly current: KeyValue | undefined };
 
 /** Maximum number of attempts when the outcome of a transaction is unknown, for example after a lost response. */
@@ -37,8 +40,9 @@ const attemptsMax = 5;
  * most once. If the retry's compare fails and the stored object is exactly what this write stores, an earlier attempt
  * is assumed to have succeeded.
  *
- * Guards rarely fail, and their probes (the reads that diagnose a failure) would be a third of the data that the store
- * decodes. So probes are sent only in a second attempt, if the first failed although the object was unchanged.
+ * Guards (the transaction's additional preconditions) rarely fail, and their probes (the reads that diagnose a failure)
+ * would be a third of the data that the store decodes. So probes are sent only in a second attempt, if the first failed
+ * although the object was unchanged.
  * @throws ApiError if a guard rejects the write, or OperatingError if the request to the store fails.
  */
 export async function commitWrite(client: EtcdClient, write: Write, limits: CallLimits = {}): Promise<Outcome> {

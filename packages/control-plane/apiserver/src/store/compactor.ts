@@ -15,7 +15,10 @@ const sizeCheckMs = 5_000;
 const growthMaxBytes = 128 * 1024 ** 2;
 
 interface Round {
-  /** The version that `compact_rev_key` must have for this server to win the next round. */
+  /**
+   * The version that `compact_rev_key` must have for this server to be the API server that performs the next
+   * compaction.
+   */
   readonly version: number;
   /** The store's revision during this round. The next round compacts up to this revision. */
   readonly revision: number;

@@ -1,7 +1,8 @@
 /**
  * Defines guards. A guard is a condition that a write's transaction checks in addition to the object's own revision,
- * for example that a fence is valid, that the namespace is not terminating, or that an address is free. If the
- * transaction fails, each guard uses the reads of the failure branch to determine whether it was the cause.
+ * for example that the writer is still the elected leader, that the namespace is not terminating, or that an address is
+ * free. If the transaction fails, each guard uses the reads of the failure branch to determine whether it was the
+ * cause.
  */
 import type { Compare, KeyValue, RangeRequest } from '@flotilla/etcd-client';
 

@@ -67,7 +67,7 @@ export function podConnectionHandlers(registry: Registry, kubelets: KubeletAcces
 
 /**
  * Proxies an upgrade request to a kubelet. If the kubelet refuses a WebSocket, the connection is translated to SPDY.
- * Only other kubelets need that, because Flotilla's kubelet supports every client protocol.
+ * Only other kubelet implementations need that, because Flotilla's kubelet supports every client protocol.
  */
 async function connect(exchange: Exchange, kubelet: Destination): Promise<StreamAnswer> {
   const answer = await forwardRequest(exchange, kubelet);

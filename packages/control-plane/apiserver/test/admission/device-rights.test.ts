@@ -22,7 +22,10 @@ const allocation = (more: object = {}) => ({
   nodeSelector: { nodeSelectorTerms: [{ matchFields: [{ key: 'metadata.name', operator: 'In', values: ['n1'] }] }] },
 });
 
-/** Grants a user permission to patch `resourceclaims/status`, plus a second RBAC rule whose fields `rule` overrides. */
+/**
+ * Grants a user permission to patch `resourceclaims/status`, plus a copy of that RBAC rule in which the fields given in
+ * `rule` are replaced.
+ */
 async function grant(name: string, rule: object = {}): Promise<void> {
   const apiGroup = 'rbac.authorization.k8s.io';
   const status = { apiGroups: ['resource.k8s.io'], resources: ['resourceclaims/status'], verbs: ['patch'] };

@@ -126,8 +126,8 @@ async function carriedOut(client: RestClient, step: Step): Promise<number> {
 }
 
 /**
- * Resets the roles and bindings. Each user gets one rule from `first` in the namespace and one cluster-wide, in
- * addition to the `keeper` rule.
+ * Resets the roles and bindings. Each user gets a Role and a ClusterRole. Both contain one rule from `first`, and the
+ * rule `keeper`, which allows writing roles and bindings.
  */
 async function begin(first: readonly rbacV1.PolicyRule[]): Promise<void> {
   for (const path of collections) await admin.remove(selected(path));

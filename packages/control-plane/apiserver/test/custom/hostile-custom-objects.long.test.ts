@@ -2,7 +2,8 @@
  * Tests custom resources and CRDs that are crafted to block the event loop, exhaust memory, or make stored objects
  * unreadable.
  */
-// This import comes first so that the work counter covers every module that is loaded after it.
+// This import comes first so that its execution counters, which measure the work that code does, cover every module
+// that is loaded after it.
 import '../support/work.ts';
 import { type Kind, type KubeObject, customKinds, customResourceDefinitions, definitionSource } from '@flotilla/api';
 import t from 'tap';

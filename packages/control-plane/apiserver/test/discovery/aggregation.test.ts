@@ -242,7 +242,8 @@ t.test('discovery over gRPC includes aggregated APIs', async (t) => {
 t.test('while an aggregated server is down, its API responds 503 and other APIs keep working', async (t) => {
   const { port } = server;
   await server.close();
-  // Changing the EndpointSlice, as happens when the server's pod terminates, triggers an immediate availability check.
+  // Changing the EndpointSlice, as happens when the aggregated server's pod terminates, triggers an immediate
+  // availability check.
   await client.patch(`${slices}/things-1`, { metadata: { labels: { asked: 'again' } } });
   t.match(await untilAvailability('FailedDiscoveryCheck'), { status: 'False' });
   t.equal((await client.get(`${root}/things`)).code, 503);

@@ -2,7 +2,8 @@
  * Tests that the API server's work grows linearly with request size, for any request content: a request four times as
  * large may take at most about four times the work. `kind-growth.long.test.ts` runs the same check for every kind.
  */
-// This import comes first so that the work counter covers every module that is loaded after it.
+// This import comes first so that its execution counters, which measure the work that code does, cover every module
+// that is loaded after it.
 import { sampledTests } from '@flotilla/base/test/support/test-run';
 import '../support/work.ts';
 import { decodeBody, kinds } from '@flotilla/api';
@@ -119,7 +120,7 @@ function protobufBody(kind: string, message: Uint8Array): Buffer {
   return Buffer.concat([Buffer.from('k8s\0'), field(1, typeMeta), field(2, message)]);
 }
 
-/** As docs/divergence/api-server.md has it. */
+/** The maximum number of fields in a protobuf request body, as documented in docs/divergence/api-server.md. */
 const protobufMaxFields = 250_000;
 
 const readProtobuf = (body: Buffer): Promise<string> =>

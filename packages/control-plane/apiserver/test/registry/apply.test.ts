@@ -69,7 +69,8 @@ t.test(
         dataSourceRef: { kind: 'K', name: 'a', ...source },
       },
     });
-    // The server drops a `dataSourceRef` that has a namespace, but the creator still owns its fields in managedFields.
+    // The server drops a `dataSourceRef` that has a namespace, but the client that created the claim still owns the
+    // dropped fields in managedFields.
     await client.create(claims, claimOf({ apiGroup: 'a.b', namespace: 'other' }));
     const { json } = await client.patch(`${claims}/cloned?fieldManager=a`, claimOf({}), applyType);
     t.match(json.message, 'Apply failed with 3 conflicts');

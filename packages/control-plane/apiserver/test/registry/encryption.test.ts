@@ -92,7 +92,7 @@ t.test('reading a Secret whose encryption key is not configured fails with an er
     [500, /no provider of the encryption configuration can decrypt k8s:enc:secretbox:v1:two:/u],
   );
   t.match((await client.get(secrets)).headers['warning'], /1 of the secrets are left out/u);
-  // A ciphertext that is copied to another store key cannot be decrypted either.
+  // A ciphertext that is copied to another store key cannot be decrypted.
   await client.create(secrets, { metadata: { name: 'own' }, data: {} });
   await store.kv.put({ key: '/registry/secrets/default/moved', value: await stored('secrets', 'own') });
   t.equal((await client.get(`${secrets}/moved`)).code, 500);

@@ -22,8 +22,8 @@ import { growth } from './growth.ts';
 function wideValue(schema: Schema, size: number, index = 0, around: readonly Schema[] = []): unknown {
   switch (schema.type) {
     case 'model': {
-      // A model that is nested inside itself gets only its scalar fields, which ends the recursion. So does every item
-      // after the first.
+      // A model that is nested inside itself gets only its scalar fields, which ends the recursion. In a list or map,
+      // every item after the first also gets only its scalar fields.
       const isInner = index > 0 || around.includes(schema);
       const fields = Object.entries(schema.fields).filter(([, field]) => !isInner || isScalar(field.schema));
       const within = [...around, schema];

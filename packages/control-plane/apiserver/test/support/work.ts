@@ -146,8 +146,8 @@ export function grownTooMuch(less: Work, more: Work): ReadonlyMap<string, string
 const isRuns = (key: string): boolean => key.startsWith('runs ');
 
 /**
- * Returns the threshold below which a count is ignored, because small counts vary by chance. Above the threshold,
- * linear work grows 4 times, sorting slightly more, and quadratic work 16 times.
+ * Returns the threshold below which a count is ignored, because small counts vary by chance. Above the threshold, for
+ * an input four times as large, linear work grows 4 times, sorting slightly more, and quadratic work 16 times.
  */
 function noticed(key: string): number {
   return key === 'bytes' ? 2 ** 20 : 10_000;

@@ -87,7 +87,8 @@ t.test('a watch cache whose reload fails tries again without waiting for a reade
 t.test('a watch cache does not buffer the changes that arrive between a failed load and the next load', async (t) => {
   const { cache, answer, fail, keys } = openCache(t);
   await Promise.all([t.rejects(cache.ready(), /does not answer/), fail()]);
-  // A real store would include this change in the next list. Here the list omits it, to show that it was not buffered.
+  // A real store would include this change in the next list. Here the list omits it, to show that the cache did not
+  // buffer the change.
   cache.onChanges([put('dropped', 11)]);
   await Promise.all([cache.ready(), answer(10, [])]);
   t.strictSame(keys(), []);

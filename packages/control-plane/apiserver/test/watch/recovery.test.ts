@@ -22,8 +22,9 @@ t.teardown(async () => {
 });
 
 /**
- * Sends a GET to the `far` API server and retries on 504. That server has a short request timeout so that a broken link
- * shows quickly, and on a busy machine even a healthy request can time out.
+ * Sends a GET to the API server that reaches the store through a breakable proxy (`far`), and retries on 504. That
+ * server has a short request timeout so that a broken connection to the store shows quickly, and on a busy machine even
+ * a healthy request can time out.
  */
 async function farPatiently(path: string): Promise<Response> {
   for (;;) {
@@ -76,8 +77,8 @@ t.test('the API server reports the true outcome of a write whose response from t
   const present = async () => (await store.kv.range({ key })).kvs[0];
   const through = cluster.client(cluster.admin, await cluster.another({ etcdServers: [link.endpoint] }));
   /**
-   * Sends a write, drops the store's response to it, and then restores the link so that the API server can determine
-   * the outcome.
+   * Sends a write, drops the store's response to it, and then restores the connection to the store so that the API
+   * server can determine the outcome.
    */
   const loseAnswer = async (send: () => Promise<Response>): Promise<Response> => {
     // These requests warm the caches that the write reads, so that the only lost response is that of the write's

@@ -78,7 +78,8 @@ t.test(
     const version = json.metadata.resourceVersion;
     const client = cluster.client(cluster.admin, unused);
     await client.get(`${configMaps}?resourceVersion=${version}`);
-    // In a large cluster, the history is too long to read. Here it is compacted instead.
+    // The watch must resume from the cache alone. In a large cluster, the store's history would be too long to read.
+    // The test has the same effect by compacting that history.
     const store = createEtcdClient({ endpoints: [cluster.etcd.endpoint] });
     await store.kv.compact({ revision: Number(version) });
     store.close();

@@ -12,8 +12,8 @@ export const callLimit = 1_000_000;
  */
 export const objectTouchesMax = 2_000_000;
 /**
- * Number of characters that count as one element toward the read limit, because characters are faster to read and copy
- * than elements.
+ * Number of characters that count as one element toward the limit on the elements that an evaluation may read, because
+ * characters are faster to read and copy than elements.
  */
 const charactersPerElement = 50;
 

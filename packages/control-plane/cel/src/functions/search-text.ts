@@ -58,8 +58,8 @@ function findAll([text, pattern, limit]: readonly [string, string, bigint], mete
   const readAheadMax = limit !== 1n && stopsNearMatch(pattern) ? size : Infinity;
   let lastEnd = -1;
   while ((limit < 0n || BigInt(found.length) < limit) && matcher.find()) {
-    // One pass over the string is already charged. A search can read beyond its match and the next search reads that
-    // text again, so each further match is charged for the possible read-ahead.
+    // The cost meter has already been charged for one pass over the string. A search can read beyond its match and the
+    // next search reads that text again, so each further match is charged for the possible read-ahead.
     if (found.length > 0) meter.touchText(Math.min(text.length - matcher.start(), readAheadMax) * size);
     meter.touch(1);
     // As in Go, an empty match directly after another match is ignored.

@@ -20,8 +20,9 @@ export type Run = (frame: Frame) => Value;
 export interface Step {
   readonly run: Run;
   /**
-   * Evaluates the step like `run`, but without charging the final cost unit. cel-go charges that unit when an attribute
-   * is used as an operand, but not when it is used as an index or as a branch of a ternary.
+   * Evaluates the step like `run`, but without charging the one cost unit that `run` adds at the end. cel-go charges
+   * that unit when an attribute (a variable, field selection or index operation) is used as an operand, but not when it
+   * is used as an index or as a branch of a ternary.
    */
   readonly resolve?: Run;
   /** The step's value, if it is known at plan time. Evaluating a constant costs nothing. */

@@ -19,13 +19,13 @@ const tooLarge: Compiled = { problem: 'error parsing regexp: expression too larg
 
 const compiled = new Map<string, Compiled>();
 /**
- * Maximum total weight of the cached compiled patterns. Beyond it, the oldest patterns are evicted. Common CRDs contain
- * a few thousand light patterns.
+ * Maximum total weight (estimated compilation cost) of the cached compiled patterns. Beyond it, the oldest patterns are
+ * evicted. Common CRDs contain a few thousand patterns of low weight.
  */
 const keptWeightMax = 1_000_000;
 /**
- * Returns the weight that a pattern adds to the cache. It includes a fixed overhead, because even an empty pattern
- * takes memory.
+ * Returns the amount that a pattern counts toward the size limit of the cache of compiled patterns. It includes a fixed
+ * overhead, because even an empty pattern takes memory.
  */
 const keptWeightOf = (source: string): number => patternWeight(source) + 50;
 let keptWeight = 0;
@@ -41,7 +41,8 @@ function compile(source: string): Compiled {
 /**
  * Compiles a regular expression or returns it from the cache. The result is a problem if the pattern is invalid or too
  * large.
- * @param charge is called with the pattern's weight before the pattern is compiled, and may throw
+ * @param charge is called with the pattern's weight (estimated compilation cost) before the pattern is compiled, and
+ *   may throw
  */
 export function compiledPattern(source: string, charge?: (weight: number) => void): Compiled {
   const known = compiled.get(source);

@@ -11,7 +11,10 @@
 const token =
   /\(\?[imsU-]*\)|\\Q.*?(?:\\E|$)|\\[pPx]\{[^}]*\}?|\\[pP]?.|\[\^?\]?(?:\[:\^?[a-z]+:\]|\\.|[^\]])*\]?|\{(\d+)(?:,(\d*))?\}|./gsu;
 const isEmpty = /^(?:\(\?|\\Q\\E|[*+?])/u;
-/** The weight of a Unicode class such as `\pL`. It is high because such a class has hundreds of ranges. */
+/**
+ * The weight (estimated compilation cost) of a Unicode class such as `\pL`. It is high because such a class has
+ * hundreds of ranges.
+ */
 const unicodeClassWeight = 40;
 /**
  * Maximum number of copies that the regex engine makes of a repeated character class. The engine copies the class for
@@ -20,8 +23,8 @@ const unicodeClassWeight = 40;
  */
 const classCopiesMax = 1000;
 /**
- * The weight of a non-ASCII character range in a case-insensitive pattern. It is high because the regex engine visits
- * every character of the range.
+ * The weight (estimated compilation cost) of a non-ASCII character range in a case-insensitive pattern. It is high
+ * because the regex engine visits every character of the range.
  */
 const foldedRangeWeight = 3000;
 /** The largest repetition count, as in `a{1000}`, that the regex engine accepts. */
@@ -39,8 +42,8 @@ function repeatedWeight(source: string, classWeight: number): number {
   /** The weight of the most recent token or group, which a following repetition count would multiply. */
   let last = 0;
   for (const [text, least, most] of source.matchAll(token)) {
-    // Flags, an empty quotation and quantifiers such as `*` are skipped, because a count that follows them applies to
-    // the token before them.
+    // Flags such as `(?i)`, the empty quotation `\Q\E` and quantifiers such as `*` are skipped, because a repetition
+    // count such as `{3}` that follows them applies to the token before them.
     if (isEmpty.test(text)) continue;
     if (least === undefined) {
       if (text === '(') starts.push(weight);

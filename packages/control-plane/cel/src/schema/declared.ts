@@ -48,7 +48,8 @@ function declaredText(schema: SchemaKeywords): Declared {
 
 /**
  * Derives the declaration of an array schema. Returns undefined if its items are not accessible to expressions.
- * @param name the type name of the list's position in the schema. Nested object types are named by their path below it.
+ * @param name the path of the list in the schema. It becomes the prefix of the type names of the objects nested in the
+ *   list.
  */
 function declaredList(schema: SchemaKeywords, name: string): Declared | undefined {
   const items = schema.items && declaredIn(schema.items, `${name}.@idx`);

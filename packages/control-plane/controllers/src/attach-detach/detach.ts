@@ -26,8 +26,8 @@ interface Unneeded {
 
 /**
  * Detaches a volume from a node by deleting its VolumeAttachment, if that is safe now.
- * @returns 0 if the detach has started, otherwise the milliseconds to wait, or Infinity if only a change of the node
- *   can allow the detach
+ * @returns 0 if the detach has started, otherwise the milliseconds to wait, or Infinity if only an update of the Node
+ *   object can allow the detach
  */
 export async function detachVolume(
   { caches, client }: ControllerContext,

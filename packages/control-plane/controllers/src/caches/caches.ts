@@ -1,6 +1,7 @@
 /**
- * The caches that all controllers share: one list and one watch for each resource. They run as long as the process, also in a standby,
- * which can therefore take over without listing anything.
+ * The caches that all controllers share: one list and one watch for each resource. They run for the lifetime of the
+ * process, even while it is not the leader. A standby controller manager can therefore take over without listing
+ * anything.
  */
 import { type ContainerStatus, type KubeObject, type Pod, controllerOf, leases, pods } from '@flotilla/api';
 import {
@@ -51,7 +52,10 @@ export interface Cache<T extends KubeObject> {
 
 export interface Caches {
   of<T extends KubeObject>(type: ResourceType<T>): Cache<T>;
-  /** Returns the store revision of the last change of the object, or of a pod that it controls if that change is later and recent. */
+  /**
+   * Returns the store revision at which the object, or a pod that it controls, last changed. Pod changes are remembered
+   * only for a limited number of owners.
+   */
   lastActivityOf(object: KubeObject): number;
   start(group: TaskGroup): void;
   /** Resolves once every cache has caught up to the given store revision. */
@@ -71,16 +75,25 @@ const coalesceMs = 25;
  */
 const leasesCoalesceMs = 500;
 
-/** The number of owners for which the last change of a pod is remembered. */
+/**
+ * Maximum number of pod owners, such as ReplicaSets, for which the caches remember the revision at which one of their
+ * pods last changed.
+ */
 const activeOwnersMax = 4096;
-/** The uid in an owner reference can be any text. A longer one than this names no object. */
+/**
+ * Maximum length of an owner's uid that is remembered. An owner reference can contain any text as its uid, but no real
+ * object has a longer uid.
+ */
 const uidMaxLength = 64;
 
 export const readHints = { omitManagedFields: true, coalesceMs };
 
-/** @param types the resources that controllers read. To ask for the cache of any other resource is a bug. */
+/** @param types the resources that controllers read. Asking for the cache of any other resource is a bug. */
 export function createCaches(client: ApiClient, types: Iterable<ResourceType>, options: CacheOptions): Caches {
-  /** The uid of an owner → the revision at which one of its pods was last updated or deleted. */
+  /**
+   * Maps the uid of each pod owner, such as a ReplicaSet, to the revision at which one of its pods was last updated or
+   * deleted.
+   */
   const podActivity = createBoundedMap<string, number>(activeOwnersMax);
   const notePodActivity = (pod: KubeObject): void => {
     const uid = controllerOf(pod)?.uid;

@@ -27,8 +27,9 @@ export interface CachedResource {
 }
 
 /**
- * May return a clean-up function, which is called when the resource is no longer served. The listener must not keep that function
- * itself: it refers to the cache, which would then stay in memory after its CustomResourceDefinition was deleted.
+ * A listener that is called for each resource that the API server serves. It may return a clean-up function, which is
+ * called when the resource is no longer served. The listener must not keep a reference to that function, because the
+ * function would keep the resource's cache in memory after its CustomResourceDefinition is deleted.
  */
 type ServedListener = (resource: CachedResource) => (() => void) | undefined;
 
@@ -37,7 +38,8 @@ export interface EveryResource {
   readonly all: ReadonlyMap<string, CachedResource>;
   /**
    * Calls the listener for each resource: at once for known resources, later for new ones.
-   * @returns a function that ends the calls, and runs the remaining clean-up functions of the listener
+   * @returns a function that unregisters the listener, and runs any clean-up functions that the listener returned and
+   *   that have not run yet
    */
   onServed(listener: ServedListener): () => void;
   start(group: TaskGroup): void;
@@ -121,9 +123,9 @@ export function createEveryResource(client: ApiClient, options: EveryResourceOpt
     const served = new Map(resources.filter(isKept).map((type) => [qualifiedResourceName(type), type]));
     for (const [word, { type }] of all) {
       const now = served.get(word);
-      // A resource that is missing from discovery is kept while any aggregated server is not responding, because it may
-      // still exist. A cache is replaced when the preferred version changes, because the old version may soon be
-      // removed.
+      // A resource that is missing from discovery is kept while any aggregated server is not responding, because the
+      // resource may still exist. A cache is replaced when the preferred version changes, because the old version may
+      // soon be removed.
       const isOver = now ? now.version !== type.version && ends.has(word) : staleVersions.length === 0;
       if (isOver) drop(word);
     }
@@ -139,8 +141,8 @@ export function createEveryResource(client: ApiClient, options: EveryResourceOpt
         while (!signal.aborted) {
           const next = new AbortController();
           wake = () => next.abort();
-          // After a CRD or APIService change, discovery is repeated shortly, because the API server may need a moment
-          // to serve the new resource.
+          // After a CRD or APIService change, discovery is repeated after a short delay, because the API server may
+          // need a moment to serve the new resource.
           let waitMs = isWoken ? settleMs : refreshMs;
           isWoken = false;
           try {

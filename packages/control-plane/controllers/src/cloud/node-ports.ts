@@ -23,8 +23,8 @@ import type { CloudProvider, ClusterView, LoadBalancers } from './provider.ts';
  * @param virtualAddress a floating IP address that is always assigned to one of the nodes. Default: none.
  */
 export function nodePortsCloud(reservedPorts: readonly string[], virtualAddress?: string): CloudProvider {
-  // The ipMode is `Proxy` because with `VIP`, each node's Service proxy would also intercept that node's traffic to
-  // these ports on the other nodes.
+  // The ipMode is `Proxy` because with `VIP`, each node's Service proxy would also intercept the traffic that its own
+  // node sends to the Service's ports on other nodes.
   return {
     loadBalancers: (cluster) => ({
       ...sharedAddressBalancers(cluster, {
@@ -101,7 +101,7 @@ export function sharedAddressBalancers(
 
 /**
  * Returns the nodes that can serve the Service now. If there are none, it falls back to all ready nodes and then to all
- * nodes, because an empty status would release the Service's ports.
+ * nodes, because a Service whose status lists no addresses would lose its ports to other Services.
  */
 function servingNodes({ spec }: Service, nodes: readonly Node[], slices: readonly EndpointSlice[]): readonly Node[] {
   const ready = nodes.filter(isReady);
@@ -113,7 +113,8 @@ function servingNodes({ spec }: Service, nodes: readonly Node[], slices: readonl
 
 /**
  * Returns the addresses to list in the Service's load balancer status. Users copy them into DNS records, so only public
- * addresses are listed once any node reports one, and the virtual address replaces the nodes' internal addresses.
+ * addresses are listed once any node reports one, and the cluster's floating IP (the virtual address) replaces the
+ * nodes' internal addresses.
  * @throws OperatingError `NO_FREE_ADDRESS` if `loadBalancerIP` is not an address of a serving node
  */
 function addressesFor(
@@ -129,8 +130,8 @@ function addressesFor(
     const message = `loadBalancerIP ${loadBalancerIP} is not the address of a node that serves this Service; remove the field`;
     throw new OperatingError('NO_FREE_ADDRESS', message);
   }
-  // The virtual address is not used with `externalTrafficPolicy: Local`, because the node that holds it would respond
-  // only if it ran a pod of the Service.
+  // The cluster's floating IP (the virtual address) is not used with `externalTrafficPolicy: Local`, because the node
+  // that holds it would respond only if it ran a pod of the Service.
   if (virtualAddress !== undefined && externalTrafficPolicy !== 'Local')
     return [...new Set([virtualAddress, ...reported.filter((one) => !internal.includes(one)).sort()])];
   if (reported.length === 0) return internal;

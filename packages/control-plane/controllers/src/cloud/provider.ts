@@ -4,7 +4,7 @@
  * controllers write to the API server; providers never do.
  *
  * Every call must be idempotent, because failed calls are retried and a new leader repeats calls that already
- * succeeded. The leader's fence does not protect these calls, so a deposed leader may still make them.
+ * succeeded. A deposed leader may still make these calls, because only its writes to the API server are rejected.
  */
 import type { EndpointSlice, Node, Service, coreV1 } from '@flotilla/api';
 

@@ -155,7 +155,8 @@ function jobName({ metadata }: CronJob, dueMs: number): string {
 
 /**
  * Creates the Job for a scheduled time, or returns that Job if it already exists. Returns undefined if the namespace is
- * terminating, or if the name was taken but does not now belong to a Job of this CronJob. Other errors are thrown.
+ * terminating, or if another Job had the same name and is either gone by now or not controlled by this CronJob. Other
+ * errors are thrown.
  */
 async function createJob(
   { client, recorder, metrics, clock }: ControllerContext,

@@ -82,8 +82,8 @@ function surge({ isUpdated, isAvailable, maxSurge }: PlanInput, places: readonly
   const isFree = ({ pods }: NodePods): boolean => pods.every((pod) => !isAvailable(pod));
   let budget = maxSurge - underWay;
   const create = old.filter(isWanted).filter((place) => isFree(place) || budget-- > 0);
-  // A node with a NoSchedule taint never gets a new pod. Its old pod is deleted once no node that should run a pod has
-  // only unavailable ones, or earlier if the old pod is itself unavailable.
+  // A node with a NoSchedule taint never gets a new pod. Its old pod is deleted once every node that should run a pod
+  // has an available pod, or earlier if the old pod is itself unavailable.
   const areServed = !places.filter(isWanted).some(isFree);
   const left = old.filter((place) => !isWanted(place) && (areServed || isFree(place)));
   return { create: create.map(({ node }) => node), remove: left.flatMap(({ pods }) => pods) };

@@ -1,6 +1,7 @@
 /**
  * Resizes the ReplicaSets of a Deployment; no other module does so. A resize is an update conditional on the
- * resourceVersion that was read. It also sets the size annotations and records an Event.
+ * resourceVersion that was read. It also sets the `desired-replicas` and `max-replicas` annotations and records an
+ * Event.
  */
 import { type Deployment, type ReplicaSet, deepEqual, replicaSets } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
@@ -31,7 +32,7 @@ export async function updateReplicaSet(step: Step, replicaSet: ReplicaSet): Prom
 }
 
 /**
- * Sets the replicas and the size annotations of a ReplicaSet.
+ * Sets the replicas of a ReplicaSet, and its `desired-replicas` and `max-replicas` annotations.
  * @returns true if the number of replicas changed
  */
 export async function resizeReplicaSet(step: Step, replicaSet: ReplicaSet, replicas: number): Promise<boolean> {

@@ -190,7 +190,8 @@ async function writeStatus(
   const state = disruptionsAllowed > 0 ? 'True' : 'False';
   const old = status.conditions?.find(({ type }) => type === 'DisruptionAllowed');
   const lastTransitionTime = old?.status === state ? old.lastTransitionTime : timestamp(nowMs);
-  // A failed sync keeps the previous counts, so it also keeps the previous `observedGeneration`.
+  // If the budget's pod counts could not be computed, the status keeps the previous counts, so it also keeps the
+  // previous `observedGeneration`.
   const observedGeneration = failed ? status.observedGeneration : budget.metadata.generation;
   const condition = {
     type: 'DisruptionAllowed',

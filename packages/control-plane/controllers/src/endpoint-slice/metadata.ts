@@ -17,8 +17,8 @@ interface Purpose {
 export type SliceNamer = (purpose: Purpose) => string;
 
 /**
- * Returns a function that names the new slices of a Service, each differently. A name is the Service's name plus a hash of the
- * slice's family and ports, so a retried create cannot make a second slice.
+ * Returns a function that generates a unique name for each new EndpointSlice of a Service. A name is the Service's name
+ * plus a hash of the slice's address family and ports, so a retried create cannot make a second slice.
  * @param taken names to skip
  */
 export function sliceNamer({ metadata }: KubeObject, taken: ReadonlySet<string> = new Set()): SliceNamer {

@@ -1,10 +1,10 @@
 /**
- * Feeds a controller's work queue from the caches: with each change as it arrives, and with a resync of all cached objects when a term
- * begins or a cache has listed again.
+ * Feeds a controller's work queue from the caches: with each change as it arrives, and with a resync of all cached
+ * objects when a leadership term begins or a cache has been relisted.
  *
- * A resync of a large cluster takes many seconds, and nearly all of its reconciles find nothing to do. So it queues a few keys in each
- * turn of the event loop, and changes that arrive meanwhile are not held up. It begins with the objects that were active last, because
- * those are the ones that changed while no controller was running.
+ * A resync of a large cluster takes many seconds, and nearly all of its reconciles find nothing to do. So it queues a
+ * few keys in each turn of the event loop, and changes that arrive meanwhile are not held up. It begins with the
+ * objects that changed most recently, because those include the ones that changed while no controller was running.
  */
 import { setImmediate as yieldTurn } from 'node:timers/promises';
 import { type KubeObject, pods } from '@flotilla/api';
@@ -15,15 +15,16 @@ import type { Change, Concerns, ControllerContext } from './controller.ts';
 interface ChangeFeed {
   readonly enqueueOn: ControllerContext['enqueueOn'];
   /**
-   * Starts the first resync. Call it after the last `enqueueOn`.
-   * @param onFailure gets the error if one of the controller's `Concerns` throws during a resync
+   * Starts the first resync, which queues the keys for all cached objects. Call it after the last `enqueueOn`.
+   * @param onFailure is called with the error if a function that the controller passed to `enqueueOn` throws during a
+   *   resync
    */
   start(onFailure: (error: unknown) => void): void;
   /** Removes the handlers from the caches, and stops all resyncs. */
   close(): void;
 }
 
-/** The keys that each object of a cache concerns. */
+/** For each object in a cache, the work queue keys that the object maps to. */
 type KeysByObject = Iterable<Iterable<string>>;
 
 /** A resync yields to the event loop when it has queued this many keys, or has looked at this many objects. */
@@ -69,7 +70,8 @@ export function createChangeFeed(caches: Caches, queue: WorkQueue): ChangeFeed {
       const replay = (change: Change): KeysByObject => replayCache(caches, type, { concerns, change, isNewWork });
       replays.push(replay);
       existing.push(replay('added'));
-      // `onChange` first reports each cached object as added. The resync covers those objects.
+      // While a handler is being registered, `onChange` reports each cached object as added. Those events are ignored,
+      // because the first resync queues the keys for all cached objects anyway.
       let isRegistered = false;
       const remove = caches.of(type).onChange({
         added(object) {
@@ -104,8 +106,9 @@ interface Replay<T extends KubeObject> {
 }
 
 /**
- * Applies `concerns` to the cached objects of a resource. Pods are so many that each is visited only when the resync reaches it. All
- * other objects are visited at once, because some controllers collect state from them, such as the address ranges of the nodes.
+ * Maps the cached objects of a resource to work queue keys with `concerns`. Pods are mapped lazily, as the result is
+ * iterated, because there are so many. All other objects are mapped immediately, because some controllers collect state
+ * in `concerns`, such as the pod CIDRs of the nodes.
  */
 function replayCache<T extends KubeObject>(
   caches: Caches,
@@ -117,16 +120,18 @@ function replayCache<T extends KubeObject>(
     for (const object of cache.list()) yield concerns(object, change);
   }
   if (qualifiedResourceName(type) === qualifiedResourceName(pods)) return visitLazily();
-  // All new work has the same rank, so it keeps the order of the cache.
+  // Keys with a higher rank are queued first. Objects on which work has not started yet all get the highest rank, so
+  // they stay in the order of the cache.
   const rankOf = (object: T): number => (isNewWork?.(object) ? Number.MAX_SAFE_INTEGER : caches.lastActivityOf(object));
-  // Each key is stored once, with its highest rank, because thousands of objects may each concern the same thousands of keys.
+  // Each key is stored once, with its highest rank (queueing priority), because thousands of objects may all map to the
+  // same thousands of keys.
   const ranks = new Map<string, number>();
   for (const object of cache.list()) {
     const rank = rankOf(object);
     for (const key of concerns(object, change)) ranks.set(key, Math.max(rank, ranks.get(key) ?? 0));
   }
   const ranked = [...ranks];
-  // The order only matters for keys that are not queued in the same turn.
+  // Sorting is needed only if there are too many keys to queue in one turn of the event loop.
   if (ranked.length > turnLimits.keys) ranked.sort(([, a], [, b]) => b - a);
   return ranked.map(([key]) => [key]);
 }

@@ -67,8 +67,9 @@ export interface ControllerContext {
   /** The controller's work queue. Use it directly to add keys that are not triggered by a watch event. */
   readonly queue: WorkQueue;
   /**
-   * Queues the keys that `concerns` returns for each change of this type, until the term ends. Existing objects count
-   * as added. `concerns` sees the existing objects before this call returns, except for pods, which it sees a few at a time afterwards.
+   * Queues the keys that `concerns` returns for each change to an object of this resource type, until the leadership
+   * term ends. Existing objects count as added. `concerns` sees the existing objects before this call returns, except
+   * for pods, which it sees a few at a time afterwards.
    */
   enqueueOn<T extends KubeObject>(type: ResourceType<T>, concerns: Concerns<T>, pacing?: Pacing<T>): void;
   /** Registers a cleanup function that runs when the leadership term ends. */

@@ -121,8 +121,8 @@ function createOwnerReader(
       return await answer;
     } catch (error) {
       if (!isNotFound(error)) throw error;
-      // A NotFound that names no object means that the path is not served. The owner may still exist in another API
-      // version.
+      // A NotFound that names no object means that the API server does not serve the resource in this API version. The
+      // owner may still exist in another API version.
       if (error.status.details?.name === undefined && (await hasMoved(client, type, signal))) throw error;
       return undefined;
     }

@@ -93,8 +93,9 @@ async function untilCachesAreNew(
   signal: AbortSignal,
 ): Promise<void> {
   // The current revision is taken from a list of namespaces, because an object's own resourceVersion may come from the
-  // store of an aggregated API server. The list uses the manager's client and requests bookmarks, because the caches'
-  // watches belong to the manager, and without a bookmark every idle watch would have to be reopened.
+  // store of an aggregated API server. The list also asks for a bookmark on each of the caller's watches, so that idle
+  // watches reach that revision without being reopened. It uses the controller manager's own client, because that
+  // client opened the caches' watches.
   const hints = { wantsBookmarks: true };
   const { resourceVersion } = await manager.resource(namespaces).list({ limit: 1, hints, signal });
   const revision = Number(resourceVersion);
@@ -153,8 +154,8 @@ function waitingFor(object: KubeObject, graph: Graph): ReadonlySet<string> {
  */
 function enqueueRelated({ everyResource, queue, atEnd }: ControllerContext, graph: Graph): void {
   const enqueue = (placed: Placed): void => queue.add(graphKey(placed));
-  // An object whose owners are all cached and not waiting for it need not be queued now, because the deletion of a
-  // cached owner queues its dependents.
+  // An object need not be queued now if all its owners are cached and none of them is being deleted in the foreground.
+  // Deleting a cached owner later queues its dependents.
   const concerns = (object: KubeObject): boolean =>
     isDying(object) ||
     (object.metadata.ownerReferences ?? []).some((reference) => {

@@ -11,8 +11,8 @@ import type { Sample, Samples } from './metrics.ts';
  */
 const startupMs = 300_000;
 /**
- * Initial readiness delay, in milliseconds. A pod that has been unready since within this time after its start is
- * treated as never having been ready.
+ * Initial readiness delay, in milliseconds. An unready pod is treated as never having been ready if its Ready condition
+ * last changed within this time after the pod started.
  */
 const firstReadinessMs = 30_000;
 

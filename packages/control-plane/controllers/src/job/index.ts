@@ -35,8 +35,8 @@ const recheckMs = 1000;
 const ownerKind = selectingOwner(jobs);
 
 /**
- * Indexes the pods that still have the tracking finalizer by the `namespace/name` of their Job, which may no longer
- * exist.
+ * Indexes pods by the `namespace/name` of their Job, which may no longer exist. Only pods that still have the tracking
+ * finalizer are indexed.
  */
 const byTrackingJob: Index<Pod> = {
   name: 'tracking job',
@@ -99,8 +99,8 @@ async function advance(state: State, signal: AbortSignal): Promise<{ readonly re
   const strays = writer.alive(job, owned).filter((pod) => isActive(pod) && !isTracked(pod));
   if (strays.length > 0) {
     // Add the tracking finalizer to active pods that lack it, because otherwise they would not be counted when they
-    // finish. Such pods were either adopted, or a previous leader removed the finalizer and crashed before it deleted
-    // them.
+    // finish. Either such a pod was adopted, or a previous leader removed its finalizer and crashed before it deleted
+    // the pod.
     await track(context, strays, signal);
     return { requeueAfterMs: recheckMs };
   }

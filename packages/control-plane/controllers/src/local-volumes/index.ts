@@ -102,7 +102,7 @@ function isWanted(claim: PersistentVolumeClaim, { provisioner, volumeBindingMode
   return volumeBindingMode !== 'WaitForFirstConsumer' || annotations?.[selectedNodeAnnotation] !== undefined;
 }
 
-/** Returns the reason why a directory can't serve the claim. */
+/** Returns the reason why the claim cannot be provisioned as a local directory, or undefined if it can. */
 function problemOf({ volumeMode, selector, dataSource, dataSourceRef }: PersistentVolumeClaim['spec']) {
   if (volumeMode === 'Block') return 'this StorageClass provisions directories, not block devices';
   if (selector) return 'claim Selector is not supported';
@@ -139,7 +139,7 @@ async function provision(
     );
     await client.resource(persistentVolumes).create(volumeFor({ claim, storageClass, name, ...location }), { signal });
   } catch (error) {
-    // An earlier request, whose response was lost, has created the volume in the meantime.
+    // AlreadyExists means that an earlier request, whose response was lost, has created the volume in the meantime.
     if (isAlreadyExists(error)) return;
     if (isUnreachable(error) || signal.aborted) throw error;
     const message = `failed to provision volume with StorageClass "${storageClass.metadata.name}": ${errorMessageOf(error)}`;

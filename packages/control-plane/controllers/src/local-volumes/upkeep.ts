@@ -128,9 +128,9 @@ function wasMoved({ metadata }: PersistentVolume): boolean {
 }
 
 /**
- * Returns the updated record of the volume's directories by node name, or undefined if the record needs no change. A
- * node that reports having created the directory is recorded only if the volume is assigned to that node or to every
- * node.
+ * Returns an updated version of the volume's directory record, which maps each node name to the volume's directory on
+ * that node. Returns undefined if the record needs no change. A node that reports having created the directory is
+ * recorded only if the volume is assigned to that node or to every node.
  */
 function newRecord({ caches }: ControllerContext, volume: PersistentVolume): ReadonlyMap<string, string> | undefined {
   const [home, directory = '', recorded] = [
@@ -141,9 +141,9 @@ function newRecord({ caches }: ControllerContext, volume: PersistentVolume): Rea
   const entries = (list: readonly Node[]) => list.map(({ metadata }) => [metadata.name, directory] as const);
   if (!recorded) {
     if (home !== everyNode) return undefined;
-    // A per-node volume without a record comes from an earlier Flotilla version, which created the directory on every
-    // node. All current nodes that store volumes are therefore recorded, and only nodes that join later start with an
-    // empty directory.
+    // A per-node volume that does not record which nodes have its directory comes from an earlier Flotilla version,
+    // which created the directory on every node. All current nodes that store volumes are therefore recorded, and only
+    // nodes that join later start with an empty directory.
     const keepers = caches
       .of(nodes)
       .list()

@@ -28,12 +28,12 @@ export function isEmpty({ remaining, staleVersions, failures }: Content): boolea
   return remaining.size === 0 && staleVersions.length === 0 && failures.length === 0;
 }
 
-/** The key of pods in `remaining`. */
+/** The key under which pods are listed in `Content.remaining`, in the form `plural.group`. */
 export const podsKey = 'pods.';
 
 /**
- * Returns the content with an added failure if pods without finalizers still exist after the longest of their grace
- * periods, counted from the namespace's deletion.
+ * Returns `content` with an added failure if the namespace's remaining pods are overdue. They are overdue if none of
+ * them has a finalizer and the longest of their grace periods has passed since the namespace was deleted.
  */
 export function withOverduePods(content: Content, { metadata: namespace }: Namespace, nowMs: number): Content {
   const pods = (content.remaining.get(podsKey) ?? []) as readonly Pod[];

@@ -102,8 +102,8 @@ export const nodeLifecycleController: ControllerDefinition = {
       if (liveness === 'deleted') return { requeueAfterMs: recheckMs };
       const silent = liveness === 'silent';
       const node = silent ? await asUnknown(context, cached, signal) : cached;
-      // Ready=Unknown alone does not count as a failure. If such a node is not silent, it has just resumed its
-      // heartbeats or has been given a new grace period.
+      // Ready=Unknown alone does not count as a failure. If such a node is not `silent` (without a heartbeat for its
+      // whole grace period), it has just resumed its heartbeats or has been given a new grace period.
       const hasFailed = silent || findCondition(node, 'Ready')?.status === 'False';
       const waitMs = await writeTaints(context, { node, hasFailed, zones }, signal);
       if (findCondition(node, 'Ready') && !isReady(node)) await markPodsNotReady(context, node, signal);
@@ -126,8 +126,8 @@ async function freshNode({ client }: ControllerContext, name: string, signal: Ab
 }
 
 /**
- * Reads a node's Lease from the API server. It uses the manager's client, because the controller's own RBAC role does
- * not permit reading Leases.
+ * Reads a node's Lease from the API server. It uses the controller manager's client, because this controller's own RBAC
+ * role does not permit reading Leases.
  */
 function freshLease({ manager }: ControllerContext, name: string, signal: AbortSignal): Promise<Lease | undefined> {
   return readLive(manager.resource(leases), { namespace: nodeLeaseNamespace, name }, signal);

@@ -32,8 +32,8 @@ export interface OwnOutagesOptions {
 /** The smallest timer delay or read latency, in milliseconds, that counts as a sign of a slow control plane. */
 const leastDelayMs = 500;
 /**
- * How long a measured delay extends the grace period, in milliseconds. It is this long because clients that timed out
- * on a slow API server need minutes to reconnect and relist.
+ * How long the nodes' grace period stays extended after a late timer or a slow API read, in milliseconds. It is this
+ * long because clients that timed out on a slow API server need minutes to reconnect and relist.
  */
 const delayMemoryMs = 300_000;
 const maxDelays = 32;

@@ -37,8 +37,9 @@ export interface StatusWriter<T extends Counting> {
    */
   isSeen(key: string): boolean;
   /**
-   * Writes the status if it has changed. An interim status may be postponed, in which case the key is queued again.
-   * After a conflict error the caller must retry, because its copy of the workload is stale.
+   * Writes the status if it has changed. A status that only reports progress toward full availability may be postponed,
+   * in which case the workload is queued again. After a conflict error the caller must retry, because its copy of the
+   * workload is stale.
    * @returns the workload as it is now stored
    */
   write(report: Report<T>, signal: AbortSignal): Promise<T>;
@@ -49,7 +50,10 @@ export function createStatusWriter<T extends Counting>(
   type: Kind<T>,
 ): StatusWriter<T> {
   const written = createOwnWrites();
-  /** For each cached version of a workload, the time from which an interim status may be written over it. */
+  /**
+   * For each cached version of a workload, the earliest time at which an interim status may be written. An interim
+   * status only reports progress toward full availability.
+   */
   const dueMs = new WeakMap<T, number>();
   let lastWriteMs = 0;
 

@@ -1,8 +1,8 @@
 /**
  * The ResourceQuota controller, which computes the resource usage of a namespace. Once a quota has a usage, Flotilla's
  * API server keeps it up to date in the same transaction that writes each object. This controller computes the initial
- * usage and corrects it when it is wrong: with an API server that accounts only for new objects, after the quota
- * changes, or when the grace period of a pod on a lost node ends.
+ * usage and corrects it when it is wrong. The usage can become wrong if the API server accounts only for new objects,
+ * if the quota changes, or if the grace period of a pod on a lost node ends.
  *
  * The caches may be stale, so they only trigger a recount, and the written usage always comes from lists read from the
  * API server. The objects are listed after the quota is read. If an object is created in between, its creation updates

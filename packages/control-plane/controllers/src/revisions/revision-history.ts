@@ -61,7 +61,7 @@ export async function revisionHistory<T extends Versioned>(
   if (equal && equal === latest) return { newest: equal, all, collisionCount };
   const revision = (latest?.revision ?? 0) + 1;
   if (equal) {
-    // This is a rollback, so the old revision becomes the newest again.
+    // The pod template matches an older revision, so this is a rollback. Renumber that revision to make it the newest.
     const newest = await resource.update({ ...equal, revision }, { signal });
     return { newest, all: [...all.filter((one) => one !== equal), newest], collisionCount };
   }

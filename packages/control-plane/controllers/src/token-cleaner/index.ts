@@ -1,4 +1,4 @@
-/** Deletes bootstrap tokens and server tokens that have expired. */
+/** Deletes expired bootstrap tokens and expired server tokens. A server token lets a machine join the control plane. */
 import { type Secret, parseBootstrapToken, secrets, parseServerToken } from '@flotilla/api';
 import { isConflict, isNotFound, keyOf } from '@flotilla/api-client';
 import type { ControllerDefinition } from '../framework/controller.ts';

@@ -98,7 +98,7 @@ t.test(
     cluster.server.intercept = async ({ verb, ref }) => {
       if (verb !== 'get' || ref.resource !== 'nodes' || ref.name !== 'n2') return;
       reads++;
-      // This read fails with NotFound, and so does the intercepted call.
+      // Read a Node that does not exist, so that its NotFound error makes the intercepted GET fail.
       await cluster.client.resource(nodes).get({ name: 'deleted' });
     };
     await cluster.pass(1.5 * graceMs);

@@ -247,7 +247,8 @@ t.test(
     };
     await create(cluster, 'older', { loadBalancerIP: '127.0.0.1', ports: [{ port: 80 }] });
     await cluster.run(500);
-    // Port 6443 is reserved and is rejected. Port 80 must still be removed from the Service's status.
+    // The provider rejects the new port 6443, because it is reserved. The old port 80 must still be removed from the
+    // Service's status.
     await movePort(6443);
     await create(cluster, 'next', { loadBalancerIP: '127.0.0.1', ports: [{ port: 80 }] });
     await cluster.run(500);

@@ -1,6 +1,6 @@
 /**
- * Tests how the local volume provisioner maintains volumes in use: directory records, holds, and the pods of moved
- * volumes.
+ * Tests how the local volume provisioner maintains volumes in use. It records which nodes have a volume's directory,
+ * removes expired holds (locks on a volume), and reschedules the pods of moved volumes.
  */
 import {
   type PersistentVolume,

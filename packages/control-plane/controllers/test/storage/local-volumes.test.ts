@@ -115,8 +115,9 @@ t.test('the local provisioner does not try again to create a volume that already
   };
   await claim('standard');
   await until(async () => (await bound()).status?.phase === 'Bound');
-  // A second attempt would be busy with the disk by now. The provisioner finishes with a claim before it handles the
-  // next claim of the same name, so that attempt has ended when the next claim is bound.
+  // If the provisioner wrongly tried to create the volume a second time, that attempt would still be running. To wait
+  // for it, recreate the claim and wait until it is bound. The provisioner handles claims with the same name one after
+  // the other.
   await client.resource(persistentVolumeClaims).delete(at);
   await until(async () => (await client.resource(persistentVolumeClaims).list()).items.length === 0);
   await claim('standard');

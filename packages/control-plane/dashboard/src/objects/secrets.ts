@@ -18,8 +18,8 @@ function mapValues(fields: Fields, change: (value: unknown, key: string) => unkn
 
 function secretFieldsOf({ kind, feed }: Fields): readonly string[] {
   if (kind === 'Secret') return ['data', 'stringData'];
-  // Clusternet's Descriptions and overrides identify their target object in `feed`, and contain its content as text in
-  // `raw` or `overrides`.
+  // The multicluster add-on uses Clusternet's API. Its Description and override objects identify a target object in
+  // `feed`, and contain that object's content as text in `raw` or `overrides`.
   return isObject(feed) && feed['kind'] === 'Secret' ? ['raw', 'overrides'] : [];
 }
 

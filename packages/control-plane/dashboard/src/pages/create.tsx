@@ -12,7 +12,8 @@ import type { Scope } from '../server/use-objects.ts';
 /** The editor's text. It is kept outside the component, so that it survives navigating to another page and back. */
 let draft = '';
 /**
- * The outcomes of earlier attempts to create the objects in the draft. The list is reset when the draft becomes empty.
+ * The outcomes of earlier attempts to create the objects in the editor's text. The list is reset when the editor
+ * becomes empty.
  */
 let earlier: readonly Outcome[] = [];
 addEventListener('beforeunload', (event) => draft.trim() !== '' && event.preventDefault());

@@ -55,9 +55,9 @@ export async function checkManifests(manifests: readonly Manifest[], target: Tar
 }
 
 /**
- * Looks for an object that an earlier attempt created from this manifest with `generateName`, removes it from
- * `generated`, and returns an `exists` outcome for it. The API server cannot detect such a duplicate, because it would
- * generate a new name.
+ * Handles a manifest that uses `generateName`. If an earlier attempt has already created an object from it, removes
+ * that attempt's outcome from `generated` and returns it with the state `exists`. The API server cannot detect such a
+ * duplicate, because it would generate a new name.
  */
 function takeGenerated(generated: Outcome[], manifest: Manifest, target: Target): Outcome | undefined {
   const contentOf = ({ yaml }: Manifest): string => yaml.replace(/^---/, '').trim();

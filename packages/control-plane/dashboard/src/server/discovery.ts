@@ -23,8 +23,9 @@ export interface Resource {
 
 const accept = 'application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList';
 /**
- * The `shadow` API group of the multicluster add-on, which the dashboard hides. Its objects are views of Manifests but
- * have the apiVersion of a real kind, so an action on such a view would affect the real object.
+ * The `shadow` API group of the multicluster add-on, which the dashboard hides. Its objects are views of the templates
+ * that the add-on stores for child clusters. A view has the apiVersion of a real kind, so an action on the view would
+ * affect the real object.
  */
 const shadowGroup = 'shadow';
 

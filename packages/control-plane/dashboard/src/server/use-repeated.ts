@@ -37,8 +37,8 @@ interface Source {
  */
 const forbiddenPauseMs = 30_000;
 /**
- * How long a source keeps running after its last component unmounts, in milliseconds, so that the next page can reuse
- * it.
+ * How long an API path keeps being read after the last component that uses it unmounts, in milliseconds, so that the
+ * next page can reuse the data.
  */
 const lingerMs = 500;
 const unread = { value: undefined, problem: undefined };

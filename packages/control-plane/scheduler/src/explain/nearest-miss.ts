@@ -121,8 +121,8 @@ function portTaken({ pod, nodes, rejections }: Rejected): string | undefined {
 }
 
 /**
- * Returns the row of the first node that `plugin` rejected and that matches the pod's node selector and required node
- * affinity.
+ * Returns the node table row of the first node that `plugin` rejected and that matches the pod's node selector and
+ * required node affinity.
  */
 function firstSelected({ pod, nodes, rejections }: Rejected, plugin: string): number | undefined {
   const selects = requiredNodeMatcher(pod.spec);

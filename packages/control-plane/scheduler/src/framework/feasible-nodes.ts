@@ -49,8 +49,8 @@ export class FeasibleNodes {
   }
 
   /**
-   * Returns the row with the highest total score and excludes it from later calls. Ties are broken uniformly at random.
-   * Returns undefined if no row is left.
+   * Returns the node table row of the node with the highest total score, and excludes that row from later calls. Ties
+   * are broken uniformly at random. Returns undefined if no row is left.
    */
   takeBest(randomness: Randomness): number | undefined {
     const totals = this.#totals.subarray(0, this.#count);

@@ -21,12 +21,15 @@ export interface RawScores extends ReadyScorer {
 
 interface Column extends RawScores {
   byRow: Float64Array;
-  /** The number of rows whose score is not 0. */
+  /** The number of nodes whose score is not 0. */
   nonZero: number;
 }
 
 export interface NodeResultCacheInput {
-  /** A representative pod. All pods with the same signature get the same results. */
+  /**
+   * A representative pod. All pods with the same signature (pods that look identical to the plugins) get the same
+   * results.
+   */
   readonly pod: Pod;
   readonly nodes: NodeTable;
   readonly filters: readonly ReadyFilter[];
@@ -75,7 +78,7 @@ export class NodeResultCache {
     return this.#rejections[row];
   }
 
-  /** Recomputes the cached results for the rows that changed since the last call. */
+  /** Recomputes the cached results for the nodes that changed since the last call. */
   refresh(): void {
     const { changes, rowsEnd } = this.#nodes;
     if (rowsEnd > this.#ranking.capacity) this.#beginAnew(rowsEnd);

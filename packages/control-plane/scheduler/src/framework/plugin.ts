@@ -121,8 +121,8 @@ export interface Plugin<F = undefined, S = undefined> {
   postFilter?(unschedulable: UnschedulablePod): PostFilterResult;
   /**
    * Computes the state for `score`, or skips scoring for this pod.
-   * @param fitting returns the rows of the feasible nodes. It returns no rows to a plugin that implements `signature`,
-   *   because cached scores must not depend on which nodes are feasible.
+   * @param fitting returns the node table rows of the feasible nodes. It returns no rows to a plugin that implements
+   *   `signature`. The scores of such a plugin are cached, so they must not depend on which nodes are feasible.
    */
   preScore?(pod: Pod, nodes: NodeTable, fitting: () => Int32Array): PreScoreResult<S>;
   /**

@@ -45,6 +45,9 @@ export interface Diagnosis {
    * pod.
    */
   readonly rejectedBy: ReadonlySet<string>;
-  /** The rejection of each node, indexed by row. The entry is undefined for a row without a Node object. */
+  /**
+   * The rejection of each node, indexed by the node's row in the node table. The entry is undefined for a row without a
+   * Node object.
+   */
   readonly rejections: readonly (PluginRejection | undefined)[];
 }

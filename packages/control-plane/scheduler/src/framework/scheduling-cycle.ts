@@ -45,7 +45,10 @@ interface Question {
   readonly stopwatch: Stopwatch | undefined;
 }
 
-/** The maximum number of pod signatures for which node results are cached. */
+/**
+ * The maximum number of pod signatures for which node results are cached. Pods have the same signature if they look
+ * identical to the plugins.
+ */
 const keptSignatures = 64;
 /**
  * The maximum number of top-ranked nodes that are tried at random before the cycle falls back to scoring all feasible
@@ -82,7 +85,10 @@ export class SchedulingCycles {
   #answer(question: Question): CycleResult {
     const { nodes, nominations } = this.#input;
     const { pod, answers, prepared, stopwatch } = question;
-    /** The rejections of nodes that are infeasible only because other pods are nominated to them, keyed by row. */
+    /**
+     * The rejections of nodes that are infeasible only because other pods are nominated to them, keyed by node table
+     * row.
+     */
     const nominated = new Map<number, PluginRejection>();
     const isFree = (row: number): boolean => {
       const places = nominations.placesBefore(pod, nodes, row);
@@ -126,7 +132,8 @@ export class SchedulingCycles {
         places.forEach(trial.remove);
         return rejection;
       });
-      // The nominated pods may never be bound to the node, so the pod must also fit without them.
+      // The pod was just checked as if the pods nominated to this node were running there. They may never be bound to
+      // the node, so the pod must also fit without them.
       return beside ?? check(row);
     };
   }

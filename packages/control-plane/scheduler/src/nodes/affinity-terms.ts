@@ -23,7 +23,7 @@ export interface BroughtTerm extends PodTerm {
    * The weight of a `prefers` term: positive for affinity and negative for anti-affinity. It is 0 for the other roles.
    */
   readonly weight: number;
-  /** The number of pods with this term on each node, indexed by row. */
+  /** The number of pods with this term on each node, indexed by node table row. */
   readonly byRow: PodsByRow;
 }
 

@@ -51,8 +51,8 @@ export class PodCounts {
   readonly #labeled = new Map<string, Set<PlacedPod>>();
 
   /**
-   * Returns the number of pods that match `selection` on each row. The result is not a copy, so it is valid only until
-   * the next pod is placed or removed.
+   * Returns the number of pods that match `selection` on each node, indexed by node table row. The result is not a
+   * copy, so it is valid only until the next pod is placed or removed.
    */
   of(selection: PodSelection, placed: Iterable<PlacedPod>): PodsByRow {
     const known = this.#counted.get(selection.key);

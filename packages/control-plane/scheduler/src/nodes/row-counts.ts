@@ -5,9 +5,9 @@
 import { noDomain } from './topology-domains.ts';
 
 export interface PodsByRow {
-  /** The rows that have at least one matching pod, in no particular order. */
+  /** The node table rows of the nodes that have at least one counted pod, in no particular order. */
   readonly rows: readonly number[];
-  /** The number of matching pods on each row, in the same order as `rows`. */
+  /** The number of counted pods on each node, in the same order as `rows`. */
   readonly pods: readonly number[];
 }
 
@@ -35,7 +35,9 @@ export class RowCounts implements PodsByRow {
 }
 
 export interface DomainSum {
-  /** The topology domain of each row. Pods on a row whose domain is `noDomain` are ignored. */
+  /**
+   * The topology domain of each node, indexed by node table row. Pods on a node whose domain is `noDomain` are ignored.
+   */
   readonly of: Int32Array;
   /** The amount that each pod adds to the sum of its domain. Default: 1. */
   readonly weight?: number;

@@ -18,7 +18,8 @@ export class TopologyDomains {
   }
 
   /**
-   * The domain number of each row, or `noDomain`. The array may be replaced when a node is added, so do not keep it.
+   * The domain number of each node, or `noDomain`, indexed by node table row. The array may be replaced when a node is
+   * added, so do not keep it.
    */
   get of(): Int32Array {
     return this.#of;

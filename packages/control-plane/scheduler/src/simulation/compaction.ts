@@ -45,8 +45,8 @@ export type Packer = (machines: readonly Machine[], pods: readonly Pod[], tolera
 export interface Trial {
   readonly nodes: number;
   /**
-   * A lower bound for `nodes`: the number of nodes, taken in this trial's order, whose total capacity covers the sum of
-   * all requests.
+   * A lower bound for `nodes`. It is the number of nodes whose total capacity covers the sum of all pod requests, when
+   * the nodes are taken in this trial's shuffled order.
    */
   readonly sumOfRequests: number;
 }
@@ -54,7 +54,10 @@ export interface Trial {
 export interface Compaction extends Trial, Packing {
   /** The number of nodes in the cluster that at least one pod can use. */
   readonly usableNodes: number;
-  /** The keys of the pods that fit on no node, even an empty one. They are excluded from the trials. */
+  /**
+   * The keys of the pods that fit on no node, even an empty one. They are ignored in the search for the smallest number
+   * of nodes.
+   */
   readonly unschedulable: readonly string[];
   readonly trials: readonly Trial[];
 }
@@ -68,8 +71,8 @@ export interface CompactionInput extends SchedulerSetup {
 }
 
 /**
- * Finds the smallest number of nodes that can run the pods. The result's `pending` and `usage` come from the trial at
- * the 90th percentile.
+ * Finds the smallest number of nodes that can run the pods. The search is repeated in several trials with shuffled
+ * nodes and pods. The result's `pending` and `usage` come from the trial whose node count is at the 90th percentile.
  */
 export async function compact(input: CompactionInput): Promise<Compaction> {
   const { pack, randomness, signal } = input;
@@ -173,8 +176,9 @@ async function trial(
   let [tooFew, enough] = [neverEnough, Math.max(fewest, sumOfRequests)];
   let best = await pack(first(enough), pods, tolerated);
   for (let pendingBefore = Infinity; best.pending.length > tolerated;) {
-    // Once the trial has the whole cluster and at least one node per pod, more clones may never help (for example, if
-    // only one pod is allowed per zone). From then on, stop doubling when the number of pending pods stops falling.
+    // This loop doubles the number of nodes, and adds copies of the cluster's nodes when it runs out. Once it uses the
+    // whole cluster and at least one node per pod, more copies may never help (for example, if only one pod is allowed
+    // per zone). From then on, stop doubling when the number of pending pods stops falling.
     const isAmple = enough >= Math.max(cell.length, pods.length);
     [tooFew, enough] = [enough, enough * 2];
     best = await pack(first(enough), pods, isAmple ? Infinity : tolerated);
@@ -192,8 +196,9 @@ async function trial(
 }
 
 /**
- * Returns how many nodes, taken in order from `cell` and its clones, are needed for their total allocatable resources
- * to cover the requests of `pods` and of the nodes' own daemon pods.
+ * Returns how many nodes are needed for their total allocatable resources to cover the requests of `pods` and of the
+ * nodes' own daemon pods. The nodes are taken in order from `cell`, the list of the cluster's machines, which is
+ * repeated if it is too short.
  */
 function nodesForSum(cell: readonly Machine[], pods: readonly Pod[]): number {
   const lacking = new Map<string, number>();
@@ -217,8 +222,8 @@ function nodesForSum(cell: readonly Machine[], pods: readonly Pod[]): number {
 }
 
 /**
- * Returns the machine at `index`. An index past the end of `cell` returns a clone, with a name such as `node-1+1` or
- * `node-1+2`.
+ * Returns the machine at `index` in `cell`, the list of the cluster's machines. An index past the end wraps around and
+ * returns a renamed copy, such as `node-1+1` or `node-1+2`.
  */
 function machineAt(cell: readonly Machine[], index: number): Machine {
   const machine = cell[index % cell.length] as Machine;

@@ -62,7 +62,7 @@ export interface SimulationInput extends SchedulerSetup {
 }
 
 export interface Simulation {
-  /** The scheduling outcome of each pod in the change. */
+  /** The scheduling outcome of each pod that the simulated change adds. */
   readonly pods: readonly ({ readonly pod: string } & Outcome)[];
   /** The existing pods that the change preempts, each with the outcome of rescheduling it. */
   readonly evictions: readonly {
@@ -87,7 +87,8 @@ export async function simulate(input: SimulationInput): Promise<Simulation> {
   const { snapshot, change, questions, most, signal } = input;
   const volumes = new SimulatedVolumes(snapshot);
   for (const claim of [...change.claims, ...change.pods.flatMap(({ claims }) => claims)]) volumes.addClaim(claim);
-  // Run compaction before any pod is placed, because placing a pod ties its new volumes to a node.
+  // Run compaction (the search for the smallest number of nodes that fits the workload) before any pod is placed,
+  // because placing a pod ties its new volumes to a node.
   const compaction = questions.includes('compaction')
     ? await compact({ ...input, ...cellAfter(input), pack: createSchedulerPacker(input) })
     : undefined;

@@ -70,7 +70,7 @@ export class SimulatedScheduler {
     }));
   }
 
-  /** Returns a function that runs the filters for the pod on one row. */
+  /** Returns a function that runs the filters for the pod on one node, given by its node table row. */
   checkFor(pod: Pod): (row: number) => PluginRejection | undefined {
     return profileFor(pod, this.#profiles).cycles.checkFor(pod);
   }

@@ -1,8 +1,9 @@
 /** Combines abort signals for the duration of one piece of work. */
 
 /**
- * Runs `work` with a signal that is aborted as soon as one of `signals` is, with the same reason. Use it instead of `AbortSignal.any`
- * for work that repeats for the life of a process: Node 20 keeps a reference for each combined signal for as long as its sources live.
+ * Runs `work` with a signal that is aborted as soon as one of `signals` is, with the same reason. Use it instead of
+ * `AbortSignal.any` for work that repeats for the life of a process. In Node 20, each `AbortSignal.any` call retains
+ * memory for as long as its source signals live.
  */
 export async function withAnySignal<T>(
   signals: readonly AbortSignal[],

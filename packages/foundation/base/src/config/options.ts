@@ -36,8 +36,8 @@ export interface ListOption extends OptionBase {
   /** If true, each occurrence of the flag is a single entry that is not split at commas. */
   readonly keepsCommas?: boolean;
   /**
-   * If true, a user's values are appended to the list that the cluster plan generates for the component. By default
-   * they replace that list.
+   * If true, a user's values are appended to the list that Flotilla generates for this option when it configures the
+   * component. By default they replace that list.
    */
   readonly addsToPlan?: boolean;
   readonly default?: readonly string[];

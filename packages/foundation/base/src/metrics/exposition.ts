@@ -44,8 +44,8 @@ export function formatExposition(metrics: readonly Metric[], { isBoundFirst = fa
 
 function formatMetric({ name, help, type, samples }: Metric, isBoundFirst: boolean): string {
   let text = `# HELP ${name} ${help}\n# TYPE ${name} ${type}\n`;
-  // The samples of a histogram's series share one object of labels, and formatting it for each of them would take most
-  // of a scrape's time.
+  // Reuse the label text of the previous sample if it has the same `labels` object, as all samples of a histogram
+  // series do. Formatting the labels again for each sample would take most of a scrape's time.
   let last: { readonly labels: Labels | undefined; readonly text: string } = { labels: undefined, text: '' };
   for (const { suffix = '', labels, bound, value, atMs } of samples) {
     if (labels !== last.labels) last = { labels, text: formatLabels(labels) };

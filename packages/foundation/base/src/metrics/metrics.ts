@@ -5,8 +5,8 @@
 import { type Labels, type Metric, type Sample, boundText, formatExposition } from './exposition.ts';
 
 /**
- * Formatting details that the Prometheus text format does not prescribe. Scrapers store label values as text, so a
- * component must never change its layout.
+ * Formatting details that the Prometheus text format does not prescribe. A component must never change its layout:
+ * scrapers store label values as text, so a differently formatted bucket bound would start a new series.
  */
 export interface Layout {
   /**

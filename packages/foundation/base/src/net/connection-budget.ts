@@ -17,8 +17,8 @@ export interface BudgetRequest {
   /** The number of file descriptors that the connection uses: normally 1, or 2 in a proxy. */
   readonly descriptors: number;
   /**
-   * Called to close the connection when it is evicted. Its lease has already been released by then. It is never called
-   * before `admit` returns.
+   * Called to close the connection when it is evicted. The connection's descriptors have already been returned to the
+   * budget by then. This function is never called before `admit` returns.
    */
   readonly evict: () => void;
 }

@@ -24,7 +24,8 @@ function passOn(from: Socket, to: Socket): void {
     if (!isDone && !to.destroyed) cutOff(to);
   });
   if (!forwardThroughSharedBuffer(from, to)) from.on('data', ({ length }: Buffer) => countSpentBytes(length));
-  // With the shared buffer, the pipe only starts the reading and passes the end on.
+  // If `forwardThroughSharedBuffer` succeeded, the data bypasses this pipe. The pipe then only makes `from` start
+  // reading, and ends `to` when `from` ends.
   from.pipe(to);
 }
 

@@ -10,7 +10,10 @@ import { writeSync } from 'node:fs';
 import type { Socket } from 'node:net';
 import { errorCodeOf } from '../errors.ts';
 
-/** The size of the shared buffer. A receiver that has stopped reading keeps this much in memory, beyond its high-water mark. */
+/**
+ * The size of the read buffer that all sockets share. If a peer stops reading, the socket that writes to it may queue
+ * up to this many bytes beyond its high-water mark.
+ */
 const bufferBytes = 256 * 1024;
 let sharedBuffer: Buffer | undefined;
 
@@ -35,11 +38,14 @@ export function forwardThroughSharedBuffer(from: Socket, to: Socket): boolean {
   while (from.readableLength > 0) to.write(from.read() as Buffer);
   const buffer = (sharedBuffer ??= Buffer.allocUnsafeSlow(bufferBytes));
   to.on('drain', () => from.resume());
-  /** Returning false stops the reading until `from` is resumed. */
+  /**
+   * Forwards the `length` bytes that were just read into the shared buffer. Returning false pauses the source socket
+   * `from` until it is resumed.
+   */
   const onRead = (length: number): boolean => {
     const written = writeWithoutWaiting(to, target, buffer.subarray(0, length));
     if (written === length) return true;
-    // The rest is copied, because the next read of any socket overwrites the buffer.
+    // Copy the bytes that could not be written yet, because the next read on any socket overwrites the shared buffer.
     return to.write(Buffer.from(buffer.subarray(written, length)));
   };
   Object.assign(from, { [bufferField]: buffer, [callbackField]: onRead });
@@ -53,9 +59,13 @@ function findPlainHandle(socket: Socket): Handle | undefined {
   return isPlain && handle?.useUserBuffer ? (handle as Handle) : undefined;
 }
 
-/** Returns the number of bytes that the kernel has accepted. An error destroys the socket. */
+/**
+ * Writes directly to the socket's file descriptor, and returns the number of bytes that the kernel accepted. An error
+ * destroys the socket.
+ */
 function writeWithoutWaiting(socket: Socket, { fd }: Handle, bytes: Buffer): number {
-  // The bytes must not overtake those in the socket's own queue.
+  // Write nothing while the socket has queued data, because a direct write to the file descriptor would overtake that
+  // data.
   if (!socket.writable || socket.writableLength > 0) return 0;
   try {
     return writeSync(fd, bytes);

@@ -1,13 +1,16 @@
 /**
- * Frees the Buffers of a bulk transfer while that is still cheap. A Buffer's memory lies outside V8's heap, so a stream of Buffers hardly
- * fills the young generation. Instead V8 collects the whole heap after every 64 MiB of them, which takes more CPU time than the
- * transfer. Collecting the young generation frees the same Buffers in about a millisecond.
- * See docs/decisions/streams-and-the-garbage-collector.md.
+ * Frees the Buffers of a bulk transfer while that is still cheap. A Buffer's memory lies outside V8's heap, so a stream
+ * of Buffers hardly fills the young generation. Instead V8 collects the whole heap after every 64 MiB of allocated
+ * Buffers, which takes more CPU time than the transfer. Collecting the young generation frees the same Buffers in about
+ * a millisecond. See docs/decisions/streams-and-the-garbage-collector.md.
  */
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 
-/** A stream copies each byte a few times, and all copies together must stay well below V8's 64 MiB. */
+/**
+ * The number of transferred bytes between two young-generation garbage collections. A stream copies each byte a few
+ * times, and all copies together must stay well below the 64 MiB at which V8 collects the whole heap.
+ */
 const collectEveryBytes = 4 << 20;
 
 type Collect = (options: { readonly type: 'minor' }) => void;
@@ -27,7 +30,7 @@ export function countSpentBytes(bytes: number): void {
 function exposeCollector(): Collect {
   setFlagsFromString('--expose-gc');
   const exposed = runInNewContext('gc') as Collect;
-  // V8 rejects the cached code of modules for as long as its flags differ from those at the start.
+  // Restore the flag, because V8 rejects the code cache of modules while its flags differ from those at startup.
   setFlagsFromString('--no-expose-gc');
   return exposed;
 }

@@ -8,9 +8,10 @@ import { crc32 } from '../disk/crc32.ts';
 import type { Clock } from './clock.ts';
 
 /**
- * The period at or above which each machine gets its own phase offset. Shorter periods are used only by the small
- * clusters of `flotilla up` and `flotilla init`. With longer periods, such as Kubernetes' 10 s node lease renewal,
- * thousands of nodes would otherwise send requests at the same moment.
+ * If a timer's period is at least this long, each machine shifts its ticks by its own offset instead of ticking
+ * together with the other machines. Shorter periods are used only by the small clusters of `flotilla up` and
+ * `flotilla init`. With longer periods, such as Kubernetes' 10 s node lease renewal, thousands of nodes would otherwise
+ * send requests at the same moment.
  */
 const minSpreadPeriodMs = 5_000;
 const machinePhaseMs = crc32(Buffer.from(hostname()));

@@ -75,8 +75,8 @@ for (const [program = '', ...args] of [
   const [ours, nodes] = await Promise.all(
     [spawn(program, args, options), nodeSpawn(program, args, options)].map(outputOf),
   );
-  // Compare distinct lines only. The shell wrapper starts a program with "=" in its path through `nice`, which repeats
-  // the LD_PRELOAD warning.
+  // Compare distinct lines only. If a program has "=" in its path, the shell wrapper starts it through `nice`. That
+  // extra exec makes the dynamic loader print its LD_PRELOAD warning twice.
   const distinct = (output = ''): string[] => [...new Set(output.split('\n'))];
   deepEqual(distinct(ours), distinct(nodes));
 }

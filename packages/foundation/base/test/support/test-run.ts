@@ -64,9 +64,9 @@ export function sampledTests<T>(cases: readonly T[], step: number): readonly (re
 }
 
 /**
- * Returns this process's share of the cases of a file that `make test-long` runs in parts, or all cases if the file runs whole.
- * `test/runner/parts.ts` lists such files.
- * @param part such as `2/4`, for the second of four parts. Default: the variable `PART`.
+ * Returns the test cases that this process should run. `make test-long` splits the test files listed in
+ * `test/runner/parts.ts` into parts that run in separate processes. If the file is not split, all cases are returned.
+ * @param part the part to run, such as `2/4` for the second of four parts. Default: the environment variable `PART`.
  */
 export function inThisPart<T>(cases: readonly T[], part = process.env['PART']): readonly T[] {
   const [number = 1, count = 1] = part ? part.split('/').map(Number) : [];

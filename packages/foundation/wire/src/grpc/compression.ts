@@ -21,9 +21,9 @@ const freeRatio = 20;
 const highestRatio = 1032;
 
 /**
- * Each connection's decompression budget, which limits the bytes that its messages may expand beyond `freeRatio`. A
- * per-message limit is not enough, because one socket read can contain dozens of small messages that each expand to
- * that limit.
+ * Each connection's decompression budget. It limits the total number of bytes by which messages may expand beyond the
+ * ordinary compression ratio (`freeRatio`). A per-message limit is not enough, because one socket read can contain
+ * dozens of small messages that each expand to that limit.
  */
 const budgets = new WeakMap<Duplex, RateLimit>();
 

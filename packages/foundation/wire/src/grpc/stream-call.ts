@@ -19,7 +19,10 @@ import type { Route } from './route.ts';
 
 export type MountedStream = MountedMethod & { readonly kind: 'serverStream' | 'bidi' };
 
-/** The status of every call that its client has cancelled. Creating an error with a stack for each would cost a quarter of a short call. */
+/**
+ * The error that is shared by all calls that a client cancels. Creating a new error with a stack trace each time would
+ * cost about a quarter as much as a whole short call.
+ */
 const cancelledByClient = cancelledError();
 
 export class StreamCall implements StreamReceiver, ResponseSink<unknown>, Expiring {

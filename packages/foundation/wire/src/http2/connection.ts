@@ -121,9 +121,9 @@ export class ServerConnection<Route> implements FrameTaker {
   }
 
   /**
-   * Ends the streams, or the whole connection, if they have made no progress during the last `maxLooks` calls. The
-   * server calls this at regular intervals. An idle connection first gets a GOAWAY, and is closed after another
-   * `maxLooks` calls.
+   * Ends the streams, or the whole connection, if they have made no progress during the last `maxLooks` checks. Each
+   * call of this method is one check, and the server calls it at regular intervals. An idle connection first gets a
+   * GOAWAY, and is closed after another `maxLooks` checks.
    */
   endStale(maxLooks: number): void {
     try {

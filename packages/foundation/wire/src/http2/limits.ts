@@ -75,7 +75,10 @@ export const defaultLimits: ConnectionLimits = {
 /** The number of excess pings that are tolerated, as in gRPC's own servers. */
 const maxPingStrikes = 2;
 const maxRememberedResets = 1024;
-/** The number of streams that a frame must affect to count as one additional useless frame in flood detection. */
+/**
+ * Flood detection charges more for a frame that affects many streams. Each time this many streams are visited, it
+ * counts one additional frame against the rate limit.
+ */
 const streamsPerNuisance = 256;
 
 /** Detects floods by rate-limiting frames that cause work but make no progress on any request. */

@@ -6,7 +6,7 @@
 import type { EncodedRun } from '../rpc/service.ts';
 import { messagePrefixBytes, writePrefix } from './protocol.ts';
 
-/** A range of a run's messages that is sent in one frame. */
+/** The part of a run (a sequence of nearly identical gRPC messages) that is sent in one frame. */
 export interface RunPart {
   /** The index of the first message in the part. `to` is the index after its last message. */
   readonly from: number;
@@ -15,7 +15,10 @@ export interface RunPart {
   readonly bytes: number;
 }
 
-/** Returns the total size of a run's messages and the size of its largest message, both including gRPC prefixes. */
+/**
+ * Returns the total size of a run (a sequence of nearly identical gRPC messages) and the size of its largest message,
+ * both including gRPC prefixes.
+ */
 export function runSize({ head, middles, tail }: EncodedRun): { readonly bytes: number; readonly largest: number } {
   const shared = messagePrefixBytes + head.length + tail.length;
   let bytes = shared * middles.length;

@@ -9,7 +9,10 @@
 const slabBytes = 64 * 1024;
 /** The size at or above which a piece is kept by reference instead of being copied into a slab. */
 const largeBytes = 8 * 1024;
-/** The minimum free space that a slab needs in order to be returned to the pool. */
+/**
+ * The minimum free space that a slab (a preallocated output buffer) needs in order to be returned to the pool for
+ * reuse.
+ */
 const leastBytes = 1024;
 const maxIdleSlabs = 16;
 

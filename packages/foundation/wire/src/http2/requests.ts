@@ -118,8 +118,8 @@ export class Requests<Route> implements StreamOwner {
   }
 
   /**
-   * Resets stale streams: those whose request is still incomplete after `maxLooks` checks, and those whose response the
-   * client has not read any of for that many checks.
+   * Resets stale streams. This check runs at regular intervals. A stream is stale if, for `maxLooks` checks in a row,
+   * its request has been incomplete or the client has read none of its response.
    */
   endStale(maxLooks: number): void {
     const standstills = new Map<Http2Stream, StallCounter>();
@@ -200,8 +200,9 @@ export class Requests<Route> implements StreamOwner {
     if (this.#isIdle(streamId)) throw protocolError('RST_STREAM on an idle stream');
     const stream = this.#streams.get(streamId);
     if (!stream) return;
-    // Count the reset only if no response was sent yet, because only then was work wasted. Clients that renew a lease
-    // once normally reset the stream after the response.
+    // Count the reset toward the flood limit only if no response was sent yet, because only then was work wasted. A
+    // reset after the response is normal, for example when a client opens a keep-alive stream for a single lease
+    // renewal.
     if (!stream.headersSent) this.#flood.countReset();
     this.#end(stream);
   }

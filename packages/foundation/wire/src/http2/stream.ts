@@ -27,7 +27,10 @@ const highWaterBytes = 256 * 1024;
 const lowWaterBytes = 64 * 1024;
 /** The amount of buffered output at which the sender is flushed while a stream's queued data is being sent. */
 const queuedWriteBytes = 256 * 1024;
-/** The maximum frame size for a run of messages. It is HTTP/2's default, which every peer accepts. */
+/**
+ * The maximum size of a frame into which `sendRun` packs several gRPC messages. It is HTTP/2's default, which every
+ * peer accepts.
+ */
 const runFrameBytes = defaultMaxFrameBytes;
 
 /** Receives the body and the events of a stream as they arrive. */

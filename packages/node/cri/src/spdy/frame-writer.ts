@@ -5,16 +5,22 @@
 import type { Writable } from 'node:stream';
 import { atTurnEnd, countSpentBytes } from '@flotilla/base';
 
-/** Frames are written without waiting for the end of the turn once they add up to this size. */
+/**
+ * Frames are normally batched until the end of the event loop iteration. They are written earlier once they add up to
+ * this many bytes.
+ */
 const batchMaxBytes = 64 * 1024;
 
-/** Both ways of sending resolve when the connection can take more. Frames for a closed connection are dropped. */
+/**
+ * Writes SPDY frames to a connection. `send` and `sendSoon` both resolve when the connection can accept more data.
+ * Frames for a closed connection are dropped.
+ */
 export interface FrameWriter {
   /** Writes a frame now, after all earlier ones. */
   send(frame: Buffer): Promise<void>;
   /** Writes a frame by the end of this turn of the event loop. */
   sendSoon(frame: Buffer): Promise<void>;
-  /** Writes the frames that are waiting for the end of the turn. */
+  /** Immediately writes the frames that `sendSoon` has queued. */
   flush(): void;
 }
 

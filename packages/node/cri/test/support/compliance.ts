@@ -259,8 +259,8 @@ export function runtimeCompliance(options: ComplianceOptions): void {
   });
 
   test("listContainerStats reports a container's CPU and memory usage only while the container runs", async (bench) => {
-    // The script avoids `exec`, because the runtime finds processes by their environment, which is unreadable during an
-    // exec.
+    // The script avoids `exec`, because a runtime may identify a container's processes by their environment variables,
+    // which are unreadable during an exec.
     const busy = 'i=0; while [ $i -lt 300000 ]; do i=$((i+1)); done; echo done; sleep 3600 & wait';
     const id = await bench.create(await bench.runPod(), busy);
     await bench.runtime.startContainer({ container_id: id });
@@ -312,8 +312,9 @@ export function runtimeCompliance(options: ComplianceOptions): void {
   });
 
   test('a container that a reopened runtime has adopted supports attach and exec', async (bench) => {
-    // The container exits only after a second line, because containerd can lose output that is written just before an
-    // exit. It disconnects an attached client from all streams when it sees the end of stderr, even if stdout has more.
+    // The container waits for a second line on stdin before it exits, because containerd can lose output that is
+    // written just before an exit. containerd disconnects an attached client from all streams when stderr ends, even if
+    // stdout has more data.
     const id = await bench.create(await bench.runPod(), `${echoScript}; read -r line; exit 5`, { stdin: true });
     await bench.runtime.startContainer({ container_id: id });
     await bench.opened.node.close();

@@ -31,7 +31,10 @@ export type Ask = (
 ) => Promise<Buffer | undefined>;
 
 export function createFailover({ serverPort: port = 53, clock, logger }: FailoverOptions): Ask {
-  /** Maps each server that recently did not respond to the monotonic time until which it gets the shorter delay. */
+  /**
+   * Maps each server that recently did not respond to a monotonic time. Until that time, a query waits only briefly for
+   * the server before it tries the next one.
+   */
   const silent = new Map<string, number>();
   return async (question, { servers, protocol }) => {
     const over = new AbortController();

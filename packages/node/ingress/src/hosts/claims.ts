@@ -22,13 +22,16 @@ export interface Claim {
   /** The claimed host, normalized by `hostKey`. */
   readonly host: string;
   /**
-   * The claim's rank among overlapping claims, where lower means earlier. Undefined until a position has been
-   * persisted.
+   * The order in which this namespace claimed the host, relative to other claims on the same host or a matching
+   * wildcard. Lower means earlier. Undefined until a position has been persisted.
    */
   readonly position: number | undefined;
 }
 
-/** The persisted positions of host claims, by namespace and then by host key. */
+/**
+ * The persisted order in which namespaces started to use hosts. It maps each namespace, and then each host key, to a
+ * position in that order.
+ */
 export type HostRecords = ReadonlyMap<string, ReadonlyMap<string, number>>;
 
 /**
@@ -65,9 +68,10 @@ export function byAge(a: Ingress, b: Ingress): number {
 }
 
 /**
- * Returns all host claims, earliest first. Claims without a persisted position come last, ordered by the age of their
- * Ingresses. Among those, an edited Ingress is treated as new if its namespace has a record, because the record would
- * already list any host that the Ingress had before the edit.
+ * Returns all host claims (a claim is one namespace's use of a host), earliest first. Claims without a persisted
+ * position come last, ordered by the age of their Ingresses. Among those, an edited Ingress is treated as new if its
+ * namespace has an entry in `records`, because that entry would already list any host that the Ingress had before the
+ * edit.
  */
 export function orderedClaims(ingresses: readonly Ingress[], records: HostRecords): readonly Claim[] {
   const editedRank = ({ metadata: { namespace = '', generation = 1 } }: Ingress): number =>
@@ -85,9 +89,10 @@ export function orderedClaims(ingresses: readonly Ingress[], records: HostRecord
 }
 
 /**
- * Returns the host records to write next: unused hosts are removed, and new claims get positions. A claim gets its
- * position only after all earlier overlapping claims have been persisted. Otherwise a controller that wrote only the
- * later record and then stopped would reverse the order of the claims.
+ * Returns the records to persist next, which store the order in which namespaces claimed hosts. Unused hosts are
+ * removed, and new claims get a position in that order. A claim gets its position only after all earlier overlapping
+ * claims have been persisted. Otherwise a controller that wrote only the later record and then stopped would reverse
+ * the order of the claims.
  */
 export function nextRecords(claims: readonly Claim[]): HostRecords {
   const records = new Map<string, Map<string, number>>();
@@ -109,9 +114,12 @@ export function nextRecords(claims: readonly Claim[]): HostRecords {
 }
 
 interface Queue {
-  /** The highest persisted position among these claims. */
+  /**
+   * The highest persisted position among the claims in this queue. A higher position means that the host was claimed
+   * later.
+   */
   last: number;
-  /** The namespaces whose claims have no position yet. */
+  /** The namespaces that have a claim in this queue whose position has not been persisted yet. */
   readonly unrecorded: Set<string>;
 }
 

@@ -1,7 +1,7 @@
 /**
- * Persists the positions of host claims (see `claims.ts`) in the cluster, so that all controllers agree on them and
- * they survive restarts. Each namespace with an Ingress has one ConfigMap in `kube-system`, where tenants cannot write.
- * A namespace with too many hosts can therefore fill only its own ConfigMap.
+ * Persists the order in which namespaces claimed Ingress hosts (see `claims.ts`) in the cluster, so that all
+ * controllers agree on it and it survives restarts. Each namespace with an Ingress has one ConfigMap in `kube-system`,
+ * where tenants cannot write. A namespace with too many hosts can therefore fill only its own ConfigMap.
  */
 import { type ConfigMap, type Ingress, configMaps, ingresses } from '@flotilla/api';
 import { type ApiClient, createInformer, isAlreadyExists, isConflict, isNotFound } from '@flotilla/api-client';
@@ -12,8 +12,9 @@ const recordsNamespace = 'kube-system';
 /** The label that marks a ConfigMap as a host record. Its value is the namespace whose hosts the ConfigMap lists. */
 const recordLabel = 'flotilla.dev/ingress-hosts-of';
 /**
- * The maximum size of a host record, chosen to stay below the 1 MiB limit of a ConfigMap. The newest hosts that do not
- * fit get no position, and so rank after all hosts that have one.
+ * The maximum size of the record that lists the hosts which a namespace has claimed, chosen to stay below the 1 MiB
+ * limit of a ConfigMap. The newest hosts that do not fit are not recorded, and so count as claimed later than all
+ * recorded hosts.
  */
 const recordMaxBytes = 900_000;
 const anyHostText = '(any)';
@@ -28,7 +29,10 @@ interface RecordStoreOptions {
   readonly logger: Logger;
 }
 
-/** Creates the store that reads and writes the host records. The caller must start the returned informer. */
+/**
+ * Creates the store that reads and writes the host records, which are ConfigMaps that list the hosts that each
+ * namespace has claimed. The caller must start the returned informer.
+ */
 export function createRecordStore({ client, selectOwn, clock, logger }: RecordStoreOptions) {
   const resource = client.resource(configMaps);
   const scope = { namespace: recordsNamespace, labelSelector: recordLabel };
@@ -86,8 +90,8 @@ export function createRecordStore({ client, selectOwn, clock, logger }: RecordSt
 }
 
 /**
- * Serializes a host record as one line per host, with the position and the host key. The lines are sorted, so that all
- * controllers write the same text.
+ * Serializes the hosts that a namespace has claimed. Each line has a host's position in the order of claims, and its
+ * host key. The lines are sorted, so that all controllers write the same text.
  */
 function formatRecord(record: HostRecord): string {
   let bytes = 0;

@@ -34,7 +34,10 @@ const hopsHeader = 'x-flotilla-hops';
  */
 const maxHops = 10;
 
-/** The other headers of a request that the controller writes itself. */
+/**
+ * Request headers that the controller sets itself instead of copying them from the client, in addition to proxy headers
+ * such as `x-forwarded-for`.
+ */
 const rewritten = new Set(['host', 'content-length', hopsHeader]);
 
 function countHops(headers: IncomingHttpHeaders): number {
@@ -50,13 +53,13 @@ export function isLooping(headers: IncomingHttpHeaders): boolean {
   return countHops(headers) >= maxHops;
 }
 
-/** Returns the names of the headers that belong to the message, and not to its connection. */
+/** Returns the names of a message's end-to-end headers, leaving out the hop-by-hop headers. */
 function endToEndNames(headers: IncomingHttpHeaders): readonly string[] {
   const named = new Set(headers.connection?.split(',').map((name) => name.trim().toLowerCase()));
   return Object.keys(headers).filter((name) => !name.startsWith(':') && !ofConnection.has(name) && !named.has(name));
 }
 
-/** Returns the headers of a pod's response that the client gets. */
+/** Returns the headers to forward to the client from a pod's response. */
 export function responseHeaders(headers: IncomingHttpHeaders): OutgoingHttpHeaders {
   const passed: OutgoingHttpHeaders = {};
   for (const name of endToEndNames(headers)) passed[name] = headers[name];
@@ -72,9 +75,10 @@ export interface Client {
 }
 
 /**
- * Adds the headers that tell the pod who the client is. The client's own values are replaced, because only a proxy in
- * front of us could be trusted with them.
- * @returns names and values in one flat list, which Node writes faster than an object. It lacks the header that frames the body.
+ * Returns the request headers to send to the pod, including those that identify the client, such as `x-real-ip`. If the
+ * client sent such headers itself, they are replaced, because a client could forge them.
+ * @returns names and values in one flat list, which Node writes faster than an object. The list has neither
+ *   `content-length` nor `transfer-encoding`.
  */
 export function requestHeaders(headers: IncomingHttpHeaders, { address, host, port, isSecure }: Client): string[] {
   const list = ['host', host];

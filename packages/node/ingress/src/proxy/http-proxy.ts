@@ -51,13 +51,13 @@ export interface HttpProxyOptions {
   readonly logger: Logger;
 }
 
-/** A client's request, as it is routed and as the pod gets it. */
+/** The parts of a client's request that are used to route it and to forward it to a pod. */
 interface Forwarded {
   readonly destination: Destination;
   readonly method: string | undefined;
   /** The path with its query. */
   readonly path: string;
-  /** Names and values in one flat list. */
+  /** The request headers for the pod, as a flat list of alternating names and values. */
   readonly headers: readonly string[];
 }
 
@@ -208,12 +208,15 @@ function clientOf({ headers, socket }: Request, target: RequestTarget): Client {
   };
 }
 
-/** Node frames no body for these methods by itself, and a chunked body for all others. */
+/**
+ * The methods for which Node's HTTP client assumes that a request has no body. For all other methods, it uses chunked
+ * encoding by default.
+ */
 const bodilessMethods = new Set(['GET', 'HEAD', 'DELETE', 'OPTIONS', 'TRACE', 'CONNECT']);
 
 /**
- * The name and value of the header that says where the body of a request ends. Node adds no such header to a GET or a DELETE, and the pod
- * would read the body as a second request.
+ * Returns the name and value of the header that delimits the request's body: `content-length` or `transfer-encoding`.
+ * Node adds no such header to a GET or a DELETE, and without it the pod would read the body as a second request.
  */
 function framingOf(request: Request): readonly [name: string, value: string] | readonly [] {
   const { 'content-length': length, 'transfer-encoding': encoding } = request.headers;

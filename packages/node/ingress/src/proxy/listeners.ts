@@ -1,6 +1,7 @@
 /**
- * The two servers, HTTP and HTTPS with optional HTTP/2, and the listeners that accept connections for them. They are separate because a
- * connection may be served by another process. A port that this user may not bind is served 8000 higher.
+ * Creates the ingress controller's HTTP and HTTPS servers (the latter also supports HTTP/2), and the TCP listeners that
+ * accept connections for them. Listeners are separate from servers, because an accepted connection may be handed to
+ * another process. If the process may not bind a port, it adds 8000 to the port number, so 80 becomes 8080.
  */
 import { once } from 'node:events';
 import { type Server as HttpServer, createServer } from 'node:http';
@@ -62,7 +63,10 @@ const idleTimeoutMs = 75_000;
  * The maximum number of concurrent streams per HTTP/2 connection, the same as in nginx. Node has no limit by default.
  */
 const maxConcurrentStreams = 128;
-/** For each HTTP/1.1 connection, as in nginx. A busy client then reconnects, and may get a process that has started meanwhile. */
+/**
+ * The maximum number of requests on one HTTP/1.1 connection, as in nginx. A busy client must then reconnect, and may be
+ * handed to a worker process that has started in the meantime.
+ */
 const maxRequestsPerSocket = 1000;
 
 export async function createServers({ proxy, clock, certificateFor }: ServerOptions): Promise<Servers> {
@@ -96,7 +100,8 @@ export async function createServers({ proxy, clock, certificateFor }: ServerOpti
       server.emit(server === secure ? 'secureConnection' : 'connection', socket),
     );
     const connections = limitConnections(server, { name: 'ingress', isProxy: true });
-    // At this event Node starts to enforce its time limits for the headers and the body of a request.
+    // This server never listens itself, so emit `listening` manually. Node starts to enforce its timeouts for request
+    // headers and bodies only after that event.
     server.emit('listening');
     return () => {
       server.close();

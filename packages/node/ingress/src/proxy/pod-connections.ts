@@ -13,7 +13,10 @@ export interface ProxyTarget extends DialTarget {
   readonly pool: string;
 }
 
-/** Each agent needs the fields of a `ProxyTarget` among the options of a request. */
+/**
+ * The HTTP agents that connect to pods. A request that uses one must include the fields of a `ProxyTarget` in its
+ * options.
+ */
 export interface PodAgents {
   /** Keeps connections alive, and reuses a connection only within its target's `pool`. */
   readonly requests: Agent;
@@ -26,11 +29,19 @@ export interface PodAgents {
  * is two minutes.
  */
 const connectTimeoutMs = 5_000;
-/** The most that one read takes from a pod. A client that has stopped reading holds about that much memory. */
+/**
+ * The maximum number of bytes in one read from a connection to a pod. The controller buffers about that much for a
+ * client that has stopped reading.
+ */
 const readBufferBytes = 512 * 1024;
-/** For each endpoint and pool, as in Node's own agent. */
+/**
+ * The maximum number of idle connections to one endpoint in each connection pool. Node's built-in agent has the same
+ * limit.
+ */
 const maxIdleConnections = 256;
-/** TCP probes close the idle connections to a pod that has vanished. */
+/**
+ * The idle time after which TCP keepalive probes start. The probes close idle connections to a pod that has vanished.
+ */
 const probeAfterMs = 1_000;
 
 export function createPodAgents(clock: Clock): PodAgents {
@@ -46,12 +57,21 @@ export function createPodAgents(clock: Clock): PodAgents {
   };
 }
 
-/** The method through which an agent gives a request its connection. Node's types leave out the error. */
+/**
+ * A request that is waiting for an agent to give it a connection through `onSocket`. Node's type declarations omit that
+ * method's `error` parameter.
+ */
 type WaitingRequest = ClientRequest & { onSocket(socket: Socket | undefined, error: unknown): void };
 
-/** Returns an agent that keeps up to `maxIdle` connections for each target. The bookkeeping of Node's own costs a sixth of a request's time. */
+/**
+ * Returns an HTTP agent that keeps up to `maxIdle` idle connections for each target. It replaces the pooling of Node's
+ * built-in agent, whose bookkeeping takes a sixth of the time spent on a request.
+ */
 function createAgent(connect: (target: ProxyTarget) => Promise<Socket>, maxIdle: number): Agent {
-  /** Pool and endpoint → its idle connections, the most recently used one last. */
+  /**
+   * The idle connections, keyed by pool name and endpoint address. The most recently used connection is last in each
+   * list.
+   */
   const idle = new Map<string, Socket[]>();
   let isDestroyed = false;
 
@@ -68,7 +88,8 @@ function createAgent(connect: (target: ProxyTarget) => Promise<Socket>, maxIdle:
       if (others.length > 0) idle.set(key, others);
       else idle.delete(key);
     });
-    // A request has its own listener. An idle connection that fails is just closed.
+    // This error listener is for idle connections, which are simply closed when they fail. A request that uses the
+    // connection adds its own error listener.
     return socket.on('error', () => socket.destroy()).setKeepAlive(true, probeAfterMs);
   };
 
@@ -97,7 +118,8 @@ function createAgent(connect: (target: ProxyTarget) => Promise<Socket>, maxIdle:
  * Moves a connection to a new socket that reads into `buffer`. A plain socket allocates 64 KiB for each read, which halves the speed of a
  * download. All connections can share one buffer, because Node's HTTP parser copies what it keeps before its `data` listener returns.
  *
- * Only a new socket takes the option `onread`, and a dial may return a socket that another process has opened. So the handle is moved.
+ * Node accepts the `onread` option only when a socket is created, but `dialed` may have been opened by another process.
+ * So its underlying handle is moved to a new socket.
  */
 function readInto(buffer: Buffer, dialed: Socket): Socket {
   const { _handle: handle } = dialed as Socket & { readonly _handle: object | null };
@@ -106,7 +128,8 @@ function readInto(buffer: Buffer, dialed: Socket): Socket {
   const onread: OnReadOpts = {
     buffer,
     callback(length) {
-      // Without a listener there is no request, and the bytes must not pass for the next client's response.
+      // If there is no `data` listener, no request is in progress and the pod has sent unsolicited bytes. Close the
+      // connection, so that they cannot be mistaken for the response to the next client's request.
       if (!socket.emit('data', buffer.subarray(0, length))) socket.destroy();
       return true;
     },

@@ -3,10 +3,16 @@ import type { IncomingMessage } from 'node:http';
 import type { Writable } from 'node:stream';
 import { MessageChannel } from 'node:worker_threads';
 
-/** Smaller chunks are left to the garbage collector. They may also share their memory with other Buffers. */
+/**
+ * The minimum size of a body chunk that is freed explicitly after it was written. Smaller chunks are left to the
+ * garbage collector, and may share their memory with other Buffers.
+ */
 const minFreedBytes = 16 * 1024;
 
-/** A buffer that is transferred through a closed port is freed at once. Node 20 has no `ArrayBuffer.prototype.transfer`. */
+/**
+ * A closed MessagePort that is used to free buffers: an ArrayBuffer that is transferred through it is freed at once.
+ * `ArrayBuffer.prototype.transfer` could do the same, but Node 20 lacks it.
+ */
 const { port1: closedPort } = new MessageChannel();
 closedPort.close();
 
@@ -15,7 +21,8 @@ closedPort.close();
  * megabytes, and each chunk would get fresh pages from the kernel.
  */
 export function relayBody(answer: IncomingMessage, response: Writable): void {
-  // Most responses arrive in one read, and leave in one write together with their headers.
+  // Fast path: most responses arrive from the pod in one read. Send such a body to the client in a single write,
+  // together with the headers.
   if (answer.complete) return void response.end((answer.read() as Buffer | null) ?? '');
   answer.on('data', (chunk: Buffer) => {
     if (!response.write(chunk, (error) => error ?? free(chunk))) answer.pause();

@@ -72,7 +72,8 @@ export function createBackendChecks({ client, services, network, ...common }: Ba
     informers,
     trustIn(name: string, { isEndpoint }: { readonly isEndpoint: boolean }): TargetTrust {
       const namespace = informers.namespaces.get(nameKey({ name }));
-      // A namespace that is missing from the cache is treated as a tenant, because it may enforce a Pod Security level.
+      // A namespace that is missing from the cache gets the lowest trust level, `tenant`, because it may enforce a Pod
+      // Security level.
       if (!namespace || enforcedLevel(namespace) !== undefined) return 'tenant';
       return isEndpoint ? 'administrator' : 'privileged';
     },

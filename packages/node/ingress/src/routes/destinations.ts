@@ -14,9 +14,12 @@ export interface ServiceLookup {
 }
 
 export interface Destinations {
-  /** Both lists are empty when the Service does not exist or no endpoint is ready. */
+  /**
+   * The endpoints to try first. This list and `suspected` are both empty if the Service does not exist or has no ready
+   * endpoint.
+   */
   readonly preferred: readonly DialTarget[];
-  /** The endpoints on nodes that do not answer. */
+  /** The endpoints on nodes that are suspected to be down. They are tried last. */
   readonly suspected: readonly DialTarget[];
   /**
    * True if the targets are endpoints of a Service. False if the target is the external host of an ExternalName

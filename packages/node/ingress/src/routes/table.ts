@@ -57,8 +57,8 @@ export function routeTable(
 ): RouteTable {
   const hosts = new Map<string, Host>();
   /**
-   * The default backends for hosts that match no rule. `fallback` comes from an Ingress without rules, which exists
-   * only for this purpose, so it takes precedence over `lastResort`.
+   * The default backends for hosts that match no rule. `lastResort` can come from any Ingress. `fallback` takes
+   * precedence, because it comes from an Ingress without rules, which exists only to set the default backend.
    */
   let fallback: Backend | undefined;
   let lastResort: Backend | undefined;

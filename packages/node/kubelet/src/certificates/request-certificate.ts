@@ -56,8 +56,9 @@ async function issued(client: ApiClient, name: string, signal: AbortSignal): Pro
         fail('CERTIFICATE_REQUEST_GONE', `the request ${name} was deleted before it was approved or denied`);
       informer.onChange({ added: inspect, updated: (_, request) => inspect(request), deleted: failAsGone });
       informer.start(group);
-      // A request that was deleted before the informer's first list causes no event. The controllers delete it that
-      // quickly if an API server with a wrong clock has given it an old creation time.
+      // Check that the CertificateSigningRequest still exists, because a deletion before the informer's first list
+      // causes no event. The controllers can delete a request that quickly if an API server with a wrong clock has
+      // given it an old creation time.
       group.run('first list', async (listing) => {
         await informer.waitForSync(listing);
         if (informer.list().length === 0) failAsGone();

@@ -81,8 +81,8 @@ const noImages =
 export function createImagePuller(options: ImagePullerOptions): ImagePuller {
   const { images, sharedImages, recordEvent, clock } = options;
   /**
-   * The last failed pull for each namespace and image name or shared digest. The next pull of that image is delayed by
-   * `delayMs`.
+   * The last failed pull of each image, keyed by namespace and image name. An image that is shared through the API
+   * server is keyed by its digest instead of its name. The next pull of that image is delayed by `delayMs`.
    */
   const failures = new Map<string, FailedPull>();
 
@@ -151,8 +151,8 @@ export function createImagePuller(options: ImagePullerOptions): ImagePuller {
         const event = { type: 'Warning', reason: 'InspectFailed', message } as const;
         return fail(request, { reason, message }, event);
       }
-      // A shared image ignores the pull policy, as if it had been loaded on every node: it is pulled only if the node
-      // lacks that exact image.
+      // An image that is shared through the API server ignores the pull policy, as if it had been loaded on every node.
+      // It is pulled only if the node lacks that exact image.
       if (present && (shared ? present.id === shared.id : policy !== 'Always')) {
         const message = `Container image "${image}" already present on machine`;
         recordEvent(request.pod, { type: 'Normal', reason: 'Pulled', message });

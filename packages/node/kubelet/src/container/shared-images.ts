@@ -42,8 +42,8 @@ export function createSharedImages(client: ApiClient, servers: SharedImages['ser
       try {
         known = await readSharedImages(client, stop);
       } catch (error) {
-        // Without any list, fail instead of pulling from a registry, which may have a different image under the same
-        // name.
+        // If the list of shared images has never been read, fail instead of pulling from a registry, which may have a
+        // different image under the same name.
         if (known === undefined && !isStatic(pod)) {
           throw new OperatingError('IMAGE_PULL_FAILED', `failed to list the shared images: ${errorMessageOf(error)}`, {
             cause: error,

@@ -57,8 +57,8 @@ export function createDeviceManager(options: DeviceManagerOptions): DeviceManage
   let state = readCheckpoint(checkpointFile);
 
   /**
-   * Updates the state, and only logs a failure to write the checkpoint. It is for changes that a restarted kubelet
-   * would make again, and that a full disk must not block.
+   * Updates the state, and only logs a failure to write the checkpoint. Use it for changes that must succeed even on a
+   * full disk, and that a restarted kubelet would make again anyway.
    */
   const change = (next: Checkpoint): void => {
     state = next;

@@ -1,7 +1,8 @@
 /**
  * Sends the node's heartbeat by renewing its Lease in kube-node-lease every quarter of the Lease's duration. While the
- * main thread is too busy, the worker thread that also renews leader election leases takes over, until the process is
- * considered hung. Each renewal also reports in an annotation whether the kubelet is starved of CPU time.
+ * main thread is too busy, a worker thread renews the Lease instead, until the process is considered hung. The same
+ * thread also renews leader election leases. Each renewal also reports in an annotation whether the kubelet is starved
+ * of CPU time.
  */
 import { leases, microTimestamp, type Lease, type Node } from '@flotilla/api';
 import { isAlreadyExists, isConflict, isNotFound, type ApiClient } from '@flotilla/api-client';

@@ -181,8 +181,9 @@ async function converge(options: NodeStatusOptions, { informer, due, signal }: P
 }
 
 /**
- * Removes the addresses that this node no longer has from its status. NodeIsolation admission rejects an address that
- * another Node lists, so two machines that have swapped addresses would otherwise block each other forever.
+ * Removes the addresses that this node no longer has from its status. The admission plugin NodeIsolation rejects an
+ * address that another Node lists, so two machines that have swapped addresses would otherwise block each other
+ * forever.
  */
 async function releaseOldAddresses(options: NodeStatusOptions, known: Node, signal: AbortSignal): Promise<void> {
   const [listed, own] = [known.status?.addresses ?? [], fixedStatusOf(options).addresses ?? []];

@@ -1,7 +1,7 @@
 /**
  * Restricts the addresses that a pod's author can make the kubelet connect to: the `host` of a probe or hook, and image
- * registries. It applies `targetRefusal`, but only in namespaces that enforce a Pod Security level. In other
- * namespaces, a pod could use the host's network directly anyway.
+ * registries. It checks those addresses with `targetRefusal`, but only in namespaces that enforce a Pod Security level.
+ * In other namespaces, a pod could use the host's network directly anyway.
  */
 import {
   type Node,
@@ -66,8 +66,8 @@ export function createTargetChecks(options: TargetCheckOptions): TargetChecks {
     }
   };
 
-  // The reads below can fail normally: a kubelet that may not list Nodes falls back to its own Node, and a local
-  // cluster has no allow list.
+  // The two reads below have fallbacks, because they can fail in normal operation. A kubelet may lack permission to
+  // list Nodes, and a local cluster has no ConfigMap with the allow list of external IPs.
   const listNodes = cachedRead(clock, {
     read: async () => (await client.resource(nodes).list({ resourceVersion: '0' })).items,
     fallback: (): readonly Node[] => [options.currentNode()].filter((node) => node !== undefined),

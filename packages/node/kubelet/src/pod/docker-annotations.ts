@@ -21,8 +21,9 @@ function listOf({ metadata }: Pod, annotation: string): readonly string[] {
 }
 
 /**
- * Returns the user from the pod's Docker user annotation. The annotation is ignored if `runAsUser` is set. It is also
- * ignored with `runAsNonRoot`, because the named user could be root.
+ * Returns the name of the user as whom the container should run, according to the pod's Docker user annotation. The
+ * annotation is ignored if `runAsUser` is set. It is also ignored with `runAsNonRoot`, because the named user could be
+ * root.
  */
 export function annotatedUserName({ metadata, spec }: Pod, { securityContext }: Container): string | undefined {
   const { runAsUser, runAsNonRoot } = { ...spec.securityContext, ...securityContext };

@@ -9,8 +9,9 @@ import { explainSystemError } from '@flotilla/base';
 export type RecordPodEvent = (pod: Pick<Pod, 'metadata'>, event: EventDraft) => void;
 
 /**
- * The Event reasons that report a failure on the node. Only their messages get an explanation of system errors, because
- * other Events may quote errors from the pod's own programs.
+ * The Event reasons that report a failure on the node. In these Events, the kubelet adds an explanation to any system
+ * error in the message. It does not do that for other Events, because they may quote errors from the pod's own
+ * programs.
  */
 const nodeFailures = new Set(['Failed', 'FailedCreatePodSandBox', 'FailedMount']);
 

@@ -10,8 +10,8 @@ const maxVolumes = 256;
 
 /**
  * Returns a description of the limit that the pod exceeds, e.g. `64 containers`, or undefined if it exceeds none.
- * @param starting the container that is about to start. Ephemeral containers after it are not counted, because they
- *   cannot be removed and must not block the other containers.
+ * @param starting the container that is about to start. Ephemeral containers that are listed after it are not counted.
+ *   They cannot be removed from a pod, so adding too many must not keep the earlier containers from starting.
  */
 export function exceededLimit(pod: Pod, starting?: Container): string | undefined {
   const { ephemeralContainers = [], volumes = [] } = pod.spec;
@@ -25,8 +25,8 @@ export function exceededLimit(pod: Pod, starting?: Container): string | undefine
 }
 
 /**
- * Truncates each of a pod's container lists to one more than the limit. The pod is still rejected, but that is cheap
- * and its status stays small.
+ * Truncates each of a pod's container lists to `maxContainers` + 1 entries. An oversized pod is then still rejected,
+ * but the rejection is cheap and the pod's status stays small.
  */
 export function truncatePod(pod: Pod): Pod {
   const { spec } = pod;

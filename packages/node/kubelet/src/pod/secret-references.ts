@@ -45,8 +45,8 @@ function secretVariableTest({ env = [], envFrom = [] }: Container): (name: strin
   const defined = new Map<string, boolean>();
   const mayBeSecret = (name: string): boolean => defined.get(name) ?? hasWholeSecret;
   for (const { name, value = '', valueFrom } of env) {
-    // A variable that may have been secret stays so after a `valueFrom`, because a missing optional source leaves the
-    // earlier value in place.
+    // If `valueFrom` redefines a variable that may hold Secret data, the variable still counts as secret. The new
+    // source may be optional and missing, which leaves the earlier value in place.
     const isSecret = valueFrom
       ? valueFrom.secretKeyRef !== undefined || mayBeSecret(name)
       : referencedVariables(value).some(mayBeSecret);

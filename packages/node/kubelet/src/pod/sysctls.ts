@@ -45,8 +45,8 @@ export function allowedSysctlsProblem(patterns: readonly string[]): string | und
 export function findForbiddenSysctl(pod: Pod, allowedUnsafe: readonly string[]): string | undefined {
   const { spec } = pod;
   const options = parseDockerOptions(pod);
-  // It is safe to let the pod's own `anySysctl` option bypass the allow list: wherever Pod Security admits an unsafe
-  // sysctl, it also admits a privileged pod, which could set the sysctl itself.
+  // A pod may bypass the allow list by setting `anySysctl` in its Docker options annotation. That is safe, because
+  // wherever Pod Security admits an unsafe sysctl, it also admits a privileged pod, which could set the sysctl itself.
   const allowsAll = typeof options !== 'string' && options.anySysctl === true;
   const patterns = allowsAll ? ['*'] : [...safeSysctls, ...allowedUnsafe.map(normalizeSysctl)];
   for (const name of (spec.securityContext?.sysctls ?? []).map((sysctl) => normalizeSysctl(sysctl.name))) {

@@ -156,7 +156,7 @@ async function checkGrpc({ port, service = '' }: GRPCAction, target: CheckTarget
 
 /**
  * Destroys the socket once the server has sent more than `connectionMaxBytes`. A pod chooses its probe's timeout, and
- * could otherwise send frames that carry no message for all that time.
+ * without this limit it could send HTTP/2 frames that carry no message until that timeout expires.
  */
 function limitInput(socket: Socket): Socket {
   let bytes = 0;

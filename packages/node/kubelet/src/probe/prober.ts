@@ -83,8 +83,8 @@ interface ProbeState {
 const eagerMaxMs = 500;
 const eagerMinMs = 50;
 /**
- * The first early interval of an exec readiness probe. It is longer than for other probes, because running a command is
- * more expensive than opening a connection.
+ * The initial interval of an exec readiness probe, while a new container is probed more often than `periodSeconds`. It
+ * is longer than for other probes, because running a command is more expensive than opening a connection.
  */
 const eagerExecMinMs = 250;
 const eagerForMs = 30_000;
@@ -121,7 +121,8 @@ export function createProber({ runtime, dial, targets, clock, changed, failed, w
       count({ container: container.name, kind, result: result.success ? 'successful' : 'failed' });
       successes = result.success ? successes + 1 : 0;
       failures = result.success ? 0 : failures + 1;
-      // Report a failure at most once per period, even though early readiness probes run more often.
+      // Report a failure at most once per period, even though a new container's readiness probe runs more often than
+      // that.
       if (!result.success && clock.monotonicMs() - toldAtMs >= periodSeconds * 1000) {
         toldAtMs = clock.monotonicMs();
         failed(container, kind, result.message);

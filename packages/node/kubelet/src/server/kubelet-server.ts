@@ -77,8 +77,8 @@ export interface KubeletServer {
 
 /**
  * The keep-alive timeout of the server. It is the same as in Kubernetes, and far longer than the API server keeps an
- * idle connection. Node's default leaves a client a margin of only one second, so a kubelet that stalled for longer
- * would close connections on which a request is waiting.
+ * idle connection. With Node's default, the server closes an idle connection only one second after the client would
+ * have. A kubelet that stalled for longer than that could close a connection on which a new request is waiting.
  */
 const idleTimeoutMs = 90_000;
 

@@ -31,7 +31,10 @@ export interface ShutdownPeriod {
 export interface NodeShutdown extends PodStopper {
   /** Returns true once the node has started to report NotReady because it is shutting down. */
   isInProgress(): boolean;
-  /** Stops the pod workers, and then the pods: within the shutdown periods if there are any, and otherwise within 1.5 s. */
+  /**
+   * Stops the pod workers, and then the pods: within the grace periods for node shutdown if any are configured, and
+   * otherwise within 1.5 s.
+   */
   closeAndStopPods(): Promise<void>;
   /** Stops the pod workers, leaves the pods running, and saves their specs to disk. */
   closeAndKeepPods(): Promise<void>;

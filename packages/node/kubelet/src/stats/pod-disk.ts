@@ -95,14 +95,14 @@ function isFrom({ mount, path }: UnlinkedFile, directory: string): boolean {
 }
 
 /**
- * Returns true if a deleted file was on the container's root filesystem. The mounts of a process in a chroot are not
- * visible, so all its files on disk count.
+ * Returns true if a deleted file was on the container's root filesystem. The file's mount is unknown if its process is
+ * in a chroot. In that case, every file that is not in memory counts as being on the root filesystem.
  */
 function isOnRoot({ mount, path, isInMemory }: UnlinkedFile, podsDirectory: string): boolean {
   if (!mount) return !isInMemory;
   if (mount.type !== 'overlay' || mount.point !== '/') return false;
-  // Exclude files in the pod's volumes: a plain process uses the node's root filesystem, which may be an overlay that
-  // also contains those volumes.
+  // Exclude files in the pod's volumes: a container that runs as a plain host process uses the node's root filesystem,
+  // which may be an overlay that also contains those volumes.
   return !path.startsWith(podsDirectory) || mount.id !== findContainingMount('/')?.id;
 }
 

@@ -98,8 +98,8 @@ export function createStatusManager(options: { readonly client: ApiClient; reado
     set(pod, wanted) {
       const { uid } = podIdentityOf(pod);
       const before = entries.get(uid);
-      // Keep the first start time. Otherwise a second one, computed before the first was written, could alternate with
-      // it forever.
+      // Keep the first `startTime` that was computed for the pod. Otherwise a second value could be computed before the
+      // first is written, and the status could alternate between the two forever.
       const startTime = before?.wanted.startTime ?? wanted.startTime;
       entries.set(uid, { pod, wanted: { ...wanted, startTime }, response: before?.response, delivered: false });
       queue.add(uid);

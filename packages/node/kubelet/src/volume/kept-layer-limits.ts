@@ -1,6 +1,6 @@
 /**
- * Limits the kept writable layers that no pod is using. They need their own limits, because eviction does not free
- * their disk space and no quota counts it.
+ * Limits the kept layers (writable layers that outlive their pods) that no pod is using. They need their own limits,
+ * because eviction does not free their disk space and no quota counts it.
  */
 import { type DirectoryUsage, addUsage, noUsage } from '@flotilla/linux';
 

@@ -6,9 +6,8 @@
  * - Only one pod uses a layer at a time, and only on top of the image with which the layer was created. A pod uses one
  *   layer at a time,
  *   which counts as its ephemeral storage.
- * - A pod with `dockerAnnotations.visitsLayer` gets an existing layer even if its image differs. It needs that layer's
- *   files, and a new
- *   layer would cause the existing layer to be removed.
+ * - A pod with `dockerAnnotations.visitsLayer` gets an existing layer even if its image differs. Such a pod needs the
+ *   files in that layer, which would be removed if the pod got a new layer instead.
  * - An unused layer is removed unless a Service in its namespace lists it in `dockerAnnotations.keptLayers`. The list
  *   is on a Service
  *   because every node may read Services, even a node that has been switched off for a while.
@@ -133,8 +132,8 @@ export function createKeptLayers(options: KeptLayersOptions): KeptLayers {
       const request = parseRequest(pod);
       const { namespace, name: podName, uid: podUid } = podIdentityOf(pod);
       const isOwn = (layer: Layer): boolean => layer.podUid === podUid && !layer.isReleased;
-      // Reuse the pod's earlier result. As with admission, a Pod Security label that is added to the namespace later
-      // does not affect the pod.
+      // If the pod already has a layer, reuse the `isTenant` value that is recorded for that layer. As with admission,
+      // a Pod Security label that is added to the namespace later does not affect the pod.
       const isTenant = request && (readLayers().find(isOwn)?.isTenant ?? (await options.isTenantPod(pod, signal)));
       const limits = { isTenant, limitBytes: storageLimitBytes(pod) };
       const use = request && { ...request, ...limits, namespace, imageId, podUid, podName, usedAtMs: clock.wallMs() };

@@ -5,9 +5,9 @@
  * creation in the cluster. From then on, a missing directory is an error, because creating an empty one would hide the
  * data loss.
  *
- * A hold is a lock on the PersistentVolume that blocks new mounts. It relies on this order: a mount is registered
- * before it reads the PersistentVolume, and the holder calls `usersOf` after it has written the hold. So each mount
- * either sees the hold, or is reported by `usersOf`.
+ * A hold is a lock on the PersistentVolume that blocks new mounts. Holds are free of races because of this order: a
+ * mount is registered before it reads the PersistentVolume, and the holder calls `usersOf` after it has written the
+ * hold. So each mount either sees the hold, or is reported by `usersOf`.
  */
 import { chmodSync, mkdirSync, realpathSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
@@ -33,13 +33,14 @@ import type { BoundClaim, ClaimedPath } from './claims.ts';
 export interface LocalMounts {
   /**
    * Returns the directory of a built-in provisioner's volume for a pod, and creates the directory on first use.
-   * @throws OperatingError `MOUNT_FAILED` if the volume is held, is on another node, or has lost its directory
+   * @throws OperatingError `MOUNT_FAILED` if the volume has a hold (a lock that blocks new mounts), is on another node,
+   *   or has lost its directory
    */
   mount(pod: Pod, bound: BoundClaim, signal: AbortSignal): Promise<ClaimedPath>;
   /**
    * Checks a PersistentVolume that is not from the built-in provisioner before it is mounted. If it shares the
-   * directory of a provisioned volume, it is subject to holds in the same way, and its path is updated to that
-   * directory's current location.
+   * directory of a provisioned volume, holds (locks that block new mounts) apply to it too, and its path is updated to
+   * that directory's current location.
    * @returns the PersistentVolume with the path to mount
    * @throws OperatingError `MOUNT_FAILED` if the volume is held
    */

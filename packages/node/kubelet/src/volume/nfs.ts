@@ -75,8 +75,9 @@ async function checkSupport(
     throw refusal(
       'nfs volumes are not supported on this node: they need a machine of "flotilla init" or "flotilla join"',
     );
-  // A tenant's pod may not name an NFS server inline. The machine would connect to any address, bypassing
-  // NetworkPolicies, and NFS exports trust the machine's address.
+  // In a namespace that enforces a Pod Security level, a pod may not name an NFS server in its own spec. Otherwise the
+  // pod could make the machine connect to any address. That would bypass NetworkPolicies, and give the pod the access
+  // that NFS exports grant to the machine's address.
   const level = bound ? undefined : await readEnforcedLevel(client, pod, signal);
   if (level !== undefined)
     throw refusal(

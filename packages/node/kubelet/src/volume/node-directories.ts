@@ -34,8 +34,8 @@ export function locateHostPath(path: string, { log, devicePlugins }: NodeDirecto
     '/var/log/pods': join(log, 'pods'),
     '/var/log/containers': join(log, 'containers'),
     [usualDirectories.devicePlugins]: devicePlugins,
-    // Log collectors also mount Docker's directory, in case the log symlinks point there. It is redirected because a
-    // non-root user could not create it on the machine.
+    // Log collectors also mount Docker's /var/lib/docker/containers, in case the log symlinks point there. It is
+    // redirected because a non-root user could not create it on the machine.
     ...(log !== usualDirectories.log && { '/var/lib/docker/containers': join(log, 'docker') }),
   });
   const [usual, own] = ownPaths.find(([one]) => isBelow(plain, one)) ?? [];

@@ -1,8 +1,8 @@
 /**
- * Implements the node's part of the built-in provisioner. It reports in Node annotations which volume directories were
- * created for a pod, so that the provisioner can record them, and which are missing. It also removes the directories of
- * released PersistentVolumes. A directory is removed only if its PersistentVolume calls for that, never just because no
- * PersistentVolume refers to it.
+ * Implements the node's part of the built-in provisioner. It reports in Node annotations which volume directories it
+ * has created for pods, so that the provisioner can record their creation. It reports missing directories in the same
+ * way. It also removes the directories of released PersistentVolumes. A directory is removed only if its
+ * PersistentVolume calls for that, never just because no PersistentVolume refers to it.
  */
 import { existsSync, lstatSync, mkdirSync, renameSync, rmSync, symlinkSync } from 'node:fs';
 import { dirname, join } from 'node:path';

@@ -113,8 +113,9 @@ function tokenRights({ pod: { spec }, ownUser }: ProjectionSources): Pick<Projec
   const { runAsUser, fsGroup } = spec.securityContext ?? {};
   const [owner, ...others] = new Set(containers.map(({ securityContext }) => securityContext?.runAsUser ?? runAsUser));
   const ofOne = others.length === 0 ? owner : undefined;
-  // Do not set an owner if the pod runs as the uid of the node's user, because that uid maps to a different host uid in
-  // keep-id mode. Mode 0644 is safe, since the pod has no other user who could read the file.
+  // Do not set an owner if the pod's uid equals that of the user who runs the node. The host uid behind that uid
+  // depends on whether a container runs in keep-id mode, which maps the user's uid to itself. Mode 0644 is safe, since
+  // the pod has no other user who could read the file.
   if (ofOne !== undefined && ofOne === ownUser) return { mode: 0o644 };
   return ofOne === undefined && fsGroup === undefined ? {} : { owner: ofOne, mode: 0o600 };
 }

@@ -15,10 +15,11 @@ function asksToKeepIds({ metadata }: Pod): boolean {
 }
 
 /**
- * Returns true if the pod's network namespace should belong to the user namespace of keep-id containers, so that their
- * NET_RAW and NET_ADMIN capabilities are effective. The kernel then also grants both capabilities to every root
- * container outside that user namespace, because that container's uid created the namespace. So the pod must use
- * something that Pod Security denies to tenants: a hostPath, or one of those capabilities.
+ * Returns true if the pod's network namespace should belong to the user namespace of its keep-id containers (those in
+ * which the host user keeps the same uid). That makes their NET_RAW and NET_ADMIN capabilities effective. The kernel
+ * then also grants both capabilities to every root container outside that user namespace, because that container's uid
+ * created the namespace. So this is allowed only for a pod that already uses something that Pod Security denies to
+ * tenants: a hostPath, or one of those capabilities.
  */
 export function mayKeepIds(pod: Pod, uid: number): boolean {
   const mayNameUser = ({ env = [], envFrom = [] }: Container): boolean =>

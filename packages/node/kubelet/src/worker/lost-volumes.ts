@@ -9,9 +9,9 @@ import type { ContainerView, PodView } from '../pod/pod-view.ts';
 import type { PodVolumes } from '../volume/pod-volumes.ts';
 
 /**
- * Returns a function that lists the containers to restart because they lost a volume, and records an Event for each
- * loss. A container that would not be restarted (restartPolicy Never, or an ephemeral container) is left running,
- * because it may not need the volume.
+ * Returns a function that lists the containers that must be restarted because another program deleted one of their
+ * memory-backed volumes, and records an Event for each loss. A container that would not be restarted (restartPolicy
+ * Never, or an ephemeral container) is left running, because it may not need the volume.
  */
 export function lostVolumeFinder(volumes: Pick<PodVolumes, 'takeLosses'>, recordEvent: RecordPodEvent) {
   /** Maps a container ID to the name of a volume that the container has lost. */

@@ -423,8 +423,8 @@ export class PodWorker {
 
   #graceSeconds(): number {
     if (this.#desired === 'forget') return forceDeletedGraceSeconds;
-    // For a pod whose Docker stop timeout is 0, the API server sets a grace period of 1 s, because 0 would delete the
-    // object immediately. Use the 0 that was meant.
+    // A pod may ask for a Docker stop timeout of 0. The API server then sets a grace period of 1 s, because 0 would
+    // delete the Pod object immediately. Use the requested 0 to stop the containers.
     if (this.#pod.metadata.deletionGracePeriodSeconds === 1 && stopTimeoutSeconds(this.#pod) === 0) return 0;
     const own = this.#pod.metadata.deletionGracePeriodSeconds ?? graceSecondsOf(this.#pod);
     return Math.min(own, this.#killRequest?.graceSeconds ?? own);

@@ -61,8 +61,8 @@ await t.test('fitLimits lowers a ulimit to its ceiling and reports the lowered l
 });
 
 /**
- * Applies Docker options to a container config, on a simulated node whose hard limits are 64 but which has the
- * privilege to raise them without bound.
+ * Applies Docker options to a container config on a simulated node. All hard resource limits (rlimits) of that node are
+ * 64, but it has the privilege to raise them without bound.
  */
 async function applyOptions(options: object, { isTenant }: { readonly isTenant: boolean }) {
   const reasons: string[] = [];

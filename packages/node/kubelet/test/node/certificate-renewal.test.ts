@@ -22,8 +22,8 @@ t.test(
       notAfter: new Date(clock.wallMs() + 100 * hourMs),
     });
     const group = createTaskGroup();
-    // The requests are queued and signed only between clock advances. A response during `advance` would start the next
-    // wait too early.
+    // Queue the CertificateSigningRequests, and sign them only while the manual clock stands still. If one were signed
+    // during `clock.advance`, the kubelet would start waiting for its next renewal too early.
     const asked: CertificateSigningRequest[] = [];
     const informer = createInformer(client, certificateSigningRequests);
     informer.onChange({ added: (request) => void asked.push(request) });

@@ -68,7 +68,8 @@ const compliance: ComplianceOptions = {
   greeter: (port) => ['/bin/busybox', 'nc', '-ll', '-p', String(port), '-e', '/bin/busybox', 'echo', 'hello'],
   otherUser: { uid: 1234, gid: 1235 },
   isolates: true,
-  // The limit is high because containerd writes the logs itself, and they are truncated only afterwards.
+  // Allow a large log file, because containerd writes the logs itself, and a file is truncated only after it has grown
+  // too large.
   logFileMaxBytes: 200 << 20,
   // containerd may see a container's exit before it receives the kernel's OOM notification.
   reportsOomLate: true,

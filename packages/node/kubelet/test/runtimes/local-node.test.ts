@@ -75,7 +75,7 @@ await t.test(
   whereAllowed,
   async (t) => {
     const bench = await openSandboxKubelet(t);
-    // Not even root may create a directory below /sys.
+    // Use a hostPath that cannot be created on the machine: not even root may create a directory below /sys.
     const path = '/sys/tutorial/data';
     t.equal(await runPod(bench, 'writer', withHostPaths(main(sh('echo kept > /d/file')), { '/d': path })), '');
     const event = await until(() => findEvent(bench, 'writer', 'HostPathOnNode'));

@@ -83,8 +83,8 @@ async function checkLogs(t: Test, bench: KubeletBench): Promise<void> {
 
 async function checkHostPaths(t: Test, bench: KubeletBench): Promise<void> {
   t.teardown(() => void onMachine('umount -l /run/snap /run/agent/later || :; rm -rf /run/agent /run/snap'));
-  // Imitate snapd, which keeps mount namespace files in /run. The kernel refuses to mount those files elsewhere, which
-  // must not break a hostPath.
+  // Imitate snapd, which keeps mount namespace files in /run. The kernel refuses to mount those files elsewhere, but a
+  // hostPath volume that contains them must still work.
   onMachine(`touch /run/reboot-required; mkdir /run/snap; mount -t tmpfs --make-private none /run/snap; touch /run/snap/app.mnt
     for try in 1 2 3 4 5 6 7 8; do if unshare --mount=/run/snap/app.mnt true; then break; fi; done`);
   const paths = { '/agent': '/var/run/agent', '/whole': '/var/run', '/host-proc': '/proc', '/host': '/' };
@@ -111,8 +111,9 @@ async function checkHostPaths(t: Test, bench: KubeletBench): Promise<void> {
 async function checkPrivileged(t: Test, bench: KubeletBench, runtime: string): Promise<void> {
   const probe = `mknod /dev/made c 10 237; mknod /made c 10 237; ${printOpened('/dev/null', '/dev/loop-control', '/dev/made', '/made')}
     grep -E '^(sysfs /sys|cgroup /sys/fs/cgroup(/memory)?) ' /proc/mounts | cut -d' ' -f4 | cut -c1-2 | sort -u`;
-  // On containerd the pod uses hostNetwork, because the pause container of containerd 1.6 makes the sysfs of a pod
-  // network read-only. On the sandbox runtime the pod has an unprivileged sidecar, which must not have that effect.
+  // A privileged container must get a writable sysfs. On containerd the pod therefore uses hostNetwork, because the
+  // pause container of containerd 1.6 makes the sysfs of a pod network read-only. On the sandbox runtime the pod has an
+  // unprivileged sidecar, which must not make sysfs read-only.
   const sidecar = script('exec sleep 3600', { name: 'sidecar', restartPolicy: 'Always' });
   const setting = runtime === 'containerd' ? { hostNetwork: true } : { initContainers: [sidecar] };
   t.equal(

@@ -28,7 +28,7 @@ type VolumeMounts = NonNullable<Container['volumeMounts']>;
 
 /**
  * The mounts to attack. `way` is the directory that the attacker swaps with a symlink. In each case the container must
- * read `volume` from `/part/word`, or fail to start.
+ * read the text `volume` from the file `/part/word`, or fail to start.
  */
 const subPathCases: Readonly<Record<string, (attempt: number) => VolumeMounts>> = {
   'a subPath': () => [{ name: 'shared', mountPath: '/part', subPath: 'way' }],

@@ -1,7 +1,7 @@
 /**
- * Restores the original uids and gids in the extended attributes of a volume's tar archive, for a volume whose owners
- * were swapped (see `kept-ids.ts`). `tar` maps file owners itself, but copies the IDs in ACLs and file capabilities
- * unchanged from the disk.
+ * Restores the original uids and gids in the extended attributes of a volume's tar archive, for a volume in which root
+ * and the host user were swapped as file owners (see `kept-ids.ts`). `tar` maps file owners itself, but copies the IDs
+ * in ACLs and file capabilities unchanged from the disk.
  */
 import type { ExchangedIds } from './kept-ids.ts';
 

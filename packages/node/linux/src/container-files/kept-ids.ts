@@ -44,8 +44,9 @@ export interface KeptIds {
 }
 
 /**
- * The number of mapped IDs that keep-id requires, which is the usual size of a subordinate range. Swapping owners needs
- * a spare ID near the end of that range.
+ * The number of IDs that the cluster's user namespace must map in order to support keep-id mode, in which the host user
+ * has the same uid inside a container. It is the usual size of a subordinate range. Swapping root and that user as the
+ * owners of a volume's files needs a spare ID near the end of that range.
  */
 const minimumIds = 65_536;
 
@@ -61,8 +62,9 @@ function parseIdMap(map: string): readonly IdRange[] {
 }
 
 /**
- * Computes the IDs to swap for keep-id from the cluster's uid_map and gid_map. Returns undefined unless the maps belong
- * to a non-root user with a full subordinate range.
+ * Computes, from the cluster's uid_map and gid_map, which IDs to swap so that the host user keeps the same uid and gid
+ * inside a container (keep-id mode). Returns undefined unless the maps belong to a non-root user with a full
+ * subordinate range.
  */
 export function findKeptIds(maps: { readonly uidMap: string; readonly gidMap: string }): KeptIds | undefined {
   const [user, group] = [maps.uidMap, maps.gidMap].map((map): KeptId | undefined => {
@@ -128,7 +130,8 @@ export async function exchangeOwners(directory: string, ids: ExchangedIds, signa
 }
 
 /**
- * Marks a directory that does not exist yet as already having swapped owners. Only one process may use the directory.
+ * Records that root and the host user are already swapped as file owners in a directory that does not exist yet. Only
+ * one process may use the directory.
  */
 export function recordNewDirectory(directory: string, ids: ExchangedIds): void {
   if (readExchangeRecord(directory)) return;
@@ -163,7 +166,8 @@ export function toVisibleUid({ pid }: ProcessIdentity, uid: number): number | un
 }
 
 /**
- * Returns true if a container that does not use keep-id has mounted the directory or a part of it.
+ * Returns true if the directory or a part of it is mounted by a container that does not use keep-id mode (the mode in
+ * which the host user keeps the same uid inside the container).
  * @param uid if set, only processes with this uid are considered
  */
 export function isMountedWithoutKeptIds(directory: string, cluster: ProcessIdentity, uid?: number): boolean {

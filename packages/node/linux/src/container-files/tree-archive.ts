@@ -81,8 +81,8 @@ async function* pack(
     const archive = tar.stdout as AsyncIterable<Buffer>;
     yield* owners.ids && flags.includes(attributeFlags) ? restoreAttributeIds(archive, owners.ids) : archive;
     const { code, messages } = await tar.ended;
-    // If a swap of the volume's owners began while `tar` was reading, the archive has a mix of old owners, new owners
-    // and the temporary spare ID.
+    // Starting a container can swap root and the host user as the owners of the volume's files (see `kept-ids.ts`). If
+    // such a swap began while `tar` was reading, the archive has a mix of old, new and temporary owners.
     if (!owners.ids && readExchangeRecord(directory))
       throw failure("the volume's owners were converted for a new container while it was read: try again");
     if (code === 0) return '';
@@ -95,17 +95,21 @@ async function* pack(
 }
 
 interface OwnerMaps {
-  /** The IDs that are swapped in the volume. Absent if its owners are not swapped. */
+  /**
+   * The uid and gid that were swapped with root's as the owners of the volume's files (see `kept-ids.ts`). Absent if
+   * its owners are not swapped.
+   */
   readonly ids?: ExchangedIds;
   readonly flags: string;
   readonly input: string;
 }
 
 /**
- * Returns the `tar` flags that restore the original owners in the archive of a volume whose owners were swapped for
- * keep-id. `input` is the shell redirection that passes the uid and gid maps to `tar`. A user ID beyond the cluster's
- * range could not be unpacked, so the archive stores its `partner` ID instead, which the next swap turns into the
- * user's ID again.
+ * Returns the `tar` flags that restore the original owners in the archive of a volume in which root and the host user
+ * were swapped as file owners (see `kept-ids.ts`). `input` is the shell redirection that passes the uid and gid maps to
+ * `tar`. If the user's ID is outside the cluster's ID range, files with that owner could not be unpacked. The archive
+ * then stores a substitute within the range (`partner`), which becomes the user's ID again when the owners of the
+ * unpacked volume are swapped.
  */
 async function prepareOwnerMaps(directory: string, signal: AbortSignal): Promise<OwnerMaps> {
   const record = readExchangeRecord(directory);

@@ -7,8 +7,8 @@
  *
  *     1. The Service proxy does not translate the packet, and marks it as held. The firewall sees a packet for, say,
  *        port 80 of the machine, as if a program listened there, and drops or accepts it.
- *     2. The last chain sends an accepted packet to the probe namespace, which routes it back. This time the proxy
- *        translates it.
+ *     2. The last chain of this table sends an accepted packet to the probe namespace (a network namespace that is
+ *        attached like a pod's), which routes it back. This time the proxy translates it.
  *
  * All later packets belong to a tracked connection, and take the normal path. See
  * docs/decisions/the-firewall-decides.md.
@@ -22,8 +22,9 @@ export const admissionTable = 'ip flotilla-admission';
 
 export interface AdmissionRuleInput extends LinkRuleInput {
   /**
-   * The interface index of the link to the probe namespace. While it is undefined, no connection from outside can reach
-   * a published port.
+   * The interface index of the link to the probe namespace, a network namespace through which the first packet of each
+   * connection from outside is routed once the firewall has accepted it. While it is undefined, no connection from
+   * outside can reach a published port.
    */
   readonly probeLinkIndex: number | undefined;
 }

@@ -70,8 +70,9 @@ chain arriving {
 }
 
 /**
- * Returns the chains that filter ICMP from pods. A machine accepts a lower path MTU for any destination, so a pod may
- * send "packet too big" only to another pod, and only for a tracked connection.
+ * Returns the chains that filter ICMP from pods. The kernel would believe a forged "packet too big" message, and lower
+ * its path MTU for any destination. So a pod may send that message only to another pod, and only about a tracked
+ * connection.
  */
 function icmpChains(input: LinkRuleInput, inEachFamily: InEachFamily): string {
   return `

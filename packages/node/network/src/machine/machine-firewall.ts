@@ -36,7 +36,8 @@ export interface MachineFirewall {
    */
   guard(kernel: KernelNetwork, uplink: Link): Promise<void>;
   /**
-   * Configures the firewall to allow the cluster's traffic. Call it after `guard`, once the probe namespace exists.
+   * Configures the firewall to allow the cluster's traffic. Call it after `guard`, once the network namespace
+   * `flotilla-probe` exists.
    * @returns a description of each change made
    */
   open(uplink: Link): Promise<readonly string[]>;

@@ -36,8 +36,8 @@ export interface MachineNetworkSettings extends NodeRanges {
   readonly mode: 'direct' | 'vxlan';
   readonly linkMaker: LinkMaker;
   /**
-   * Whether the kubelet also maintains the probe namespace (`managed-network.ts`) and the firewall integration
-   * (`machine-firewall.ts`).
+   * Whether the kubelet also maintains the network namespace that answers other nodes' health probes
+   * (`managed-network.ts`) and the firewall integration (`machine-firewall.ts`).
    */
   readonly isManaged: boolean;
   /** Ports of the node's address that only nodes and pods may use. */
@@ -88,8 +88,8 @@ export function createMachineNetwork(options: MachineNetworkOptions): MachineNet
   /** The route plan that was last applied, as JSON. Undefined before the first one. */
   let plan: string | undefined;
   /**
-   * The Nodes of the last pass that set up the probe namespace and the firewall rules. Undefined before the first such
-   * pass.
+   * The Nodes that were given to the last reconciliation pass that set up the firewall rules and the network namespace
+   * for health probes. Undefined before the first such pass.
    */
   let managedNodes: readonly Node[] | undefined;
 
@@ -184,8 +184,8 @@ function wantedSysctls(
 }
 
 /**
- * Sets loose reverse path filtering on the probe link, because the packets that the probe namespace sends back have the
- * source addresses of external clients.
+ * Sets loose reverse path filtering on the link to the network namespace `flotilla-probe`. That namespace routes
+ * packets from external clients back to the machine, so they arrive on this link with external source addresses.
  */
 const looseProbeFilter: Sysctl = { path: `ipv4/conf/${probeNamespace}/rp_filter`, value: 2 };
 const ipv6Forwarding: Sysctl = { path: 'ipv6/conf/all/forwarding', value: 1 };

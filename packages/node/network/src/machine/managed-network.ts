@@ -1,7 +1,7 @@
 /**
  * Sets up and removes the parts of the pod network that exist only on a machine set up by `flotilla init` or
- * `flotilla join`: the probe namespace and containerd's CNI configuration. The firewall integration of such a machine
- * is in `machine-firewall.ts`.
+ * `flotilla join`: the probe namespace (a network namespace that answers other nodes' health probes) and containerd's
+ * CNI configuration. The firewall integration of such a machine is in `machine-firewall.ts`.
  */
 import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -32,8 +32,9 @@ ip link delete ${tunnel.name}
 ${[nodeTable, linkTable, arpTable].map((table) => `nft delete table ${table}`).join('\n')}`;
 
 /**
- * Returns the shell script that creates a probe namespace. The script's arguments are the namespace's name, its
- * address, the node's address, and the link's name.
+ * Returns the shell script that creates a probe namespace: a network namespace that is attached like a pod's, and is
+ * used to check the pod network. The script's arguments are the namespace's name, its address, the node's address, and
+ * the link's name.
  */
 export function probeNamespaceScript(): string {
   return readScript(new URL('./probe-namespace.sh', import.meta.url));
@@ -63,7 +64,8 @@ export async function findMissingTables({
 }
 
 /**
- * Creates or repairs the probe namespace.
+ * Creates or repairs the probe namespace: a network namespace that is attached like a pod's, and answers other nodes'
+ * health probes.
  * @returns a description of each change made
  * @throws OperatingError `NETWORK_SETUP_FAILED` if a command fails, like all functions in this file
  */

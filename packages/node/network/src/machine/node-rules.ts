@@ -21,9 +21,9 @@ export interface NodeRuleInput extends NodeRanges {
  * pod. The TCP MSS is clamped to the tunnel's MTU, because many clients never receive the ICMP message about a lower
  * MTU.
  *
- * Masquerading preserves the source port if it can. A pod that sent from port 4789 to every port of another node would
- * therefore receive that node's tunnel traffic as replies. So connections from such ports are mapped to high ports. TCP
- * source ports 600 to 1023 are preserved, because NFS servers require them.
+ * Masquerading preserves the source port if it can. A pod that sent from the VXLAN port, 4789, to every port of another
+ * node would therefore receive that node's tunnel traffic as replies. So connections from such ports are mapped to high
+ * ports. TCP source ports 600 to 1023 are preserved, because NFS servers require them.
  */
 export function nodeRules({ nodeAddress, ownRanges, clusterRanges, peers, privatePorts }: NodeRuleInput): string {
   const ownUdpPorts = `udp sport { ${[...new Set([tunnel.port, ...privatePorts])].join(', ')} }`;

@@ -57,8 +57,8 @@ export async function awaitEnd(socket: Socket): Promise<string> {
 }
 
 /**
- * Briefly claims all but `left` descriptors of this process's connection budget. This evicts connections if together
- * they use more than `left`.
+ * Briefly claims all but `left` of the file descriptors that this process allows its connections to use. This evicts
+ * connections if together they use more than `left`.
  */
 export function squeezeBudget(left: number): void {
   const capacity = Math.floor(Math.min(maxFileDescriptors() * 0.75, 32_768));

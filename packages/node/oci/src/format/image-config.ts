@@ -64,7 +64,7 @@ function healthcheckOf(check: unknown): Image['healthcheck'] {
 
 /**
  * Computes the chain ID of each layer, as in the OCI specification. A chain ID identifies a layer together with all
- * layers below it, on which the layer's unpacked files depend.
+ * layers below it. That matters because the result of unpacking a layer depends on those lower layers.
  */
 export function chainIds(diffIds: readonly string[]): readonly string[] {
   const chain: string[] = [];

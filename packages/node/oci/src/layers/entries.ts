@@ -48,8 +48,8 @@ export interface TranslationOptions {
    */
   readonly keepsDevices: boolean;
   /**
-   * The replacements that an earlier pass found. Entries that are replaced later in the layer are omitted, along with
-   * everything below them.
+   * The paths that a later entry of the same layer replaces, as found by an earlier pass over the layer. Entries that
+   * are replaced later in the layer are omitted, along with everything below them.
    */
   readonly skipped: Replacements;
   /**
@@ -92,8 +92,8 @@ const pathMaxBytes = 4096;
  */
 const indexMaxBytes = 128 << 20;
 /**
- * Files nested deeper than this also count against the index limit, because the time to process a path grows with the
- * square of its depth.
+ * Files nested deeper than this also count against `indexMaxBytes`, the memory limit for an image's index of paths,
+ * because the time to process a path grows with the square of its depth.
  */
 const freeDepth = 64;
 
@@ -257,8 +257,8 @@ async function hiddenBy(
   const hidden = new Set(removed.filter((path) => !tree.has(path)));
   const renewed = new Set([...opaque, ...removed.filter((path) => tree.has(path))]);
   /**
-   * If a lower layer's path lies below a directory that this layer has made opaque or recreated, hides the topmost
-   * component of the path that this layer does not have.
+   * Hides a lower layer's path if it lies below a directory that this layer has made opaque or recreated. Going down
+   * from that directory, the first path component that is not a directory of this layer is marked as hidden.
    */
   const hide = (path: string): void => {
     const parts = [path, ...ancestorsOf(path), ''];

@@ -61,8 +61,9 @@ export interface UnpackerOptions {
   readonly store: ImageStore;
   readonly users: UserNamespace;
   /**
-   * If set, a separate copy of the layers is unpacked, with these IDs swapped for keep-id containers. Default: the copy
-   * that all other containers share.
+   * If set, a separate copy of the layers is unpacked, in which these IDs and root's are swapped as file owners. That
+   * copy is for containers in which the host user keeps the same uid (keep-id mode). Default: the copy that all other
+   * containers share.
    */
   readonly keptIds?: KeptIds;
   readonly clock: Clock;
@@ -116,8 +117,9 @@ export function createUnpacker({ store, users, keptIds, clock }: UnpackerOptions
 }
 
 /**
- * Maps a uid or gid of the image to the cluster's ID for a keep-id container. An ID beyond the mapped range becomes the
- * container's root, as it does in the ordinary copy of the layers.
+ * Maps a uid or gid of the image to an ID in the cluster's user namespace, for a container in which the host user keeps
+ * the same IDs (keep-id mode). An ID beyond the mapped range becomes the container's root, as it does in the ordinary
+ * copy of the layers.
  */
 function toClusterId(id: number, { own, partner, count }: KeptId): number {
   if (id === own) return 0;
@@ -193,8 +195,8 @@ async function unpackLayer(layer: LayerOnDisk): Promise<void> {
 }
 
 /**
- * Unpacks a layer into a draft directory, and returns whether overlayfs can mount the result. If the layer replaces
- * some of its own entries, `tar` fails, and the layer is unpacked again without the replaced entries.
+ * Unpacks a layer into the temporary directory `draft`, and returns whether overlayfs can mount the result. If the
+ * layer replaces some of its own entries, `tar` fails, and the layer is unpacked again without the replaced entries.
  */
 async function unpackInto(draft: string, layer: LayerOnDisk, skipped: Replacements): Promise<boolean> {
   const { blob, diffId, below, users, mapOwner } = layer;
@@ -231,7 +233,8 @@ async function unpackInto(draft: string, layer: LayerOnDisk, skipped: Replacemen
     const { archive, directories, whiteouts, replacements } = translateLayer(readTar(chunks), options);
     const { canOverlay, failure } = await untar(archive, { target, users });
     if (failure !== undefined) {
-      // `tar` lags behind the space checks by many files, so it may have filled a small disk after the last check.
+      // Check whether `tar` failed because the disk is full. The earlier checks of free space run many files ahead of
+      // `tar`, so it may have filled a small disk after the last of them.
       checkSpace(draft, 0);
       if (skipped.size > 0 || replacements.size === 0)
         throw unusableImageError(`a layer can't be unpacked: ${failure}`);

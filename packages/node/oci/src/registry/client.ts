@@ -111,8 +111,8 @@ export function createRegistryClient({ settings, ...options }: RegistryClientOpt
 }
 
 /**
- * Sends a pull request for a manifest or blob to each mirror and then to the registry itself, and returns the first
- * response that has the content.
+ * Requests a manifest or blob from each mirror and then from the registry itself, and returns the first response that
+ * has the content.
  */
 async function ask({ settings, askOne }: Exchanger, what: Ask, request: RegistryRequest): Promise<Response> {
   const { host, repository } = request.name;
@@ -219,8 +219,8 @@ function unreachable({ base }: Endpoint, cause: unknown): OperatingError {
 
 function reasonOf(error: unknown): string {
   const message = errorMessageOf(error) || (errorCodeOf(error) ?? 'no answer');
-  // Match on the message, because the gateway of a local cluster passes on only the text of a refused connection, not
-  // its error code.
+  // Match on the message instead of the error code. In a local cluster, pulls go through a CONNECT proxy, which passes
+  // on only the error's text when it refuses a connection.
   if (message.includes(' is an address of ')) return `${message}; ${allowRegistryRemedy}`;
   return message.endsWith('link-local address') ? `${message}; ${loopbackRemedy}` : message;
 }

@@ -74,8 +74,8 @@ export async function pullImage(options: PullOptions, request: PullRequest, use?
     const index = named === digest ? undefined : named;
     const record = { id: image.id, manifest: digest, index, size, createdAtMs: clock.wallMs() };
     const byDigest = { ...request.name, version: { digest: named } };
-    // Do not mark an existing local tag as pulled. The local registry serves this same store, so if garbage collection
-    // removed the tag, it could not be pulled again.
+    // Do not mark a tag that was created on this machine as pulled, because that would let garbage collection remove
+    // it. Such a tag could not be pulled again, because the local registry serves this same store.
     const known = store.list().filter(({ id }) => id === image.id);
     for (const name of [byDigest, request.name].map(formatImageName)) {
       const isPulled = !known.some((one) => one.name === name && isLocalTag(one, known));

@@ -3,8 +3,8 @@
  *
  * A pod's author chooses the registry, and the registry chooses its redirects and token servers. So a request may not
  * reach the machine's loopback unless that is explicitly allowed, and a tenant's pull has a stricter address check. The
- * check runs wherever the name is resolved and dialed: in this process, or in the gateway of a local cluster, whose
- * nodes have no route to registries.
+ * check runs wherever the name is resolved and dialed: in this process, or in a local cluster's gateway. The gateway is
+ * a CONNECT proxy that the nodes use because they have no route to registries.
  */
 import { once } from 'node:events';
 import type { IncomingHttpHeaders } from 'node:http';
@@ -37,8 +37,8 @@ export interface TransportOptions {
   /** Returns the TLS settings for a host. `host` may include a port. */
   tlsOf(host: string): RegistryTls;
   /**
-   * The Unix socket of the gateway's CONNECT proxy, which dials with `dialForPull`. If undefined, this process dials
-   * directly.
+   * The Unix socket of the CONNECT proxy through which the nodes of a local cluster reach registries. That proxy dials
+   * with `dialForPull`. If undefined, this process dials directly.
    */
   readonly gatewaySocket: string | undefined;
   /** The environment variables that configure HTTP proxies and CA files. */
@@ -91,15 +91,16 @@ type Reach = 'any' | 'remote' | TargetCheck;
 const reachHeader = 'flotilla-reach';
 
 /**
- * The address check that the gateway applies to a tenant's pull. The gateway has no route into its cluster, so it only
- * has to block the addresses of its own machine.
+ * The address check that the gateway applies to a tenant's pull. (The gateway is the CONNECT proxy through which a
+ * local cluster's nodes reach registries.) The gateway has no route into its cluster, so it only has to block the
+ * addresses of its own machine.
  */
 const gatewayCheck: TargetCheck = async (address) =>
   targetRefusal(address, { holder: (await isOwnAddress(address)) ? 'machine' : 'outside', trust: 'tenant' });
 
 /**
- * Dials a target on behalf of the gateway's CONNECT proxy, restricted to the addresses that the request's
- * `flotilla-reach` header allows.
+ * Dials a target on behalf of the CONNECT proxy through which a local cluster's nodes reach registries. The target is
+ * restricted to the addresses that the request's `flotilla-reach` header allows.
  */
 export function dialForPull(target: DialTarget, { [reachHeader]: reach }: IncomingHttpHeaders): Promise<Socket> {
   return dialWithin(reach === 'any' || reach === 'remote' ? reach : gatewayCheck, target);
@@ -112,7 +113,8 @@ async function dialWithin(reach: Reach, target: DialTarget, options?: DialOption
 
 /**
  * Applies the address check to a host that is reached through an HTTP proxy, because the proxy resolves the name itself
- * and may be able to reach the cluster. The check is skipped behind a gateway, where kubelets cannot resolve names.
+ * and may be able to reach the cluster. The check is skipped if `gatewaySocket` is set, because the kubelets of a local
+ * cluster cannot resolve names.
  */
 async function checkProxied(url: URL, reach: Reach, gatewaySocket: string | undefined): Promise<void> {
   if (typeof reach !== 'string' && gatewaySocket === undefined) await checkName(bareHostname(url), reach);

@@ -85,8 +85,8 @@ export function createUploads(store: ImageStore, clock: Clock): Uploads {
 
   function holdIfPresent(digest: string): number | undefined {
     const wasHeld = holds.has(digest);
-    // Take the hold before checking for the blob. Otherwise the garbage collector could delete the blob after the
-    // check.
+    // Protect the blob from garbage collection before checking that it exists. Otherwise the garbage collector could
+    // delete the blob after the check.
     hold(digest);
     const size = statSync(store.blobPath(digest), { throwIfNoEntry: false })?.size;
     if (size === undefined && !wasHeld) release(digest);

@@ -18,7 +18,8 @@ export class NoSpaceError extends OperatingError {
 }
 
 /**
- * Checks that `bytes` can be written to the directory's file system without using its reserve.
+ * Checks that `bytes` can be written to the directory's file system without using the space and inodes that pulls must
+ * leave free.
  * @throws NoSpaceError if there are too few free bytes or inodes
  */
 export function checkSpace(directory: string, bytes: number): void {

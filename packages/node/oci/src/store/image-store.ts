@@ -259,9 +259,9 @@ export function isLocalTag(record: ImageRecord, records: readonly ImageRecord[])
   const { name, isPulled, createdAtMs } = record;
   if (name.includes('@')) return false;
   if (isPulled !== undefined) return !isPulled;
-  // Records from older versions have no `isPulled`. A pull can be recognized by the second name, with the digest, that
-  // it wrote at the same time. A push to the local registry wrote such a name too, so localhost names still count as
-  // local.
+  // Records from older versions have no `isPulled`. A pulled tag can still be recognized, because the pull also wrote a
+  // record for `NAME@DIGEST` with the same creation time. A push to the local registry wrote such a record too, so
+  // localhost names still count as local.
   const digestPrefix = `${name.slice(0, name.lastIndexOf(':'))}@`;
   const hasDigestName = records.some((one) => one.name.startsWith(digestPrefix) && one.createdAtMs === createdAtMs);
   return !hasDigestName || /^(localhost|127\.0\.0\.1):/.test(name);

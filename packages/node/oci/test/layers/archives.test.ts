@@ -263,8 +263,8 @@ t.test(
 
 t.test("translateLayer limits the index of an image's directories, symlinks and whiteouts to 128 MiB", async (t) => {
   const metadata = { mode: 0, uid: 0, gid: 0, mtime: 0 };
-  // A path counts as its length plus 64 bytes, multiplied by its depth divided by 16. This path uses all but 1 KiB of
-  // the limit.
+  // Against the index limit of 128 MiB, a path counts as (length + 64) * depth / 16 bytes. This path uses all but 1 KiB
+  // of the limit.
   const path = `${'d/'.repeat(16 * 1024 - 1)}`.padEnd((128 << 10) - 65, 'x');
   const below: LayerEntries[] = [{ directories: new Map([[path, metadata]]), files: Readable.from([]) }];
   const many = (count: number, entry: (index: number) => LayerEntry) =>

@@ -427,7 +427,8 @@ t.test(
     const pulls = [silent, stalling].map(({ host }) => {
       const servers = { addresses: [host, healthy.host], tls: { ca, ...client } };
       const { library } = openLibrary(t, { clock: createHurriedClock() });
-      // The test fails at this limit if the node waits five minutes, as it does for an external registry.
+      // The pull must give up on a stalled server quickly. This 120 s timeout fails the test if the pull waits five
+      // minutes, as it does for an external registry.
       return library.pull('app:1', { shared: { digest: image.digest, servers }, signal: timeoutSignal(120_000) });
     });
     t.strictSame(await Promise.all(pulls), [image.id, image.id]);

@@ -22,14 +22,15 @@ import type { NftTableOptions } from './nft-table.ts';
 import { type FamilySyntax, type Part, familySyntax } from './ruleset.ts';
 
 /**
- * The first endpoint number (conntrack mark) for in-cluster clients, on a route where external clients use different
- * endpoints.
+ * A route's endpoints are numbered, and the chosen number is stored as a connection's conntrack mark. The numbers for
+ * in-cluster clients start at this value if external clients of the route use different endpoints.
  */
 const insideNumbers = 0x2000;
 /**
- * The first endpoint number (conntrack mark) for connections that are masqueraded to this node's address, so that
- * replies return through this node. Connections from the node's own pods are not masqueraded: their replies return
- * through the node anyway, and a NetworkPolicy must not mistake them for traffic from the node.
+ * The number of a connection's chosen endpoint is stored as its conntrack mark. The numbers start at this value for
+ * connections that are masqueraded to this node's address, so that replies return through this node. Connections from
+ * the node's own pods are not masqueraded: their replies return through the node anyway, and a NetworkPolicy must not
+ * mistake them for traffic from the node.
  */
 const hiddenNumbers = 0x4000;
 
@@ -243,8 +244,9 @@ function partOf(route: Route): Part {
     return `goto ${name}`;
   };
   const remember = (among: readonly Endpoint[], { timeoutMs, mark }: Affinity): string => {
-    // An nftables name cannot contain colons. The mark is part of the name so that in-cluster and external clients get
-    // separate chains. `hasChoiceMark` is masked out so that the name does not change when a second endpoint is added.
+    // Name the route's session affinity chain, without colons, which nftables does not allow in names. The conntrack
+    // mark is part of the name so that in-cluster and external clients get separate chains. `hasChoiceMark` is masked
+    // out so that the name does not change when a second endpoint is added.
     const name = `affine-${key.replaceAll(' . ', '-')}-${mark & ~hasChoiceMark}`.replaceAll(':', '_');
     const places = among.map(({ address, port: number }) => ({
       id: `${name}-${address.replaceAll(':', '_')}-${number}`,

@@ -90,8 +90,8 @@ export function keepPolicies(
     logger.warn('stale NetworkPolicy rules may still be in effect', { reason: errorMessageOf(error) });
   });
 
-  // The anti-spoofing tables are written even if there is no NetworkPolicy, because the egress limits also identify a
-  // pod by its source address.
+  // The anti-spoofing tables are written even if there is no NetworkPolicy, because the per-pod limits on outgoing
+  // connections also identify a pod by its source address.
   const sourceTables =
     problem === undefined ? families.map((family) => ({ family, table: createSourceTable(family, keeper) })) : [];
   const checkingSources = Promise.all(sourceTables.map(({ table }) => table.apply([]))).catch((error: unknown) => {

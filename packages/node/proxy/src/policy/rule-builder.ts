@@ -137,8 +137,9 @@ export function createRuleBuilder(family: IpFamily, need: PartSink): RuleBuilder
     restrict(field, list, rules) {
       const { matches } = list;
       if (matches.length === 0 || rules.length === 0) return [];
-      // `countSteps` includes the rules behind a jump, which keeps a jump from being repeated for each address. That
-      // matters because the kernel validates a chain once per jump to it.
+      // Repeat the rules for each address only if that yields few rules. `countSteps` also counts the rules in the
+      // chain that a jump leads to, so a jump is not repeated. That matters because the kernel validates a chain once
+      // per jump to it.
       const isSmall = matches.length * countSteps(rules) <= combinationsMax;
       if ((matches.length === 1 && rules.length === 1) || isSmall) {
         return matches.flatMap((match) =>

@@ -21,7 +21,10 @@ export interface Dataplane {
 /** Callbacks through which a dataplane reports the state of its routes. The proxy turns these reports into Events. */
 export interface RouteNotices {
   denied(route: Route, denial: Denial): void;
-  /** Called when a socket has started listening for the route. `port` is the route's port or its substitute port. */
+  /**
+   * Called when a socket has started listening for the route. `port` is the route's port or, if this user may not bind
+   * that privileged port, the port that is used instead.
+   */
   bound(route: Route, port: number): void;
   /**
    * Called when the route's port is already bound by another socket, which may belong to another proxy of the cluster.

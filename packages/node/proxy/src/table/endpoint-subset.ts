@@ -10,7 +10,8 @@ import type { Endpoint, EndpointSlice, Service } from '@flotilla/api';
 /** Maximum number of (port, endpoint) pairs, and of (port, external IP) pairs, for one Service. */
 const pairsMax = 20_000;
 /**
- * A Service always uses all its endpoints if its number of ports times its number of addresses is at most this value.
+ * A Service always uses all its endpoints if its number of ports times its number of addresses (one for the cluster IP,
+ * plus its external IPs) is at most this value.
  */
 const fewPorts = 16;
 

@@ -5,7 +5,8 @@
  *
  * The guard is an abstract socket: it has no file and, like the port, belongs to a network namespace. Only Linux has
  * abstract sockets. On other systems, and if the port belongs to another program, there is no guard to connect to. Old
- * versions of Node.js treat all abstract names as the same name, so a guard sends its port's name to each client.
+ * versions of Node.js treat all abstract names as the same name, so a standby could reach the guard of a different
+ * port. Each guard therefore sends its port's name, which the standby checks.
  */
 import { connect, createServer } from 'node:net';
 import { limitConnections } from '@flotilla/base';

@@ -28,8 +28,8 @@ export interface PortHolder {
 /** Interval between attempts to bind a busy port whose holder has no guard socket that would signal its release. */
 const standbyMs = 100;
 /**
- * Interval between attempts to bind a busy port whose holder has a guard socket. Polling is still needed because
- * another user may have opened a socket with the guard's name.
+ * Interval between attempts to bind a busy port whose holder has a guard socket: a Unix socket that closes when the
+ * port is released. Polling is still needed because another user may have opened a socket with the guard's name.
  */
 const guardedRetryMs = 10_000;
 /**
@@ -40,8 +40,8 @@ const deniedRetryMs = { first: 250, max: 10_000 } as const;
 
 export function holdPort({ clock, portName, bind, denied, taken }: PortHolderOptions): PortHolder {
   /**
-   * While this proxy holds the port, its guard socket. While it is a standby, its connection to the holder's guard
-   * socket.
+   * While this proxy holds the port, its guard socket: a Unix socket whose closing tells standby proxies that the port
+   * is free. While it is a standby, its connection to the holder's guard socket.
    */
   let guard: PortGuard | undefined;
   let timer: Timer | undefined;

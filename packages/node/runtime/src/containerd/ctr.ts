@@ -63,8 +63,8 @@ export function runCtr(endpoint: string, args: readonly string[], failure: Failu
 
 /**
  * Copies the image's files into each empty volume that is mounted with `fills_from_image`, using the sandbox runtime's
- * `fill_volume` step. Each `subPath` must already be bind-mounted at its pinned path, because this function follows
- * symlinks.
+ * `fill_volume` step. Each `subPath` must already be bind-mounted at a path that no container can change (see
+ * `sub-path-pins.ts`), because this function follows symlinks.
  * @throws OperatingError `INVALID_CONTAINER` if the copy fails
  */
 export async function fillVolumes(endpoint: string, { image, mounts }: ContainerConfig): Promise<void> {

@@ -93,8 +93,8 @@ export const systemdDriver: CgroupDriver = {
     if (properties.length > 0) await systemctl('set-property', '--runtime', sliceOf(pod), ...properties);
   },
   async remove(pod) {
-    // The slice is not stopped during a system shutdown. systemd then stops it only after Flotilla has stopped the
-    // pods, so `systemctl stop` would deadlock.
+    // Do not stop the pod's slice during a system shutdown. systemd then queues that stop until Flotilla has stopped
+    // the pods, so waiting for `systemctl stop` here would deadlock.
     const isShuttingDown = (await systemctl('show', '--value', '--property=SystemState')) === 'stopping';
     if (isShuttingDown) return;
     await systemctl('stop', sliceOf(pod));

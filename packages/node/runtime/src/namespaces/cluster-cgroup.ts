@@ -81,8 +81,8 @@ function populate(cgroup: Cgroup, pid: number, attempts = 5): void {
     createCgroup(holder);
     moveToCgroup(holder, pid);
   } catch (error) {
-    // Retry if the cgroup has disappeared: until the holder cgroup contains a process, another cluster may consider it
-    // abandoned and remove it.
+    // Retry if this cluster's cgroup has disappeared. Until the first process has been moved into it, another cluster
+    // may consider it abandoned and remove it.
     if (attempts === 1 || !['ENOENT', 'ENODEV'].includes(errorCodeOf(error) ?? '')) throw error;
     return populate(cgroup, pid, attempts - 1);
   }
@@ -101,8 +101,8 @@ export function findClusterCgroup({ pid }: ProcessIdentity): Cgroup {
 }
 
 /**
- * Removes the cgroups of clusters that no longer run. Such a cgroup is left behind if its cleanup hook is killed
- * together with the process that owns the cluster's namespaces.
+ * Removes the cgroups of clusters that no longer run. Such a cgroup is left behind if the process that owns the
+ * cluster's namespaces is killed together with the shell that should clean up after it.
  */
 function removeAbandoned(parent: Cgroup): void {
   for (const directory of parent) {

@@ -67,7 +67,8 @@ export interface OwnedNamespaces extends ClusterNamespaces {
   listenDatagrams(target: DialTarget): Promise<DatagramSocket>;
   /**
    * The pipes that keep the namespaces alive: once no process holds them open, the namespaces and their cgroup are
-   * removed. The list is empty if a keeper process holds the pipes.
+   * removed. The list is empty if the pipes were handed to a keeper: a process that lets the namespaces outlive this
+   * one.
    */
   readonly lifelines: readonly Writable[];
   /**

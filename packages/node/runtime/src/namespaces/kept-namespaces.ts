@@ -106,8 +106,8 @@ export function hasKeptNamespaces(file: string): boolean {
 }
 
 /**
- * Reads the record file in the current or the old format, in which the field `namespaces` was called `world`. Pods of
- * the old format hold leaked file descriptors, so they can be killed but are never adopted.
+ * Reads the record file in the current or the old format, in which the field `namespaces` was called `world`. Pods that
+ * were recorded in the old format hold leaked file descriptors, so the runtime only kills them and never adopts them.
  */
 function readAnyRecord(file: string): KeptRecord | undefined {
   const stored = readJson(file, isRecord);

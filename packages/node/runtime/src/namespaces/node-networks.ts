@@ -160,8 +160,8 @@ export function serviceRangeRoutes(
     const wanted = [...new Set(usable.map(formatCidr))].filter((range) => !firstRanges.includes(range));
     const commands = [
       ...wanted.filter((range) => !present.includes(range)).map((range) => `route replace local ${range} dev lo`),
-      // Each route is replaced before it is deleted, so that the delete cannot fail when a half-applied change is
-      // retried.
+      // Run `route replace` before each `route delete`, so that the route is sure to exist. Otherwise the delete could
+      // fail when a half-applied change is retried.
       ...present
         .filter((range) => !wanted.includes(range))
         .flatMap((range) => [`route replace local ${range} dev lo`, `route delete local ${range} dev lo`]),

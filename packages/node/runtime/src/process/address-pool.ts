@@ -1,7 +1,7 @@
 /**
  * Allocates pod IPs on a node. An IP is never reused while a sandbox holds it. Allocation continues after the most
- * recently allocated IP, whose position is stored on disk, so that a proxy with stale endpoints reaches no pod instead
- * of the wrong pod.
+ * recently allocated IP, whose position is stored on disk. That delays the reuse of a released IP, so a proxy with
+ * stale endpoints reaches no pod instead of the wrong pod.
  */
 import { OperatingError, assert, ipv4Text, isRecord, parseIpv4Range } from '@flotilla/base';
 import { readJson, writeJson } from '@flotilla/linux';

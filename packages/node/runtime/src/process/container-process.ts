@@ -1,11 +1,11 @@
 /**
  * Manages one container from its creation to its exit. The container is a process group in a separate session. The
- * group's leader is the container's waiter (`waiter.ts`), and when the waiter exits, the rest of the group is killed,
- * as in a PID namespace.
+ * group's leader is the container's waiter, a shell that waits for the main process (`waiter.ts`). When the waiter
+ * exits, the rest of the group is killed, as in a PID namespace.
  *
  * Invariants: the record on disk is never ahead of the real state, and never more than one step behind it. The phase
  * only advances in the order created → starting → running → exited. `exited` is written only when no process with the
- * container's marker is running and the log is complete.
+ * container's marker variable in its environment is running, and the log is complete.
  */
 import { resolve } from 'node:path';
 import { Readable, type Writable } from 'node:stream';
@@ -309,8 +309,8 @@ export class ContainerProcess {
   get #adoptedExit(): ContainerExit {
     const code = recordedExitCode(this.#dependencies.directory);
     if (code !== undefined) return exitOf(code, null);
-    // No exit code was recorded. If a kill was scheduled, the SIGKILL probably hit the waiter process before it could
-    // record one.
+    // No exit code was recorded. If a kill was scheduled, the SIGKILL probably hit the waiter (the parent shell of the
+    // container's program) before it could record the exit code.
     return this.#kill ? exitOf(null, 'SIGKILL') : unwatchedExit;
   }
 
@@ -353,11 +353,11 @@ export class ContainerProcess {
     // have been reused.
     if (pid !== undefined) this.#enter({ state: 'running', startedAtMs, process: identifyChild(pid) });
     if (pid !== undefined) isolation.spawned?.(pid, this.#record.config);
-    // Start reading the start report on descriptor 3 right away, because Node.js discards unread output when a child
-    // exits.
+    // The container's setup reports its success or its error on descriptor 3. Start reading that report right away,
+    // because Node.js discards unread output when a child exits.
     await allEnded([started, pid !== undefined && programStarted(child.stdio[3])]);
-    // `spawned` is called a second time, because the first call misses the container's program if the waiter was
-    // forking it at that moment.
+    // Call `isolation.spawned` again, now that the container's program has started. The call right after the spawn
+    // misses that program if its parent shell was just forking it.
     if (pid !== undefined && child.exitCode === null) isolation.spawned?.(pid, this.#record.config);
     void exited.then((exit) => this.#leaderEnded(exit));
     this.#dependencies.changed(this, 'started');
@@ -402,7 +402,7 @@ export class ContainerProcess {
   /**
    * Sets the container's phase and saves the record. If the `starting` phase cannot be saved, this throws, so the
    * container is not started. A later failure, such as a full disk, is only logged: the next kubelet finds a running
-   * process by its marker, and treats a missing process as exited.
+   * process by the marker variable in its environment, and treats a missing process as exited.
    */
   #enter(phase: ContainerPhase): void {
     this.#record = { ...this.#record, phase };
@@ -429,7 +429,10 @@ function exitOf(code: number | null, signal: NodeJS.Signals | null): ContainerEx
   return { exitCode, reason: exitCode === 0 ? 'Completed' : 'Error', message: '' };
 }
 
-/** Maximum size of a container's start report. It is far larger than any useful error message. */
+/**
+ * Maximum size of the report in which a container's setup signals its success or describes its error. It is far larger
+ * than any useful error message.
+ */
 const reportMaxBytes = 64 << 10;
 
 /**

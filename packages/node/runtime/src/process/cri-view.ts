@@ -33,8 +33,8 @@ export function describeContainer({ id, sandboxId, config, createdAtMs, phase }:
     pod_sandbox_id: sandboxId,
     metadata,
     image,
-    // `image_ref` is empty unless the image was resolved to a digest. Otherwise the image is only a name, and the
-    // container runs the host's programs.
+    // `image_ref` is empty unless the image was resolved to a digest. Without a digest, the image is only a name, and
+    // the container runs the host's programs.
     image_ref: image.image.startsWith('sha256:') ? image.image : '',
     state: containerStates[phase.state],
     created_at: nanoseconds(createdAtMs),

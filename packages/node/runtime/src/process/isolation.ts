@@ -37,7 +37,10 @@ export interface Isolation {
    * @throws OperatingError `INVALID_CONTAINER` if the container cannot be run with this config
    */
   firstProgram(context: ContainerContext, cgroup: ContainerCgroup | undefined): Program;
-  /** Called right after the container's waiter was spawned, and again when its program has started. */
+  /**
+   * Called right after the container's waiter (the parent shell of its main process) was spawned, and again when the
+   * container's program has started.
+   */
   spawned?(pid: number, config: ContainerConfig): void;
   /**
    * Returns the program to spawn in order to run a command in the running container whose waiter process is `leader`.

@@ -53,8 +53,9 @@ interface Watched {
   /** The lowest total of shared memory on the machine since `unmappedBytes` was last measured. */
   machineBytes: number;
   /**
-   * The number of polls since `unmappedBytes` was last measured. Old measurements expire, because the machine's total
-   * hides growth if other processes free memory at the same time.
+   * The number of polls since `unmappedBytes` was last measured. A new measurement is normally triggered by growth of
+   * the machine's total shared memory. Old measurements also expire, because that total does not grow if other
+   * processes free as much as the container allocates.
    */
   age: number;
 }

@@ -486,8 +486,9 @@ export class ProcessContainers implements RuntimeService {
 }
 
 /**
- * Finds the waiter process of a restored container: the recorded process, if it still runs. If the kubelet crashed
- * during the start and recorded no process, returns the session leader that has the container's marker.
+ * Finds the waiter of a restored container, which is the parent shell of its main process. That is the recorded
+ * process, if it still runs. If the kubelet crashed during the start and recorded no process, returns the session
+ * leader that has the container's marker variable in its environment.
  */
 function leaderOf({ phase }: ContainerRecord, marked: readonly MarkedProcess[]) {
   if (phase.state === 'running') return isRunning(phase.process) ? phase.process : undefined;

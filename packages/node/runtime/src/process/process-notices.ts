@@ -52,7 +52,8 @@ class WildcardListeners {
   readonly #containers: ProcessContainers;
   readonly #clock: Clock;
   /**
-   * The markers of the containers that were running at the last check. When they change, a new scan runs immediately.
+   * The values of `FLOTILLA_CONTAINER` that identify the containers that were running at the last check. When they
+   * change, a new scan runs immediately.
    */
   #markers = '';
   #pauseMs = 0;

@@ -77,8 +77,8 @@ async function connectContainer(
     // An attach session always ends with code 0. The container's real exit code is reported in the pod's status.
     ended: Promise.race([container.ended, aborted(over.signal)]).then(() => {
       end();
-      // A lossless attach can still drop output if the log process was started by an earlier Flotilla version, which
-      // does not wait for a slow reader.
+      // Even with `lossless` set, output can be dropped if the helper process that reads the containers' output was
+      // started by an earlier Flotilla version, which does not wait for a slow reader.
       if (lossless && hasDropped)
         throw new OperatingError('EXEC_FAILED', "some output was lost: restart the node's pods to finish its upgrade");
       return 0;

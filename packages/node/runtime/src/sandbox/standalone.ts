@@ -74,7 +74,8 @@ async function replaceNamespaces(options: StandaloneOptions): Promise<OwnedNames
     const message = `--runtime=sandbox: a trial pod did not start: ${trial.reason}; ${trial.remedy}`;
     throw new OperatingError('SANDBOX_UNAVAILABLE', message);
   }
-  // The trial's namespaces are not reused, because the trial never uses the host network.
+  // Do not reuse the namespaces in which the trial pod ran. They never use the host network, which this kubelet may
+  // need.
   await trial.namespaces.close();
   const namespaces = await openClusterNamespaces({ hasMachineNetwork, leavesService });
   if (endsWhenKilled) return namespaces;

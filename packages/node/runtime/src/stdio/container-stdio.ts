@@ -1,8 +1,8 @@
 /**
  * Manages the stdin, stdout and stderr of a container's main process. The node's log process reads stdout and stderr.
- * The container's waiter (`../process/waiter.ts`) and the runtime also hold read ends, so a container never gets
- * SIGPIPE: while no log process runs, the container blocks on a full pipe. The runtime and the log process each hold a
- * write end of stdin.
+ * The shell that waits for the container's main process (`../process/waiter.ts`) and the runtime also hold read ends,
+ * so a container never gets SIGPIPE: while no log process runs, the container blocks on a full pipe. The runtime and
+ * the log process each hold a write end of stdin.
  *
  * As under containerd, the pipes are anonymous, and other processes open them through /proc. Where that is not
  * possible, FIFOs in the container's state directory are used instead.
@@ -34,8 +34,8 @@ export interface StdioOptions extends NodeStdio {
 }
 
 /**
- * The file descriptor numbers at which a container's waiter process holds each pipe. A restarted runtime reopens the
- * pipes through them.
+ * The file descriptor numbers at which a container's waiter (the parent shell of its main process) holds each pipe. A
+ * restarted runtime reopens the pipes through them.
  */
 const waiterDescriptors = { stdin: 0, stdout: 8, stderr: 9 } as const;
 

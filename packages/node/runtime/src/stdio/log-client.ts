@@ -1,7 +1,7 @@
 /**
  * The runtime's client for the node's log process (`log-process.cts`). It starts that process when the first container
- * starts, and restarts it if it dies. After each reconnect, the client resends all open logs and all unanswered
- * requests.
+ * starts, and restarts it if it dies. After each reconnect, the client asks the process to open each current log again,
+ * and resends all unanswered requests.
  */
 import { once } from 'node:events';
 import { Socket } from 'node:net';

@@ -156,8 +156,8 @@ t.test(
       async (t) => {
         await routeLoadBalancers(namespaces, ipv4Only.nodes, '127.30.0.0/16');
         t.ok(routesIn(namespaces, 'n2').includes('local 127.30.0.0/16'));
-        // Simulate a pod network that rejects the rules: a file with the name of a network namespace, and a fake
-        // `nsenter` that fails for it.
+        // Simulate a pod network in which the nftables rules for the ingress cannot be loaded: a file with the name of
+        // a network namespace, and a fake `nsenter` that fails for it.
         await namespaces.run(
           `: >/run/netns/a-pod; mount -t tmpfs none /usr/local/sbin
         printf %s "$1" >/usr/local/sbin/nsenter; chmod +x /usr/local/sbin/nsenter`,

@@ -181,8 +181,8 @@ t.test(
     await watch('sidecar', '', { ...limited(8), pod: 'two' });
     t.strictSame(await poll(), []);
     writeFileSync(join(volume, 'file'), Buffer.alloc(12 * mebibyte));
-    // Poll up to 60 times. If another program frees shared memory at this moment, the machine's total doesn't grow, and
-    // pollLimits may need a minute of polls to notice the new file.
+    // Poll up to 60 times. If another program frees shared memory at this moment, the machine's total shared memory
+    // doesn't grow, and pollLimits may need a minute of polls to notice the new file.
     let killed: readonly string[] = [];
     for (let polls = 0; polls < 60 && killed.length === 0; polls++) killed = await poll();
     t.strictSame(killed, ['writer']);

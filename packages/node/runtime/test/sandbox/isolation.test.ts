@@ -335,8 +335,8 @@ t.test(
     const map = [{ container_id: 70_000, host_id: 0, length: 1 }];
     const context = await prepare({});
     const config = withUserNamespace(context.config, { uids: map, gids: map });
-    // The pod uses hostPID because the container's first process is then simply the leader's first child, here the
-    // `cat` spawned above.
+    // With hostPID, the runtime takes the first child of the container's wrapper process as the container's first
+    // process. This test process stands in for the wrapper, and the `cat` spawned above is that child.
     const pod = { ...context.pod, config: { ...context.pod.config, ...withNamespaces({ pid: 'NODE' }) } };
     const execAs = (user: string) =>
       isolation.programForExec(

@@ -82,8 +82,8 @@ t.test(
   "for a container that keeps the host user's uid (keep-id), the runtime chowns a volume listed in protected_volumes only if the volume is empty",
   { skip: !(process.platform === 'linux' && isRootOfMachine()) && 'needs root' },
   async (t) => {
-    // This process plays the cluster of the user with uid 1000. It prints a line once its user namespace exists, and
-    // exits when its stdin closes.
+    // The spawned process holds a user namespace like that of a cluster started by the user with uid 1000. It prints a
+    // line once its user namespace exists, and exits when its stdin closes.
     const holder = spawn('unshare', ['--user', 'sh', '-c', 'echo; read -r line']);
     const exited = once(holder, 'exit');
     t.teardown(async () => {

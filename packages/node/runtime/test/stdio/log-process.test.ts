@@ -1,6 +1,6 @@
 /**
- * Tests the node's log process with real containers: the CRI log format, rotation, and recovery from crashes, kubelet
- * restarts and a full disk.
+ * Tests the node's log process, which writes container output to log files, with real containers: the CRI log format,
+ * rotation, and recovery from crashes, kubelet restarts and a full disk.
  */
 import { mkdirSync, readFileSync, readdirSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';

@@ -17,8 +17,8 @@ export interface OtherRun {
 export const isRoot = process.getuid?.() === 0;
 
 /**
- * True if more than one uid is available to sandbox containers. When a run as root repeats the tests as a user with
- * subordinate IDs, it sets `FLOTILLA_TEST_RANGE`.
+ * True if more than one uid is available to sandbox containers. That is the case for root, and for a user with
+ * subordinate IDs. `FLOTILLA_TEST_RANGE` is set when root reruns the tests as such a user.
  */
 export const hasOtherUsers = isRoot || process.env['FLOTILLA_TEST_RANGE'] === 'yes';
 

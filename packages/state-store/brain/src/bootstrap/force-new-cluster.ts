@@ -84,8 +84,8 @@ export async function forceNewCluster(found: FittingLog, member: ForcedMember): 
       'flag on later starts',
     { directory, member: idText(self), removed: others.map(idText), lastIndex: last },
   );
-  // The commit index advances in a second append, because a crash may tear the first one. The first append must
-  // therefore mark neither the old entries nor its own entries as committed.
+  // The entries and the new commit index are written in two separate appends. A crash may persist an append's hard
+  // state but lose its entries, so the first append must not advance the commit index.
   await log.append({ hardState: { term, vote: self, commit: hardState.commit }, entries: forced });
   await log.append({ hardState: { term, vote: self, commit: log.synced.index } });
   applyAll(store, forced);

@@ -55,8 +55,8 @@ const pauseMs = 250;
  */
 export async function settleMembership(settings: BrainSettings, options: JoiningOptions): Promise<BrainSettings> {
   if (settings.forceNewCluster) return await settleAlone(settings, options.files);
-  // Nothing to check here for a new cluster: its flags are compared with the data directory when the directory is
-  // opened.
+  // Nothing to check here for a new cluster: this member's flags are compared with its data directory when the
+  // directory is opened.
   if (settings.initialClusterState === 'new') return settings;
   const { membership, dataDir } = settings;
   const owner = await directoryOwner(options.files, dataDir);
@@ -123,8 +123,9 @@ function problemOf(
 ): string | undefined {
   const known = heard.flatMap((answer) => answer.members);
   if (known.some(({ id, name }) => id === self.id && name !== '')) {
-    // A member has a name only after it has started once, so this member has lost its log, including its votes and
-    // acknowledgements. Rejoining under its old id could violate Raft's safety guarantees.
+    // The cluster knows this member's name, which it learns only when the member first starts. So this member has run
+    // before and has since lost its log, including its votes and acknowledgements. Rejoining under its old id could
+    // violate Raft's safety guarantees.
     return `this member (${self.id.toString(16)}) has already been started, and has lost its data directory: remove it, add it again`;
   }
   const voters = new Set(members.filter(({ isLearner }) => !isLearner).map(({ id }) => id));

@@ -16,10 +16,11 @@ export function hashesContradict(a: MemberHash, b: MemberHash): boolean {
 }
 
 /**
- * Returns the members that the leader considers damaged:
- * - the leader itself, if it hashed the same changes twice with different results;
- * - a peer that is ahead of the leader, although the leader confirmed its leadership in between;
- * - a peer with a different hash of the same changes.
+ * The leader hashes its data (`before`), collects the peers' hashes, confirms that it still leads, and hashes its data
+ * again (`after`). This function returns the members that it then considers damaged:
+ * - the leader itself, if its two hashes cover the same revisions but differ;
+ * - a peer whose current or compacted revision is higher than the leader's in `after`;
+ * - a peer whose hash covers the same revisions as `before` but differs from it.
  */
 export function findDamagedMembers(
   self: NodeId,

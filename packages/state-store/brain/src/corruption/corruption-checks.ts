@@ -18,7 +18,7 @@ import { encodeHashAnswer, hashMemberState, hashQuestion, readHashAnswer, readHa
 
 /** Milliseconds between checks for a connection to a peer that is not reachable yet. */
 const connectMs = 50;
-/** The member id in the alarm when it is unknown which member is damaged. */
+/** The member id that a CORRUPT alarm carries when it is unknown which member is damaged. */
 const nobody = 0n;
 
 export interface CorruptionOptions {
@@ -130,8 +130,8 @@ export class CorruptionChecks {
     try {
       return encodeHashAnswer(await hashMemberState(this.#options.machine, revision));
     } catch (error) {
-      // A corrupt row means that this member's own storage is damaged, so this member fails even though a peer
-      // requested the hash.
+      // Hashing throws if it finds a corrupt row. That means that this member's own storage is damaged, so this member
+      // fails even though a peer requested the hash.
       this.#options.onFailure(error);
       throw error;
     }

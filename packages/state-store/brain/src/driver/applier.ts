@@ -80,9 +80,9 @@ export class Applier {
 
   #apply(entries: readonly Entry[]): void {
     const { machine, raft, reads, onApplied } = this.#options;
-    // Tell the state how far the log is synced before applying, because these entries may have replaced synced entries
-    // and lowered that index. Example (index@term): the log [1@1 2@1] is synced, and then 2@2 arrives, already
-    // committed.
+    // Before applying, tell the on-disk state the last log index that is synced. That index may have dropped, because
+    // these entries may have replaced synced ones. Example (index@term): the log [1@1 2@1] is synced, and then 2@2
+    // arrives, already committed.
     machine.state.logSyncedTo(raft.syncedIndex);
     for (let from = 0; from < entries.length;) {
       const at = entries.findIndex(({ type }, i) => i >= from && type === 'confChange');

@@ -46,7 +46,7 @@ function periodicStep(options: AutoCompactionOptions, periodMs: number): () => P
   const samples = [revision()];
   let compactedMs = clock.monotonicMs();
   let compactedTo = 0;
-  /** Minimum time between compactions: the whole period before the first compaction, then at most an hour. */
+  /** Minimum time between compactions: the whole retention period before the first compaction, then at most an hour. */
   let waitMs = periodMs;
   return async () => {
     const [oldest = 0] = samples;

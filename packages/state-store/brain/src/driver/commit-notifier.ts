@@ -11,11 +11,13 @@ import type { Clock, Timer } from '@flotilla/base';
 import type { Message, NodeId } from '@flotilla/raft';
 
 /**
- * Default time in milliseconds for which an empty append is held. It is longer than a put takes, so that even with
- * sequential puts the next append carries the commit index.
+ * Default time in milliseconds for which the leader holds back an append message that carries only a new commit index.
+ * It is longer than a put takes, so that even with sequential puts the next append carries the commit index.
  */
 const defaultDelayMs = 2;
-/** Milliseconds after a member has forwarded a request during which it is sent new commit indexes without delay. */
+/**
+ * After a member forwards a request, the leader sends it new commit indexes without delay for this many milliseconds.
+ */
 const interestMs = 100;
 
 export interface CommitNotifierOptions {

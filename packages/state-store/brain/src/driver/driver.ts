@@ -20,8 +20,8 @@ import type { Ticking } from './ticking.ts';
 import { Turns, type TurnsOptions } from './turns.ts';
 
 /**
- * Maximum delays, in milliseconds, of the work that may lag behind the Raft log: updating the witness file, flushing
- * the state, and announcing commits.
+ * Maximum delays, in milliseconds, of the work that may lag behind the Raft log: updating the witness file (which
+ * records how far the log is synced), flushing the applied state, and announcing commits.
  */
 export interface Lag {
   readonly witnessMs: number;
@@ -88,14 +88,16 @@ export class Driver {
   };
 
   /**
-   * Schedules a turn for a new entry or commit index. To cut latency, the turn runs earlier than usual if no other
-   * entry is awaiting commit.
+   * Schedules a turn (one iteration of the driver's loop) for a new entry or commit index. To cut latency, the turn
+   * runs earlier than usual if no other entry is awaiting commit.
    */
   readonly hurry = (): void => {
     if (this.#runs) this.#turns.hurry();
   };
 
-  /** Queues Raft messages received from other members, and schedules a turn to process them. */
+  /**
+   * Queues Raft messages received from other members, and schedules an iteration of the driver's loop to process them.
+   */
   receive(messages: readonly Message[]): void {
     if (messages.some(({ type }) => type === 'heartbeat')) this.#parts?.ticking.heard();
     for (const message of messages) this.#inbox.push(message);

@@ -18,8 +18,8 @@ import { proposalName } from '@flotilla/store';
  */
 const maxRemembered = 1024;
 /**
- * Maximum number of member runs (process lifetimes) remembered in one term. A run older than that has no open
- * connection left.
+ * Maximum number of member runs (process lifetimes) remembered in one term. The oldest run can safely be forgotten at
+ * this limit, because by then it has no open connection left.
  */
 const maxRuns = 1024;
 

@@ -1,7 +1,7 @@
 /**
  * Writes lease checkpoints, which record the leases' remaining TTLs in the Raft log. The leader writes a checkpoint
  * whenever a lease's remaining TTL has dropped by a fixed step, and before a leadership transfer. Before it renews a
- * lease that has such a checkpoint, it writes the full TTL again. One log entry covers many leases.
+ * lease that has such a checkpoint, it writes a new checkpoint with the full TTL. One log entry covers many leases.
  */
 import type { Clock, Logger } from '@flotilla/base';
 import {
@@ -40,17 +40,17 @@ export class LeaseCheckpoints {
   }
 
   /**
-   * Records the term in which the lessor became primary. Checkpoints carry this term and not Raft's current term,
-   * because Raft steps down before the lessor is demoted. A stale checkpoint with the new term would be forwarded to
-   * the new leader and applied.
+   * Records the term in which this member's lessor (its lease manager) became primary and began to expire leases.
+   * Checkpoints carry this term and not Raft's current term, because Raft steps down before the lessor is demoted. A
+   * stale checkpoint with the new term would be forwarded to the new leader and applied.
    */
   promoted(term: number): void {
     this.#term = term;
   }
 
   /**
-   * Writes a checkpoint for the leases whose remaining TTL has dropped by a step since their last checkpoint. The
-   * leader calls this on each tick.
+   * Writes a checkpoint for the leases whose remaining TTL has dropped by one checkpoint interval since their last
+   * checkpoint. The leader calls this on each tick.
    */
   look(nowMs: number): void {
     this.#lowerFallen(nowMs).catch(this.#options.onFailure);
@@ -98,8 +98,8 @@ export class LeaseCheckpoints {
     const { machine, tickMs } = this.#options;
     if (this.#lowering) return;
     const entries = Math.ceil((entriesPerSecond * tickMs) / 1000);
-    // Look one tick ahead: also checkpoint the leases whose remaining TTL would drop by more than a step before the
-    // next tick.
+    // Look one tick ahead: also checkpoint the leases whose remaining TTL would drop by more than one checkpoint
+    // interval before the next tick.
     const fallen = machine.lessor.fallen(nowMs, { withinMs: tickMs, limit: entries * maxCheckpointLeases });
     if (fallen.length === 0) return;
     this.#lowering = true;

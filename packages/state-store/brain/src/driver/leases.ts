@@ -58,8 +58,8 @@ export class Leases {
   }
 
   /**
-   * Promotes or demotes the lessor to match this member's role. A new leader starts tracking lease expiry only after it
-   * has applied an entry of its own term.
+   * Promotes or demotes the lessor (the lease manager) to match this member's role. A new leader starts tracking lease
+   * expiry only after it has applied an entry of its own term.
    */
   consider(term: number): void {
     const { machine, leadership, checkpoints, electionTimeoutMs } = this.#options;

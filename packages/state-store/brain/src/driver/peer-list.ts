@@ -98,7 +98,8 @@ export class PeerList {
 
   /**
    * Decides whether a connecting peer is accepted as a member or rejected as removed, and records it if it is unknown.
-   * Only a voter may report a removal, because until a voter has applied it the cluster may still need the peer's vote.
+   * Only a voter may report a removal, because until a voter has applied the removal, the cluster may still need the
+   * peer's vote.
    */
   standing(peer: Peer): 'member' | 'removed' {
     if (this.mayDismiss(peer.id)) return 'removed';
@@ -106,8 +107,8 @@ export class PeerList {
       this.#announced.set(peer.id, peer);
       this.refresh();
     }
-    // Also add a removed member that still has a vote. After a restart it is missing from the peer list, because its
-    // member record has been deleted.
+    // Add the connecting peer to the peer list if it is unknown, or if it was removed but still has a vote. After a
+    // restart, such a removed peer is missing from the peer list, because its member record has been deleted.
     if (!this.#peers.has(peer.id) && !this.#isGone(peer.id) && this.#strangers.size < maxStrangers) {
       this.#strangers.set(peer.id, peer);
       this.refresh();

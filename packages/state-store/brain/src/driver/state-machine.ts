@@ -1,7 +1,7 @@
 /**
- * Holds a member's applied state and the parts that depend on it: the state files, the watches and the lessor.
- * Installing a snapshot replaces the store, so callers must read `store` again after each await. Watches are moved to
- * the new store.
+ * Holds a member's applied state and the parts that depend on it: the state files, the watches and the lessor (the
+ * lease manager). Installing a snapshot replaces the store, so callers must read `store` again after each await.
+ * Watches are moved to the new store.
  */
 import type { Clock, Randomness } from '@flotilla/base';
 import {

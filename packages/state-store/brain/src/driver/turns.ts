@@ -4,7 +4,10 @@
  * as soon as the current callback returns, which lowers the latency of a single put.
  */
 
-/** Maximum number of consecutive early turns before the driver must let the event loop poll the sockets. */
+/**
+ * Maximum number of consecutive iterations of the Raft driver's loop that may run without letting the event loop poll
+ * the sockets.
+ */
 const mostHurried = 64;
 
 export interface TurnsOptions {
@@ -20,14 +23,16 @@ export interface TurnsOptions {
 export class Turns {
   readonly #options: TurnsOptions;
   #asked = false;
-  /** The number of early turns since the sockets were last polled. */
+  /**
+   * The number of iterations of the Raft driver's loop that `hurry` has run early since the sockets were last polled.
+   */
   #hurried = 0;
 
   constructor(options: TurnsOptions) {
     this.#options = options;
   }
 
-  /** Schedules a turn of the driver for after the event loop has polled the sockets. */
+  /** Schedules an iteration of the Raft driver's loop, to run after the event loop has polled the sockets. */
   readonly schedule = (): void => {
     if (this.#asked) return;
     this.#asked = true;
@@ -36,8 +41,8 @@ export class Turns {
   };
 
   /**
-   * Schedules a turn of the driver for a new entry or commit index. If no other entry is awaiting commit, the turn runs
-   * without waiting for the sockets to be polled.
+   * Schedules a turn (one iteration of the Raft driver's loop) for a new entry or commit index. If no other entry is
+   * awaiting commit, the turn runs without waiting for the sockets to be polled.
    */
   readonly hurry = (): void => {
     if (this.#asked) return;

@@ -87,8 +87,8 @@ export class Access {
 
 /**
  * Matches the content types with which an HTML form can post a body that parses as JSON. Programs use other types by
- * default: fetch sends `text/plain` with a charset, and curl sends `application/x-www-form-urlencoded`, in which a form
- * would escape braces and quotes.
+ * default: fetch sends `text/plain` with a charset, and curl sends `application/x-www-form-urlencoded`. A form can use
+ * the latter too, but it then escapes braces and quotes, so its body is not JSON.
  */
 const formTypes = /^\s*(text\/plain|multipart\/form-data\b.*)\s*$/i;
 const formRejection = 'this content type is rejected to prevent cross-site form posts: send application/json\n';

@@ -45,8 +45,8 @@ export interface PortMux {
 export async function openPortMux(options: PortMuxOptions): Promise<PortMux> {
   const { grpc, onRequest, onUpgrade, tls, clearTextToo = false } = options;
   const httpServer = http.createServer(onRequest);
-  // Disable the limit on the number of headers, because serving a declined upgrade as an ordinary request needs all of
-  // them. Their total size is still limited.
+  // Disable the limit on the number of headers, because a request whose protocol upgrade is declined is then served as
+  // an ordinary request, which needs all its headers. Their total size is still limited.
   httpServer.maxHeadersCount = 0;
   if (onUpgrade) {
     listenForUpgrades(httpServer, onUpgrade, (socket) => httpServer.emit('connection', socket));

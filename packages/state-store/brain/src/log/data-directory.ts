@@ -1,7 +1,7 @@
 /**
- * Opens or creates a member's data directory, which contains `witness`, `log/` and `state/`. If all three exist, they
- * are opened. If none exists, they are created. If the witness file records that initialization never finished, they
- * are recreated.
+ * Opens or creates a member's data directory, which contains the Raft log in `log/`, the applied state in `state/`, and
+ * `witness`, a small file that records how far the log is synced. If all three exist, they are opened. If none exists,
+ * they are created. If the witness file records that initialization never finished, they are recreated.
  *
  * The state's lock keeps a second process out, so the log is read only once that lock is held, in parallel with loading
  * the state. A torn final write in the log is repaired only after both log and state were found intact. A new log and a
@@ -86,7 +86,10 @@ async function openBeside<State>(
   return { log, recovered, state };
 }
 
-/** Creates the log and the state of a new member. Once both are durable, the witness records that they exist. */
+/**
+ * Creates the log and the state of a new member. Once both are durable, records that they exist in the data directory's
+ * `witness` file.
+ */
 async function makeBeside<State>(
   options: DataDirectoryOptions<State>,
   witness: Witness,

@@ -3,7 +3,9 @@ import { statfs } from 'node:fs/promises';
 
 /** A check of a disk's free space. */
 export interface DiskSpace {
-  /** Whether the free space is less than the state's database may need to finish its work. */
+  /**
+   * Returns true if the disk has less free space than the database of the applied state may need to finish its work.
+   */
   isLow(): boolean | Promise<boolean>;
 }
 

@@ -1,6 +1,6 @@
 /**
- * A member's durable Raft log, which consists of the segment files and the witness file. One `append` is one write and
- * one fdatasync.
+ * A member's durable Raft log, which consists of the segment files and the witness file, a small separate file that
+ * lets recovery detect lost log data. One `append` is one write and one fdatasync.
  *
  * A _mark_ records how far the log is synced. The segment's mark is written with the next batch. The witness's mark is
  * written after 100 ms without a write, or after a second at the latest, because its sync competes with the syncs that
@@ -61,7 +61,7 @@ export interface DurableLogOptions {
   readonly onFailure: (error: Error) => void;
 }
 
-/** The content of one write, which becomes durable in this order. */
+/** The content of one write to the log. Its fields become durable in the order in which they are declared. */
 export interface LogBatch {
   readonly hardState?: HardState | undefined;
   readonly entries?: readonly Entry[];

@@ -81,7 +81,7 @@ export class FileRequests {
    * @throws the operating system's error, or OperatingError `FILE_THREAD` if the thread has exited.
    */
   send(request: FileRequest): Promise<number> {
-    // A directory sync does not count toward starting the thread.
+    // A directory sync does not count toward the number of requests after which the file thread is started.
     if (request[0] === 'syncDirectory' && !this.#thread) return this.#pool.do(request);
     return this.#ask(request[1], {
       request: () => request,
@@ -98,7 +98,8 @@ export class FileRequests {
     return this.#ask(fd, {
       request,
       pass({ worker, mailbox, waiting }) {
-        // Use the mailbox only if no other request is pending, because a mailbox write would overtake earlier messages.
+        // Use the shared-memory mailbox only if no other request is pending, because a mailbox write would overtake
+        // requests that were sent earlier with `postMessage`.
         if (syncs && waiting.length === 1 && mailbox.put(fd, writes)) return;
         mailbox.learn(writes);
         worker.postMessage(request());
@@ -135,7 +136,8 @@ export class FileRequests {
     worker.on('message', (reply: FileReply) => this.#settle(thread, reply));
     worker.on('error', (error: unknown) => this.#fail(thread, errorMessageOf(error)));
     worker.on('exit', (code) => this.#fail(thread, `exit code ${code}`));
-    // Adding a listener keeps the process alive, so unref afterwards.
+    // Unref the worker only after adding the listeners, because adding a `message` listener makes it keep the process
+    // alive again.
     worker.unref();
     return thread;
   }
@@ -165,7 +167,8 @@ export class FileRequests {
     if (!thread || this.#held > 0 || thread.waiting.length > 0) return;
     this.#thread = undefined;
     thread.worker.ref();
-    // Stop the thread through the mailbox, because `terminate` may be lost on a thread that has not started yet.
+    // Stop the thread through its shared-memory mailbox, because `terminate` may be lost on a thread that has not
+    // started yet.
     thread.mailbox.end();
     await thread.exited;
   }

@@ -3,9 +3,9 @@
  * thread.
  *
  * The thread reports that it has started, and then answers requests one at a time, in order. Between requests it sleeps
- * on the mailbox's counter (the _bell_) instead of running an event loop, because a futex is the cheapest way to wake a
- * thread and nothing else needs to run here. It exits when the mailbox's end flag is set. It imports almost no project
- * code, so that it starts quickly.
+ * on a counter (the _bell_) in a shared-memory mailbox instead of running an event loop, because a futex is the
+ * cheapest way to wake a thread and nothing else needs to run here. It exits when the mailbox's end flag is set. It
+ * imports almost no project code, so that it starts quickly.
  */
 import * as fs from 'node:fs';
 import { type MessagePort, parentPort, receiveMessageOnPort, workerData } from 'node:worker_threads';

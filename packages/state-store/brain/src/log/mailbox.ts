@@ -1,18 +1,21 @@
 /**
- * Passes one write with its sync to the file thread through shared memory, which is much cheaper than a message. The
- * mailbox holds one write at a time. The write's bytes must be in a shared buffer that the thread has received in an
- * earlier message.
+ * The mailbox passes a write-and-sync request to the file I/O worker thread through shared memory, which is much
+ * cheaper than `postMessage`. The mailbox holds one write at a time. The write's bytes must be in a shared buffer that
+ * the thread has received in an earlier message.
  *
  * Memory layout: a counter that wakes the thread (the _bell_), a flag that a write is waiting, the file descriptor, the
- * number of parts, and a flag that tells the thread to exit. Then follow the position, offset, length and repeat count
- * of each part.
+ * number of parts (byte ranges) in the write, and a flag that tells the thread to exit. Then follow the position,
+ * offset, length and repeat count of each part.
  */
 import type { FlatWrites } from './sync-write.ts';
 
 const [bellAt, fullAt, fdAt, partsAt, endAt] = [0, 1, 2, 3, 4];
 const headBytes = 24;
 const numbersAPart = 4;
-/** Maximum number of parts of a write in the mailbox. A write with more parts is sent as a message. */
+/**
+ * Maximum number of parts (byte ranges) in a write that is passed through the shared-memory mailbox. A write with more
+ * parts is sent with `postMessage`.
+ */
 const maxParts = 4;
 export const mailboxBytes = headBytes + maxParts * numbersAPart * Float64Array.BYTES_PER_ELEMENT;
 
@@ -54,8 +57,8 @@ export class Mailbox {
   }
 
   /**
-   * Remembers the shared buffer of a write that is sent as a message. Both threads call this, so later writes from that
-   * buffer can use the mailbox.
+   * Remembers the shared buffer of a write that is sent to the file thread with `postMessage`. Both threads call this,
+   * so later writes from that buffer can use the mailbox.
    */
   learn(writes: FlatWrites): void {
     const [, bytes] = writes;
@@ -63,8 +66,8 @@ export class Mailbox {
   }
 
   /**
-   * Stores a write in the mailbox. Returns false if the write must be sent as a message instead. The caller must then
-   * wake the thread with `ring`.
+   * Stores a write in the mailbox, after which the caller must wake the file thread with `ring`. Returns false if the
+   * write cannot be stored and must be sent with `postMessage` instead.
    */
   put(fd: number, writes: FlatWrites): boolean {
     const parts = writes.length / 3;

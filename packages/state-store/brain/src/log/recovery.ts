@@ -41,8 +41,8 @@ export interface RecoveredLog {
   readonly base: EntryId;
   readonly entries: readonly Entry[];
   /**
-   * Set if the log's last record announces a snapshot install. The state may then be ahead of the log, exactly at this
-   * entry.
+   * Set if the log's last record announces a snapshot install. It identifies the snapshot's last entry. The applied
+   * state may then be ahead of the log, but only if it ends exactly at that entry.
    */
   readonly installing: EntryId | undefined;
   readonly segments: readonly SegmentExtent[];
@@ -233,8 +233,8 @@ async function syncNewest({ files, directory }: RecoveryOptions, segments: reado
 }
 
 /**
- * Merges the hard state from the log with the term and vote from the witness file. Either copy may be one write ahead
- * of the other.
+ * Merges the hard state from the log with the term and vote from the witness file, which holds a second copy of them.
+ * Either copy may be one write ahead of the other.
  */
 function newerHardState(log: HardState, witness: WitnessState, path: string): HardState {
   if (witness.term > log.term) return { term: witness.term, vote: witness.vote, commit: log.commit };

@@ -27,7 +27,10 @@ import type { Files } from './files.ts';
 export interface SegmentReserveOptions {
   /** The member's data directory. */
   readonly directory: string;
-  /** Number of spare files. They take at most a sixteenth of the disk. */
+  /**
+   * Number of spare files: empty files with preallocated space that become future log segments. Together they take at
+   * most a sixteenth of the disk.
+   */
   readonly spares: number;
   readonly segmentBytes: number;
   readonly clock: Clock;
@@ -40,13 +43,16 @@ export interface SegmentReserveOptions {
  */
 const allocationFactor = 1.25;
 const maxDiskShare = 1 / 16;
-/** Bytes that opening the state's database may write. The reserve always leaves at least this much space free. */
+/**
+ * Number of bytes that the database of the applied state may write when it is opened. Preallocation for the log always
+ * leaves at least this much disk space free.
+ */
 const workingBytes = 32 * 1024 * 1024;
 const refillEveryMs = 10_000;
 
 /**
- * Wraps `files` so that disk space is preallocated for log segments. If the disk is full, deletes one spare file so
- * that the member can start.
+ * Wraps `files` so that disk space is preallocated for log segments. If the disk is full, deletes one preallocated
+ * spare segment file, to free the space that the member needs to start.
  */
 export function reserveSegments(files: Files, options: SegmentReserveOptions): Files {
   const [spare] = listSpares(options);
@@ -65,7 +71,7 @@ export function reserveSegments(files: Files, options: SegmentReserveOptions): F
           const reservedBytes = Math.min(allocatedBytes(path), bytesPerSegment(options));
           await file.truncate(size);
           // Truncating a torn tail also frees the preallocated blocks. Reallocate them immediately, because the
-          // background refill skips a full disk.
+          // background preallocation does nothing while the disk is full.
           if (reservedBytes > size) await allocate(path, reservedBytes).catch((error: unknown) => warn(options, error));
         },
         close() {
@@ -117,8 +123,8 @@ function measureDisk({ directory }: SegmentReserveOptions): { readonly freeBytes
 }
 
 /**
- * Allocates the reserve in the background, retrying until it is complete or the segment is closed. Never rejects,
- * because the log also works without a reserve.
+ * Reserves disk space for the log in the background, retrying until all of it is allocated or the segment is closed.
+ * Never rejects, because the log also works without a reserve.
  */
 async function keepReserve(segment: string, options: SegmentReserveOptions, signal: AbortSignal): Promise<void> {
   try {

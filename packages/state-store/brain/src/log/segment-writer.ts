@@ -15,13 +15,14 @@ import { type MarkSlot, markBytes, markOffset, otherSlot, recordsOffset, writeMa
 /** The step in bytes by which a segment is zero-filled ahead of its records, counted from `recordsOffset`. */
 const zeroStepBytes = 512 * 1024;
 /**
- * The zero-filled area must have room for this many more batches of the current size. Otherwise nearly every large
- * batch would grow the file.
+ * A segment file is zero-filled ahead of its records, because a sync is faster if the file does not grow. That area
+ * must have room for this many more batches of the current size. Otherwise nearly every large batch would grow the
+ * file.
  */
 const batchesAhead = 32;
 /**
- * Size of the largest batch that triggers zero-filling. For larger batches, writing every byte twice costs more than
- * syncing a new file size.
+ * Size of the largest batch that causes the segment file to be extended with zeros for later batches to overwrite. For
+ * larger batches, writing every byte twice costs more than syncing a new file size.
  */
 const zerosBatchMaxBytes = 64 * 1024;
 
@@ -150,7 +151,10 @@ export class SegmentWriter {
     }
   }
 
-  /** Returns the writes that fill the file with zeros from the batch's end up to the next step. */
+  /**
+   * Returns the writes that extend the file with zeros after the batch's end, to make room for later batches. The file
+   * grows in multiples of `#stepBytes`.
+   */
   #zerosBehind(end: number, batchBytes: number): readonly FileWrite[] {
     const ahead = Math.min(batchesAhead * batchBytes, this.#segmentBytes);
     const steps = Math.ceil((end + ahead - recordsOffset) / this.#stepBytes);

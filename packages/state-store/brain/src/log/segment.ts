@@ -115,7 +115,7 @@ export function zeroWrites(start: number, end: number): FileWrite[] {
   ];
 }
 
-/** Selects one of the two positions in a segment where a sync mark is stored. */
+/** Selects one of the two positions in a segment that hold a sync mark, which records how far the segment is synced. */
 export type MarkSlot = 0 | 1;
 
 export function otherSlot(slot: MarkSlot): MarkSlot {

@@ -18,7 +18,10 @@ import type { Files, OpenFile } from './files.ts';
 import { type MemberIdentity, dataCorruptError, foreignDirectoryError, unknownFormat } from './startup-errors.ts';
 
 const slotBytes = 96;
-/** Distance in bytes between the two slots, chosen so that they are in different disk blocks. */
+/**
+ * Distance in bytes between the file's two slots, to which its state is written alternately. It puts the slots in
+ * different disk blocks.
+ */
 const slotStride = 4096;
 const magic = Buffer.from('FLOTWIT\n');
 const formatVersion = 1;
@@ -115,8 +118,8 @@ function openedWitness(file: OpenFile, identity: MemberIdentity, start: Slot): W
       return state;
     },
     async write(next) {
-      // `sequence` advances only after success, so every retry goes to the same slot and the other slot keeps the last
-      // durable state.
+      // `sequence` selects which of the file's two slots is written. It advances only after a successful write, so
+      // every retry goes to the same slot and the other slot keeps the last durable state.
       const following = sequence + 1;
       const bytes = encodeSlot(identity, { state: next, sequence: following });
       await file.write([{ position: (following % 2) * slotStride, bytes }]);

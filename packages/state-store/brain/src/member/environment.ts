@@ -23,7 +23,10 @@ export interface MemberEnvironment {
   readonly openStateDirectory?: (path: string) => StateDirectory;
   /** Size at which the log rolls over to a new segment, in bytes. Default: 64 MiB. */
   readonly segmentBytes?: number;
-  /** Maximum delays of the background work that follows the log. Default: the production values. */
+  /**
+   * Maximum delays of the background work that may lag behind the Raft log, such as flushing the applied state.
+   * Default: the production values.
+   */
   readonly lag?: Lag;
   /** Creates the Raft core. Default: the real `createRaft`. The simulator passes a version that it can observe. */
   readonly createRaft?: (options: RaftOptions) => Raft;

@@ -24,8 +24,8 @@ export async function answerQuery(
 ): Promise<Uint8Array> {
   const kind = kindOf(question);
   if (kind === 'isRemoved') return departure.answer(from);
-  // The remaining queries are rejected if the sender is unknown. This loses nothing, because a leader knows all
-  // members.
+  // Any query other than `isRemoved` is rejected if the sender is not a known member. Valid queries to the leader are
+  // unaffected, because a leader knows all members.
   if (peerList.isStranger(from)) {
     throw new RpcError(StatusCode.FAILED_PRECONDITION, `unknown member ${from.toString(16)}`);
   }

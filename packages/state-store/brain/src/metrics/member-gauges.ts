@@ -104,7 +104,7 @@ function underBothNames(operation: string, help: string): readonly Row[] {
   return [counter(`etcd_mvcc_${operation}_total`, help), counter(`etcd_debugging_mvcc_${operation}_total`, help)];
 }
 
-/** Returns the metrics of one scrape. */
+/** Converts a member's current gauge values to the Prometheus metrics for one scrape. */
 export function memberMetrics(values: MemberGauges): readonly Metric[] {
   return Object.entries(rows).flatMap(([key, metrics]) => {
     const samples = [{ value: Number(values[key as keyof MemberGauges]) }];

@@ -73,7 +73,7 @@ function isMember({ machine }: Member, id: bigint): boolean {
 
 /**
  * Validates a member's peer URLs, and returns them sorted.
- * @throws RpcError with the code `rejected` if the list is empty or a URL is invalid
+ * @throws RpcError with the error code given in the `rejected` parameter, if the list is empty or a URL is invalid
  */
 function checkedUrls(urls: readonly string[], rejected: StoreErrorCode = 'invalidMemberUrls'): readonly string[] {
   const checked = urls.map((url) => url.trim());

@@ -175,7 +175,7 @@ async function firstPut(
   return undefined;
 }
 
-/** Yields the leader's proclamations from now on, until its key is deleted. */
+/** Yields each new value that the election's leader publishes with Proclaim, until the leader's key is deleted. */
 async function* proclamations(
   client: LocalClient,
   { header, kv }: LeaderResponse,

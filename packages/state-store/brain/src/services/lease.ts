@@ -50,7 +50,7 @@ export function leaseHandlers(
   }
 
   async function keepAlive(id: bigint, context: CallContext): Promise<Encoded> {
-    // Take the header before the renewal, so that its revision is never later than the renewal.
+    // Build the response header before renewing the lease, so that its revision is never later than the renewal.
     const before = encodedHeader(member.machine.store.revision);
     if (member.authentication.state.enabled) await checkKeys([id], 'write', context);
     const { ttlSeconds } = await member.leases.renew(id, context);

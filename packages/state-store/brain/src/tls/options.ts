@@ -66,7 +66,10 @@ export interface PeerTlsSettings extends TlsSettings {
 
 /** Values of other flags that matter for TLS. */
 export interface TlsContext {
-  /** Whether the client URLs and the peer URLs use TLS. The TLS flags of a side that does not are ignored. */
+  /**
+   * Whether the client URLs and the peer URLs use TLS. If either kind of URL does not, the TLS flags for that kind are
+   * ignored.
+   */
   readonly wanted: { readonly clients: boolean; readonly peers: boolean };
   /** The hosts on which the member listens. */
   readonly hosts: { readonly clients: readonly string[]; readonly peers: readonly string[] };

@@ -38,7 +38,8 @@ export class RenewedFiles<T> {
   get current(): T {
     const stamp = this.#look();
     if (stamp === this.#stamp) return this.#content;
-    // Use the stamp from before the read, so that the next check finds a change made during the read.
+    // Remember the files' stamp (inode, size and timestamps) from before they were read, so that the next check finds a
+    // change made during the read.
     this.#stamp = stamp;
     const { files, logger } = this.#options;
     try {

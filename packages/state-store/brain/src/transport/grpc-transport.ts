@@ -1,6 +1,6 @@
 /**
- * Implements the sending side of the peer transport over gRPC, with one link to each other member. The receiving side
- * (`peer-handlers.ts`) is registered by the code that owns the peer port.
+ * Implements the sending side of the peer transport over gRPC, with one outgoing connection (a `PeerLink`) to each of
+ * the other members. The receiving side (`peer-handlers.ts`) is registered by the code that owns the peer port.
  */
 import { type Clock, type Logger, type Randomness, createTaskGroup } from '@flotilla/base';
 import type { Message, NodeId } from '@flotilla/raft';
@@ -125,7 +125,7 @@ interface RoundTripsOptions {
 /**
  * Periodically measures the round-trip time to each connected peer, until the signal is aborted. It pings on the
  * existing stream, which is nearly free; a gRPC call would cost milliseconds on both members and delay writes. An
- * unreachable peer is reported by its link, not here.
+ * unreachable peer is reported by the code in `peer-link.ts`, not here.
  */
 function measureRoundTrips({ clock, signal, connected, ping, onRoundTrip }: RoundTripsOptions): void {
   const measure = (to: NodeId): void => {

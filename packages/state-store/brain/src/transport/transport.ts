@@ -18,8 +18,8 @@ export interface Peer {
 
 export interface PeerTransport {
   /**
-   * Sets the list of other members. Links to new members are opened, links to removed ones are closed, and a link whose
-   * URLs changed is reopened. The list is empty before the first call.
+   * Sets the list of other members. The transport connects to new members, disconnects from removed ones, and
+   * reconnects to a member whose URLs changed. The list is empty before the first call.
    */
   setPeers(peers: readonly Peer[]): void;
   /**

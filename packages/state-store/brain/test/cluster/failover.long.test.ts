@@ -174,8 +174,8 @@ async function rebuildFromMirrors(
   await Promise.all(members.map((member) => stopProcess(member)));
   await stream.stop();
   for (const [i, member] of plan.members.entries()) {
-    // The mirror does not cover the LevelDB state, so copy it as the killed process left it. The store's own tests
-    // cover torn state writes.
+    // The mirror directory holds a copy of the synced log writes, but not the LevelDB state. So copy that state as the
+    // killed process left it. The store's own tests cover torn state writes.
     await fs.cp(path.join(member.dataDir, 'state'), path.join(mirror(member.name), 'state'), { recursive: true });
     await fs.rm(member.dataDir, { recursive: true });
     members[i] = spawnMember({ ...member, options: { ...member.options, 'data-dir': mirror(member.name) } });

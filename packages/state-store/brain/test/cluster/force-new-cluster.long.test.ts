@@ -92,8 +92,8 @@ async function membersOf({ client }: Pick<Started, 'client'>): Promise<string> {
 }
 
 /**
- * Kills all members except `last`, and then shuts `last` down cleanly. It needs a clean shutdown because data that it
- * has served may be durable only on the two other members, and not yet in its own log.
+ * Kills all members except `last`, and then shuts `last` down cleanly. `last` needs a clean shutdown because data that
+ * it has served may be durable only on the two other members, and not yet in its own log.
  */
 async function stopAll(members: readonly Started[], { last }: { readonly last: Started }): Promise<void> {
   await Promise.all(members.filter((member) => member !== last).map(({ process }) => stopProcess(process)));
@@ -169,8 +169,8 @@ t.test(
     if (!leader || !leaderPlan) throw new Error('nobody leads');
     await leader.client.kv.Put({ key: key('k1'), value: key('known') });
     for (const member of cluster) if (member !== leader) await stopProcess(member.process);
-    // Wait for the member's own timeout, which comes after it has logged the entry. A client-side timeout might fire
-    // before the entry is written.
+    // Wait for the put to time out on the server, which happens after the leader has written the entry to its Raft log.
+    // A client-side timeout might fire before the entry is written.
     const late = leader.client.kv.Put({ key: key('k2'), value: key('unknown') });
     await t.rejects(late, { message: /request timed out/ }, 'nobody confirms it');
     await stopAll(cluster, { last: leader });
@@ -271,7 +271,8 @@ t.test(
         },
         () => true,
       );
-      // After the interruption, the member must still start without the flag, either in the old cluster or already alone.
+      // After an interrupted start with `--force-new-cluster`, the member must still start without that flag, either in
+      // the old cluster or already alone.
       const plain = await startMember(survivorPlan);
       const client = createTestClient(
         openChannel({ target: `127.0.0.1:${survivorPlan.clientPort}`, maxReceiveBytes: largestMessageBytes }),

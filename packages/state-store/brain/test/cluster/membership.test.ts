@@ -52,7 +52,7 @@ t.test(
     await first.ready;
     const client = connect(plan.endpoints[0] ?? '');
     await client.kv.Put({ key: key('early'), value: key('v') });
-    // A physical compaction waits until the state is durable.
+    // Force the applied state to disk with a physical compaction, which responds only once that state is durable.
     const { header } = await client.kv.Put({ key: key('later'), value: key('v') });
     await client.kv.Compact({ revision: header?.revision ?? 0, physical: true });
     await client.kv.Put({ key: key('large'), value: Buffer.alloc(1024 * 1024) });

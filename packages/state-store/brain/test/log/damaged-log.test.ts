@@ -38,7 +38,8 @@ t.test(
     ]) {
       for (const zerosFollow of [false, true]) {
         const cut = whole.slice(0, zerosFollow ? whole.length : size).fill(0, size);
-        // Skip a cut that changes nothing. That happens in the last record's padding, which is already zeros.
+        // Skip the case in which zeroing the segment's tail changes no byte. That happens within the last record's
+        // padding, which is already zeros.
         if (whole.every((byte, i) => byte === cut[i])) continue;
         const damaged = createMemoryFiles(new Map(image).set(firstSegment, cut));
         await t.rejects(openLog(damaged), {
@@ -72,7 +73,9 @@ t.test(
       const lost = Uint8Array.from(bytes).fill(0, end);
       if (i < 3) await t.rejects(open(lost), rejection);
       else await open(lost);
-      // With either mark corrupted, the remaining mark still reveals a loss that is one batch larger.
+      // The two marks at offsets 4096 and 8192 record how far the segment was synced, and one lags a batch behind the
+      // other. If either is corrupted, the other must still reveal lost batches, though it may take one more lost
+      // batch.
       if (i < 2) for (const mark of [4096, 8192]) await t.rejects(open(flip(lost, mark * 8)), rejection);
     }
     await log.close();
@@ -158,7 +161,8 @@ t.test(
         );
         t.match(error, { code: /^DATA_(CORRUPT|FOREIGN|FORMAT|MISSING)$/ });
       }
-      // Flips in the sync marks, the unused space around them, and the zeros after the records may be harmless.
+      // A flipped bit may be harmless in three places: the marks that record how far the segment is synced, the unused
+      // space around them, and the zeros after the records.
       for (const bit of [
         ...range(4096 * 8, 4112 * 8, 5),
         ...range(8192 * 8, 8208 * 8, 5),
@@ -202,7 +206,7 @@ t.test(
     await log.close();
     const image = files.image();
     const bytes = image.get('/data/witness') ?? new Uint8Array();
-    // The slots are 96 bytes at 0 and at 4096.
+    // The witness file stores its state in two slots of 96 bytes each, at offsets 0 and 4096.
     const bits = [0, 4096].flatMap((slot) => Array.from({ length: 96 * 2 }, (_, i) => slot * 8 + i * 4 + (i % 4)));
     const harmful: number[] = [];
     for (const bit of bits) {

@@ -53,8 +53,8 @@ t.test('a log truncated at any byte of its last write opens with all previously 
   const files = createMemoryFiles();
   const { log } = await openLog(files, { segmentBytes: 2000 });
   await log.append({ hardState: hardState(1), entries: buildEntries(1, 1, 5) });
-  // The witness's sync mark is updated only when the log is idle, so it is still 0 here. Recovery must not depend on
-  // it.
+  // The witness file records the last synced log index. That index is updated only when the log is idle, so it is still
+  // 0 here. Recovery must not depend on it.
   const synced = files.image();
   const before = recordsEnd(synced.get(firstSegment));
   await log.append({ hardState: hardState(1), entries: [...buildEntries(1, 5, 8), ...buildEntries(2, 8, 9)] });

@@ -67,8 +67,8 @@ async function crashesOf(seed: number): Promise<readonly Crash[]> {
     done = next;
     if (term % 8 === 0) await log.truncateFront(done.last - 2);
     if (term % 11 !== 0) continue;
-    // The snapshot in term 11 is ahead of the log. The second snapshot ends before the last synced entries, which were
-    // never committed.
+    // The snapshot in term 11 is ahead of the log. The other snapshot that this script installs ends before the last
+    // synced entries, which were never committed.
     const at = { index: term === 11 ? done.last + 3 : done.last - 4, term };
     next = { term, last: at.index, lastTerm: term };
     await log.append({ hardState: { term, vote: 0n, commit: 0 }, installing: at });
@@ -91,8 +91,8 @@ t.test(
         const { recovered, log } = await openLog(createMemoryFiles(image), { segmentBytes: 700 });
         const last = recovered.entries.at(-1) ?? recovered.base;
         const { term } = recovered.hardState;
-        // A torn batch may be recovered completely, partly or not at all. A batch that replaces a suffix may only have
-        // removed that suffix.
+        // A torn batch may be recovered completely, partly or not at all. If the batch was replacing the log's last
+        // entries, it may have removed the old entries without adding the new ones.
         const rewrites = last.term === next.term && last.index <= next.last;
         const isDone = last.index === done.last && last.term === done.lastTerm;
         const removed = last.index < done.last && term === next.term;
@@ -116,7 +116,8 @@ t.test(
   async (t) => {
     let killed = false;
     const files = createMemoryFiles(new Map(), {
-      // Simulate a kill during the first write of the log restart: the bytes reach the page cache but are never synced.
+      // Simulate a kill during the first write of `log.restart`, which begins a new log after a snapshot: the bytes
+      // reach the page cache but are never synced.
       onChange: () => (killed ? new Promise<void>(() => undefined) : undefined),
     });
     const { log } = await openLog(files);

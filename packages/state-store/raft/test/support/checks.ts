@@ -43,8 +43,8 @@ export class Checks {
     this.#leaders.set(term, node.id);
     const { compacted, entries } = node.disk;
     for (let index = compacted.index + 1; index <= this.appliedIndex; index++) {
-      // This election may be observed late. A leader need not have entries that were committed in its own term or a
-      // later one.
+      // This check may run some time after the election, when newer entries are already committed. Skip them: a new
+      // leader must have only the entries that were committed before its term.
       if ((this.#appliedIn[index] as number) >= term) break;
       const held = entries[index - compacted.index - 1]?.term;
       expect(held === this.#applied[index], `leader ${node.id} of term ${term} lacks applied entry ${index}`);

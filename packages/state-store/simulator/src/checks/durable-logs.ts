@@ -116,8 +116,8 @@ export class DurableLogs {
   }
 
   /**
-   * Checks a new leader: in each half of its configuration, a majority has durably voted for it, or may have done so
-   * before moving to a later term.
+   * Checks a new leader: a majority of the voters has durably voted for it, or may have done so before moving to a
+   * later term. In a joint configuration, this must hold for both the old and the new voters.
    */
   elected(id: NodeId, who: string, { term, config }: { readonly term: number; readonly config: Config }): void {
     const mayHaveVoted = (voter: NodeId): boolean => {
@@ -131,7 +131,10 @@ export class DurableLogs {
     }
   }
 
-  /** Returns a text such as "2 of 5" when the entry lacks a majority in one half of the configuration. */
+  /**
+   * Checks whether a majority of the voters, and of any outgoing voters, has durably stored the entry. Returns
+   * undefined if so, and otherwise the number that have it, as a text such as "2 of 5".
+   */
   #missing({ voters, votersOutgoing }: Config, entry: EntryId): string | undefined {
     for (const half of [voters, votersOutgoing]) {
       const holders = half.filter((id) => this.#holds(id, entry));

@@ -42,12 +42,12 @@ interface CommittedEntry {
 }
 
 /**
- * A change to the keys that did not come from a KeyClient, such as a write of the lock service. It is not in the
- * clients' history.
+ * A change to the keys that did not come from a `KeyClient` (a simulated client that records its calls), such as a
+ * write of the lock service. It is therefore missing from the recorded history of calls.
  */
 export interface ForeignChange {
   readonly input: EtcdInput;
-  /** A scheduler stamp taken before any client could observe the change. */
+  /** A logical timestamp (`Scheduler.stamp`) taken before any client could observe the change. */
   readonly stamp: number;
   readonly output: EtcdOutput;
 }
@@ -59,7 +59,7 @@ export interface LeaseChange {
   readonly kind: 'grant' | 'revoke';
   readonly lease: string;
   readonly atMs: number;
-  /** A scheduler stamp taken before any client could observe the change. */
+  /** A logical timestamp (`Scheduler.stamp`) taken before any client could observe the change. */
   readonly stamp: number;
   readonly revision: number;
   /** True if revoking the lease deleted keys. */
@@ -76,7 +76,9 @@ export class Ledger {
   readonly leaseChanges: LeaseChange[] = [];
   readonly foreignChanges: ForeignChange[] = [];
   readonly leaseEnds = new Map<string, LeaseChange>();
-  /** The history of the permissions. Each item has the scheduler stamp at which it took effect. */
+  /**
+   * The history of the permissions. Each item has the logical timestamp (`Scheduler.stamp`) at which it took effect.
+   */
   readonly #auths: { readonly since: number; readonly auth: AuthModel }[] = [{ since: 0, auth: authOff }];
   readonly #fences: FenceChecks;
   /** The hexadecimal IDs of the members that have an active NOSPACE alarm. */
@@ -102,7 +104,10 @@ export class Ledger {
     return (this.#auths.at(-1) as { auth: AuthModel }).auth;
   }
 
-  /** Returns true if the user was allowed to read the key interval at any moment since the scheduler stamp `since`. */
+  /**
+   * Returns true if the user was allowed to read the key interval at any moment since `since`, a logical timestamp from
+   * `Scheduler.stamp`.
+   */
   mightRead(user: string, interval: KeyInterval, since: number): boolean {
     return this.#auths.some(({ auth }, i) => {
       const isOver = (this.#auths[i + 1]?.since ?? Infinity) < since;
@@ -240,8 +245,8 @@ function needsSpace(input: EtcdInput): boolean {
 }
 
 /**
- * Returns true if the input comes from the lock service or is a fenced write. The clients that send these inputs do not
- * record a history.
+ * Returns true if the input comes from the lock service or is a fenced write (one that succeeds only while its writer
+ * holds a lock). The clients that send these inputs do not record a history.
  */
 function isOfLocks(input: EtcdInput): boolean {
   if (input.kind === 'txn') return [...input.success, ...input.failure].some(isOfLocks);

@@ -14,7 +14,7 @@ export interface ModelMember {
 }
 
 export interface Members {
-  /** The scheduler stamp at which this membership took effect. */
+  /** The logical timestamp (`Scheduler.stamp`) at which this membership took effect. */
   readonly since: number;
   /** The log index of the configuration change that produced this membership. */
   readonly index: number;
@@ -52,7 +52,9 @@ export class MembershipModel {
     return this.#history.findLast((one) => one.index <= index) as Members;
   }
 
-  /** Returns every membership that was in effect at any moment since the given scheduler stamp. */
+  /**
+   * Returns every membership that was in effect at any moment since the given logical timestamp (`Scheduler.stamp`).
+   */
   since(stamp: number): readonly Members[] {
     return this.#history.filter((_, i) => (this.#history[i + 1]?.since ?? Infinity) >= stamp);
   }

@@ -33,7 +33,7 @@ export interface Observers {
   readonly durable: DurableLogs;
   readonly ledger: Ledger;
   readonly marks: Marks;
-  /** The transition type with which this member proposes configuration changes. */
+  /** How the configuration changes that this member proposes use joint consensus. */
   readonly transition: Transition;
   readonly note: (what: string) => void;
   /** Called when the state machine has applied every entry up to `index`. */

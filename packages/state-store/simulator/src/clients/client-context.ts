@@ -1,6 +1,6 @@
 /**
- * The state that all simulated clients of a run share: the machines, the network that reaches them, the ledger, and the
- * history of calls.
+ * The state that all simulated clients of a run share: the machines, the network that reaches them, the ledger (the
+ * record of everything committed), and the history of calls.
  */
 import type { CommitPace } from '../checks/commit-pace.ts';
 import type { Ledger } from '../checks/ledger.ts';

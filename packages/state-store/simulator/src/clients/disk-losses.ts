@@ -41,7 +41,7 @@ export class DiskLosses {
     return this.#chance.happens(0.3);
   }
 
-  /** Records that a change was requested and its outcome is unknown. */
+  /** Records that a membership change was requested and its outcome is unknown. */
   changeIsUncertain(): void {
     this.#quietFromMs = this.#shared.scheduler.nowMs + proposedWithinMs;
   }
@@ -88,8 +88,8 @@ export class DiskLosses {
   #canBeSpared(machine: Machine): boolean {
     const { config } = this.#shared.ledger.membership.now;
     if (!machine.isSettled || !machine.isMember || isJoint(config) || this.lost) return false;
-    // A new member that has not started yet counts as a missing disk. It also needs half of the voters to be up in
-    // order to learn its ID.
+    // No disk may be lost while a new member has not started yet. Such a member already weakens the quorum as a lost
+    // disk does, and it needs half of the voters to be up in order to learn its ID.
     if (!this.#others(machine).every(({ hasBegun }) => hasBegun)) return false;
     const { length } = config.voters;
     if (length >= plentyVoters) return true;

@@ -1,7 +1,8 @@
 /**
  * A simulated client of the Election service. It campaigns, leads for a while (it proclaims values and makes writes
  * fenced by its election key), and resigns. Sometimes it is slow and continues after its lease has expired. It also
- * queries and observes the current leader, and compares the responses with the ledger.
+ * queries and observes the current leader, and compares the responses with the ledger, the simulator's record of
+ * everything committed.
  */
 import { clampInteger, etcdserverpb, fromId, toId, v3electionpb } from '@flotilla/wire';
 import type { KeyState } from '../linearizability/etcd-model.ts';

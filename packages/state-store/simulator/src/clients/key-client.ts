@@ -65,7 +65,8 @@ export class KeyClient {
     this.#mix = (Object.keys(workMix) as Work[]).map(
       (work) => [workMix[work] * chance.magnitude(0.5, 2), work] as const,
     );
-    // The client does not call MoveLeader in plans that need a leader to stay in office for a long time.
+    // The client does not call MoveLeader in runs that test lease renewals at deposed leaders, because those runs need
+    // a leader to stay in office for a long time.
     const isLeftAlone = shared.plan.seeksDeposed && shared.plan.profile === 'deposed leaders';
     if (isLeftAlone) this.#mix = this.#mix.filter(([, work]) => work !== 'moveLeader');
   }

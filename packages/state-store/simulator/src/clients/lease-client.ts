@@ -1,8 +1,8 @@
 /**
- * A client that takes leases, keeps them alive for a while, and lets them end or revokes them. A lease must live at
- * least its TTL from the call of each renewal that was acknowledged, as the fastest clock of a member counts. It must
- * not live longer than its TTL, the time that a leader needs to end it, and what each change of leader may give it
- * (docs/divergence/etcd.md).
+ * A simulated client that acquires leases, keeps them alive for a while, and then lets them expire or revokes them. It
+ * checks two bounds on each lease's lifetime. The lease must live for at least its TTL after each acknowledged renewal
+ * was sent, measured on the fastest member clock. It must not live longer than the sum of its TTL, the time that a
+ * leader needs to revoke it, and the extension that each leader change may add (docs/divergence/etcd.md).
  */
 import { createAsyncQueue } from '@flotilla/base';
 import { checkpointStepMs } from '@flotilla/store';
@@ -111,8 +111,9 @@ export class LeaseClient {
     let countedMs = ttlMs + endingMs;
     let sinceMs = renewedByMs;
     for (const atMs of pace.electionsMs(life)) {
-      // Each election can extend the lease by up to one checkpoint step, but by no more than the time since the
-      // previous election or renewal, plus an election timeout.
+      // Each election can extend the lease by an election timeout, plus the elapsed time that the old leader had not
+      // checkpointed. That time is at most one checkpoint interval (`stepMs`), and at most the time since the previous
+      // election or renewal.
       countedMs += Math.min(stepMs, atMs - sinceMs) + this.#electionTimeoutMs;
       sinceMs = atMs;
     }
@@ -153,12 +154,14 @@ export class LeaseClient {
   }
 
   /**
-   * Sends a lease renewal to a deposed leader that still believes that it leads. It first waits long enough that the
-   * new leader could expire the lease earlier than this renewal would promise.
+   * Sends a lease renewal to a deposed leader that still believes that it leads. The client first waits until the new
+   * leader has been counting down the lease for a while. If the deposed leader then wrongly acknowledges the renewal,
+   * the lease expires measurably too early.
    */
   async #renewAtDeposed(held: HeldLease): Promise<void> {
     const { scheduler, machines, plan } = this.#shared;
-    // The wait is shorter in this scenario, because the scenario pauses the leader only briefly.
+    // The client renews at the deposed leader sooner in the 'renewal after a pause' scenario, because that scenario
+    // pauses the leader only briefly.
     const noticedMs = plan.scenario === 'renewal after a pause' ? this.#chance.between(200, 400) : noticingMs;
     let newest = { term: 0, sinceMs: 0 };
     const tooLateMs = scheduler.nowMs + 0.8 * held.ttlMs;

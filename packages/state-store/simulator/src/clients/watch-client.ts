@@ -1,6 +1,6 @@
 /**
  * A simulated client that watches a key range for the whole run, and resumes at a random member whenever its stream
- * breaks. It compares what it receives with the ledger:
+ * breaks. It compares what it receives with the ledger, the simulator's record of everything committed:
  *
  * - Every change in the range arrives exactly once, in order.
  * - The changes of one revision arrive together, with the correct previous values.
@@ -56,7 +56,7 @@ export class WatchClient {
     }
   }
 
-  /** True if the ledger has a change in the watched range that the client has not received yet. */
+  /** True if there is a committed change in the watched range that the client has not received yet. */
   get isBehind(): boolean {
     return this.#firstMatchFrom(this.#next, this.#shared.ledger.revision) !== undefined;
   }

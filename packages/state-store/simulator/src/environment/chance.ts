@@ -6,8 +6,8 @@ export class Chance {
   readonly randomness: Randomness;
 
   /**
-   * Returns an independent random source for one feature (`concern`) of a seed. If the code for that feature changes
-   * later, only the seeds that use the feature run differently.
+   * Returns an independent random source for one simulator feature, derived from the run's seed and the feature's name
+   * (`concern`). If the code for that feature changes later, only the seeds that use the feature run differently.
    */
   static about(seed: number, concern: string): Chance {
     return new Chance(seededRandomness(crc32(`${concern} of ${seed}`)));

@@ -70,7 +70,7 @@ export const emptyKeyspace: KeyspaceState = { revision: 1, keys: new Map(), leas
 
 /**
  * Applies an input to a keyspace and returns the new state and the expected output. Both the linearizability models and
- * the simulator's ledger use this function as their oracle.
+ * the simulator's ledger (its record of committed state) use this function as their oracle.
  */
 export function applyEtcdInput(state: KeyspaceState, input: EtcdInput): { state: KeyspaceState; output: EtcdOutput } {
   switch (input.kind) {

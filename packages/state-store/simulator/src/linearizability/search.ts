@@ -53,8 +53,8 @@ interface Step<State> {
 
 /**
  * The state of one linearizability search. Operations are numbered: first the completed operations in order of call
- * time, then those with an unknown outcome. The completed operations that are not yet taken form a doubly linked list
- * in call order (`#next`, `#previous`), whose head node has the number `#completed`.
+ * time, then those with an unknown outcome. The completed operations that are not yet taken (placed in the linear
+ * order) form a doubly linked list in call order (`#next`, `#previous`), whose head node has the number `#completed`.
  */
 class Search<Input, Output, State> {
   readonly #model: Model<Input, Output, State>;
@@ -68,8 +68,8 @@ class Search<Input, Output, State> {
   readonly #steps: Step<State>[] = [];
   readonly #entered = new Set<string>();
   /**
-   * A stack of strings that list the taken operations with an unknown outcome. Taking such an operation pushes a new
-   * string.
+   * A stack whose top string lists the numbers of the unknown-outcome operations that the search has linearized so far.
+   * That string is part of the memoization key. Linearizing another such operation pushes a new string.
    */
   readonly #unknownTaken: string[] = [''];
   #left: number;
@@ -112,8 +112,8 @@ class Search<Input, Output, State> {
   }
 
   /**
-   * Takes the first candidate numbered `from` or higher that the model accepts, trying completed operations first.
-   * Returns false if none fits.
+   * Extends the linear order with the first candidate operation numbered `from` or higher that the model accepts,
+   * trying completed operations first. Returns false if none fits.
    */
   #takeFrom(from: number): boolean {
     const deadline = this.#deadline();
@@ -130,7 +130,10 @@ class Search<Input, Output, State> {
     return false;
   }
 
-  /** Takes a candidate that the model accepts and that does not change the state. Returns false if there is none. */
+  /**
+   * Extends the linear order with a candidate operation that the model accepts and that does not change the state.
+   * Returns false if there is none.
+   */
   #takeForced(): boolean {
     const deadline = this.#deadline();
     for (let i = this.#nextOf(this.#completed); i < this.#completed; i = this.#nextOf(i)) {
@@ -223,7 +226,7 @@ class Search<Input, Output, State> {
 
   /**
    * Returns the memoization key for the current search state. The key consists of the first completed operation that is
-   * not taken, the taken operations after it, and the model's state.
+   * not linearized yet, the later-numbered operations that are, and the model's state.
    */
   #key(state: State): string {
     const first = this.#nextOf(this.#completed);

@@ -321,7 +321,8 @@ export class Machine {
 
   /**
    * Shuts the member down cleanly and then corrupts its durable data. The shutdown must be clean, because only then
-   * does the mark in the witness file point to the end of the log.
+   * does the member's witness file record the log's last index as synced. The member needs that record to detect a lost
+   * log tail.
    */
   damage(isAllowed: () => boolean = () => true): void {
     this.stop(() => {
@@ -339,7 +340,10 @@ export class Machine {
     });
   }
 
-  /** Calls `act` once, the next time that this machine reaches the given fault point. */
+  /**
+   * Calls `act` once, the next time that this machine reaches the given fault point, a named moment in the member's
+   * work at which faults can be injected.
+   */
   atNext(moment: FaultPoint, act: () => void): void {
     this.#faultPoints.atNext(moment, act);
   }

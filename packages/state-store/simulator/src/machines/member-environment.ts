@@ -17,8 +17,9 @@ import { checkApplied } from './state-checks.ts';
 import type { RunContext } from './run-context.ts';
 
 /**
- * The delays before the witness mark is updated, a state batch is written, and a new commit index is sent to followers,
- * in milliseconds. They are shorter than in production, so that crashes hit more of the intermediate states.
+ * The delays, in milliseconds, before a member records its synced log index in its witness file, writes its applied
+ * state to disk, and sends a new commit index to followers. They are shorter than in production, so that crashes hit
+ * more of the intermediate states.
  */
 const prompt = { witnessMs: 100, stateMs: 50, newsMs: 1 };
 

@@ -1,4 +1,7 @@
-/** Compares a member's state with the ledger, and with the other members' states at the same entry. */
+/**
+ * Compares a member's state with the ledger (the simulator's record of everything committed), and with the other
+ * members' states at the same entry.
+ */
 import type { Member } from '@flotilla/brain';
 import { hashState } from '@flotilla/store';
 import { rangeOutput, rangeRequest } from '../checks/requests.ts';
@@ -30,7 +33,10 @@ export function checkApplied(
   if (index % stateCheckEntries === 0) compareState(who, store, runContext);
 }
 
-/** Checks that the state that a member loaded from disk at startup matches the ledger at the same revision. */
+/**
+ * Checks that the state that a member loaded from disk at startup matches the simulator's model of the committed state
+ * at the same revision.
+ */
 export function checkStart(who: string, store: Store, { ledger, verdict }: RunContext): void {
   const { revision, appliedIndex } = store;
   const caller = { name: 'root', authRevision: store.auth.revision };
@@ -46,7 +52,8 @@ export function checkStart(who: string, store: Store, { ledger, verdict }: RunCo
 }
 
 /**
- * Checks that a member that has published its attributes has applied every entry that was committed when it started.
+ * Checks a member that has just become ready to serve clients: it must have applied every entry that was committed when
+ * it started.
  */
 export function checkCaughtUp(
   who: string,

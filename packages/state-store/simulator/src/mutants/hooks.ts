@@ -1,6 +1,6 @@
 /**
- * A Node.js module hook that inserts the dormant mutants into compiled files as they are loaded. Node.js runs the hook
- * on a separate thread.
+ * A Node.js module hook that inserts mutants (deliberate bugs that have no effect until activated) into compiled files
+ * as they are loaded. Node.js runs the hook on a separate thread.
  */
 import type { LoadHook } from 'node:module';
 import { withDormant } from './dormant.ts';

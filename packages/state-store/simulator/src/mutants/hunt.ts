@@ -59,8 +59,8 @@ export function isMutantApplicable(mutant: Mutant): boolean {
 }
 
 /**
- * Returns `count` seeds to try on a mutant, starting at `from`. Seeds whose plans suit the mutant come first, and are
- * chosen from the first `10 * count` seeds.
+ * Returns `count` seeds to try on a mutant, starting at `from`. Seeds whose runs have the fault profile, trait or
+ * scenario that the mutant asks for come first, and are chosen from the first `10 * count` seeds.
  */
 export function seedsFor({ profile, needs, scenario }: Mutant, from: number, count: number): readonly number[] {
   const seeds = seedsFrom(from, 10 * count);

@@ -10,7 +10,8 @@ import type { Outcome, Task } from './hunt.ts';
 Error.stackTraceLimit = 0;
 
 register('./hooks.js', import.meta.url);
-// The simulator is imported dynamically, because only modules that are loaded after the hook is registered get mutants.
+// The simulator is imported dynamically, because only modules that are loaded after the module hook in `hooks.ts` is
+// registered get mutants.
 const { runSeed } = await import('../run/run-seed.ts');
 
 async function outcomeOf({ name, seeds }: Task): Promise<Outcome> {

@@ -61,7 +61,7 @@ export interface Plan {
   readonly faultForMs: readonly [number, number];
   /** The fraction of faults that target the leader. */
   readonly leaderShare: number;
-  /** The fault points at which members are crashed, with their relative weights. */
+  /** The moments in a member's work at which it is crashed, with their relative weights. */
   readonly faultPoints: readonly (readonly [weight: number, moment: FaultPoint])[];
   readonly clients: number;
   readonly keys: number;
@@ -91,8 +91,8 @@ export interface Plan {
   /** The fraction of responses to clients that are lost. */
   readonly lostAnswers: number;
   /**
-   * The number of acknowledged operations that the safety phase must reach. `safetyMs` is the minimum duration of that
-   * phase.
+   * The number of acknowledged operations that the safety phase (the part of the run with faults) must reach.
+   * `safetyMs` is the minimum duration of that phase.
    */
   readonly operations: number;
   readonly safetyMs: number;
@@ -101,7 +101,8 @@ export interface Plan {
 export function drawPlan(seed: number, chance: Chance): Plan {
   const membership = drawMembershipPlan(Chance.about(seed, 'membership'), Chance.about(seed, 'disks of members'));
   const even = drawEvenPlan(seed, chance, membership);
-  // Profiles need at least three members, because a leader can be replaced only if the other members form a majority.
+  // A fault profile, which biases the run toward one kind of trouble, is chosen only with at least three members,
+  // because a leader can be replaced only if the other members form a majority.
   const profile = even.settings.length >= 3 && chance.happens(0.6) ? chance.pick(profileNames) : 'even';
   const bent = applyProfile(even, profile, chance);
   const plan = bent.seeksDeposed && profile === 'deposed leaders' ? seeking(bent) : bent;
@@ -134,8 +135,8 @@ function changing(plan: Plan, { disks }: MembershipPlan): Plan {
   const usual = plan.driveSpeeds.at(-1) as DriveSpeed;
   const first = disks === 'slow' ? slowButElecting(plan) : usual;
   const driveSpeeds = plan.driveSpeeds.map((_, i) => (i === 0 ? first : usual));
-  // Runs with disk loss get a longer safety phase, because they must wait for moments at which no majority needs the
-  // disk.
+  // Runs with disk loss get a longer fault-injection phase, because they must wait for moments at which a member's disk
+  // can be lost without endangering the quorum.
   const safetyMs = disks === 'lost' ? 15_000 : plan.safetyMs;
   return {
     ...plan,

@@ -26,7 +26,10 @@ export interface NemesisOptions {
 
 /** The interval at which the nemesis checks for machines to restart, in milliseconds. */
 const lookMs = 50;
-/** How long a fault waits for its fault point before it is injected anyway, in milliseconds. */
+/**
+ * How long a fault waits for its fault point (the moment in a member's work that it targets) before it is injected
+ * anyway, in milliseconds.
+ */
 const longestWaitMs = 2000;
 /** The simulated time after which faults are half as frequent as at the start, in milliseconds. */
 const calmingMs = 8000;
@@ -142,8 +145,8 @@ export class Nemesis {
         );
       case 'cutOff':
         marks.hit('member cut off');
-        // With membership changes, the partition is timed to a fault point, so that a new leader may undo a change that
-        // has only just been proposed.
+        // With membership changes, the partition is timed to a critical moment in the target member's work, so that a
+        // new leader may undo a change that has only just been proposed.
         return plan.membership
           ? this.#atItsWorst(target, () => this.#cutOff(target, forMs))
           : this.#cutOff(target, forMs);

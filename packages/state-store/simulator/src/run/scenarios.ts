@@ -211,8 +211,8 @@ export class Scenarios {
 }
 
 /**
- * The longest lease TTL that clients use in this scenario, plus the extension that a leader change adds, in
- * milliseconds.
+ * The longest lease TTL that clients use in the 'renewal after a pause' scenario, plus the extension that a leader
+ * change adds, in milliseconds.
  */
 const longestLeaseMs = 5500;
 

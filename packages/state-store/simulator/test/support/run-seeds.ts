@@ -1,6 +1,6 @@
 /**
  * Helpers that run simulator seeds in a test. Every seed must pass all checks, and almost all must have enough activity
- * to count.
+ * to be a meaningful test.
  */
 import { Marks, type RunReport, runSeeds, seedsFrom } from '@flotilla/simulator';
 import type { Test } from 'tap';
@@ -22,8 +22,9 @@ export async function runSeedsInThread(seeds: readonly number[]): Promise<readon
 }
 
 /**
- * Runs seeds starting at `from`, and fails the test on a violation or if fewer than `mustCount` seeds count. Returns
- * the coverage marks. Each extra thread must warm up the JIT compiler again, which costs as much as a dozen seeds.
+ * Runs seeds starting at `from`, and fails the test on a violation or if fewer than `mustCount` seeds had enough
+ * activity to be meaningful. Returns how often each situation of interest was reached. Keep `threads` low for short
+ * runs, because each extra thread must warm up the JIT compiler again, which costs as much as a dozen seeds.
  */
 export async function testSeeds(
   t: Test,

@@ -4,9 +4,9 @@
  * from this member's monotonic clock.
  *
  * A lease must not get its full TTL again from each new leader. So the leader writes a checkpoint of the remaining time
- * to the log whenever that time has dropped by one step. This is called a _lowering_. Renewing a lowered lease waits
- * until the full TTL is in the log again, because otherwise the next leader would expire the lease earlier than
- * promised.
+ * to the log whenever that time has dropped by one checkpoint interval (`checkpointStepMs`). This is called a
+ * _lowering_. Renewing a lowered lease waits until the full TTL is in the log again, because otherwise the next leader
+ * would expire the lease earlier than promised.
  *
  * Invariants:
  * - While the lessor is primary, every lease has an expiry time.
@@ -62,10 +62,11 @@ export interface Lessor {
   /**
    * Returns up to `limit` leases that need a checkpoint, with their current remaining time. A lease needs one if its
    * remaining time will have dropped by {@link checkpointStepMs} within `withinMs`. The caller proposes the
-   * checkpoints. A lease is returned again only after its checkpoint and a further drop, or after 3 s.
+   * checkpoints. A lease is not returned again until its checkpoint has been applied and its remaining time has dropped
+   * further, or 3 s have passed.
    */
   fallen(nowMs: number, options: { readonly withinMs: number; readonly limit: number }): readonly LeaseRemainder[];
-  /** Like {@link fallen}, but returns every lease that has less time left than the log records. */
+  /** Like {@link fallen}, but returns every lease that has less time left than its last checkpoint says. */
   allFallen(nowMs: number): readonly LeaseRemainder[];
   /**
    * Returns a number that identifies the latest lowering of a lease (a checkpoint of less than its full TTL). Returns
@@ -73,8 +74,8 @@ export interface Lessor {
    */
   lowering(id: bigint): number | undefined;
   /**
-   * Records that the lease's full TTL is in the log again. Does nothing if the lease has been lowered again since
-   * `lowering`.
+   * Records that the lease's full TTL is in the log again. Does nothing if a shorter remaining time has been
+   * checkpointed since the caller obtained `lowering` from the method of that name.
    */
   restored(id: bigint, lowering: number): void;
   /** Resolves when the lease is revoked, this lessor is demoted, or `signal` is aborted. */
@@ -122,8 +123,8 @@ export function createLessor(store: Store, { clock, onGranted, onRevoked }: Less
   const checkpointAtMs = (lease: Lease): number =>
     (expiriesMs.get(lease.id) ?? 0) - lease.remainingMs + checkpointStepMs(lease);
   /**
-   * Records a lowering, which means that the log may now hold less than the lease's full TTL. Returns the remaining
-   * time to checkpoint.
+   * Records that a lease's remaining time is about to be checkpointed, so the log may now hold less than the lease's
+   * full TTL. Returns the remaining time to checkpoint.
    */
   const lower = (id: bigint, nowMs: number): LeaseRemainder => {
     lowerings.set(id, ++lastLowering);

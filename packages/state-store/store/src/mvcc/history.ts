@@ -20,13 +20,13 @@ export const pageRecordsMax = 64;
 export const pageBytesMax = 16 * 1024;
 const defaultCacheBytes = 32 * 1024 * 1024;
 /**
- * The initial size of the page cache, in bytes. The cache grows with each page that is read back from the archive. It
- * starts small, because an API server rarely reads old revisions.
+ * The initial size of the page cache, in bytes. The cache grows with each page that is read back from disk. It starts
+ * small, because an API server rarely reads old revisions.
  */
 const initialCacheBytes = 4 * 1024 * 1024;
 /**
- * The number of dirty bytes that one page deletion counts as. Otherwise a batch could collect thousands of deletions
- * and block the event loop.
+ * Deleting a history page counts as this many dirty bytes toward the threshold that triggers a database write.
+ * Otherwise one write could collect thousands of deletions and block the event loop.
  */
 const deletionBytes = 4 * 1024;
 
@@ -81,8 +81,8 @@ class PageState implements Page {
   lastMain: number;
   recordCount = 0;
   /**
-   * The number of records that compaction has made unreachable. `keptTombstones` counts those among them that are
-   * tombstones which must stay because of older pages.
+   * The number of records that compaction has made unreachable. `keptTombstones` counts the tombstones among them that
+   * must stay because older pages may still hold versions of the deleted keys.
    */
   deadCount = 0;
   keptTombstones = 0;
@@ -210,7 +210,7 @@ export class History {
     this.#pages.push(page);
   }
 
-  /** Marks a record as unreachable. Returns whether its page is now worth cleaning. */
+  /** Marks a record as unreachable. Returns true if its page now has enough dead records to be worth rewriting. */
   markDead(revision: Revision): boolean {
     const page = this.#pages[this.#indexOf(revision)] as PageState;
     page.deadCount++;
@@ -260,7 +260,8 @@ export class History {
 
   /**
    * Returns the closed pages up to a main revision in which at least half of the records are dead, oldest first. A
-   * page's dead tombstones may be removed only if no older page will still contain dead versions:
+   * page's dead tombstones may be removed only if no older page will still contain dead versions. In the example below,
+   * brackets are pages and † is a tombstone. Only a third of the first page is dead, so it is not rewritten:
    *
    *     [a=1 b=1 c=1]  [d=1 a† d=2 d†]   compacted: a=1 is one of three, and stays; a† must stay with it
    */
@@ -317,8 +318,9 @@ export class History {
     if (last?.isOpen === true) {
       if (last.length + recordBytes <= (last.buffer as Uint8Array).length) return last;
       close(last);
-      // In an idle store, the page may already have been written while it was open. It is cached now, because no later
-      // write would do that.
+      // A closed page normally joins the cache of evictable pages when it is written to disk. In an idle store, this
+      // page may have been fully written while it was still open. No further write will follow, so it joins the cache
+      // now.
       if (last.writtenCount === last.changeCount) this.#cache(last);
     }
     const page = new PageState(name, true);

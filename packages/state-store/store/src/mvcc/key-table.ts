@@ -28,7 +28,7 @@ const wordAt = { handle: 6, length: 7, keyLength: 8, sub: 9, leaseSlot: 10, olde
 
 /**
  * The new version of a key after a put or delete: the location of its encoded bytes within a larger buffer, and the
- * fields for its row.
+ * fields to store in its row of the key table.
  */
 export interface NewVersion {
   readonly bytes: Uint8Array;

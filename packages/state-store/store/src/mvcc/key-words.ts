@@ -39,14 +39,20 @@ export class KeyWords {
     return true;
   }
 
-  /** Inserts the word of a new key, which `accepts` must allow. `count` is the number of keys before the insert. */
+  /**
+   * Inserts a new key's word, that is, its four bytes after the list's common prefix. `accepts` must return true for
+   * the key. `count` is the number of keys before the insert.
+   */
   insert(position: number, key: Uint8Array, count: number): void {
     if (count === this.#words.length) this.#grow();
     if (position < count) this.#words.copyWithin(position + 1, position, count);
     this.#words[position] = readKeyWord(key, this.#prefixLength, key.length);
   }
 
-  /** Replaces the word at a position with that of another key, which `accepts` must allow. */
+  /**
+   * Replaces the word (a key's four bytes after the list's common prefix) at `position` with that of `key`. `accepts`
+   * must return true for the key.
+   */
   replace(position: number, key: Uint8Array): void {
     this.#words[position] = readKeyWord(key, this.#prefixLength, key.length);
   }
@@ -55,7 +61,7 @@ export class KeyWords {
     this.#words.copyWithin(position, position + 1, count);
   }
 
-  /** Recomputes the common prefix and all words from the keys in `list`. */
+  /** Recomputes the common prefix of the keys in `list`, and each key's word (its four bytes after that prefix). */
   take(list: KeyList, count: number): void {
     this.#sample = list.keyAt(0).slice();
     this.#prefixLength = commonLength(this.#sample, list.keyAt(count - 1));
@@ -64,8 +70,9 @@ export class KeyWords {
   }
 
   /**
-   * Initializes the words for a part of another list by copying that list's words, starting at `first`. The words are
-   * recomputed only if the part has a much longer common prefix.
+   * Initializes this index for the part of another key list that starts at `first`, by copying that list's words (each
+   * key's four bytes after the common prefix). The words are recomputed only if the part has a much longer common
+   * prefix.
    */
   takePart(from: KeyWords, first: number, list: KeyList, count: number): void {
     const sample = list.keyAt(0).slice();
@@ -106,14 +113,14 @@ export class KeyWords {
 }
 
 /**
- * The number of bytes by which the common prefix must grow before `takePart` recomputes the words instead of copying
- * them.
+ * When a key list is split, a part's common prefix may be longer than the whole list's. If it grows by this many bytes,
+ * `takePart` recomputes the part's search words (each key's four bytes after the prefix) instead of copying them.
  */
 const worthwhileBytes = 2;
 
 /**
  * Returns the four bytes at `at` as one big-endian number, padded with zeros from `end` onward. If two keys are equal
- * before `at`, the smaller key never has the larger word.
+ * before `at`, the smaller key never has the larger result.
  */
 export function readKeyWord(bytes: Uint8Array, at: number, end: number): number {
   if (at + 4 <= end) {

@@ -103,7 +103,7 @@ function findNewest<T>(keyspace: Keyspace, query: Query, read: (id: KeyId) => T 
     return { versions: limit > 0 ? [read(id) as T] : [], count: 1 };
   }
   if (interval.end !== undefined && compareBytes(interval.start, interval.end) >= 0) return { versions, count: 0 };
-  // Keys beyond the limit are only counted, a whole block at a time.
+  // Keys beyond the limit are only counted, which the sorted index does a whole block of keys at a time.
   let rest: { block: number; position: number } | undefined = order.place(interval.start);
   if (limit > 0) {
     rest = order.scan(interval.start, interval.end, (id) => {

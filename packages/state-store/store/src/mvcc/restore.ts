@@ -13,8 +13,8 @@ import type { Revision } from './superseded.ts';
 export interface KeyspaceRestore {
   addPage(name: Revision, records: Uint8Array): void;
   /**
-   * Attaches keys to their leases, and drops compacted versions that were still in the pages from the index. Returns
-   * the ID of a missing lease if a key refers to one, and undefined otherwise.
+   * Attaches keys to their leases, and removes from the key index any compacted versions that the history pages still
+   * held. Returns the ID of a missing lease if a key refers to one, and undefined otherwise.
    */
   finish(options: { leases: LeaseTable; compactRevision: number }): bigint | undefined;
 }

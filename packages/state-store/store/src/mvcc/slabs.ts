@@ -100,8 +100,8 @@ export class Slabs {
       chunk.openAt = open.length;
       open.push(index);
     }
-    // An empty chunk is released, unless it is the last open chunk of its class. Otherwise a class with one string
-    // would allocate a chunk again and again.
+    // An empty chunk is released, unless it is the only chunk of its size class with a free slot. Otherwise repeatedly
+    // allocating and freeing one string would create a new chunk each time.
     if (chunk.usedSlots === 0 && open.length > 1) {
       const last = open.pop() as number;
       if (last !== index) {

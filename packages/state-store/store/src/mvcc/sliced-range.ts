@@ -78,8 +78,8 @@ function isSliceable(request: RangeRequest, { keys }: SliceLimits): boolean {
   if ((request.sort_target ?? SortTarget.KEY) !== SortTarget.KEY || request.sort_order === SortOrder.DESCEND)
     return false;
   if (clampInteger(request.revision) > 0) return true;
-  // At the newest revision, a count or a range with a small limit needs no slicing, because keys are counted a whole
-  // block at a time.
+  // At the newest revision, a count or a range with a small limit needs no slicing, because the sorted index counts
+  // whole blocks of keys without reading them.
   const limit = clampInteger(request.limit);
   return request.count_only !== true && (limit <= 0 || limit > keys);
 }

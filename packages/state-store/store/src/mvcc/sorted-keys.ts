@@ -50,8 +50,8 @@ class Block implements KeyList {
     ids[position] = id;
     this.count++;
     if (position === 0) this.firstKey = Uint8Array.from(key);
-    // A key inserted between two others always shares their common prefix. A key at either end may not, and then the
-    // words must be recomputed.
+    // A key inserted between two others always shares their common prefix. A key at either end may not, and then
+    // `words`, which holds each key's four bytes after that prefix, must be recomputed.
     const isBetween = position > 0 && position < count;
     if (isBetween || (count > 0 && words.accepts(key))) words.insert(position, key, count);
     else words.take(this, this.count);

@@ -32,7 +32,8 @@ import { streamSnapshot } from './snapshot-stream.ts';
 export async function convertEtcdSnapshot(file: FileHandle): Promise<AsyncIterable<Uint8Array> | undefined> {
   const bolt = await openBolt(file);
   if (!bolt) return undefined;
-  // The file is read twice, because the snapshot's head comes first and contains totals over all rows.
+  // The etcd file is read twice, because the converted snapshot begins with a header that contains totals over all
+  // rows.
   const head = await headOf(bolt);
   async function* rows(from: BoltFile): AsyncGenerator<Row, void> {
     for await (const { key, value } of contentsOf(from)) yield { key, value: sealRow(key, value).value };

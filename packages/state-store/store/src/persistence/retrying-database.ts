@@ -47,7 +47,7 @@ export interface RetryingOptions {
   readonly directory: StateDirectory;
   readonly openDatabase: OpenDatabase;
   readonly diskSpace: DiskSpacePolicy;
-  /** Returns an unused generation number. */
+  /** Returns an unused number for a new generation (a numbered database directory). */
   readonly nextNumber: () => number;
   /** Called if an obsolete generation could not be closed or removed. */
   readonly onFailure: (error: unknown) => void;
@@ -62,17 +62,18 @@ export interface NumberedDatabase {
 export class RetryingDatabase implements StateDatabase {
   readonly #options: RetryingOptions;
   /**
-   * True if this database is the current generation. If false, it is still being filled, so its rows cannot be verified
-   * yet.
+   * True if this database is the current generation, that is, the database that the member opens at startup. If false,
+   * it is still being filled, so its rows cannot be verified yet.
    */
   readonly #isCurrent: boolean;
   #now: NumberedDatabase;
-  /** The head row from the most recent batch, which may still be in progress. */
+  /** The head row (log position and checksum totals) from the most recent batch, which may still be in progress. */
   #nextHead: Uint8Array | undefined;
   #isSpent = false;
   #renewing: Promise<void> | undefined;
   /**
-   * The copy that will replace the spent database, already opened and verified. It may not be recorded as current yet.
+   * The copy that will replace a database that accepts no more writes after a full disk. The copy is already opened and
+   * verified, but may not be recorded as the current database yet.
    */
   #successor: NumberedDatabase | undefined;
   #isSuperseded = false;
@@ -102,7 +103,7 @@ export class RetryingDatabase implements StateDatabase {
 
   async batch(changes: readonly RowChange[], options: { readonly sync: boolean }): Promise<void> {
     const head = changes.findLast(({ key }) => Buffer.compare(key, headKey) === 0)?.value;
-    // Copy the head, because the caller reuses the batch's memory afterwards.
+    // Copy the head row (log position and checksum totals), because the caller reuses the batch's memory afterwards.
     this.#nextHead = head && Uint8Array.from(head);
     await retryOnDiskFull(this.#options.diskSpace, () => this.#try((database) => database.batch(changes, options)));
   }
@@ -162,8 +163,8 @@ export class RetryingDatabase implements StateDatabase {
   }
 
   async #try(write: (database: StateDatabase) => Promise<void>): Promise<void> {
-    // A superseded database no longer needs this batch. The batch still must not fail until the database is closed,
-    // because the caller would treat that as a fatal error.
+    // This database accepts no more writes and is being replaced by another, so this batch is no longer needed. The
+    // batch still must not fail until the database is closed, because the caller would treat that as a fatal error.
     if (this.#isSpent && this.#isSuperseded) await this.#whenClosed;
     if (this.#isClosed) throw givenUp();
     if (this.#isSpent) {
@@ -181,8 +182,8 @@ export class RetryingDatabase implements StateDatabase {
   async #renew(): Promise<void> {
     const successor = (this.#successor ??= await this.#makeSuccessor());
     const { number } = successor;
-    // If recording the new generation fails, the record may name either generation. So both are kept until a retry
-    // succeeds.
+    // Record on disk that the new copy is now the current database. If that write fails, the record may name either the
+    // old or the new database, so both are kept until a retry succeeds.
     if (this.#isCurrent) await recordGeneration(this.#options.directory, number);
     const before = this.#now;
     this.#now = successor;

@@ -1,6 +1,6 @@
 /**
- * Measures the disk size of the current generation's files. Measuring is slow, so it runs only occasionally and in the
- * background.
+ * Measures the disk size of the current state database's files. Measuring is slow, so it runs only occasionally and in
+ * the background.
  */
 import type { Clock } from '@flotilla/base';
 import { generationName } from './generations.ts';

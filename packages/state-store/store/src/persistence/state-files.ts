@@ -66,7 +66,7 @@ export interface OpenStateOptions {
    * unlimited.
    */
   readonly valueCacheBytes?: number;
-  /** Opens the database of a generation. Default: LevelDB on disk. */
+  /** Opens the database in one of the state's numbered directories (generations). Default: LevelDB on disk. */
   readonly openDatabase?: OpenDatabase;
   /** Opens the state directory. Default: a directory on the local file system. */
   readonly openDirectory?: (path: string) => StateDirectory;
@@ -97,7 +97,7 @@ export interface ExportedSnapshot extends EntryPosition {
   close(): Promise<void>;
 }
 
-/** A snapshot that is being received into a new generation of the state. */
+/** A snapshot that is being received into a new database directory (a generation), next to the current one. */
 export interface IncomingSnapshot {
   /**
    * Verifies and stores the next chunk of the snapshot.
@@ -164,7 +164,7 @@ export interface OpenedState {
   readonly state: StateFiles;
 }
 
-/** The dependencies and settings that all generations of the state share. */
+/** The dependencies and settings that all generations of the state (its successive databases) share. */
 interface Dependencies {
   readonly identity: Identity;
   readonly initialMembership: InitialMembership | undefined;
@@ -177,7 +177,7 @@ interface Dependencies {
   readonly lagMs: number;
   readonly valueCacheBytes: number | undefined;
   readonly diskSpace: DiskSpacePolicy;
-  /** Returns an unused generation number. */
+  /** Returns an unused number for a new generation (a numbered database directory). */
   readonly nextNumber: () => number;
 }
 
@@ -436,7 +436,9 @@ async function receiveSnapshot(
   };
 }
 
-/** Creates and opens an empty generation, without making it current. */
+/**
+ * Creates and opens an empty database in a new numbered directory (a generation), without making it the current one.
+ */
 async function beginGeneration(dependencies: Dependencies): Promise<RetryingDatabase> {
   const { directory, nextNumber } = dependencies;
   const number = nextNumber();

@@ -81,8 +81,8 @@ function readTxn(reader: RequestReader, end: number): TxnRequest {
   const compare: Compare[] = [];
   const success: RequestOp[] = [];
   const failure: RequestOp[] = [];
-  // Passing `tag - 1` lets the same tag repeat, because these are repeated fields. The three lists must still appear in
-  // order.
+  // `reader.tag` accepts only a tag greater than its first argument. Passing `tag - 1` lets a tag repeat, because
+  // `compare`, `success` and `failure` are repeated fields. Those three lists must still appear in order.
   for (let tag = reader.tag(0, end); tag !== 0; tag = reader.tag(tag - 1, end)) {
     const fieldEnd = reader.fieldEnd(end);
     if (tag === txnTags.compare) compare.push(readCompare(reader, fieldEnd));

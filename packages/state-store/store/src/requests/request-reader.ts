@@ -13,8 +13,8 @@ export class RequestReader {
   }
 
   /**
-   * Reads the next field's tag, which must be greater than `previous`. Returns 0 at the end of the message, or once
-   * `isOdd` is set.
+   * Reads the next field's tag, which must be greater than `previous`. Returns 0 at the end of the message, or once the
+   * reader has met an unsupported encoding (`isOdd`).
    */
   tag(previous: number, end: number): number {
     if (this.isOdd || this.#at >= end) return 0;
@@ -24,7 +24,10 @@ export class RequestReader {
     return tag;
   }
 
-  /** Reads a varint of up to seven bytes, which is a number below 2^49. A longer varint sets `isOdd`. */
+  /**
+   * Reads a varint of up to seven bytes, which is a number below 2^49. A longer varint sets `isOdd`, which marks the
+   * message's encoding as unsupported.
+   */
   number(end: number): number {
     let value = 0;
     let factor = 1;

@@ -1,7 +1,7 @@
 /**
- * Sends a range of the history to watchers. It finds the watchers for each change, collects the events per watcher
- * class, and sends them in responses that contain whole revisions. The same code serves live changes and watchers that
- * are catching up.
+ * Sends a range of the history to watchers. It finds the watchers for each change, collects the events per group of
+ * watchers with the same key range and options, and sends them in responses that contain whole revisions. The same code
+ * serves live changes and watchers that are catching up.
  */
 import { RecordCursor } from '../mvcc/page.ts';
 import { type EventSource, WatchEvent } from './event.ts';
@@ -18,7 +18,7 @@ const responseRevisions = 1000;
 /** The approximate limit in bytes for one write to a stream when many of its watchers receive the same events. */
 const runBytes = 64 * 1024;
 
-/** The events collected for one watcher class that have not been sent yet. */
+/** The unsent events for one group of watchers that have the same key range and options. */
 interface Gathered {
   readonly events: FramedEvent[];
   bytes: number;

@@ -47,7 +47,10 @@ export class WatcherIndex {
     if (group.classes.every(({ members }) => members.size === 0)) groups.delete(name);
   }
 
-  /** Calls `visit` for each watcher class whose interval contains `key`. Watchers may be removed during the visit. */
+  /**
+   * Calls `visit` for each group of identical watchers (a `WatcherClass`) whose interval contains `key`. Watchers may
+   * be removed during the visit.
+   */
   match(key: Uint8Array, visit: (watchers: WatcherClass) => void): void {
     if (this.#points.size > 0) this.#points.get(bytesToText(key))?.classes.forEach(visit);
     for (const { interval, classes } of this.#ranges.values()) {

@@ -71,8 +71,8 @@ t.test(
     const found = again.store.range({ key: Buffer.from('gone') });
     t.ok(found.ok && found.response.kvs?.length === 0, 'the key is not there');
     t.equal(hashState(again.store), hash);
-    // Deleting the other keys empties the first page, so the tombstone of `gone`, which was kept because of that page,
-    // can be removed too.
+    // The tombstone of the key `gone` was kept because the first history page still holds an old version of that key.
+    // Deleting the page's other keys empties it, so the tombstone can be removed too.
     await applyAndFlush(again, [
       entryData('deleteRange', { key: Buffer.from('lives'), range_end: Buffer.from('livet') }),
       put('last'),

@@ -312,7 +312,8 @@ t.test(
     const flushed = target.state.flush();
     markHandled(flushed);
     await disk.waiting();
-    // Free the disk without waking the waiting batch, so that its state is closed before the batch retries.
+    // Free disk space without waking the write that is waiting for it, so that the incoming snapshot replaces and
+    // closes the old state before that write retries.
     disk.isFull = false;
     const installed: Promise<OpenedState> = finished(incoming);
     for (let turn = 0; turn < 1000; turn++) await nextTurn();
@@ -374,7 +375,8 @@ t.test(
       ...directory,
       async writeCurrent(record) {
         await directory.writeCurrent(record);
-        // Simulate a record that has been renamed into place, but whose sync then fails on the full disk.
+        // Simulate a partial failure: the file that names the current database has been renamed into place, but its
+        // sync then fails on the full disk.
         if (recordsFail-- > 0) throw Object.assign(new Error('a test'), { code: 'ENOSPC' });
       },
     });

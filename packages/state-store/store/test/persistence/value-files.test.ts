@@ -70,7 +70,7 @@ t.test('the disk database matches a plain map after random puts, deletes, compac
   );
   const property = fc.asyncProperty(fc.array(step, { maxLength: 25 }), async (steps) => {
     const directory = join(root, String(run++));
-    // The value files are kept small, so that many values have to be moved.
+    // The value files are kept small, so that many values have to be moved out of files whose other values are dead.
     const options = { fileBytes: 150_000 };
     let database = await openOn(directory, options);
     const expected = new Map<string, string>();
@@ -91,7 +91,8 @@ t.test('the disk database matches a plain map after random puts, deletes, compac
       }
       for (const name of 'abcdefgh') {
         const found = describe(database.get(bytes(name)));
-        // A ten-byte value may be too short for its whole label, so a prefix of the label is accepted.
+        // Each test value consists of a repeated label that identifies it. A ten-byte value may be too short to hold
+        // the whole label, so a prefix of the label is accepted.
         const whole = expected.get(name) ?? 'absent';
         if (found !== whole && !`${whole}|`.startsWith(found)) throw new Error(`${name} is ${found}, not ${whole}`);
       }

@@ -106,8 +106,8 @@ export function withOneAnswer(asked: Operation, level: string): Operation {
     if ((range.sort_target ?? 0) !== 0) range.limit = 0;
   }
   const ops = asked.type === 'txn' ? opsOf(asked.request) : [];
-  // These flags are cleared, because etcd crashes on a put that keeps the value of a key that the same txn has deleted.
-  // The store rejects such a put.
+  // In a txn with a delete, `ignore_value` and `ignore_lease` are cleared on every put, because etcd crashes on a put
+  // that keeps the value of a key that the same txn has deleted. The store rejects such a put.
   if (ops.some((op) => op.request_delete_range)) {
     for (const { request_put: put } of ops) if (put) Object.assign(put, { ignore_value: false, ignore_lease: false });
   }

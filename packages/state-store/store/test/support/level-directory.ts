@@ -88,8 +88,8 @@ export function createDamageTrials(from: string, to: string) {
     if (isAsItWas) writeFileSync(join(to, name), bytes);
     else copyWith(from, to, { name, bytes });
     const found = await tryOpening(to);
-    // An error with an offset means that the check failed before LevelDB could modify any file, so the copy can be
-    // reused.
+    // An error that names a file offset comes from the file verification, which runs before LevelDB can modify any
+    // file. The copy of the database can then be reused for the next trial.
     isAsItWas = 'code' in found && found.message.includes('offset');
     if (isAsItWas) cpSync(join(from, name), join(to, name));
     return found;

@@ -1,6 +1,6 @@
 /**
- * Helpers for watch tests: a watch hub whose catch-up slices run only when the test triggers them, and streams that are
- * read one response at a time.
+ * Helpers for watch tests: a watch hub in which lagging watchers catch up only when the test triggers it, one slice of
+ * work at a time, and streams that are read one response at a time.
  */
 import { seededRandomness } from '@flotilla/base';
 import { Encoded, type EncodedRun, etcdserverpb } from '@flotilla/wire';
@@ -37,7 +37,10 @@ export function createTestHub(store: Store, options: Partial<WatchHubOptions> = 
   return {
     hub,
     clock,
-    /** Runs the next pending catch-up slice. Returns false if there was none. */
+    /**
+     * Runs the next pending slice of the work that sends past events to lagging watchers. Returns false if there was
+     * none.
+     */
     runSlice(): boolean {
       const slice = slices.shift();
       slice?.();
@@ -110,7 +113,7 @@ function createPulledSink() {
 }
 
 /**
- * Creates a response sink that accepts every response without backpressure, whether it is written singly or in a run.
+ * Creates a response sink that accepts every response without backpressure, whether it is written singly or in a batch.
  */
 export function createOpenSink() {
   const responses: WatchResponse[] = [];

@@ -223,7 +223,8 @@ t.test(
 t.test(
   'CVE-2021-25740: the admin and edit roles cannot write Endpoints or EndpointSlices, which could point to other namespaces',
   async (t) => {
-    // Bind the three source roles directly, because no controller runs here to aggregate them into the `admin` role.
+    // Bind the three `system:aggregate-to-*` roles directly, because no controller runs here to aggregate them into the
+    // `admin` role.
     for (const name of ['system:aggregate-to-admin', 'system:aggregate-to-edit', 'system:aggregate-to-view']) {
       await admin.create(`${roles}/namespaces/default/rolebindings`, {
         metadata: { name },

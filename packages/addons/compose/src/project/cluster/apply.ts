@@ -146,8 +146,9 @@ function nextServices(
       replaced.add(name);
     }
     if (!present || replaced.has(name)) renewed.add(wanted.metadata.name);
-    // With --no-recreate, a service written by an earlier Flotilla version keeps its old spec. Do not add the project
-    // record in that case, because a later `up` recognizes old specs by its absence.
+    // With --no-recreate, a service written by an earlier Flotilla version keeps its old spec. In that case, do not add
+    // the annotations that record the project's name and files, because a later `up` recognizes old specs by their
+    // absence.
     const staysOld = present !== undefined && !recreates && !forced.includes(name) && !hasProjectRecord(present.object);
     const annotations = { ...wanted.metadata.annotations, ...(!staysOld && projectRecord(project, name)) };
     services.set(name, { ...wanted, metadata: { ...wanted.metadata, annotations }, spec });

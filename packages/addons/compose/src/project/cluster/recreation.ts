@@ -71,7 +71,7 @@ function containerSettings({ task, ports }: StackServiceSpec): object {
 /**
  * Returns true if the difference between the wanted and the stored settings comes from a change by the user, which
  * recreates the service. The following differences have other causes, and only restart it:
- * - `withKeptIds` adds and removes its annotation depending on the other services of the project.
+ * - `withKeptIds` adds or removes an annotation for user ID mapping, depending on the other services of the project.
  * - Earlier Flotilla versions stored no flags for tmpfs mounts.
  * - Earlier versions translated many Compose keys differently or not at all. For a spec that they wrote, only a
  *   different image counts as a user's change.

@@ -64,8 +64,8 @@ function isClaimOfVolume({ metadata }: PersistentVolumeClaim, name: string): boo
   // A claim without the project label belongs to an ordinary Kubernetes workload. A Compose file must not get access to
   // its data just by naming a volume, such as `data`.
   if (!(projectLabel in labels)) return false;
-  // Docker's default volume name is `<project>_<key>`. Both parts may contain underscores, so try each underscore as
-  // the separator.
+  // Docker's default volume name is `<project>_<key>`, where the key is the volume's name in the Compose file. Both
+  // parts may contain underscores, so try each underscore as the separator.
   return [...name.matchAll(/_/g)].some(
     ({ index }) =>
       toObjectName(name.slice(0, index)) === namespace && toObjectName(name.slice(index + 1)) === metadata.name,
@@ -122,7 +122,7 @@ function unshared({ name }: SharedVolume, { metadata }: PersistentVolumeClaim, p
 
 /**
  * Moves an unbound claim that `flotilla volume create` made into this project's namespace. Such a claim gets its
- * directory only when a pod first uses it, so there is nothing to link to yet.
+ * directory only when a pod first uses it, so there is no directory yet that a second claim could share.
  */
 async function adopt({ api, namespace, create }: Sharing, volume: SharedVolume, origin: PersistentVolumeClaim) {
   const { labels = {}, annotations = {}, uid = '', resourceVersion = '' } = origin.metadata;
@@ -147,8 +147,8 @@ async function link(sharing: Sharing, volume: SharedVolume, origin: PersistentVo
   const labels = { [projectLabel]: namespace, [sharedVolumeLabel]: source.metadata.name };
   const name = linkVolumeName(namespace, volume.claim);
   const common = { accessModes, storageClassName: '' };
-  // Delete any leftover PersistentVolume of an earlier link, because it cannot be bound again after its claim was
-  // deleted.
+  // Delete any PersistentVolume that is left over from when the project last used this shared volume. It cannot be
+  // bound again after its claim was deleted.
   await unlessNotFound(api.resource(persistentVolumes).delete({ name }));
   await create({
     apiVersion: 'v1',
@@ -171,8 +171,8 @@ async function link(sharing: Sharing, volume: SharedVolume, origin: PersistentVo
 }
 
 /**
- * Deletes the project's links (claim and PersistentVolume) to shared volumes that no service uses. The shared data is
- * not deleted.
+ * A project reaches another project's volume through a "link": its own claim and PersistentVolume for the same
+ * directory. This function deletes the links that none of the project's services uses. The shared data is not deleted.
  */
 export async function removeUnusedLinks(site: Site): Promise<void> {
   const { api, namespace } = site;

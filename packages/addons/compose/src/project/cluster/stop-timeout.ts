@@ -30,7 +30,8 @@ export async function withStopTimeout<T>(
     await Promise.all(running.map((pod) => unlessNotFound(setTimeoutOf(site, pod, seconds))));
     return await stop();
   } catch (error) {
-    // Remove the annotation again, because the pods keep running and a later stop must not use this timeout.
+    // Stopping failed, so remove the stop timeout annotation from the pods. They keep running, and a later stop must
+    // not use this timeout.
     await Promise.allSettled(running.map((pod) => annotate(site, pod, null)));
     throw error;
   }
@@ -48,8 +49,8 @@ async function setTimeoutOf(site: Site, pod: Pod, seconds: number): Promise<void
   if (isTerminating(pod)) return void (await resource.delete(pod.metadata, { gracePeriodSeconds }));
   const tried: unknown = await resource.delete(pod.metadata, {}, { dryRun: true });
   const granted = isRecord(tried) && isRecord(tried['metadata']) && tried['metadata']['deletionGracePeriodSeconds'];
-  // The dry run shows whether the API server honors the annotation. A result without a grace period is also fine,
-  // because a pod that is not running is deleted immediately.
+  // The dry-run deletion shows whether the API server honors the pod's stop timeout annotation. A result without a
+  // grace period is also fine, because a pod that is not running is deleted immediately.
   if (!granted || granted === gracePeriodSeconds) return;
   throw new OperatingError(
     'COMPOSE_UNSUPPORTED',

@@ -62,12 +62,15 @@ export function findNearestNode(node: Node, [key, ...rest]: Path): Node {
 }
 
 /**
- * A function that charges the processing of a number of YAML values against the project's loading budget.
+ * A function that counts processed YAML values against the budget that limits the total work of loading a project.
  * @throws OperatingError `COMPOSE_INVALID` if the budget is exceeded
  */
 export type Spend = (position: Position, values: number) => void;
 
-/** The number of characters of text that count as one additional value against the loading budget. */
+/**
+ * Loading a project may process only a limited number of YAML values. Long text counts as one additional value for
+ * every this many characters.
+ */
 export const valueLength = 100;
 
 /**

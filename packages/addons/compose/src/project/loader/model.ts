@@ -40,7 +40,10 @@ export interface Loading extends Reading {
 
 const fileMaxBytes = 4 << 20;
 const maxServices = 1000;
-/** The fixed amount charged against the loading budget for each document, expressed as a number of YAML values. */
+/**
+ * Loading a project may process only a limited number of YAML values. Each document adds this fixed number to the
+ * count.
+ */
 const documentCost = 200;
 
 /**

@@ -51,8 +51,8 @@ const strings = list(string);
 const stringSet = uniqueByKey(strings);
 const labels = dictionary(text, (item) => [assignment(item)[0], assignment(item)[1] ?? '']);
 /**
- * The shape of `environment` and build `args`. A variable listed without a value is `null` until it is later looked up
- * in the project's environment.
+ * The parser (`Shape`) for `environment` and build `args`. A variable listed without a value is `null` until it is
+ * later looked up in the project's environment.
  */
 const variables = dictionary(replacedOnMerge(nullable(text)), assignment);
 const command = alwaysPrinted(replacedOnMerge(orShort(nullable(strings), splitWords)), null);

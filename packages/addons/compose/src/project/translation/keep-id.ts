@@ -18,9 +18,9 @@ const hasAnnotation = ({ annotations, labels }: Service): boolean =>
   ({ ...annotations, ...labels })[dockerAnnotations.keepId] === 'true';
 
 /**
- * Adds the keep-id annotation to services with `userns_mode: keep-id`. As in Podman, those services also run as the
- * host user unless they set `user`, because files created by the container's root would belong to a subordinate ID on
- * the host.
+ * Annotates services that have `userns_mode: keep-id`, so that the host user keeps the same UID and GID inside their
+ * containers. As in Podman, those services also run as the host user unless they set `user`, because files created by
+ * the container's root would belong to a subordinate ID on the host.
  * @param user the host user's `UID:GID`; undefined unless the nodes run on this machine as a non-root user
  */
 export function applyUserNamespaceMode(project: Project, user: string | undefined): Project {
@@ -42,7 +42,7 @@ function runsAs({ user = '', environment = {} }: Service, uid: number): boolean 
 
 /**
  * Returns helper functions that report which volumes and bind mounts a service of the project has, and whether it needs
- * the keep-id mapping for the host user `uid`.
+ * the host user's `uid` mapped to the same UID inside its container ("keep-id").
  */
 function inspectMounts(project: Project, uid: number) {
   const all = { ...project.services, ...project.disabledServices };
@@ -67,9 +67,10 @@ function inspectMounts(project: Project, uid: number) {
 }
 
 /**
- * Returns the project with the keep-id annotation added to services that share a volume with a keep-id service.
- * Services that the command has not selected are considered too. Otherwise `run` and `up SERVICE` would remove the
- * annotation from a service, which would restart it.
+ * A keep-id service is one in whose container the host user keeps the same UID and GID. Returns the project with the
+ * keep-id annotation added to all services that share a volume with such a service. Services that the command has not
+ * selected are considered too. Otherwise `run` and `up SERVICE` would remove the annotation from a service, which would
+ * restart it.
  * @param uid the UID of the user who runs the command; undefined unless the nodes can access that user's files
  */
 export function withKeptIds(project: Project, uid: number | undefined): Project {
@@ -97,9 +98,10 @@ interface OneOffChange {
 
 /**
  * Returns the project with an annotation on the one-off container that forbids the node to convert file ownership in
- * volumes that other services use. The flags of `compose run` can give a container the keep-id mapping although its
- * service does not have it, or mount another service's volume into a keep-id container. Without the annotation, the
- * node would then permanently change the ownership in those volumes, even while a service is using them.
+ * volumes that other services use. The node does this conversion for a keep-id container, in which the host user keeps
+ * the same UID and GID. The flags of `compose run` can turn keep-id on although the service does not use it, or mount
+ * another service's volume into a keep-id container. Without the annotation, the ownership in those volumes would then
+ * change permanently, even while a service is using them.
  */
 export function protectVolumesOfServices(changed: Project, { original, name, uid, warn }: OneOffChange): Project {
   const [oneOff, service] = [changed.services[name], original.services[name]];
@@ -111,7 +113,8 @@ export function protectVolumesOfServices(changed: Project, { original, name, uid
   const { all } = inspectMounts(withKeptIds(original, uid), uid);
   const isProtected = (volume: string): boolean => {
     const users = Object.entries(all).filter(([, other]) => volumesOf(other).includes(volume));
-    // Protect a volume that no service in the Compose file mounts, because it may belong to another project.
+    // If no service in the Compose file mounts the volume, protect it from changes of file ownership, because it may
+    // belong to another project.
     if (users.length === 0) return true;
     return !users.every(([key, other]) => keepsIds(other) || runsAs(other, uid) || (key === name && !hasOtherUser));
   };

@@ -153,9 +153,9 @@ export interface OneOffOptions {
 }
 
 /**
- * How long after a `--rm` container exits the controller deletes it. An attached client normally deletes the container
- * itself after reading the exit code, so that delay is a long fallback. A detached client only needs time to see that
- * the container started.
+ * The delay between the exit of a `--rm` container and its deletion by the controller. An attached client normally
+ * deletes the container itself after reading the exit code, so the long `attached` delay is only a fallback. A detached
+ * client only needs time to see that the container started.
  */
 const removalDelaySeconds = { attached: 60, detached: 5 };
 

@@ -16,8 +16,8 @@ export function translatePorts(subject: Subject): readonly PublishedPort[] | und
   if (owner !== name) refuse('ports', `the service shares the network of ${owner}: publish the ports on that service`);
   if (mode === 'none' || (mode === 'host' && !context.isLocal)) return warn('ports', `ignored in network mode ${mode}`);
   const translated = ports.map((port) => portOf(port, subject));
-  // In network mode host, ignore the mapping and publish each container port under the same number on localhost, as if
-  // the service were really on the machine's network.
+  // With `network_mode: host`, ignore the host ports in the Compose file and publish each container port under its own
+  // number on localhost, as if the service were really on the machine's network.
   const served =
     mode === 'host'
       ? translated.map(({ target, protocol }) => ({ target, published: target, protocol, hostIP: localhost }))

@@ -106,7 +106,7 @@ function applicable(object: KubeObject): object {
 
 export function assessObjectHealth(live: KubeObject): Readiness {
   if (live.metadata.deletionTimestamp) return { state: 'waiting', why: 'it is being deleted' };
-  // A claim always counts as ready, because it may be waiting for a first consumer of which this cluster runs no
-  // replica. If a workload does need the claim, that workload is reported as not ready.
+  // A PersistentVolumeClaim always counts as ready. It may stay Pending until a pod uses it, and this cluster may run
+  // no such pod. If a workload does need the claim, that workload is reported as not ready.
   return live.kind === 'PersistentVolumeClaim' ? { state: 'ready' } : assessReadiness({ ...live });
 }

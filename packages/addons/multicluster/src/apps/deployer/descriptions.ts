@@ -41,8 +41,8 @@ const fieldManager = 'flotilla-multicluster';
  */
 const driftDelayMs = 500;
 /**
- * The interval at which a Description is reconciled again to refresh its predicted capacity, or to notice that its
- * autoscaler was deleted.
+ * The interval at which a Description is reconciled again, to update the prediction of how many of its replicas fit
+ * into this cluster, or to notice that its HorizontalPodAutoscaler was deleted.
  */
 const pollMs = 15_000;
 
@@ -99,8 +99,8 @@ export function descriptionDriver(context: DeployerContext): Driver<Description>
 
   const resourceOf = async (feed: Feed) => {
     const type = await findType(feed);
-    // The kind's scope must match the feed. Otherwise a feed could name a tenant's namespace and still write a
-    // cluster-scoped object.
+    // The object reference (`feed`) must have a namespace exactly if its kind is namespaced. Otherwise it could name a
+    // tenant's namespace and still cause a cluster-scoped object to be written.
     return type?.namespaced === Boolean(feed.namespace) ? child.resource(type) : undefined;
   };
 

@@ -51,8 +51,9 @@ const nameOf = ({ spec, metadata }: HelmRelease): string => spec.releaseName ?? 
 const targetOf = (release: HelmRelease): string => `${release.spec.targetNamespace}/${nameOf(release)}`;
 const contentOf = ({ spec }: HelmRelease): string => shortDigest({ ...spec, chartPullSecret: undefined });
 /**
- * Returns the value of the digest label for one Helm revision. It includes the revision number because a manual
- * `helm upgrade` inherits the label, and must not be mistaken for the agent's own upgrade.
+ * Returns the label value that records, on a Helm revision, a digest of the spec that the agent deployed. It includes
+ * the revision number because a manual `helm upgrade` inherits the label, and must not be mistaken for the agent's own
+ * upgrade.
  */
 const labelOf = (release: HelmRelease, revision: number): string => `${contentOf(release)}-${revision}`;
 

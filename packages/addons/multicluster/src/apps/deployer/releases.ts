@@ -38,11 +38,16 @@ export interface Outcome {
 
 export interface Driver<T extends Release> {
   readonly type: ResourceType<T>;
-  /** The work queue. Its keys are the targets that `targetOf` returns. */
+  /**
+   * The work queue. Its keys come from `targetOf`, and each identifies one object or Helm release in the child cluster.
+   */
   readonly queue: WorkQueue;
   readonly failedPhase: string;
   targetOf(release: T): string;
-  /** Returns a digest of a release's content. Two releases of the same target conflict if their digests differ. */
+  /**
+   * Returns a digest of what a release (a Description or HelmRelease) deploys. Two releases that deploy the same object
+   * or Helm release conflict if their digests differ.
+   */
   contentOf(release: T): string;
   /**
    * Applies a release in the child cluster, and returns the status to report.
@@ -50,7 +55,10 @@ export interface Driver<T extends Release> {
    */
   deploy(release: T, signal: AbortSignal, last: ReleaseStatus | undefined): Promise<Outcome>;
   remove(release: T, signal: AbortSignal): Promise<void>;
-  /** Drops the cached state of a target that no release deploys any more. */
+  /**
+   * Drops the cached state of `target`, an object or Helm release in the child cluster that the parent no longer
+   * deploys.
+   */
   forget(target: string): void;
 }
 

@@ -1,6 +1,7 @@
 /**
- * This file limits the total size of the releases that the Subscriptions of one namespace create. The limit is needed
- * because a template is copied into a release for each cluster, and no ResourceQuota covers those copies.
+ * This file limits the total size of the releases (Descriptions and HelmReleases) that the Subscriptions of one
+ * namespace create. The limit is needed because each object to deploy is copied into one release per cluster, and no
+ * ResourceQuota covers those copies.
  */
 import type { Subscription } from '../kinds/objects.ts';
 import { sum } from '../plan/divide.ts';

@@ -27,13 +27,16 @@ import type { Site } from '../plan/schedule.ts';
 import { stripClusterFields } from '../templates/manifest.ts';
 
 /**
- * The annotation on Bases and releases that holds the key of their Subscription. It replaces an owner reference, which
- * cannot cross namespaces.
+ * The annotation that holds the key of the Subscription for which a Base, Description or HelmRelease was created. It
+ * replaces an owner reference, which cannot cross namespaces.
  */
 export const subscriptionAnnotation = 'multicluster.flotilla.dev/subscription';
-/** The annotation on a release that holds the `feedId` of the feed that the release deploys. */
+/** The annotation on a Description or HelmRelease that identifies the deployed object or chart by its `feedId`. */
 export const feedAnnotation = 'multicluster.flotilla.dev/feed';
-/** The annotation on a release that holds the size of its template, as computed by `storedBytes`. */
+/**
+ * The annotation on a Description or HelmRelease that holds the size of the object to deploy, as computed by
+ * `storedBytes`.
+ */
 export const bytesAnnotation = 'multicluster.flotilla.dev/bytes';
 
 export const releaseBytes = (release: Release | undefined): number =>
@@ -54,7 +57,8 @@ export function createCaches(term: ControllerTerm) {
   const overriding = {
     indexers: { feed: ({ metadata, spec }: OverrideSet) => [`${metadata.namespace ?? ''}/${feedId(spec.feed)}`] },
   };
-  // The content is dropped from cached releases. Otherwise each template would be held in memory once per cluster.
+  // Drop the manifest and the Helm values from cached Descriptions and HelmReleases. Otherwise each deployed object
+  // would be held in memory once per cluster.
   const withoutContent = (release: Release): Release => {
     const spec = { ...release.spec, raw: undefined, overrides: undefined };
     return { ...withoutManagedFields(release), spec };
@@ -76,8 +80,8 @@ export function createCaches(term: ControllerTerm) {
 }
 
 /**
- * Returns each managed cluster with its Base and releases for the Subscription `key`, sorted by name. Clusters that are
- * being deleted are left out, so that their workloads are not withdrawn.
+ * Returns the managed clusters, sorted by name. Each comes with its Base (scheduling decision) and its releases for the
+ * Subscription `key`. Clusters that are being deleted are left out, so that their workloads are not withdrawn.
  */
 export function listSites(caches: Caches, clusters: Informer<ManagedCluster>, key: string): readonly Site[] {
   const base = baseName(key);

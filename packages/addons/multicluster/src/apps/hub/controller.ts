@@ -19,8 +19,9 @@ import { subscriptionReconciler } from './reconcile.ts';
 const changeDelayMs = 20;
 const reportDelayMs = 250;
 /**
- * The additional delay after a status report, per release of the Subscription. The cost of a pass is proportional to
- * the number of releases, so large Subscriptions process reports less often.
+ * After a child cluster reports a status, the Subscription's next reconcile is delayed by this much for each of its
+ * releases (Descriptions and HelmReleases). The cost of a reconcile is proportional to the number of releases, so large
+ * Subscriptions process reports less often.
  */
 const reportDelayPerReleaseMs = 0.2;
 

@@ -1,6 +1,7 @@
 /**
- * This file implements one reconcile pass for a Subscription: it schedules the feeds, writes Bases and releases to the
- * clusters' namespaces, and aggregates the status. A failure for one cluster does not block the other clusters.
+ * This file implements one reconcile pass for a Subscription. The pass assigns the Subscription's objects to clusters,
+ * writes each cluster's scheduling decision (a Base) and its Descriptions and HelmReleases to that cluster's namespace,
+ * and aggregates the status. A failure for one cluster does not block the other clusters.
  */
 import { type KubeObject, type Secret, deepEqual, secrets } from '@flotilla/api';
 import {
@@ -52,7 +53,10 @@ export function subscriptionReconciler(dependencies: HubDependencies) {
    * versions. With stale caches it would divide replicas twice, or advance a rollout too early.
    */
   const unseen = new Map<string, Map<string, number>>();
-  /** The keys of deleted Subscriptions with `preserveResourcesOnDeletion`, whose Bases may not have the flag yet. */
+  /**
+   * The keys of deleted Subscriptions that had `preserveResourcesOnDeletion` set. They are remembered because the flag
+   * may not have been copied to their per-cluster Base objects yet.
+   */
   const preserved = new Set<string>();
   caches.subscriptions.onChange({
     added: ({ metadata }) => preserved.delete(nameKey(metadata)),

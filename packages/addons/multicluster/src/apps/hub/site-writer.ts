@@ -96,14 +96,18 @@ export function siteWriter(
 
   return {
     /**
-     * Returns the writes that update the cluster's Base and its releases' directives. These writes are never held back,
-     * so that neither a stalled rollout nor a bad override delays a failover.
+     * Returns the writes that update the cluster's scheduling decision (its Base) and the control fields of its
+     * releases, such as `replicas` and `withdrawn`. These writes are never held back, so that neither a stalled rollout
+     * nor a bad override delays a failover.
      */
     steer: ({ site, base, deliveries }: SitePlan, { mayGrow }: { readonly mayGrow: boolean }): readonly Write[] => [
       ...(mayGrow || base.feeds.length <= (site.base?.feeds.length ?? 0) ? writeBase(site, base) : []),
       ...[...deliveries.values()].flatMap(({ release, directives }) => (release ? direct(release, directives) : [])),
     ],
-    /** Returns the writes that deliver new content to the cluster, in the order of the Subscription's feeds. */
+    /**
+     * Returns the writes that deliver new or changed objects to the cluster, in the order in which the Subscription
+     * lists them in `spec.feeds`.
+     */
     update: ({ site, deliveries }: SitePlan): readonly Write[] =>
       [...deliveries.values()].flatMap((delivery) =>
         delivery.update ? [deliver(site, delivery, delivery.update)] : [],
@@ -131,7 +135,8 @@ interface RenderOptions {
 }
 
 /**
- * Builds the Description or HelmRelease for a feed, with the feed's overrides applied.
+ * Builds the Description or HelmRelease that deploys one object or chart of a Subscription to a cluster, with the
+ * matching overrides applied.
  * @throws Error if an override fails and cannot be skipped
  */
 function renderRelease(

@@ -6,7 +6,7 @@ import type { Condition, KubeObject, LabelSelector, PodTemplateSpec, Toleration 
 import type { ResourceType } from '@flotilla/api-client';
 import { type Feed, appsGroup } from './feed.ts';
 
-/** The namespace of all Manifests. */
+/** The namespace of all Manifest objects, which store the templates of the objects to deploy to child clusters. */
 export const reservedNamespace = 'clusternet-reserved';
 /**
  * The maximum size of a template as JSON, in bytes. It is large enough for a full ConfigMap, and small enough that the
@@ -90,12 +90,15 @@ export interface Subscription extends KubeObject {
   readonly status?: SubscriptionStatus;
 }
 
-/** The replicas that one cluster is assigned of a workload that is divided among clusters. */
+/** One cluster's part of a workload whose replicas are divided among several clusters. */
 export interface Share {
   readonly replicas: number;
-  /** Additional replicas that this cluster runs on behalf of clusters that have the role `Away`. */
+  /**
+   * Additional replicas that this cluster runs in place of clusters that are lost or have not yet recovered (role
+   * `Away`).
+   */
   readonly failover: number;
-  /** True until the clusters have reported their first capacity predictions. */
+  /** True until the clusters have first reported how many replicas of the workload they have room for. */
   readonly isPending?: boolean;
   /**
    * True if `replicas` was rounded up from the cluster's exact share by weight. Clusters take turns at getting the
@@ -125,20 +128,30 @@ export const runningIn = (share: Share): number => replicasIn(share) + (share.re
  */
 export interface BaseSpec {
   /**
-   * The feeds that are deployed to the cluster. The list is empty while the Subscription is being withdrawn from the
-   * cluster.
+   * References to the objects that are deployed to the cluster. The list is empty while the Subscription is being
+   * withdrawn from the cluster.
    */
   readonly feeds: readonly Feed[];
-  /** The cluster's share of each divided feed, keyed by `feedId`. */
+  /**
+   * The cluster's share of the replicas of each workload that is divided among clusters, keyed by the workload's
+   * `feedId`.
+   */
   readonly shares?: Readonly<Record<string, Share>>;
-  /** A digest of the Subscription's subscribers at the time when the shares were computed. */
+  /**
+   * A digest of the Subscription's `spec.subscribers` (its cluster selectors) at the time when the replicas were
+   * divided among the clusters.
+   */
   readonly dividedFor?: string;
-  /** The subgroups for which the cluster was chosen, each identified by a digest of its subscriber's selector. */
+  /**
+   * The subgroups for which the cluster was chosen. A subgroup is the set of clusters that one entry of the
+   * Subscription's `spec.subscribers` selects, and is identified by a digest of that entry's selector.
+   */
   readonly subgroups?: readonly string[];
   /**
    * The cluster's role in the Subscription. `Member` is the normal role. `Away` means that the cluster is lost, or has
-   * returned but is not ready yet. `StandIn` means that the cluster is not in a chosen subgroup, and is used only while
-   * all chosen clusters are away. A cluster that is no longer chosen has no role.
+   * returned but is not ready yet. `StandIn` means that the cluster is outside the groups of clusters that the
+   * scheduler chose, and is used only while all chosen clusters are away. A cluster that is no longer chosen has no
+   * role.
    */
   readonly role?: 'Member' | 'Away' | 'StandIn';
   readonly preserveResourcesOnDeletion?: boolean;
@@ -177,7 +190,7 @@ export interface Directives {
   readonly withdrawn?: boolean | undefined;
 }
 
-/** The deployment of one feed to one cluster: either a Description or a HelmRelease. */
+/** The deployment of one object (a Description) or one Helm chart (a HelmRelease) to one cluster. */
 export interface Release extends KubeObject {
   readonly spec: Directives;
   readonly status?: ReleaseStatus;
@@ -239,7 +252,10 @@ export interface Override {
   readonly fieldFormat?: 'JSON' | 'YAML';
 }
 
-/** A Localization or a Globalization. */
+/**
+ * A set of overrides that customize a deployed object: a Localization, which applies to one cluster, or a
+ * Globalization, which can apply to many.
+ */
 export interface OverrideSet extends KubeObject {
   readonly spec: {
     readonly feed: Feed;

@@ -33,9 +33,9 @@ export interface TieBreak {
 export function byWeight(total: number, weights: readonly number[], { present, rankOf }: TieBreak): readonly number[] {
   const all = sum(weights);
   if (all === 0) return weights;
-  // Only the replicas between a lower and an upper bound of each share need to be compared. The bounds hold because
-  // each share is within half a replica of its exact proportion of an adjusted total, which differs from `total` by at
-  // most half a replica per cluster.
+  // Give each cluster a lower bound of its share right away, so that only the replicas up to an upper bound need to be
+  // ranked. Webster's apportionment method rounds each cluster's exact proportion of an adjusted total. That total
+  // differs from `total` by at most half a replica per cluster, which gives the two bounds.
   const exactShare = (weight: number, sign: number): number => ((total + (sign * weights.length) / 2) * weight) / all;
   const shares = weights.map((weight) => Math.max(0, Math.floor(exactShare(weight, -1))));
   const claims = weights.flatMap((weight, cluster) => {
@@ -51,7 +51,8 @@ export function byWeight(total: number, weights: readonly number[], { present, r
   const tied = claims.filter(({ cost }) => cost === highestCost);
   const running = tied.filter(({ isRunning }) => isRunning);
   const cheaper = claims.filter(({ cost }) => cost < highestCost);
-  // Sorting by rank is skipped if the running replicas already settle the tie, because ranks are expensive to compute.
+  // When clusters tie for a replica, those that already run it win. Sort by rank only if that does not settle the tie,
+  // because ranks are expensive to compute.
   const byRank = (some: typeof claims) =>
     cheaper.length + running.length === rest ? some : some.toSorted((a, b) => rankOf(a.cluster) - rankOf(b.cluster));
   const placed = [...cheaper, ...byRank(running), ...byRank(tied.filter(({ isRunning }) => !isRunning))];

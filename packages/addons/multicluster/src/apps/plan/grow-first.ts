@@ -14,7 +14,7 @@
 import { type Release, type Share, currentStatus, isReady, replicasIn, runningIn } from '../kinds/objects.ts';
 import { sum } from './divide.ts';
 
-/** The current and the desired share of one cluster in a divided feed, along with the cluster's state. */
+/** One cluster's current and desired share of a workload's replicas, along with the cluster's state. */
 export interface Holding {
   readonly before: Share;
   /** The share that the cluster should have when the move is complete. */
@@ -60,6 +60,7 @@ function countAwaited({ before, wanted, release, isLost }: Holding): number {
 function countReady(release: Release | undefined): number {
   if (!release || release.spec.withdrawn) return 0;
   const available = currentStatus(release)?.manifestStatuses?.[0]?.observedStatus.availableReplicas ?? 0;
-  // A ready release counts with its full share, because an autoscaler may have scaled the workload below that share.
+  // If the release is ready, count all replicas assigned to the cluster as ready, because an autoscaler may have scaled
+  // the workload below that number.
   return isReady(release) ? (release.spec.replicas ?? available) : available;
 }

@@ -1,19 +1,20 @@
 /**
- * Breaks ties between clusters that have an equal claim to a leftover replica. The replica goes to the cluster with the
- * fewest rounded-up shares, so that clusters take turns.
+ * When replicas are divided among clusters by weight, several clusters may have an equal claim to a replica that
+ * rounding leaves over. This file gives it to the cluster that has received the fewest such replicas, so that clusters
+ * take turns.
  */
 import { type Feed, feedId, shortDigest } from '../kinds/feed.ts';
 import type { BaseSpec, Share } from '../kinds/objects.ts';
 
 export interface RemainderTurns {
   /**
-   * Returns a function that maps a cluster's index to its rank for a leftover replica of this feed. The lowest rank
-   * wins.
+   * Returns a function that maps a cluster's index to its rank for the workload `feed`. If clusters tie for a replica
+   * that rounding has left over, the lowest rank wins.
    */
   ranksFor(feed: Feed): (cluster: number) => number;
   /**
-   * Replaces a feed's old shares with its new shares in the counts of rounded-up shares, so that feeds that are divided
-   * later take them into account.
+   * Records how the replicas of the workload `feed` are now divided. This updates the count of how often each cluster's
+   * share has been rounded up, which breaks ties for workloads that are divided later.
    */
   record(feed: Feed, shares: readonly Share[]): void;
 }
@@ -22,7 +23,8 @@ export const countRoundedUp = (base: BaseSpec | undefined): number =>
   Object.values(base?.shares ?? {}).filter(({ isRoundedUp }) => isRoundedUp).length;
 
 /**
- * Creates the tie-breaker for the feeds of one Subscription.
+ * Creates the tie-breaker that decides, for the workloads of one Subscription, which cluster gets a replica that
+ * rounding has left over.
  * @param countElsewhere returns a cluster's number of rounded-up shares in other Subscriptions. It is called at most
  *   once per cluster, and only if there is a tie.
  */
@@ -34,8 +36,9 @@ export function remainderTurns<T extends { readonly base: BaseSpec | undefined }
   let elsewhere: readonly number[] | undefined;
   return {
     ranksFor(feed) {
-      // Each feed starts at a different cluster, chosen by a hash. Otherwise Subscriptions that are scheduled at the
-      // same time would see the same counts and all pick the same cluster.
+      // For each workload, the tie-breaking order of the clusters starts at an offset that is chosen by a hash.
+      // Otherwise Subscriptions that are scheduled at the same time would see the same counts and all pick the same
+      // cluster.
       const offset = parseInt(shortDigest(feedId(feed)).slice(0, 8), 16);
       return (i) => {
         elsewhere ??= clusters.map(countElsewhere);

@@ -55,9 +55,9 @@ export interface Delivery {
 export interface SitePlan {
   readonly site: Site;
   readonly base: BaseSpec;
-  /** The planned delivery of each of the cluster's feeds, keyed by `feedId`. */
+  /** The plan for each object that is deployed to the cluster, keyed by the object's `feedId`. */
   readonly deliveries: ReadonlyMap<string, Delivery>;
-  /** Releases of feeds that the cluster should no longer have. */
+  /** The Descriptions and HelmReleases whose objects should no longer be deployed to the cluster. */
   readonly surplus: readonly Release[];
 }
 
@@ -80,8 +80,8 @@ export function planSite(
     deliveries.set(id, { feed, release, update: isCurrent ? undefined : content, directives: directives ?? {} });
   }
   const surplus = [...site.releases].flatMap(([id, release]) => (deliveries.has(id) ? [] : [release]));
-  // Feeds that have neither a template nor a release are left out of the Base, because the namespace's size limit would
-  // not account for them.
+  // Leave an object out of the cluster's scheduling decision (its Base) if it has neither a template nor an existing
+  // release. Such an entry would take up space without counting toward the namespace's size limit.
   const feeds = [...deliveries.values()].flatMap(({ feed, release, update }) => (release || update ? [feed] : []));
   return { site, base: { ...base, feeds }, deliveries, surplus };
 }

@@ -24,7 +24,10 @@ import { byCapacity, byWeight, moveTowardsIdeal, sum } from './divide.ts';
 import { growFirst } from './grow-first.ts';
 import { type RemainderTurns, remainderTurns } from './remainder-turns.ts';
 
-/** A managed cluster, together with its Base and its releases for one Subscription. */
+/**
+ * A managed cluster, together with one Subscription's scheduling decision for it (a Base) and releases in it
+ * (Descriptions and HelmReleases).
+ */
 export interface Site {
   readonly namespace: string;
   readonly name: string;
@@ -46,8 +49,8 @@ export interface Problem {
 export interface Schedule {
   readonly bindings: ReadonlyMap<Site, BaseSpec>;
   /**
-   * The Bases of clusters that are no longer chosen, but that keep replicas running until their replacements in other
-   * clusters are ready. These clusters get no new content.
+   * The scheduling decisions for clusters that are no longer chosen, but that keep replicas running until their
+   * replacements in other clusters are ready. These clusters get no new content.
    */
   readonly leaving: ReadonlyMap<Site, BaseSpec>;
   readonly problems: readonly Problem[];
@@ -59,20 +62,23 @@ export interface ScheduleInput {
   readonly sites: readonly Site[];
   /** Returns the replica count in a feed's template, or undefined if the template is missing. */
   readonly replicasOf: (feed: Feed) => number | undefined;
-  /** Returns the number of a cluster's shares in other Subscriptions that are rounded up. */
+  /**
+   * Returns the number of workloads in other Subscriptions for which this cluster's share of the replicas was rounded
+   * up.
+   */
   readonly roundedUpElsewhere: (site: Site) => number;
   readonly nowMs: number;
 }
 
 /**
- * How long the scheduler waits for a cluster's first capacity prediction. After this timeout, replicas are divided
- * among the other clusters.
+ * How long the scheduler waits for a cluster's first report of how many replicas it has room for. After this timeout,
+ * replicas are divided among the other clusters.
  */
 export const predictionTimeoutMs = 5000;
 
 /**
- * Matches the kinds that a stand-in cluster receives in addition to the stateless workloads. None of these kinds runs
- * any pods.
+ * A stand-in cluster takes over stateless workloads while all chosen clusters are unavailable. This pattern matches the
+ * other kinds that it receives. None of these kinds runs any pods.
  */
 const passiveKinds =
   /^(\/(Namespace|Service|ServiceAccount|ConfigMap|Secret)$|(rbac\.authorization|networking|scheduling)\.k8s\.io\/)/;
@@ -91,8 +97,8 @@ export function scheduleSubscription(input: ScheduleInput): Schedule {
   const { spec, sites, replicasOf } = input;
   const isDividing =
     isDynamic(spec) || (spec.schedulingStrategy === 'Dividing' && spec.subscribers.some(({ weight }) => weight));
-  // A StatefulSet that was replicated so far is not divided while one of its clusters is lost. That cluster may still
-  // run all the replicas, which would leave none for the other clusters.
+  // If each cluster has so far run a full copy of a StatefulSet, do not start dividing its replicas while one of those
+  // clusters is lost. That cluster may still run all the replicas, which would leave none for the other clusters.
   const mustWait = (feed: Feed): boolean => sites.some((site) => site.base?.role && mayRunUnseen(site, feed));
   const hasCount = (feed: Feed): boolean =>
     (replicasOf(feed) !== undefined && !mustWait(feed)) || sites.some(({ base }) => base?.shares?.[feedId(feed)]);
@@ -167,8 +173,8 @@ const mayRetain = (spec: SubscriptionSpec, site: Site): boolean =>
   site.base !== undefined && !repels(spec, site, 'NoExecute');
 
 /**
- * Returns a cluster's current share of a feed. If the feed was replicated rather than divided so far, a cluster that
- * runs it starts with all `total` replicas.
+ * Returns a cluster's current share of a workload's replicas. If the workload has so far been copied in full instead of
+ * divided, a cluster that runs it starts with all `total` replicas.
  */
 function shareBefore({ base, releases }: Site, id: string, total: number | undefined): Share {
   return base?.shares?.[id] ?? { ...noShare, replicas: base?.role && releases.has(id) ? (total ?? 0) : 0 };
@@ -211,8 +217,8 @@ function chooseMembers(spec: SubscriptionSpec, sites: readonly Site[], movable: 
 }
 
 /**
- * Returns true if a stateful feed may still be running in a lost cluster. That is assumed until an administrator marks
- * the cluster as shut down with a `NoExecute` taint.
+ * Returns true if `feed` is a stateful workload that may still be running in a lost cluster. That is assumed until an
+ * administrator marks the cluster as shut down with a `NoExecute` taint.
  */
 function mayRunUnseen({ isLost, taints, releases }: Site, feed: Feed): boolean {
   return (
@@ -263,7 +269,8 @@ function divide(
   const ownShares = (): readonly number[] => {
     if (isDynamic(spec)) return byCapacity(wanted, present, isPredicting ? [] : column(isOpen, capacityOf));
     const ideal = byWeight(wanted, ownWeights, { present, rankOf });
-    // Stateful replicas move between clusters only when the Subscription's subscribers have changed.
+    // Stateful replicas move between clusters only when the Subscription's `spec.subscribers` (its cluster selectors
+    // and weights) has changed.
     const staysPut =
       !isStateless(feed) && members.every(({ site }) => (site.base?.dividedFor ?? dividedFor) === dividedFor);
     return staysPut ? moveTowardsIdeal(ideal, present) : ideal;
@@ -304,8 +311,8 @@ function divide(
 
 function awaitsPrediction({ base, releases }: Site, id: string, nowMs: number): boolean {
   const release = releases.get(id);
-  // If the cluster has a share but no release, creating the release has failed, so the scheduler does not wait for its
-  // prediction.
+  // If the cluster was already assigned a share of the workload but has no Description for it, creating the Description
+  // has failed. The cluster then cannot report its capacity, so do not wait for it.
   if (!release) return !base?.shares?.[id];
   return (
     release.status?.capacity === undefined &&

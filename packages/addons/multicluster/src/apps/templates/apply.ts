@@ -90,8 +90,8 @@ async function destinationsOf(
 }
 
 /**
- * Returns the destination for an object whose kind the parent does not know. The shadow API has no path for such a
- * kind, so the object's Manifest is written directly.
+ * Returns the destination for an object whose kind the parent does not know. The shadow API, through which templates
+ * are normally written, has no path for such a kind. So the object is wrapped in a Manifest, which is written directly.
  */
 function uncheckedDestination(object: KubeObject): Destination {
   const { group } = parseApiVersion(object.apiVersion);

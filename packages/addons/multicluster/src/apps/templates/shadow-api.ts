@@ -106,9 +106,9 @@ export function createShadowApi({ client, clock }: { readonly client: ApiClient;
 }
 
 /**
- * Checks that the requesting user is a fleet administrator. Templates of privileged kinds need this check: an
- * administrator's Subscription may deploy a RoleBinding or a quota from a tenant's namespace, so the tenant must not be
- * able to change that template.
+ * Checks that the requesting user is a fleet administrator, that is, may deploy anything to any cluster. Templates of
+ * privileged kinds need this check: an administrator's Subscription may deploy a RoleBinding or a quota from a tenant's
+ * namespace, so the tenant must not be able to change that template.
  * @throws ApiError Forbidden if the user is not a fleet administrator
  */
 async function requireFleetAdministrator(client: ApiClient, { request, target }: Call): Promise<void> {

@@ -134,7 +134,10 @@ export function createTemplateStore(client: ApiClient, clock: Clock) {
         items: items.filter(isNamed).filter(isLabeled).map(templateIn),
       };
     },
-    /** Sends DELETED for each change of a template that fails the selector, because its old labels are unknown. */
+    /**
+     * Watches templates. Every modification of a template that does not match the label selector is sent as DELETED,
+     * because the template's previous labels are unknown and may have matched.
+     */
     async *watch(target: Target, options: WatchOptions): AsyncIterable<WatchEvent> {
       const { isNamed, isLabeled } = filtersOf(target, options);
       for await (const { type, object } of stored.watch({ ...options, ...scopeOf(target) })) {

@@ -64,7 +64,7 @@ function outline(...inputs: Parameters<typeof run>): string {
   return words.join(' ');
 }
 
-/** Returns a cluster that already runs its share of a divided feed. */
+/** Returns a cluster that already runs its share of a workload whose replicas are divided among clusters. */
 function running(
   name: string,
   replicas: number,

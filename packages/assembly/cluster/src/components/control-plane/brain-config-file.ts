@@ -109,5 +109,5 @@ function toFlagValue(value: unknown, { isDuration }: { readonly isDuration: bool
     : undefined;
 }
 
-/** The tables from which docs/reference/ is generated. */
+/** The config file's sections and retired keys, exported for generating docs/reference/. */
 export const brainConfigKeys = { sections, retired };

@@ -21,7 +21,7 @@ function podIngressPorts({ http = 80, https = 443 } = {}): ReadonlyMap<number, '
 
 interface PodIngressOptions extends Pick<IngressOptions, 'localhostPorts'> {
   readonly network: ReturnType<typeof createSocketFactory>;
-  /** The controller's address in that network. */
+  /** The ingress controller's address inside the cluster network. */
   readonly host: string;
   readonly logger: Logger;
 }
@@ -36,7 +36,8 @@ export async function listenForPods(accept: Accept, options: PodIngressOptions):
   try {
     for (const [port, scheme] of podIngressPorts(localhostPorts)) {
       const server = await network.listen({ host, port });
-      // A connection can be passed to a worker only if nothing has been read from it.
+      // Accept connections paused, because one can be passed to an ingress worker process only if nothing has been read
+      // from it.
       servers.push(Object.assign(server, { pauseOnConnect: true }));
       server.on('error', (error) =>
         logger.warn('failed to accept a connection', { port, reason: errorMessageOf(error) }),

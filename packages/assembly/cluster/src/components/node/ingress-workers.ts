@@ -12,7 +12,7 @@ export interface IngressWorkerOptions {
   readonly startWorker: (name: string) => Pick<SupervisedProcess, 'acceptor' | 'close'>;
   /** Returns the CPU time that this process has used, in milliseconds. */
   readonly cpuMs: () => number;
-  /** Called for each period in which this process was busy. */
+  /** Called after each load check (every 2 s) that finds this process's CPU usage above `busyShare`. */
   readonly onBusy: () => void;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -25,9 +25,12 @@ export interface IngressWorkers {
 }
 
 const loadPeriodMs = 2_000;
-/** This process counts as busy if it has used more than this share of a core for one period. */
+/** This process counts as busy if it has used more than this fraction of a CPU core during the last `loadPeriodMs`. */
 const busyShare = 0.6;
-/** A worker that has not confirmed this many connections is stuck, and gets no more until it does. */
+/**
+ * The maximum number of connections that may be passed to a worker without being acknowledged. A worker at this limit
+ * is considered stuck, and gets no more connections until it acknowledges some.
+ */
 const maxUnconfirmed = 128;
 const stopGraceMs = 1_000;
 
@@ -41,7 +44,8 @@ export function createIngressWorkers(options: IngressWorkerOptions): IngressWork
     const before = { cpuMs: cpuMs(), atMs: clock.monotonicMs(), turn };
     const check = (): void => {
       const share = (cpuMs() - before.cpuMs) / (clock.monotonicMs() - before.atMs);
-      // Until the first connection the process is busy only with its start.
+      // Ignore high CPU usage before the first connection (`turn` counts connections), because it comes from the
+      // process's startup.
       if (share > busyShare && before.turn > 0) {
         onBusy();
         if (workers.length < maxWorkers && workers.every(({ process }) => process.acceptor)) addWorker();
@@ -63,7 +67,8 @@ export function createIngressWorkers(options: IngressWorkerOptions): IngressWork
 
   return {
     async handOver(socket, scheme) {
-      // The turn after that of the last worker is this process's own.
+      // Distribute connections round-robin. The extra index after the last worker means that this process serves the
+      // connection itself.
       const worker = workers[turn++ % (workers.length + 1)];
       const acceptor = worker?.process.acceptor;
       if (!worker || !acceptor || worker.unconfirmed >= maxUnconfirmed) return false;

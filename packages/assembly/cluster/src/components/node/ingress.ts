@@ -18,9 +18,15 @@ import { listenForPods } from './ingress-for-pods.ts';
 import { type IngressWorkers, createIngressWorkers } from './ingress-workers.ts';
 import { withSuspects } from './suspects.ts';
 
-/** Each process keeps its own caches and watches, so a large machine does not get one for every core by default. */
+/**
+ * The default limit on the number of ingress controller processes. Each keeps its own caches and watches, so one
+ * process per core would be wasteful on a large machine.
+ */
 const defaultMaxProcesses = 8;
-/** The `nice` value of a controller that has been busy, and of its workers: about a tenth of the weight of a normal process. */
+/**
+ * The `nice` value that the ingress controller and its workers get once the controller has been under heavy load. It
+ * gives them about a tenth of the CPU weight of a normal process.
+ */
 const busyNiceness = 10;
 
 const table = {
@@ -129,7 +135,8 @@ function createWorkers(
         clock,
         randomness: systemRandomness,
       }),
-    // When the cores are full, the API server and the kubelet come before users' traffic. Workers inherit the value.
+    // Lower this process's priority, so that the API server and the kubelet take precedence over ingress traffic when
+    // all cores are busy. Worker processes inherit the priority.
     onBusy() {
       try {
         if (getPriority() < busyNiceness) setPriority(busyNiceness);

@@ -70,8 +70,8 @@ export async function openNodeClient(flags: KubeletFlags, input: NodeInput): Pro
   };
   const serving = servingCertificate(place, [nodeName, ...flags['node-ip'].split(',')]);
   const servesOwn = flags['rotate-server-certificates'];
-  // Check the saved serving certificate's issuer only if `--tls-cert-file` is set. Otherwise it may be issued by a CA
-  // that only the API server trusts.
+  // Check the saved serving certificate's issuer only if `--tls-cert-file` is set. Without that flag, the certificate
+  // may come from a CA that only the API server trusts.
   const issuers = flags['tls-cert-file'] === undefined ? undefined : authorities;
   const keptServing = servesOwn ? keptCertificate(serving, { ...good, authorities: issuers }) : undefined;
   return {

@@ -138,5 +138,8 @@ function fieldsIn(file: string): Readonly<Record<string, unknown>> {
   );
 }
 
-/** The tables from which docs/reference/ is generated. */
+/**
+ * The mapping from KubeletConfiguration fields to flags, and the default flags, exported for generating
+ * docs/reference/.
+ */
 export const kubeletConfigKeys = { flagsOfFields, defaultFlags };

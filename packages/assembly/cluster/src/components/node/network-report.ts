@@ -16,7 +16,10 @@ interface NetworkReportOptions {
 }
 
 interface NetworkReport {
-  /** Sets the annotation, or removes it if the problem is undefined. */
+  /**
+   * Writes the description of a network problem to an annotation on this Node. Passing undefined removes the
+   * annotation.
+   */
   readonly set: (problem: string | undefined) => void;
   readonly close: () => Promise<void>;
 }
@@ -24,8 +27,8 @@ interface NetworkReport {
 const retryMs = 1_000;
 
 /**
- * Starts a reporter that keeps the Node annotation equal to the current problem. It first removes any annotation left
- * by an earlier process.
+ * Starts a reporter that publishes a node's network problem in an annotation on its Node object. The annotation holds
+ * the text that was last passed to the reporter's `set`. It first removes any annotation left by an earlier process.
  */
 export function startNetworkReport(options: NetworkReportOptions): NetworkReport {
   const { client, nodeName: name, annotation, clock, logger } = options;

@@ -14,7 +14,10 @@ interface SuspectsOptions {
   readonly logger: Logger;
 }
 
-/** Probes the nodes for as long as the daemon runs. */
+/**
+ * Starts a daemon with `start`. If `isEnabled` is set, the other nodes are probed for as long as the daemon runs, and
+ * `suspects` tells the daemon which of them seem to be down.
+ */
 export async function withSuspects(
   { isEnabled, ...options }: SuspectsOptions,
   start: (suspects: Suspects | undefined) => Promise<StartedDaemon>,

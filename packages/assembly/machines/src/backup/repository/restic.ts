@@ -57,8 +57,8 @@ export async function withRestic<T>(
   const isSftp = access.location.startsWith('sftp:');
   const directory = isSftp ? mkdtempSync(join(tmpdir(), 'flotilla-ssh-')) : undefined;
   try {
-    // The cache is disabled because it would only hold the index, and older restic versions fail if a power loss has
-    // corrupted it.
+    // restic's local cache is disabled because it would only hold the repository's index, and older restic versions
+    // fail if a power loss has corrupted the cache.
     const common = ['--no-cache', ...(directory === undefined ? [] : ['--option', sftpOption(access, directory)])];
     const stream: Restic['stream'] = (args, options = {}) =>
       streamRestic([...args, ...common], { ...options, access, context });

@@ -71,9 +71,9 @@ async function listUsers(context: RunContext, subjects: readonly ClaimSubject[])
 }
 
 /**
- * Backs up a group of claims that share pods. The copies are confirmed at the end, so that stopped or frozen pods do
- * not wait for the confirmation. They are confirmed only if the hooks were in effect, or the pods stayed stopped,
- * during the whole copy.
+ * Backs up a group of PersistentVolumeClaims that are used by the same pods. The copies are confirmed (marked as
+ * complete backups in the repository) only at the end, so that stopped or frozen pods do not wait for that step. A copy
+ * is confirmed only if the pods' backup hooks were in effect, or the pods stayed stopped, the whole time.
  */
 async function backUpGroup(context: RunContext, group: readonly PlannedClaim[], fail: Fail): Promise<void> {
   const failClaim = (subject: ClaimSubject, error: unknown): void =>
@@ -106,8 +106,8 @@ async function copyGroup(context: RunContext, group: readonly PlannedClaim[], fa
   const copyAll = async (held: RunContext): Promise<readonly Outcome[]> => {
     const outcomes: Outcome[] = [];
     for (const { subject, directory } of group) {
-      // If no pod uses the claim, no hook has filled the backup directory. The whole volume is copied instead, which is
-      // safe because nothing writes to it.
+      // A claim may name a `directory` that its pod's pre-backup hook fills. If no pod uses the claim, no hook has run.
+      // The whole volume is copied instead, which is safe because nothing writes to it.
       const options = { node: subject.node, subdirectory: users.size > 0 ? directory : undefined };
       const copying = copyToRepository(held, subject, (signal) => readClaim({ ...held, signal }, subject, options));
       outcomes.push(

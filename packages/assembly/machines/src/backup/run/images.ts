@@ -1,4 +1,4 @@
-/** Backs up and restores the shared images, as one OCI archive. */
+/** Backs up and restores the container images that are shared with all machines of the cluster, as one OCI archive. */
 import { configMaps } from '@flotilla/api';
 import { unlessNotFound } from '@flotilla/api-client';
 import { OperatingError } from '@flotilla/base';

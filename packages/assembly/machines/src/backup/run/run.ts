@@ -157,8 +157,8 @@ async function openOwnRepository(
 }
 
 /**
- * Backs up the claims, the images and the store, and removes expired backups. The store is backed up after the claims,
- * so that its snapshot contains every claim that was backed up.
+ * Backs up the claims, the images and the store, and removes expired backups. The store is backed up after the claims'
+ * files, so that its snapshot contains the PersistentVolumeClaim object for every volume that was backed up.
  * @returns a message for each failure
  */
 async function storeEverything(context: RunContext, settings: BackupSettings): Promise<readonly string[]> {

@@ -101,8 +101,8 @@ function unknownFieldErrors({ preserveUnknownFields }: CustomResourceDefinitionS
 }
 
 /**
- * The maximum total weight (see `patternWeight`) of all regular expressions in a CRD. The limit exists because all of
- * them are compiled when the CRD is validated.
+ * The maximum total weight (the compilation cost that `patternWeight` estimates) of all regular expressions in a CRD.
+ * The limit exists because all of them are compiled when the CRD is validated.
  */
 const patternsWeightMax = 500_000;
 

@@ -23,8 +23,8 @@ function withValue(object: JsonObject, [step = '', ...steps]: readonly string[],
 
 const maxReplicas = 2 ** 31 - 1;
 /**
- * The sentinel replica count in the Scale of an object whose replicas field is not set. As in Kubernetes, this is the
- * value that a patch is applied to.
+ * The sentinel replica count in the Scale of an object whose replicas field is not set. As in Kubernetes, a patch of
+ * the `scale` subresource is applied to a Scale with this count.
  */
 const noReplicas = -(2 ** 31);
 

@@ -51,8 +51,9 @@ interface Place {
   readonly path: string;
   readonly isRoot: boolean;
   /**
-   * How this schema gets its CEL type. Below a schema that has rules, Kubernetes derives each type from the enclosing
-   * type (`derived`). That fails if an enclosing schema has no CEL type (`failed`).
+   * How this schema gets its CEL type. By default, the type is built from the schema itself (`own`). Below a schema
+   * that has rules, Kubernetes derives each type from the enclosing type (`derived`). That fails if an enclosing schema
+   * has no CEL type (`failed`).
    */
   readonly typing: 'own' | 'derived' | 'failed';
   /** The maximum number of values in one object that this schema can apply to, or undefined if there is no bound. */
@@ -140,8 +141,8 @@ function expressionErrors(schema: JsonSchema, place: Place, costs: Costs): reado
   const { path, count, lostWithin } = place;
   const parts = partsMax(schema);
   const isLost = schema.type === 'array' && schema['x-kubernetes-list-type'] !== 'map';
-  // The rules are not compiled if any rule in or below this schema has an invalid field, because the CEL types of that
-  // rule's schema and of the enclosing schemas can't be trusted then.
+  // This schema's CEL rules are not compiled if any rule in this schema or a nested one is malformed. The CEL type of a
+  // schema with a malformed rule can't be trusted, and neither can the types of the schemas that enclose it.
   const compiled = wordingErrorsWithin(schema, path).length > 0 ? undefined : compiledRules(schema, place.isRoot);
   const within: Omit<Place, 'path'> = {
     isRoot: false,

@@ -176,8 +176,8 @@ function checkType(schema: JsonSchema, value: unknown, { path }: Place): Outcome
   if (format !== undefined && !isTextual && !fits) {
     return refuse(format, actual === 'integer' ? 'int64' : actual === 'number' ? 'float64' : '');
   }
-  // If the schema has a format, a string is validated by the format check instead of the type check. A list is let
-  // through here as well.
+  // If the schema has a format, a string is validated by the format check instead of the type check. With a format, a
+  // list also skips the type check.
   if (format !== undefined && isTextual && !types.includes('number') && !types.includes('integer')) return checked;
   return fits ? checked : refuse(types.join(','), actual);
 }
@@ -187,7 +187,7 @@ const canonicalJson = (value: unknown): string => JSON.stringify(inOrder(value))
 
 /**
  * Returns true if the value is one of the `enum` values. Kubernetes converts a number to the enum value's Go type
- * before comparing, so 2.5 matches an allowed 2.
+ * before comparing, so 2.5 is truncated and matches the integer enum value 2.
  */
 function isAllowed(value: unknown, values: readonly unknown[]): boolean {
   const allowed = enumTexts.get(values) ?? new Set(values.map(canonicalJson));

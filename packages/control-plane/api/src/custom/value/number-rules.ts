@@ -17,8 +17,8 @@ export function floatText(value: number): string {
 }
 
 /**
- * The validation errors of a number. Those in `own` name the number's field. Those in `whole` have no field path, so
- * they are reported for the root value.
+ * The validation errors of a number. The errors in `own` have the number's field path. The errors in `whole` have no
+ * field path, so they are reported for the root object.
  */
 export interface NumberErrors {
   readonly own: readonly FieldError[];

@@ -21,7 +21,9 @@ interface Version {
   readonly major: bigint;
   readonly minor: bigint;
   readonly patch: bigint;
-  /** The pre-release identifiers. `1.0.0-rc.1` precedes `1.0.0`. */
+  /**
+   * The pre-release identifiers, such as `rc` and `1` in `1.0.0-rc.1`. A pre-release sorts before its release, `1.0.0`.
+   */
   readonly pre: readonly string[];
 }
 

@@ -162,8 +162,9 @@ export const daemonSets = defineKind<DaemonSet>({
       template: defaultPodTemplate(object.spec.template),
     },
   }),
-  // Kubernetes adds the template generation annotation before it updates `managedFields`, so the writer owns the
-  // annotation. The strategy below sets its real value.
+  // Kubernetes adds the template generation annotation before it updates `managedFields`, so the request's field
+  // manager owns the annotation. A placeholder of 0 is added here for the same effect, and `strategy` below sets the
+  // real value.
   statusDefaults: (object) =>
     object.metadata.annotations?.[templateGeneration] === undefined ? withTemplateGeneration(object, 0) : object,
   validate: validateDaemonSet,

@@ -142,8 +142,8 @@ function statusFromV1({ metadata, status }: V1): NonNullable<V2['status']> {
     currentReplicas,
     ...counts
   } = status ?? { currentReplicas: 0, desiredReplicas: 0 };
-  // `averageValue` is set to zero because the v1 annotation always has this field. Otherwise a second round trip
-  // through v1 would add the field and so change the object.
+  // `averageValue` is set to zero because the annotation in which a v1 object carries its current metrics always has
+  // this field. Otherwise a second round trip through v1 would add the field and so change the object.
   const cpu = { type: 'Resource', resource: { name: 'cpu', current: { averageUtilization: use, averageValue: '0' } } };
   const all = parsedList(annotations[carried.currentMetrics], loadModel('autoscaling/v1', 'MetricStatus'));
   const conditions = parsedList(

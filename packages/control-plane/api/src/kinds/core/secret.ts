@@ -22,7 +22,8 @@ function jsonObjectProblem(text: string): string | undefined {
     parseJson(text);
     return undefined;
   } catch {
-    // Every other syntax error is reported as truncated input, which is the most common mistake.
+    // In text that begins with `{`, every syntax error is reported as truncated input, which is the most common
+    // mistake.
     return 'unexpected end of JSON input';
   }
 }

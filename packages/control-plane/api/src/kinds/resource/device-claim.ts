@@ -96,8 +96,8 @@ function requestErrors({ name, exactly, firstAvailable = [] }: v1.DeviceRequest,
 export function requestNames({ requests }: v1.DeviceClaim): ReadonlySet<string> {
   return new Set(
     requests.flatMap(({ name, firstAvailable = [] }) => {
-      // The list is truncated to limit memory use, because every subrequest name repeats the request's name. A request
-      // with this many subrequests is rejected anyway.
+      // The list of subrequests is truncated to limit memory use, because the full name of each subrequest repeats the
+      // request's name. A request with this many subrequests is rejected anyway.
       const alternatives = firstAvailable.slice(0, 4 * alternativesMax);
       return [name, ...alternatives.map((one) => `${name}/${one.name}`)];
     }),

@@ -22,7 +22,7 @@ export function parameterErrors(parameters: StringMap = {}): readonly FieldError
   ];
 }
 
-/** Like `parameterErrors`, for a class that needs at least one parameter. */
+/** Validates the parameters of a storage driver as `parameterErrors` does, and also requires at least one parameter. */
 export function requiredParameterErrors(parameters: StringMap = {}): readonly FieldError[] {
   const isEmpty = Object.keys(parameters).length === 0;
   return [

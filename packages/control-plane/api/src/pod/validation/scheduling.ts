@@ -238,8 +238,8 @@ function validateSpread(constraint: TopologySpreadConstraint, path: string): rea
 }
 
 /**
- * Validates topology spread constraints. Each pair of `topologyKey` and `whenUnsatisfiable` must be unique, and the
- * duplicate error points at the earlier constraint.
+ * Validates topology spread constraints. Each pair of `topologyKey` and `whenUnsatisfiable` must be unique. If two
+ * constraints have the same pair, the error is reported on the earlier one.
  */
 function validateSpreads(spreads: readonly TopologySpreadConstraint[] | undefined, path: string) {
   const pairOf = ({ topologyKey, whenUnsatisfiable }: TopologySpreadConstraint): string =>

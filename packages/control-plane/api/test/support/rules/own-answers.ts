@@ -32,7 +32,8 @@ function write(object: Json | KubeObject, stored: KubeObject | undefined, subres
   try {
     const rules = objectWrite(request, { clock, randomness: seededRandomness(1) });
     const made = kind.fromStored(rules.settle(stored, rules.propose(stored)).object);
-    // The UID is replaced throughout the JSON text, because it also appears in the pod template labels of a Job.
+    // The generated UID is replaced with a fixed one throughout the JSON text, because it also appears in the pod
+    // template labels of a Job.
     const text = JSON.stringify(made).replaceAll(made.metadata.uid ?? uid, uid);
     return { object: JSON.parse(text) as Json };
   } catch (error) {

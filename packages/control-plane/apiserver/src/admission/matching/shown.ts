@@ -97,8 +97,8 @@ function scalePartOf({ kind, subresource }: AdmissionAttributes): ServedPart | u
 }
 
 /**
- * Returns the Scale of the stored object. A custom resource without its replicas field has no readable Scale, so it is
- * treated as having 0 replicas.
+ * Returns the Scale of the stored object. A custom resource whose replicas field is unset has no readable Scale, so it
+ * is treated as having 0 replicas.
  */
 function oldScale(part: ServedPart, { scale, current }: Readonly<Record<'scale' | 'current', KubeObject>>): KubeObject {
   try {

@@ -20,8 +20,8 @@ export function defaultTolerationSeconds({ notReadySeconds, unreachableSeconds }
     resources: ['pods'],
     mutate({ object, operation, subresource }) {
       const pod = object as Pod;
-      // The defaults are also added on update. `tolerations` is an atomic list, so a repeated apply would drop them,
-      // and removing a toleration from a pod is forbidden.
+      // The default tolerations are also added on update. `tolerations` is an atomic list, so a repeated apply would
+      // drop them, and removing a toleration from a pod is forbidden.
       if (subresource !== '' || (operation !== 'CREATE' && operation !== 'UPDATE')) return pod;
       const { tolerations = [] } = pod.spec;
       const missing = defaults.filter(({ key }) => !tolerations.some((known) => speaksOf(known, key)));

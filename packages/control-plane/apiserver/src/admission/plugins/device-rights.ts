@@ -80,7 +80,8 @@ async function statusErrors(attributes: AdmissionAttributes, allows: Allows): Pr
   if (!deepEqual([next.allocation, next.reservedFor ?? []], [old.allocation, old.reservedFor ?? []])) {
     await demand('status.allocation', writeVerbs, { subresource: 'binding', namespace: '', name: '' });
   }
-  // Device statuses are removed together with the allocation, so deallocating needs no driver permission.
+  // Device statuses are removed together with the allocation, so deallocating needs no permission on
+  // `resourceclaims/driver`.
   if (!next.allocation) return errors;
   const reaches = runsBeside(user, next.allocation) ? ['associated-node', 'arbitrary-node'] : ['arbitrary-node'];
   const verbs = reaches.flatMap((reach) => writeVerbs.map((verb) => `${reach}:${verb}`));

@@ -115,7 +115,8 @@ function podProblems(item: LimitRangeItem, { spec }: Pod): readonly string[] {
 function claimProblems(item: LimitRangeItem, { spec }: PersistentVolumeClaim): readonly string[] {
   if (item.type !== 'PersistentVolumeClaim') return [];
   const requests = spec.resources?.requests ?? {};
-  // Both the minimum and the maximum are checked against the request, because a claim has no limits.
+  // Both the minimum and the maximum are checked against the claim's `resources.requests`, because a claim has no
+  // limits.
   return [
     ...bounds(item.min).flatMap(([name, min]) => belowMin({ item, name, bound: min }, { requests, limits: {} })),
     ...bounds(item.max).flatMap(([name, max]) =>

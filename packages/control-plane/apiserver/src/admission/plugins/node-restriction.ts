@@ -43,8 +43,8 @@ export function nodeRestriction(allows: Allows): AdmissionPlugin {
     ],
     seesOrders: true,
     seesBoundPods: true,
-    // At this stage the rule sees an update that changes nothing, so it rejects the request only if the object belongs
-    // to another node.
+    // `screen` runs before the request body is read, so the resource's rule sees an update that changes nothing. It
+    // therefore rejects the request only if the object belongs to another node.
     screen(attributes) {
       const node = nodeNameOf(attributes.user);
       if (node !== undefined) reject(attributes, ruleOf(attributes)?.(node, attributes));

@@ -126,9 +126,9 @@ export function chosenPlugins(
   const isChosen = ({ name }: AdmissionPlugin): boolean =>
     !disabled.includes(name) && (enabled.includes(name) || !offByDefault.has(name));
   const { rights, kinds } = dependencies;
-  // The six plugins outside `all` cannot be disabled, because they are not plugins in Kubernetes.
-  // `certificateRequester` runs after all other mutations, so that no webhook or policy can change the recorded
-  // requester.
+  // The six plugins that are listed by name below cannot be disabled, because Kubernetes has no admission plugins that
+  // correspond to them. `certificateRequester` runs after all other mutations, so that no webhook or policy can change
+  // the recorded requester.
   return [
     creationRight(rights.allows),
     roleGrants(rights),

@@ -1,10 +1,10 @@
 /**
- * The ServiceIsolation admission plugin prevents a Service from capturing the traffic of another namespace. That is
- * possible because nodes serve load balancers on their own addresses and serve `externalIPs` from an allow list.
- * Kubernetes has no such plugin.
+ * The ServiceIsolation admission plugin prevents a Service from capturing the traffic of another namespace. Such a
+ * capture would otherwise be possible, because nodes serve load balancers on their own addresses and serve
+ * `externalIPs` from an allow list. Kubernetes has no such plugin.
  *
- * An address and port belong to the namespace that used them first. A proxy cannot determine which Service was first,
- * because the older Service may have been edited later. So this plugin rejects the later write.
+ * An address and port belong to the namespace that used them first. The service proxy cannot determine which Service
+ * was first, because the older Service may have added the port in a later edit. So this plugin rejects the later write.
  */
 import {
   type ConfigMap,

@@ -20,8 +20,8 @@ const waitingMax = 4096;
 export interface LegacyUses {
   note(secret: Secret): void;
   /**
-   * Writes the labels, and maintains the ConfigMap with the date when tracking began. Runs until the context's signal
-   * is aborted.
+   * Writes the last-used labels on the Secrets of legacy tokens, and maintains the ConfigMap that records when this
+   * tracking began. Runs until the context's signal is aborted.
    */
   run(keeping: Keeping): Promise<void>;
 }
@@ -51,8 +51,8 @@ export function legacyUses(clock: Clock): LegacyUses {
       const { uid = '', labels } = secret.metadata;
       const [nowMs, lastUsed] = [clock.wallMs(), labels?.[legacyTokenLabels.lastUsed]];
       const day = formatDate(nowMs);
-      // Tomorrow's date is also up to date, because another API server's clock may already be past midnight. Otherwise
-      // the two servers would keep overwriting each other's label.
+      // A last-used label with tomorrow's date is also left unchanged, because another API server's clock may already
+      // be past midnight. Otherwise the two servers would keep overwriting each other's label.
       if (lastUsed === day || lastUsed === formatDate(nowMs + dayMs)) return;
       if (clock.monotonicMs() < (notedAtMs.get(uid) ?? -Infinity) + retryMs || waiting.size >= waitingMax) return;
       notedAtMs.set(uid, clock.monotonicMs());

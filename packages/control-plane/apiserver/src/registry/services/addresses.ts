@@ -85,8 +85,8 @@ export function serviceAddresses({ client, ownRanges, prepared, clock, randomnes
     const keeps = before !== undefined && (wanted === '' || wanted === before);
     if (keeps && isServed(before, ownRanges)) return { address: before, guards: [], operations: [] };
     const ofFamily = (await readRanges(signal)).filter((range) => range.family === family);
-    // Keep the current address if it is in a range, or if its family has no range left. Otherwise the Service gets a
-    // new address, because one outside all ranges would not be served.
+    // Keep the current address if it is in a Service CIDR, or if no Service CIDR of its IP family exists any more.
+    // Otherwise the Service gets a new address, because one outside all ranges would not be served.
     if (keeps && (ofFamily.length === 0 || isServed(before, ofFamily))) {
       return { address: before, guards: [], operations: [] };
     }

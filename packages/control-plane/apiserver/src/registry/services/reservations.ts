@@ -71,7 +71,8 @@ export function createReservations({ client, prefix, randomness }: ReservationsO
       const { kvs } = await client.kv.range({ ...prefixRange(prefix), keysOnly: true }, { signal });
       const taken = new Set(kvs.map(({ key }) => Buffer.from(key).toString().slice(prefix.length)));
       const start = drawn();
-      // Scan the normal candidates from a random start, and then those that are set aside for explicit requests.
+      // Scan the values meant for automatic allocation first, from a random start. Then scan the lower values, which
+      // are set aside for clients that request a specific one.
       for (let step = 0; step < size; step++) {
         const isRound = step < size - drawnFrom;
         const index = isRound ? drawnFrom + ((start - drawnFrom + step) % (size - drawnFrom)) : size - 1 - step;

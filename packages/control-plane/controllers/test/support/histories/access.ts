@@ -32,8 +32,8 @@ const furniture: Subject = {
     return differences({ accounts, authorities }, { accounts: names, authorities: names.map(() => 'PEM') });
   },
   known: [
-    // The ServiceAccount is created and deleted while the watch is disconnected, so the controller gets no event for
-    // it.
+    // Regression case: a ServiceAccount is created and deleted while the watch is disconnected, so the controller gets
+    // no event for it.
     [
       { act: 'delay a watch', dice: 2, thenMs: 10 },
       { act: 'create a namespace', dice: 1, thenMs: 10 },
@@ -63,7 +63,8 @@ const quota: Subject = {
     return differences({ ...status }, { hard: spec?.hard, used: { configmaps: String(items.length) } });
   },
   known: [
-    // A recount sees a ConfigMap that the cache never sees, so no event reports its deletion.
+    // Regression case: the quota controller counts a ConfigMap that it lists from the API server. That ConfigMap never
+    // reaches the cache, so no event reports its deletion.
     [
       { act: 'delete a map', dice: 0, thenMs: 0 },
       { act: 'lose events', dice: 0, thenMs: 0 },

@@ -8,7 +8,10 @@ import type { Environment } from './environment.ts';
 const states = ['running', 'shutDown', 'gone'] as const;
 const prefix = 'node.cloudprovider.kubernetes.io/';
 
-/** The state of each cloud instance in the current history, by node name. An instance without an entry is running. */
+/**
+ * The state of each cloud instance in the current history (one randomized test run), by node name. An instance without
+ * an entry is running.
+ */
 const machines = new Map<string, (typeof states)[number]>();
 const stateOf = ({ metadata }: Node): (typeof states)[number] => machines.get(metadata.name) ?? 'running';
 

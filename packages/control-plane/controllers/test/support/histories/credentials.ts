@@ -106,7 +106,7 @@ const legacyCleaning: Subject = {
 const clusterInfo = { namespace: 'kube-public', name: 'cluster-info' };
 const tokenAt = (id: string) => ({ namespace: 'kube-system', name: `bootstrap-token-${id}` });
 const expiring = ({ clock }: Environment, inMs: number) => ({ expiration: base64(timestamp(clock.wallMs() + inMs)) });
-/** The IDs of the bootstrap tokens whose expiration was extended in the current history. */
+/** The IDs of the bootstrap tokens whose expiration was extended in the current history (one randomized test run). */
 const prolonged = new Set<string>();
 
 function createBootstrapToken(environment: Environment, dice: number): Promise<void> {
@@ -150,7 +150,8 @@ const bootstrapTokens: Subject = {
     );
   },
   known: [
-    // The token's expiration is extended, but the cache still shows the old expiration when that time passes.
+    // Regression case: a token's expiration is extended, but the cache still shows the old expiration when that time
+    // passes.
     [
       { act: 'create a token', dice: 0, thenMs: 10 },
       { act: 'delay a watch', dice: 1, thenMs: 0 },

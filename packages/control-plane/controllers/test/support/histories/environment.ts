@@ -76,8 +76,9 @@ export async function createEnvironment(options: EnvironmentOptions): Promise<En
   const { seed, controllers, nodes: count, leaseDurationSeconds, worksOutside = false } = options;
   const { through = (transport) => transport } = options;
   const everStarted: RunningControllers[] = [];
-  // A deposed leader does not count. It holds back its writes until it knows whether it can lead again, and it can find
-  // that out only if the clock advances.
+  // Returns true while the leader is running a reconcile, which the manual clock may have to wait for. A deposed leader
+  // does not count. It holds back its writes until it knows whether it can lead again, and it can find that out only if
+  // the clock advances.
   const isAtWork = (): boolean =>
     everStarted.some((one) => one.isLeader && one.health().some(({ working }) => working > 0));
   const clock = createManualClock(undefined, async () => {

@@ -6,8 +6,8 @@ import { type KubeObject, configMaps, groupDiscoveryList, pods, replicaSets } fr
 import type { Transport } from '@flotilla/api-client';
 
 /**
- * A reduced discovery document that has only the resources which the histories use with controllers that watch all
- * resources. Full discovery would start about fifty more caches, which would stay empty.
+ * A reduced discovery document that lists only the three resources which these tests need. Some controllers watch every
+ * discovered resource, so full discovery would start about fifty more caches, which would stay empty.
  */
 const discovery = (['core', 'named'] as const).map((part) => groupDiscoveryList([configMaps, pods, replicaSets], part));
 

@@ -80,7 +80,7 @@ const binding: Subject = {
 
 const claimSpec = { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } };
 
-/** The temporary directory that contains the local volumes of the current history. */
+/** The temporary directory that contains the local volumes of the current history (one randomized test run). */
 let directory = '';
 
 /** Writes a file into the volume of every bound claim. */
@@ -147,7 +147,8 @@ const localVolumes: Subject = {
     return differences(actual, { volumes: asked, claims: asked, directories: paths });
   },
   known: [
-    // The claim is deleted after its volume was provisioned, but before its `volumeName` was set.
+    // Regression case: a claim is deleted after its volume was provisioned, but before the claim's `volumeName` was
+    // set.
     [
       { act: 'conflicts', dice: 372_535, thenMs: 0 },
       { act: 'claim', dice: 0, thenMs: 0 },

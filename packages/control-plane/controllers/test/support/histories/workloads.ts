@@ -246,8 +246,8 @@ const job: Subject = {
     );
   },
   known: [
-    // The pod cache shows that the finalizers of the succeeded pods were removed, while the Job cache does not yet show
-    // the status that counts them.
+    // Regression case: the pod cache shows that the finalizers of the succeeded pods were removed, while the Job cache
+    // does not yet show the status that counts those pods.
     [
       { act: 'parallelism', dice: 3, thenMs: 100 },
       { act: 'delay a watch', dice: 2, thenMs: 4000 },

@@ -19,8 +19,8 @@ export interface DefaultPreemptionArgs {
   /** The minimum number of candidate nodes to find before the search may stop. Default: 100. */
   readonly minCandidateNodesAbsolute?: number | undefined;
   /**
-   * The priority at or above which a pod can be preempted only by system-critical pods, like Borg's production band.
-   * kube-scheduler does not have this option. Default: no such protection.
+   * The priority at or above which a pod can be preempted only by system-critical pods. Google's Borg protects its
+   * production workloads in a similar way. kube-scheduler does not have this option. Default: no such protection.
    */
   readonly productionPriority?: number | undefined;
 }

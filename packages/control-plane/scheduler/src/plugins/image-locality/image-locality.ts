@@ -9,9 +9,11 @@ import { oncePerSpec } from '../../nodes/lean-pod.ts';
 import type { NodeTable } from '../../nodes/node-table.ts';
 
 const mebibyte = 1024 * 1024;
-/** The total size of present images, in bytes, at or below which a node scores 0. */
+/** A node scores 0 if it has at most this many bytes of the pod's images. */
 const least = 23 * mebibyte;
-/** The size of present images per container, in bytes, at which a node reaches the maximum score. */
+/**
+ * A node reaches the maximum score when it has this many bytes of the pod's images for each of the pod's containers.
+ */
 const mostPerContainer = 1000 * mebibyte;
 
 /** One of the pod's images that is present on at least one node. */

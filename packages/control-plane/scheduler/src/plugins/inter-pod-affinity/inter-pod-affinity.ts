@@ -44,7 +44,7 @@ export interface InterPodAffinityArgs {
 
 /** The number of matching pods, or the sum of their weights, in each domain of one topology label. */
 interface Neighbors {
-  /** The domain number of each row. */
+  /** The number of each node's topology domain, indexed by node table row. */
   readonly of: Int32Array;
   /** The pod count or weighted sum of each domain, indexed by domain number. */
   readonly sums: Float64Array;
@@ -57,8 +57,8 @@ interface State {
    */
   readonly near: readonly Neighbors[];
   /**
-   * True if the pod matches its own required affinity and no placed pod does. The pod is then allowed as the first of
-   * its group.
+   * True if the pod matches its own required affinity and no placed pod does. The pod may then be scheduled without a
+   * match, because otherwise the first of several pods that require each other could never be placed.
    */
   readonly mayBegin: boolean;
   readonly away: readonly Neighbors[];
@@ -89,8 +89,8 @@ export function interPodAffinity(
     namespaceLabelsChanged: () => true,
     podPlaced: (pod, event) => incomingTerms(pod).requiredNear.some((term) => selectsPod(term, event.pod)),
     // Removing a pod can unblock the waiting pod if the anti-affinity of either pod kept them apart. It can also help
-    // if the removed pod was the last of the waiting pod's affinity group, because the first pod of a group needs no
-    // match.
+    // if the removed pod was the last one that matched the waiting pod's required affinity. A pod that matches its own
+    // affinity may be scheduled when no other pod matches it.
     podRemoved: (pod, event) =>
       incomingTerms(pod).requiredAway.some((term) => selectsPod(term, event.pod)) ||
       incomingTerms(event.pod).requiredAway.some((term) => selectsPod(term, pod)) ||

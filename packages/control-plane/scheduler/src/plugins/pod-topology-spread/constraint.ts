@@ -122,7 +122,8 @@ export function defaultConstraints(
 }
 
 /**
- * Returns each row's domain number for the constraint. A node whose pods the constraint does not count gets `noDomain`.
+ * Returns the number of each node's topology domain for the constraint, indexed by node table row. A node whose pods
+ * the constraint does not count gets `noDomain`.
  */
 export function countedDomains(pod: Pod, nodes: NodeTable, constraint: Constraint, labeled?: Uint8Array): Int32Array {
   const { of } = nodes.domains(constraint.topologyKey);

@@ -12,9 +12,12 @@ import { type Constraint, countedDomains, fullyLabeled, hostnameLabel } from './
 
 /** The data needed to compute one constraint's contribution to a node's score. */
 interface Part {
-  /** The domain number of each row, or `noDomain` for a node without the topology label. */
+  /**
+   * The number of each node's topology domain, indexed by node table row. It is `noDomain` for a node without the
+   * topology label.
+   */
   readonly of: Int32Array;
-  /** The number of matching pods, indexed by domain, or by row if `isByRow` is true. */
+  /** The number of matching pods, indexed by topology domain, or by node table row if `isByRow` is true. */
   readonly pods: Float64Array;
   readonly isByRow: boolean;
   /** The amount that each matching pod adds to a node's raw score. */
@@ -37,7 +40,7 @@ export interface ScoringInput {
   readonly constraints: readonly Constraint[];
   /** If true, a node that lacks the topology label of any constraint scores 0. */
   readonly needsAllLabels: boolean;
-  /** The rows of the feasible nodes. */
+  /** The node table rows of the feasible nodes. */
   readonly rows: Int32Array;
 }
 
@@ -74,8 +77,8 @@ function columnOf({ rows, pods }: PodsByRow, rowsEnd: number): Float64Array {
 }
 
 /**
- * Returns the initial pod count of each domain, and the number of domains that contain one of `rows`. Those domains
- * start at 0. All other domains are NaN, so they remain NaN when pods are added.
+ * Returns the initial pod count of each topology domain, and the number of domains that contain one of the nodes in
+ * `rows`. Those domains start at 0. All other domains are NaN, so they remain NaN when pods are added.
  */
 function emptyDomains(of: Int32Array, size: number, rows: Int32Array): { pods: Float64Array; present: number } {
   const pods = new Float64Array(size).fill(NaN);

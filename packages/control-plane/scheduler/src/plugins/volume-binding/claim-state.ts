@@ -51,8 +51,8 @@ export function computeClaimState(pod: Pod, { cache }: Pick<PluginContext, 'cach
         `PVC ${namespace}/${name} was not created for pod ${namespace}/${pod.metadata.name} (pod is not owner)`,
       );
     }
-    // Block the pod while its PersistentVolume is on hold, because the volume may be on a different node when the hold
-    // is released.
+    // Block the pod while its PersistentVolume has a hold (a lock that a command takes, for example to move the
+    // volume). The volume may be on a different node when the hold is released.
     const volume = cache(persistentVolumes).get(claim.spec.volumeName ?? '');
     const hold = volume && readHold(volume);
     if (hold) return blocked(`persistentvolumeclaim ${quoted} is held for ${hold.purpose}`);

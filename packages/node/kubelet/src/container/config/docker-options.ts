@@ -31,8 +31,8 @@ export interface DockerOptionsContext {
 }
 
 /**
- * The highest ulimits for the pods of tenants and for all other pods. Each function returns the hard limits, indexed by
- * RLIMIT number, with `Infinity` for unlimited.
+ * The highest ulimits for tenant pods (those in a namespace that enforces a Pod Security level) and for all other pods.
+ * Each function returns the hard limits, indexed by RLIMIT number, with `Infinity` for unlimited.
  */
 interface UlimitCeilings {
   readonly forTenants: () => readonly number[];
@@ -134,8 +134,9 @@ function withMountFlags(config: ContainerConfig, byPath: NonNullable<DockerOptio
 }
 
 /**
- * Converts ulimits to rlimits, and records an Event if any had to be lowered. A tenant's pod gets at most the kubelet's
- * own limits, because higher ones would let it lock the machine's memory or get real-time priority.
+ * Converts ulimits to rlimits, and records an Event if any had to be lowered. A pod in a namespace that enforces a Pod
+ * Security level gets at most the kubelet's own limits, because higher ones would let it lock the machine's memory or
+ * get real-time priority.
  */
 async function grantLimits(
   ulimits: readonly Ulimit[],

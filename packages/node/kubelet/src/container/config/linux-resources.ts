@@ -20,8 +20,9 @@ const cpuPeriod = 100_000;
 const minShares = 2;
 
 /**
- * Converts a container's requests and limits to cgroup settings. Batch resources set only limits and no CPU weight, so
- * a batch container has the lowest weight and gets only the CPU time that other containers do not use.
+ * Converts a container's requests and limits to cgroup settings. Batch resources, such as `kubernetes.io/batch-cpu`,
+ * stand for a node's spare capacity. They set only limits and no CPU weight, so a container that uses them has the
+ * lowest weight and gets only the CPU time that other containers do not use.
  */
 export function linuxResources({ limits = {}, requests = {} }: ResourceRequirements): LinuxContainerResources {
   const batchMillis = limits[batchResources.cpu];

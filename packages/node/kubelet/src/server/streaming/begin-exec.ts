@@ -30,8 +30,8 @@ async function attachAndStart(
   { container_id, tty, stdin }: ExecRequest,
 ): Promise<ConnectedProgram> {
   const program = await streaming.attach({ container_id, stdin: true, lossless: true });
-  // Release the container's start gate. On a terminal, send Ctrl-D instead of a newline, because a newline would be
-  // echoed.
+  // The container waits for input on stdin before it starts its program, so send that input now. On a terminal, send
+  // Ctrl-D instead of a newline, because a newline would be echoed.
   program.stdin?.write(tty ? '\x04' : '\n');
   if (!stdin && !tty) program.stdin?.end();
   return program;

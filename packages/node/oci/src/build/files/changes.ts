@@ -24,7 +24,7 @@ export interface ChangeOptions {
   /** The file tree of the overlay's lower layers. */
   readonly lower: FileNode;
   /**
-   * The resolved paths of the step's mount points. Files and directories that were created only as mount points are
+   * The resolved paths of the RUN step's mount points. Files and directories that were created only as mount points are
    * left out of the layer.
    */
   readonly mountPoints: readonly string[];

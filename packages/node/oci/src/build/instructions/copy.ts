@@ -63,8 +63,8 @@ export async function planCopy(scope: Scope): Promise<LayerStep> {
   const unlessSecret = secretGuard(scope);
 
   function* inputs(): Generator<unknown> {
-    // If an archive may be unpacked, the secret IDs are part of the cache key. Otherwise a cached layer would skip the
-    // search of the archive for those secrets.
+    // If an archive may be unpacked, the IDs of the build's secrets are part of the cache key. Unpacking checks that no
+    // file in the archive equals a secret, and a layer that was cached without those secrets would bypass that check.
     const secretIds = sources.some(({ unpacks }) => unpacks) ? [...scope.build.secrets.keys()] : [];
     yield ['COPY', destination, isDirectory, chown, flags('chmod'), flags('exclude'), secretIds];
     for (const { name, node, unpacks } of sources) {

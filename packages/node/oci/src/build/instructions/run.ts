@@ -43,8 +43,8 @@ export async function planRun(scope: Scope): Promise<LayerStep> {
     inputs: [
       ['RUN', argv, withHeredocs(instruction), [...stageVariables(stage)], user, directory, hasNetwork],
       [flags('mount'), mounts.map(({ input }) => input)],
-      // The user namespace's ID mapping is part of the key, because a layer built with only one mapped ID has different
-      // file owners.
+      // The user namespace's ID mapping is part of the cache key, because a layer built with only one mapped ID has
+      // different file owners.
       process.platform === 'linux' && newUserNamespaceArgs(),
     ],
     async *make(log) {

@@ -107,8 +107,8 @@ export function firstProgram(context: RootContext, options: StartOptions): Progr
     args: [
       ...prefix,
       ...enter,
-      // With `--no-fork`, the waiter stays in the kubelet's PID namespace, and only its child runs in the PID namespace
-      // that `enter` specifies.
+      // With `--no-fork`, the waiter (the shell that records the container's exit code) stays in the kubelet's PID
+      // namespace, and only its child runs in the PID namespace that `enter` specifies.
       '--no-fork',
       ...waiter,
       'unshare',
@@ -137,8 +137,8 @@ export interface ExecOptions extends Users {
 export function programForExec(context: ContainerContext, { argv, tty }: Command, options: ExecOptions): Program {
   const { config } = context;
   const { cluster, first } = options;
-  // The mount namespace is opened first: if the process is already in the container's mount namespace, it is in all the
-  // container's other namespaces too.
+  // The namespaces of the container's init process that the command joins. The mount namespace is opened first: once
+  // init is in the container's mount namespace, it is in all the container's other namespaces too.
   const kinds = [
     'mnt',
     'uts',
@@ -198,8 +198,8 @@ function environment(context: ContainerContext, tty: boolean): NodeJS.ProcessEnv
 function variablesOf(context: ContainerContext, tty: boolean): string[] {
   const { config, marker, pod } = context;
   const variables = new Map([
-    // The marker variable is listed first because `findMarked` looks for it there, and again last so that the pod
-    // cannot override its value.
+    // This variable marks the container's processes. It is listed first because `findMarked` reads only the beginning
+    // of a container process's environment, and again last so that the pod cannot override its value.
     [markerVariable, marker],
     ['PATH', searchPathOf(context)],
     ...(tty || config.tty === true ? [['TERM', terminalType] as const] : []),

@@ -55,8 +55,9 @@ export function prepareRoot(context: RootContext, options: RootOptions): RootSte
   for (const name of ['root', 'stage']) mkdirSync(join(directory, name));
   writeFileSync(join(directory, 'stage-file'), '');
   const image = readKeptImage(context);
-  // The image cannot be copied as a fallback for overlayfs in a build step, or in a pod with a separate user namespace,
-  // where the copying programs could not write to the idmapped mount.
+  // If overlayfs is unavailable, the image's layers are normally copied instead. A build step cannot do that, because
+  // it needs the overlay's upper directory. Neither can a pod with its own user namespace, because the copying programs
+  // could not write to its idmapped mount.
   const mayCopy = options.isBuildStep !== true && !ownUsersOf(context.pod.config);
   const volumes = config.mounts.flatMap((mount) => mountVolume(mount, context));
   return {

@@ -1,8 +1,9 @@
 /**
- * Detects hostPath files that would become unwritable if a container switched to the keep-id mapping (see
- * `keep-id.ts`). Without keep-id, files that a container writes under the user's uid belong to a subordinate ID on the
- * host. With keep-id, that subordinate ID is the container's root, so the user's uid can no longer write to them. Only
- * their age distinguishes them from files that root wrote under keep-id.
+ * Detects hostPath files that would become unwritable if a container switched to the keep-id mapping, which gives the
+ * host user the same uid inside the container (see `keep-id.ts`). Without keep-id, files that a container writes under
+ * the user's uid belong to a subordinate ID on the host. With keep-id, that subordinate ID is the container's root, so
+ * the user's uid can no longer write to them. Only their age distinguishes them from files that root wrote under
+ * keep-id.
  */
 import { type Stats, existsSync, lstatSync, opendirSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -17,8 +18,8 @@ interface FormerFiles {
   /** The host uid, a subordinate ID, that owns the files to look for. */
   readonly uid: number;
   /**
-   * The time at which a container first used the keep-id mapping, in milliseconds since the epoch. Only older files
-   * count.
+   * The time at which a container first used the keep-id mapping (in which the host user has the same uid inside the
+   * container), in milliseconds since the epoch. Only older files count.
    */
   readonly beforeMs: number;
 }

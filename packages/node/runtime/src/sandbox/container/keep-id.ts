@@ -25,7 +25,10 @@ import { hasFormerFiles, readOrRecordFirstUse } from './former-files.ts';
 
 export interface KeepId {
   readonly ids: KeptIds;
-  /** The uid and gid mappings of the user namespace for keep-id containers. */
+  /**
+   * The uid and gid mappings of the user namespace for keep-id containers, in which the host user has the same uid and
+   * gid as on the host.
+   */
   readonly users: UserNamespaceOption;
   /**
    * Decides whether the container keeps the host user's uid (keep-id). If so, converts the file owners in its volumes
@@ -39,8 +42,8 @@ export interface KeepId {
 interface KeepIdOptions {
   readonly cluster: ProcessIdentity;
   /**
-   * A file whose modification time records when a container first used the keep-id mapping. Like the user's files, it
-   * should outlive the cluster.
+   * A file whose modification time records when a container first used the keep-id mapping, which gives the host user
+   * the same uid inside the container. Like the user's files, it should outlive the cluster.
    */
   readonly firstUseFile: string;
   readonly clock: Clock;
@@ -54,8 +57,8 @@ interface KeepIdOptions {
 const userVariable = /(?:^|_)(?:P?UID|USER_?ID)$/i;
 
 /**
- * Maximum wait for another container to stop using a volume whose owners must be converted. Compose replaces all
- * services that share a volume at the same time, so an old pod may still be stopping.
+ * Maximum wait for another container to stop using a volume in which root and the host user must be swapped as file
+ * owners. Compose replaces all services that share a volume at the same time, so an old pod may still be stopping.
  */
 const busyTimeoutMs = 30_000;
 const busyPollMs = 500;
@@ -73,11 +76,14 @@ interface KeepIdSituation {
    */
   readonly isWanted: boolean;
   /**
-   * True if the file owners in one of the container's volumes have already been swapped for keep-id, so that they would
-   * look wrong without keep-id.
+   * True if root and the host user have already been swapped as file owners in one of the container's volumes. Those
+   * owners look right only in keep-id mode, in which the host user has the same uid inside the container.
    */
   readonly hasExchangedVolume: boolean;
-  /** True if keep-id would make existing files inaccessible to this container or to another running container. */
+  /**
+   * True if keep-id mode, which swaps root and the host user in the container's ID mapping, would make existing files
+   * inaccessible to this container or to another running container.
+   */
   readonly hasObstacle: boolean;
 }
 
@@ -86,8 +92,8 @@ export function keepsIds({ isWanted, hasExchangedVolume, hasObstacle }: KeepIdSi
 }
 
 /**
- * Sets up keep-id for a cluster. Returns undefined if the cluster runs as root, or if the user lacks a full range of
- * subordinate IDs.
+ * Sets up keep-id mode for a cluster, which lets the host user have the same uid inside a container. Returns undefined
+ * if the cluster runs as root, or if the user lacks a full range of subordinate IDs.
  */
 export function openKeepId({ cluster, firstUseFile, clock, tell }: KeepIdOptions): KeepId | undefined {
   const readMap = (name: string): string => readFileSync(`/proc/${cluster.pid}/${name}`, 'utf8');
@@ -96,8 +102,8 @@ export function openKeepId({ cluster, firstUseFile, clock, tell }: KeepIdOptions
   const users = { uids: toMappings(ids.user), gids: toMappings(ids.group) };
   const { own: uid, partner } = ids.user;
   /**
-   * The host uid that containers without keep-id use when they run under the user's uid. It is undefined if the cluster
-   * does not map that uid, because no process or file can then have it.
+   * The subordinate host uid to which an ordinary container (one without the keep-id mapping) maps the user's uid, such
+   * as 1000. It is undefined if the cluster does not map that uid, because no process or file can then have it.
    */
   const formerUid = uid === partner ? toVisibleUid(cluster, uid) : undefined;
 
@@ -131,8 +137,9 @@ export function openKeepId({ cluster, firstUseFile, clock, tell }: KeepIdOptions
       const isFormer = (path: string) => formerUid !== undefined && hasFormerFiles(path, { uid: formerUid, beforeMs });
       const former = isUser ? hostPaths.filter(isFormer) : [];
       const unexchanged = volumes.filter((path) => !isExchanged(path));
-      // A one-off container does not wait for a busy volume, because the service that uses the volume is not expected
-      // to stop.
+      // If keep-id was requested, wait for other containers to stop using the volumes whose file owners must be
+      // swapped. A one-off container (one with `guarded` volumes) does not wait, because the Compose service that uses
+      // such a volume is not expected to stop.
       const busy = await findBusy(unexchanged, isRequested && guarded.length === 0 ? busyTimeoutMs : 0);
       const spared = unexchanged.filter(
         (path) =>
@@ -156,8 +163,8 @@ export function openKeepId({ cluster, firstUseFile, clock, tell }: KeepIdOptions
         tell({ pod, type: 'Warning', reason: 'OwnersDiffer', message });
       if (!keeps) return undefined;
 
-      // Volumes whose owners were not converted are not filled from the image, because the copied files would get the
-      // wrong owners.
+      // Do not copy the image's files into a volume in which root and the host user were not swapped as file owners,
+      // because the copied files would get the wrong owners.
       const mounts = config.mounts.map((mount) =>
         spared.includes(mount.host_path) ? { ...mount, fills_from_image: false } : mount,
       );
@@ -194,13 +201,13 @@ function layerDirectories({ kept_layer: layer }: ContainerConfig): readonly stri
 }
 
 /**
- * Swaps the file owners in a directory for keep-id. If the file system rejects the change, the owners stay unchanged
- * and the reason is returned.
+ * Swaps root and the host user as the owners of the files in a directory, to match the ID mapping of a keep-id
+ * container. If the file system rejects the change, the owners stay unchanged and the reason is returned.
  */
 async function exchange(directory: string, ids: KeptIds): Promise<string | undefined> {
   try {
-    // A directory of a new writable layer does not exist yet, but is still recorded as converted, because the container
-    // will write to it under keep-id.
+    // The directory of a new writable layer does not exist yet. Record its file owners as swapped anyway, because the
+    // container will create its files with the IDs of root and the host user swapped.
     if (!existsSync(directory)) recordNewDirectory(directory, ids);
     else await exchangeOwners(directory, ids);
     return undefined;
@@ -237,9 +244,12 @@ interface Obstacles {
   readonly former: readonly string[];
   /** The volumes that a running container without keep-id is using under the user's uid. */
   readonly busy: readonly string[];
-  /** The volumes from `protected_volumes` whose file owners were left unconverted. */
+  /**
+   * The volumes in which root and the host user were not swapped as file owners, because the container's config lists
+   * them in `protected_volumes`.
+   */
   readonly spared: readonly string[];
-  /** Maps each directory whose file owners could not be converted to the reason. */
+  /** Maps each directory to the reason why root and the host user could not be swapped as the owners of its files. */
   readonly refusals: ReadonlyMap<string, string>;
 }
 

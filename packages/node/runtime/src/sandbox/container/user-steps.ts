@@ -29,9 +29,9 @@ export function prepareUsers(context: ContainerContext): Step[] {
 }
 
 /**
- * Returns the steps that make the container's root user the owner of `/` and /dev. With the keep-id mapping, these
- * directories would otherwise belong to the container's non-root user, because the node created them. The steps must
- * run before any volume is mounted.
+ * Returns the steps that make the container's root user the owner of `/` and /dev. The host user creates these
+ * directories. In a container in which that user keeps the same uid (keep-id), they would therefore belong to a
+ * non-root user. The steps must run before any volume is mounted.
  */
 export function giveRootToContainer({ config, pod }: ContainerContext): Step[] {
   if (!userNamespaceOptionOf(config) || ownUsersOf(pod.config)) return [];

@@ -125,8 +125,8 @@ class DiskDatabase {
   get(key: Uint8Array): Uint8Array | undefined {
     this.#mustBeOpen();
     const place = this.#live.placeOf(bytesToText(key));
-    // The last fallback is needed because a batch in progress may already have replaced the value in LevelDB with a
-    // file location.
+    // A value that is in neither a known value file nor LevelDB is looked up once more, through the file location
+    // stored in LevelDB. A batch in progress may have moved the value to a file without updating `#live` yet.
     return place ? this.#files.read(place) : (this.#level.get(key) ?? this.#placed(this.#level.get(placeKey(key))));
   }
 

@@ -58,8 +58,8 @@ export interface LevelDatabase extends Omit<StateDatabase, 'snapshot'> {
  */
 export async function openLevelDatabase(options: OpenDatabaseOptions & SyncOptions): Promise<LevelDatabase> {
   const { directory, createIfMissing, syncs = true } = options;
-  // The tables are always verified, even in a fresh copy made after a full disk, because that copy's tables may be as
-  // old as the member.
+  // LevelDB's table files are verified on every open. That includes the copy of a database that is made to recover from
+  // a full disk, because the copy links to the same table files, which may be very old.
   await checkTables(directory);
   // Constructing `Level` also starts opening the database, in the next turn of the event loop.
   const level = new Level<Uint8Array, Uint8Array>(directory, { ...encoding, ...tuning, createIfMissing });

@@ -15,8 +15,8 @@ interface TableFile {
 type Result = { readonly table: TableFile } | { readonly error: unknown };
 
 /**
- * Yields the contents of the given tables in order. Each buffer is reused two tables later, because most tables have
- * the same size of about two megabytes.
+ * Yields the contents of the given tables in order. Two buffers are used alternately, so the caller must finish with a
+ * table before requesting the next. The buffers rarely need to grow, because most tables are about two megabytes.
  * @throws OperatingError `STATE_DAMAGED` if a table file is missing, too short or unreadable
  */
 export async function* readTables(directory: string, tables: readonly LiveTable[]): AsyncGenerator<TableFile, void> {

@@ -83,8 +83,8 @@ export function resourceQuota(clock: Clock, limited: readonly LimitedResource[] 
 
   return {
     name: 'ResourceQuota',
-    // If limited resources are configured, the plugin must run even when no quota exists, because it rejects a limited
-    // resource that has no quota.
+    // If `limitedResources` (resources that may be used only under a quota) are configured, the plugin must run even
+    // when no quota exists, because it rejects a limited resource that has no quota.
     configuredBy: limited.length === 0 ? resourceQuotas : undefined,
     async reserve(attributes, after, cluster) {
       const { kind, namespace, current } = attributes;
@@ -151,8 +151,8 @@ interface KeyedLock {
 }
 
 /**
- * Creates a set of per-key locks that serialize the writers of each key within this API server. A transaction's compare
- * can then fail only because of another API server.
+ * Creates a set of per-key locks that serialize the writers of each key within this API server. A store transaction
+ * that updates a quota can then conflict only with a write by another API server.
  */
 function createKeyedLock(): KeyedLock {
   const last = new Map<string, Promise<void>>();

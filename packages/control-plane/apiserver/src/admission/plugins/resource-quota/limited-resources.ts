@@ -34,8 +34,8 @@ export const quotaSettingsSchema = record({
 export type LimitedResource = ReturnType<typeof limitedResource>;
 
 /**
- * Returns an error message if a new object matches a limited scope that no quota in its namespace covers. Otherwise
- * returns undefined.
+ * Returns an error message if a new object matches a scope listed in `limitedResources`, and no quota in the object's
+ * namespace covers that scope. Otherwise returns undefined.
  */
 export function missingQuota(
   limited: readonly LimitedResource[],
