@@ -5,6 +5,7 @@
  */
 // This import must come first, because it only counts the steps of modules that are loaded after it.
 import { growth } from '@flotilla/apiserver/test/support/growth';
+import { jsonMaxDepth } from '@flotilla/api';
 import { sampled } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { generateShapes } from '../shapes.ts';
@@ -23,17 +24,17 @@ t.teardown(() => server.stop());
 const size = 64;
 
 /**
- * If a request body is at least this long, the API server makes one more pass over the object, in
- * `checkManyEmptyItems`. The pass is linear, but it would look like superlinear growth if only the larger of two
+ * The body lengths from which the API server makes one more pass over a request, in `parseJson` and in
+ * `checkManyEmptyItems`. Each pass is linear, but it would look like superlinear growth if only the larger of two
  * compared requests caused it.
  */
-const longBodyLength = 150_000;
+const extraPassLengths = [2 * jsonMaxDepth + 1, 150_000];
 
-const isLong = ({ body = '' }: Call): boolean => body.length >= longBodyLength;
-
-/** Appends spaces to a JSON or YAML body until it has at least `longBodyLength` characters. */
-const padded = (call: Call): Call =>
-  typeof call.body === 'string' ? { ...call, body: call.body.padEnd(longBodyLength) } : call;
+/** Appends spaces to the JSON or YAML body of `small`, so that it causes the same extra passes as `large`. */
+function padToMatch(small: Call, large: Call): Call {
+  const length = extraPassLengths.findLast((length) => length <= (large.body?.length ?? 0)) ?? 0;
+  return typeof small.body === 'string' ? { ...small, body: small.body.padEnd(length) } : small;
+}
 
 type Task = readonly [Subject, readonly Operation[]];
 
@@ -47,7 +48,7 @@ async function placesThatGrow(tasks: readonly Task[]): Promise<readonly string[]
   for (const [trial, operations] of trials) {
     for (const operation of operations) {
       const [less, more] = [await trial.prepare(operation, size), await trial.prepare(operation, 4 * size)];
-      small.push(isLong(more) ? padded(less) : less);
+      small.push(padToMatch(less, more));
       large.push(more);
     }
   }
