@@ -57,7 +57,7 @@ export interface Site {
 
 /**
  * Starts a `flotilla up` cluster with an nginx pod on a simulated laptop. The programs at the paths in `hiddenPrograms`
- *   are made unavailable on that laptop.
+ * are made unavailable on that laptop.
  */
 export async function openLaptop(hosts: Hosts, hiddenPrograms: readonly string[] = []): Promise<Site> {
   const host = await hosts.add('laptop', { diskMegabytes });

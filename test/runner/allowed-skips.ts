@@ -400,7 +400,7 @@ export const allowedSkips: readonly AllowedSkips[] = [
       ],
     },
   },
-  // The following tests need SCTP or systemd. `test/guests/main.ts` can run them in a virtual machine that has Debian's
+  // The next two tests need SCTP or systemd. `test/guests/main.ts` can run them in a virtual machine that has Debian's
   // kernel and systemd.
   {
     reason: 'the kernel does not track connections of SCTP',

@@ -112,7 +112,7 @@ function readProcess(pid: number): ProcessState | undefined {
 }
 
 /**
- * The number of a kubelet's container pipes that are left out of its descriptor count. A kubelet creates these pipes in
+ * Up to this many of a kubelet's container pipes are left out of its descriptor count. A kubelet creates these pipes in
  * advance, 24 at a time, so the number of unused ones rises and falls without any leak. They are recognized by their
  * mode, 0666.
  */

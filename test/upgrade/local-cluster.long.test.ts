@@ -15,8 +15,8 @@ const skip = fullSizeOnly.skip || hostsMissing() || postgresMissing || skipWitho
 const home = '/var/lib/home';
 
 /**
- * Starts a cluster of the previous release as `nobody`, and deploys the test workload from `workload.ts`. @param config
- * the text of its config file, if it has one
+ * Starts a cluster of the previous release as `nobody`, and deploys the test workload from `workload.ts`.
+ * @param config the text of its config file, if it has one
  */
 async function startPreviousRelease(t: Test, config?: string) {
   const builds = await prepareBuilds(t);

@@ -109,7 +109,7 @@ t.test(
 const idleKeys = Array.from({ length: 300 }, (_, i) => `default/idle-${i}`);
 
 /**
- * Sets up a change feed, which fills a work queue from the caches. The caches hold 300 ConfigMaps. The oldest ConfigMap
+ * Sets up a change feed, which fills a work queue from the caches. The caches hold 301 ConfigMaps. The oldest ConfigMap
  * owned two pods, one of which has just been deleted.
  */
 async function setUpFeed(t: Test) {

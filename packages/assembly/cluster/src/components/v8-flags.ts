@@ -66,7 +66,7 @@ const freesJobsAtOnce = '--no-maglev-destroy-on-background';
 
 /**
  * The environment variable that marks a process as part of a cluster. Its value, set by `sizedEnvironment`, is the
- * process's V8 semi-space size in MiB.
+ * process's base V8 semi-space size in MiB, from `semiSpaceMebibytes`.
  */
 const clusterVariable = 'FLOTILLA_IN_CLUSTER';
 

@@ -4,13 +4,11 @@
  *
  * - A layer belongs to a namespace, which is taken from the pod's metadata and never from the annotation.
  * - Only one pod uses a layer at a time, and only on top of the image with which the layer was created. A pod uses one
- *   layer at a time,
- *   which counts as its ephemeral storage.
+ *   layer at a time, which counts as its ephemeral storage.
  * - A pod with `dockerAnnotations.visitsLayer` gets an existing layer even if its image differs. Such a pod needs the
  *   files in that layer, which would be removed if the pod got a new layer instead.
  * - An unused layer is removed unless a Service in its namespace lists it in `dockerAnnotations.keptLayers`. The list
- *   is on a Service
- *   because every node may read Services, even a node that has been switched off for a while.
+ *   is on a Service because every node may read Services, even a node that has been switched off for a while.
  * - An unused layer is also removed if it exceeds the limits in `kept-layer-limits.ts`.
  */
 import { randomUUID } from 'node:crypto';

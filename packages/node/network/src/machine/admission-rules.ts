@@ -7,8 +7,8 @@
  *
  *     1. The Service proxy does not translate the packet, and marks it as held. The firewall sees a packet for, say,
  *        port 80 of the machine, as if a program listened there, and drops or accepts it.
- *     2. The last chain of this table sends an accepted packet to the probe namespace (a network namespace that is
- *        attached like a pod's), which routes it back. This time the proxy translates it.
+ *     2. A chain that runs after the firewall sends an accepted packet to the probe namespace (a network namespace
+ *        that is attached like a pod's), which routes it back. This time the proxy translates it.
  *
  * All later packets belong to a tracked connection, and take the normal path. See
  * docs/decisions/the-firewall-decides.md.

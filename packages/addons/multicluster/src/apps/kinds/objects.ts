@@ -143,8 +143,8 @@ export interface BaseSpec {
    */
   readonly dividedFor?: string;
   /**
-   * The subgroups for which the cluster was chosen. A subgroup is the set of clusters that one entry of the
-   * Subscription's `spec.subscribers` selects, and is identified by a digest of that entry's selector.
+   * The subgroups for which the cluster was chosen. A subgroup is the set of clusters chosen for one entry of the
+   * Subscription's `spec.subscribers`, and is identified by a digest of that entry's selector.
    */
   readonly subgroups?: readonly string[];
   /**

@@ -9,11 +9,12 @@ import { oncePerSpec } from '../../nodes/lean-pod.ts';
 import type { NodeTable } from '../../nodes/node-table.ts';
 
 const mebibyte = 1024 * 1024;
-/** A node scores 0 if it has at most this many bytes of the pod's images. */
-const least = 23 * mebibyte;
 /**
- * A node reaches the maximum score when it has this many bytes of the pod's images for each of the pod's containers.
+ * A node scores 0 if it has at most this many bytes of the pod's images. Each image's size is weighted by the fraction
+ * of nodes that have the image.
  */
+const least = 23 * mebibyte;
+/** A node reaches the maximum score when the weighted size of the pod's images is this many bytes per container. */
 const mostPerContainer = 1000 * mebibyte;
 
 /** One of the pod's images that is present on at least one node. */
