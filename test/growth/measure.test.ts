@@ -27,6 +27,11 @@ t.test('findExcessGrowth reports output whose size grows quadratically with the 
   t.match(await findExcessGrowth({ size: 100, prepare: (size) => () => size * size }), /800 give 640000 bytes/u);
 });
 
+t.test('findExcessGrowth does not compare output sizes if the work for the small input returns no size', async (t) => {
+  const prepare = (size: number) => () => (size === 100 ? undefined : 1000 * size);
+  t.equal(await findExcessGrowth({ size: 100, prepare }), undefined);
+});
+
 /**
  * Test cases with simulated timings. Each row has a title, a function that returns a run's milliseconds from its size
  * and the number of earlier runs, and whether excess growth must be reported.

@@ -51,7 +51,8 @@ export function processCpuMs(): number {
 
 interface Cost {
   readonly ms: number;
-  readonly bytes: number;
+  /** Undefined if the work returned no size, for example because a request was rejected. */
+  readonly bytes: number | undefined;
 }
 
 /**
@@ -63,7 +64,7 @@ export async function findExcessGrowth(options: GrowthOptions): Promise<string |
   let wasSuspected = false;
   for (let size = firstSize; ;) {
     const [small, large] = await compare(options, size, wasSuspected);
-    if (large.bytes > floorBytes && large.bytes > growthMax * small.bytes) {
+    if (small.bytes !== undefined && (large.bytes ?? 0) > Math.max(floorBytes, growthMax * small.bytes)) {
       return `${size} items give ${small.bytes} bytes, ${factor * size} give ${large.bytes} bytes`;
     }
     if (!exceeds(small, large, suspectGrowth)) return undefined;
@@ -90,7 +91,10 @@ async function compare(options: GrowthOptions, size: number, isThorough: boolean
   const run = async (work: Work, best?: Cost): Promise<Cost> => {
     const startMs = cpuMs();
     const output = await work();
-    return { ms: Math.min(cpuMs() - startMs, best?.ms ?? Infinity), bytes: typeof output === 'number' ? output : 0 };
+    return {
+      ms: Math.min(cpuMs() - startMs, best?.ms ?? Infinity),
+      bytes: typeof output === 'number' ? output : undefined,
+    };
   };
   const [smallWork, largeWork] = [await options.prepare(size), await options.prepare(factor * size)];
   let small = await run(smallWork);

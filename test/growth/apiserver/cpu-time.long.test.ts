@@ -36,7 +36,7 @@ async function problemsOf(subject: Subject, operations: readonly Operation[], si
         if (code < 300) return bytes;
         if (bytes > errorMaxBytes(call.body?.length ?? 0))
           problems.add(`${subject.name}: ${operation}: an error of ${bytes} bytes`);
-        return 0;
+        return undefined;
       };
     };
     const excess = await findExcessGrowth({ size, maxSize: 32 * size, prepare });

@@ -2,7 +2,7 @@
  * Builds the different requests (create, update, patches, apply, table read) that send a large object through the API
  * server. Writes are dry runs, so that they can be repeated.
  */
-import { type Kind, type KubeObject, decodeObject, encodeProtobuf, hasProtobuf } from '@flotilla/api';
+import { type Kind, type KubeObject, decodeObject, encodeProtobuf, flowSchemas, hasProtobuf } from '@flotilla/api';
 import { isRecord } from '@flotilla/base';
 import { type Call, type GrowthServer, collectionPath } from './server.ts';
 
@@ -148,7 +148,9 @@ export function startTrial(server: GrowthServer, subject: Subject): Trial {
       sizes.set(size, { name });
       const item = `${collection}/${name}`;
       const named = withName(object, name);
-      if (operation !== 'update' && operation !== 'JSON patch')
+      // A FlowSchema is updated without a resourceVersion. The API server adds a condition to it shortly after it is
+      // stored, so a resourceVersion that is read here would often be outdated when the request is sent.
+      if ((operation !== 'update' && operation !== 'JSON patch') || kind.kind === flowSchemas.kind)
         return changes[operation](named, { collection, item: item + suffix });
       const { excerpt } = await server.send({ method: 'GET', path: item, accept: metadataOnly });
       const metadata = { ...named.metadata, resourceVersion: /"resourceVersion":"(\d+)"/u.exec(excerpt)?.[1] };
