@@ -34,7 +34,7 @@ export const allowedSkips: readonly AllowedSkips[] = [
         'the first 300 simulator seeds pass every check, and together reach every situation that the simulator is meant to cover',
       ],
       'multicluster/test/apps/deploying.test.ts': [
-        "a Subscription with 500 feeds, two of them about 1 MB, creates no object that exceeds the store's size limit",
+        "a Subscription that deploys 500 templates, two of them about 1 MB, creates no object that exceeds the store's size limit",
       ],
       'kubectl-openapi.test.ts': [
         "each additional kubectl version installed for the tests can apply, diff and explain using the API server's OpenAPI documents",

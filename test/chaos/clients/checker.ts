@@ -59,8 +59,9 @@ interface Shown {
 
 /**
  * Merges the events of all watchers into one list, ordered by revision. A single watcher may have missed revisions that
- * were compacted before it reached them, but a revision is only compacted after some watcher has received it. For each
- * revision, the most complete version is used, and the other watchers are later compared with that version.
+ * were compacted before it reached them, but a revision is only compacted after some watcher has received it. If the
+ * watchers received different events for one revision, the most complete list of events is used, and the other watchers
+ * are later compared with that list.
  */
 function shownByRevision({ watches }: Memory): readonly Shown[] {
   const revisions = new Map<number, readonly Shown[]>();

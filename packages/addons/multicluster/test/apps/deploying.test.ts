@@ -291,7 +291,7 @@ for (const [count, leftOut] of [
   [500, ['feedStatusDetails']],
 ] as const) {
   t.test(
-    `a Subscription with ${count} feeds, two of them about 1 MB, creates no object that exceeds the store's size limit`,
+    `a Subscription that deploys ${count} templates, two of them about 1 MB, creates no object that exceeds the store's size limit`,
     fullSizeOnlyUnless(count === 3),
     async (t) => {
       const { subscribe, server, status } = await startFleet(t);

@@ -205,8 +205,8 @@ export function portUses(config: ClusterConfig): readonly PortUse[] {
 }
 
 /**
- * Returns the ports of the node components. They are bound in each node's network namespace, so they use this machine's
- * ports only with the process runtime.
+ * Returns the ports of the node components. They must be free on this machine only with the process runtime, because
+ * otherwise each node has its own network namespace.
  */
 export function kubeletPorts(config: ClusterConfig): readonly PortUse[] {
   return [

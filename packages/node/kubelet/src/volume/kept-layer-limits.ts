@@ -12,8 +12,9 @@ export interface IdleLayer {
    */
   readonly limitBytes?: number | undefined;
   /**
-   * True if the layer's namespace enforced the Pod Security level `baseline` or `restricted`. Only such namespaces are
-   * limited, because pods in other namespaces could fill the disk through a hostPath anyway.
+   * True if this saved writable layer is from a namespace that enforced the Pod Security level `baseline` or
+   * `restricted`. The disk space of saved layers is limited only in such namespaces, because pods in other namespaces
+   * could fill the disk through a hostPath anyway.
    */
   readonly isTenant?: boolean | undefined;
   readonly usage: DirectoryUsage;

@@ -198,8 +198,8 @@ function hasSameKey(a: LayerUse, b: LayerUse): boolean {
 }
 
 /**
- * Returns the number of layers with the given key that a node should keep, according to the annotation on the layer's
- * Service.
+ * Returns how many writable layers of stopped containers a node should keep for one workload of a Compose service. The
+ * number comes from the entry for `key` in an annotation on the Service named `service`.
  */
 function wantedCount({ namespace, service, key }: LayerUse, services: readonly Service[]): number {
   const owner = services.find(({ metadata }) => metadata.namespace === namespace && metadata.name === service);
