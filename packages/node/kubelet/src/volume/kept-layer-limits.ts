@@ -13,7 +13,7 @@ export interface IdleLayer {
   readonly limitBytes?: number | undefined;
   /**
    * True if this saved writable layer is from a namespace that enforced the Pod Security level `baseline` or
-   * `restricted`. The disk space of saved layers is limited only in such namespaces, because pods in other namespaces
+   * `restricted`. Only such namespaces have a limit on the total size of their layers, because pods in other namespaces
    * could fill the disk through a hostPath anyway.
    */
   readonly isTenant?: boolean | undefined;

@@ -198,7 +198,7 @@ function hasSameKey(a: LayerUse, b: LayerUse): boolean {
 }
 
 /**
- * Returns how many writable layers of stopped containers a node should keep for one workload of a Compose service. The
+ * Returns how many writable layers with the given key a node should keep, including those that are in use. The
  * number comes from the entry for `key` in an annotation on the Service named `service`.
  */
 function wantedCount({ namespace, service, key }: LayerUse, services: readonly Service[]): number {
