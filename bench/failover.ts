@@ -83,7 +83,7 @@ async function gapsAround(client: EtcdClient, { pid, signal }: Blow): Promise<Ga
 
 /**
  * Repeatedly stops the leader of each store, first with SIGKILL and then with SIGTERM, alternating between the stores.
- * @returns rows with the write gap after each signal, and with the longest gap before the signal
+ * @returns result rows with how long writes stalled after each signal, and with the longest stall before the signal
  */
 export async function strikeInRounds(
   subjects: readonly Subject[],

@@ -19,8 +19,8 @@ import { Samples } from './samples.ts';
 const fullCount = 110;
 const fullSettleMs = 60_000;
 /**
- * The duration of one sample at full scale. It covers one full period of the kubelet, which syncs each pod once a
- * minute.
+ * The duration of one sample when the benchmark is not scaled down. The kubelet syncs each pod once a minute, so a
+ * sample includes one sync of every pod.
  */
 const fullMeasuredMs = 60_000;
 const cpuGoal = { of: 'median', is: 'at most', bound: 2 } as const;

@@ -54,8 +54,8 @@ export function describeMachine(peer = 'etcd'): Machine {
 
 export interface ReportedRow extends Row, Summary {
   /**
-   * The summary of the per-round ratios of Flotilla's samples to those of the compared system. Set only on a Flotilla
-   * row for which another side has a row of the same name.
+   * Summary statistics of Flotilla's sample divided by the compared system's sample in each round. Set only on
+   * Flotilla's rows, and only if the compared system has a row of the same name.
    */
   readonly ratio?: Summary;
 }

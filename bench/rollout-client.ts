@@ -97,8 +97,8 @@ async function keepConnecting(): Promise<void> {
 }
 
 /**
- * Opens keep-alive connections to `hosts` in rotation until exactly `keptPerPod` of them lead to each pod. A
- * terminating pod therefore affects as many connections through the Service as direct ones.
+ * Opens keep-alive connections to `hosts` in rotation until exactly `keptPerPod` of them lead to each pod. Every pod
+ * therefore has the same number of connections, whether they go through the Service or directly to the pod.
  */
 async function keptConnections(hosts: readonly string[]): Promise<readonly Socket[]> {
   const kept: { readonly pod: string; readonly socket: Socket }[] = [];

@@ -1,4 +1,7 @@
-/** Checks that the generated references are current and complete, and that the tutorials use only commands that exist. */
+/**
+ * Checks that the generated pages in `docs/reference` are current and complete, and that the tutorials use only
+ * commands that exist.
+ */
 import { readFileSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { describeOptions } from '@flotilla/base';

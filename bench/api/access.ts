@@ -63,8 +63,8 @@ async function measureDecisions({ plain: { ours: plain }, plainAs }: Sides, roun
   const rates = new Map([reader, plain].map((side): [ApiSide, number[]] => [side, []]));
   const load = { clients: 10, seconds: rounds.seconds / 4 };
   for (const side of rates.keys()) await measureCallRate(side.connect, get, { ...load, seconds: rounds.seconds });
-  // The difference between the two users is smaller than the noise of one round, so run many short rounds and alternate
-  // which user goes first.
+  // The difference between the RBAC user and the administrator is smaller than the noise of one round, so run many
+  // short rounds and alternate which user goes first.
   for (let run = 0; run < 8 * rounds.runs; run++) {
     const order = run % 2 === 0 ? [...rates] : [...rates].toReversed();
     for (const [side, samples] of order) samples.push(await measureCallRate(side.connect, get, load));

@@ -32,7 +32,10 @@ interface Pair {
 export interface Sides {
   /** Both API servers, with ConfigMaps as the benchmarked resource. */
   readonly plain: Pair;
-  /** Both API servers, with a custom resource that has the same fields as a ConfigMap as the benchmarked resource. */
+  /**
+   * Flotilla's API server and kube-apiserver, set up to benchmark a custom resource that has the same fields as a
+   * ConfigMap.
+   */
   readonly custom: Pair;
   /** Returns the equivalent of `plain.ours` that authenticates as `subject` instead of as the administrator. */
   plainAs(subject: Subject): Promise<ApiSide>;

@@ -54,7 +54,8 @@ export async function storeCopy(
   while (puts.length > 0) {
     const transactions = Array.from({ length: transactionsAheadMax }, () => puts.splice(0, putsPerTransaction));
     await Promise.all(transactions.map((success) => store.kv.txn({ compare: [], success })));
-    // A list waits until the API server's cache has all copies so far, which keeps the server from falling behind.
+    // This list request waits until the API server has cached the objects written so far, so the server cannot fall
+    // behind.
     await client.resource(pods).list({ namespace: modelNamespace, limit: 1 });
   }
 }

@@ -150,7 +150,7 @@ async function startDeployment({ api }: Test, name: string): Promise<void> {
   await poll(`the start of ${name}`, async () => (await resource.get(at)).status?.readyReplicas === 1);
 }
 
-/** Deletes a pod of a small Deployment in the middle of the cluster, and waits until another pod is Ready in its place. */
+/** Deletes a pod of one of the benchmark's small Deployments, and waits until another pod is Ready in its place. */
 async function replacePod({ api, scaled }: Test): Promise<void> {
   const selection = {
     namespace: scaled(25) > 1 ? `load-${scaled(25)}` : modelNamespace,

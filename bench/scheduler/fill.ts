@@ -32,8 +32,8 @@ async function storeNodes(clients: Clients, names: readonly string[], draft: Nod
     names,
     model: (name) => buildNode(name, 0, draft),
     adjust(copy, index) {
-      // Use the spec from `buildNode` instead of the copy's, because admission has added the not-ready taint to the
-      // copy.
+      // Replace the copied Node's spec with a fresh one from `buildNode`, because admission has added the not-ready
+      // taint to it.
       const { metadata, spec } = buildNode(copy.metadata.name, index, draft);
       return { ...copy, metadata: { ...copy.metadata, ...metadata }, spec };
     },

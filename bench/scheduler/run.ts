@@ -33,8 +33,8 @@ export interface Measured {
    */
   readonly bound: number;
   /**
-   * The throughput in pods per second over the whole measured time, including the time that the new leader spends
-   * building its node table and queue.
+   * The throughput in pods per second over the whole measured time, including the time that the newly elected scheduler
+   * spends building its node table and queue.
    */
   readonly scheduled: number;
   /** The throughput in pods per second from the first binding to the last, which is how scheduler_perf measures it. */

@@ -76,8 +76,8 @@ const axes: Readonly<Record<string, Axis>> = {
 const loads = ['linearizable range', 'put'] as const;
 const warmUpSeconds = 1;
 /**
- * From this many connections on, rounds run `longerForMany` times as long, because opening the connections would take
- * longer than a normal round.
+ * With at least this many connections, a benchmark round runs `longerForMany` times as long, because opening the
+ * connections would take longer than a normal round.
  */
 const manyConnections = 1_000;
 const longerForMany = 5;

@@ -60,8 +60,8 @@ export function findTarget(row: string): Target | undefined {
 }
 
 /**
- * The minimum ratio to etcd that the rows in `rowsOnNode20` must reach on Node.js 20. The other targets apply only from
- * Node.js 24 on.
+ * The minimum ratio of Flotilla's result to etcd's that the benchmarks in `rowsOnNode20` must reach on Node.js 20. The
+ * other targets apply only from Node.js 24 on.
  */
 export const targetOnNode20 = 1.2;
 export const rowsOnNode20: ReadonlySet<string> = new Set([

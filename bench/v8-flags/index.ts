@@ -11,8 +11,8 @@ import { Samples } from '../samples.ts';
 import { type Figure, type Workload, controlPlaneRollout, kubeletBurst, puts } from './workloads.ts';
 
 /**
- * The workloads to run. Each lists regular expressions for the V8 flags, or groups of related flags, that its processes
- * set and that are dropped in turn.
+ * The workloads to run. Each has a list of regular expressions, which match V8 flags that its processes set. For each
+ * expression in turn, the workload runs without the matching flags.
  */
 const experiments: Readonly<Record<string, { readonly workload: Workload; readonly flags: readonly string[] }>> = {
   'first puts': {

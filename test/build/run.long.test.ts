@@ -167,7 +167,7 @@ COPY --from=first /private /copied`,
 
 if (isRoot) {
   await runAgain(import.meta.url, plainUser());
-  // The run as a user with subordinate ids is skipped at the small test size, because in CI
+  // Only a full-size test run repeats this file as a user with subordinate ids, because in CI
   // `sandbox-cluster.long.test.ts` already builds images as such a user.
   const user = userWithRange();
   await runAgain(import.meta.url, { ...user, skip: fullSizeOnly.skip || user.skip });

@@ -14,8 +14,8 @@ import type { RoundOptions, RoundReport } from './round.ts';
 
 const program = fileURLToPath(new URL('namespace-round.js', import.meta.url));
 /**
- * A shell command that tries every feature that a round needs. It runs in a throwaway network namespace, where it
- * cannot affect the host.
+ * A shell command that tries every networking feature that a round of the chaos test needs. It runs in a throwaway
+ * network namespace, where it cannot affect the host.
  */
 const trial =
   'ip link add flotilla0 type bridge && ip link add one type veth peer name other && tc qdisc show && nsenter --version';

@@ -262,8 +262,8 @@ t.test(
     const watch = maps.watch({ fieldSelector: 'metadata.name=busy', resourceVersion, hints: { coalesceMs: 1000 } });
     const events = watch[Symbol.asyncIterator]();
     const startMs = performance.now();
-    // Each write waits for its event. About the first 20 events arrive immediately, and only later ones are delayed for
-    // coalescing.
+    // Wait for the watch event after each write. The first 20 or so events arrive immediately, and only later ones are
+    // delayed for coalescing.
     for (let value = 2; value < 24; value++) {
       await maps.update(configMap('busy', String(value)));
       t.match(await events.next(), { value: { object: { data: { value: String(value) } } } });

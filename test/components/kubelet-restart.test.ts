@@ -119,8 +119,8 @@ async function restart(t: Test, nodeName: string, { image = 'none', ...flags }: 
   const { directory, slice, start } = openService(t, nodeName, flags);
   const shared = join(directory, 'shared');
   mkdirSync(shared);
-  // The path is relative for the process runtime, which has no mounts and starts a container in the directory that
-  // holds its volumes.
+  // With the process runtime, the volume's path is relative: that runtime has no mounts, and starts a container in the
+  // directory that holds its volumes.
   const volume = flags['runtime'] === 'process' ? 'shared' : '/shared';
   const create = (name: string, then: string, more: object = {}): Promise<Pod> => {
     const script = `echo before; until [ -e ${volume}/gate ]; do sleep 0.05; done; seq 20000; : > ${volume}/${name}; ${then}`;

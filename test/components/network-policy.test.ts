@@ -71,8 +71,8 @@ const timeoutRange = { minMs: 50, maxMs: 60_000 };
 let firstTimeoutMs = timeoutRange.minMs;
 
 /**
- * Yields doubling timeouts. The first timeout is used twice, because the first try often fails only because the
- * previous round's rules are still active, not because the machine is slow.
+ * Yields doubling timeouts. The first timeout is used twice, because a failed first try often means that the rules of
+ * the previous NetworkPolicies are still active, not that the machine is slow.
  */
 function* timeoutsToTry(): Generator<number> {
   yield firstTimeoutMs;

@@ -30,8 +30,8 @@ const sources = [
   .filter((file) => /start(?:Cluster|TestApiServer)\(/u.test(readFileSync(join(root, file), 'utf8')));
 
 /**
- * Matches the test files that also run at the small size. They depend most on the store, because they cover
- * transactions and watches.
+ * Matches the test files that are included in every test run, not only in a full-size one. They depend most on the
+ * store, because they cover transactions and watches.
  */
 const core = /\/(writes|watch-resume)\.test\.ts$/u;
 const env = { ETCD_PATH: store };

@@ -248,8 +248,8 @@ t.test(
     };
     t.teardown(stop);
     /**
-     * Counts the log lines in which LevelDB itself reported a full disk. They are recognized by LevelDB's folder name
-     * in the reason.
+     * Counts the log lines in which LevelDB itself reported a full disk. They are recognized by the name of LevelDB's
+     * directory, `generation-N`.
      */
     const caught = (): number =>
       lines.filter((line) => line.includes('applied state is blocked') && line.includes('generation-')).length;

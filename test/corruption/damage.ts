@@ -55,9 +55,9 @@ export function flip(offset: number, mask: number): Damage {
 }
 
 /**
- * Returns a damage for a LevelDB table whose first key is short, and none for other tables. The damage makes the key's
- * length less than eight. LevelDB never writes such a length, because it appends eight bytes to each key, and it aborts
- * the process when it reads one.
+ * Returns a one-bit corruption for a LevelDB table whose first key is short, and an empty list for other tables. The
+ * corruption makes the key's length less than eight. LevelDB never writes such a length, because it appends eight bytes
+ * to each key, and it aborts the process when it reads one.
  *
  * The length byte is found after a zero byte, because a first key has a shared prefix length of 0. The first eight
  * bytes are searched, because a compressed block starts with its length and a tag.

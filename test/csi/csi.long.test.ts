@@ -1,7 +1,7 @@
 /**
  * Tests CSI volumes with a kubelet that has only a node's permissions, uses the sandbox runtime, and has the drivers
- * running in a pod. Its CSI calls are compared with a recording of the real kubelet. The full size also runs the real
- * kubelet, and containerd.
+ * running in a pod. Its CSI calls are compared with a recording of the real kubelet. The full-size test suite also runs
+ * the real kubelet and containerd.
  */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { existsSync, mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs';

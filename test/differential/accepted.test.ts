@@ -93,8 +93,9 @@ t.test(
   'the differential test reports when random requests hit a known difference from Kubernetes more often than its declared maximum frequency',
   async (t) => {
     /**
-     * Records how many requests of each random test case match the `nodePort` pattern of accepted differences, and
-     * returns the errors about too many matches. The pattern may match at most 6 of the 100 requests.
+     * Simulates a run of 100 requests, of which at most 6 may match `nodePort`, a pattern for an accepted difference
+     * from Kubernetes. Each argument is the number of matching requests in one test case. Returns the errors about too
+     * many matches.
      */
     const excessesAfter = (...matchesPerCase: readonly number[]) => {
       const tally = createTally(parse(nodePort));

@@ -115,8 +115,8 @@ export function allowedCount(maxShare: number, sampleSize: number): number {
 }
 
 /**
- * Counts the requests that a pattern matched. The case with the most matches counts as only one, because a single
- * unusual object can make all later requests of its case differ.
+ * Counts the requests that matched the pattern of an accepted difference. The test case with the most matches adds only
+ * 1 to the count, because a single unusual object can make all later requests of its case differ.
  */
 function countMatches(stepsByCase: ReadonlyMap<unknown, ReadonlySet<number>>): number {
   const counts = [...stepsByCase.values()].map(({ size }) => size).sort((a, b) => b - a);

@@ -84,7 +84,7 @@ t.test(
       const url = await serviceUrl(cluster);
       const answers = new Set<string>();
       await until('all three replicas have answered', async () => {
-        // Ignore errors before the first answer, because the proxy sees a pod shortly after the pod becomes ready.
+        // Ignore errors before the first answer, because the Service proxy learns of a ready pod with a short delay.
         const answer = await fetchText(url).catch((error: unknown) => {
           if (answers.size > 0) throw error;
         });

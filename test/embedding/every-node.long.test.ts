@@ -1,6 +1,6 @@
 /**
  * Tests the packed npm package on each Node.js release that `make` has installed in `.node`: the oldest supported
- * release, and every even-numbered release since. The small suite tests only the newest.
+ * release, and every even-numbered release since. A small test run, as in CI, covers only the newest.
  */
 import { readdirSync } from 'node:fs';
 import { mkdir } from 'node:fs/promises';
@@ -20,8 +20,8 @@ const askKubelets =
 const releases = readdirSync(join(repository, '.node')).toSorted();
 t.ok(releases.length >= 4, `releases: ${releases.join(', ')}`);
 
-// The newest release is always tested. CI does not need the others here, because `oldest-node.test.ts` starts a cluster
-// on the oldest one.
+// The newest Node release is always tested. CI does not need the others here, because `oldest-node.test.ts` starts a
+// cluster on the oldest one.
 await testRelease(t, releases.at(-1) ?? '');
 await t.test('the packed npm package works on all older supported releases of Node', fullSizeOnly, async (t) => {
   for (const release of releases.slice(0, -1)) await testRelease(t, release);

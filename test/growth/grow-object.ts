@@ -18,8 +18,8 @@ export type Items = 'valid' | 'duplicate' | 'invalid' | 'long-names';
 /** One list or map that is grown in a test object. */
 export interface GrownPart {
   /**
-   * The collection's path, as returned by `findCollections`. Each enclosing collection gets a single item that leads to
-   * it.
+   * The path of the list or map to enlarge, as returned by `findCollections`. If it is nested in other lists or maps,
+   * each of those gets a single item.
    */
   readonly path: string;
   /**

@@ -32,8 +32,8 @@ export interface GrowthOptions {
 const factor = 8;
 const growthMax = 20;
 /**
- * The ratio of times above which a result is suspicious and is measured again at a larger size. Work that is partly
- * quadratic exceeds the linear ratio of 8 only slightly at a small size.
+ * If an input that is 8 times larger increases the time by more than this factor, the measurement is repeated at a
+ * larger size. With small inputs, partly quadratic work exceeds the linear factor of 8 only slightly.
  */
 const suspectGrowth = 11;
 /**
@@ -83,8 +83,8 @@ function exceeds(small: Cost, large: Cost, growth: number): boolean {
 }
 
 /**
- * Returns the cost of the work at `size` and at 8 times that size. Noise can only add time, so while the large work
- * looks too slow, both are rerun a few times and the fastest runs count.
+ * Returns the cost of the work at `size` and at 8 times that size. Noise can only add time. So if the larger size looks
+ * too slow, both sizes are rerun a few times, and the fastest run of each counts.
  */
 async function compare(options: GrowthOptions, size: number, isThorough: boolean): Promise<readonly [Cost, Cost]> {
   const { cpuMs = processCpuMs } = options;

@@ -31,8 +31,9 @@ interface ShapeOptions {
 }
 
 /**
- * Returns all shapes of a kind. Shapes with `valid` items are guaranteed to pass validation at size 3, so mutually
- * exclusive collections are never grown together. Some collections have a maximum size, which `largestValidSize` finds.
+ * Returns all shapes of a kind: the ways to make one of its objects large by growing its lists and maps. Shapes with
+ * `valid` items are guaranteed to pass validation with 3 items, so mutually exclusive collections are never grown
+ * together. Some collections have a maximum size, which `largestValidSize` finds.
  */
 export function generateShapes(kind: Kind, { items = 'valid', base }: ShapeOptions = {}): readonly GeneratedShape[] {
   const collections = findCollections(kind).filter(({ type }) => items !== 'duplicate' || type === 'list');
@@ -114,7 +115,10 @@ function isValidAt(shape: Shape, size: number, base: object | undefined): boolea
   return admitObject(shape.kind, growObject(shape, size, base)).errors.length === 0;
 }
 
-/** Returns the largest of `size`, `size / 2`, `size / 4` and so on at which the API server accepts the shape, or 0. */
+/**
+ * Returns the largest of `size`, `size / 2`, `size / 4` and so on at which the API server accepts an object whose lists
+ * and maps are enlarged as `shape` describes. Returns 0 if it accepts no such size.
+ */
 export function largestValidSize(shape: Shape, size: number, base?: object): number {
   return size === 0 || isValidAt(shape, size, base) ? size : largestValidSize(shape, Math.floor(size / 2), base);
 }

@@ -48,8 +48,8 @@ const variableSources: readonly Row<JsonObject>[] = [
 ];
 
 /**
- * Functions that build a valid struct for an index, by the name of the struct's type. The generator adds any required
- * fields that a row omits.
+ * Maps each struct type to a function that builds a valid struct of that type from an item's index. The generator adds
+ * any required fields that a function omits.
  */
 export const structs: Readonly<Record<string, Row<JsonObject>>> = {
   OwnerReference: (i) => ({ apiVersion: 'v1', kind: 'ConfigMap', name: `v${i}`, uid: `u${i}` }),
@@ -181,8 +181,8 @@ export const structs: Readonly<Record<string, Row<JsonObject>>> = {
 };
 
 /**
- * Functions that build a valid item of a list or map, by a pattern of the collection's field. These rows take
- * precedence over those in `structs`.
+ * Each entry pairs a pattern for the name of a list or map field with a function that builds a valid item for that
+ * field. These entries take precedence over those in `structs`.
  */
 export const items: readonly (readonly [field: RegExp, row: Row])[] = [
   [/^PodSpec\.initContainers$/u, container('i')],
@@ -258,9 +258,9 @@ export const besides: readonly (readonly [field: RegExp, others: Readonly<Record
 ];
 
 /**
- * Collections that must grow together with another collection, because its items refer to them. Each row is a pattern
- * and a replacement that turn the path of the referring collection into the path of its companion. If the resulting
- * path ends in a struct, each item of the enclosing list gets that struct.
+ * Pairs of collections that must grow together, because the items of one refer to the items of the other (its
+ * companion). Each row is a pattern and a replacement that turn the path of the referring collection into the path of
+ * its companion. If the resulting path ends in a struct, each item of the enclosing list gets that struct.
  */
 export const companions: readonly (readonly [path: RegExp, companion: string])[] = [
   [/^(.*spec)\.\w+\[\]\.volumeMounts$/u, '$1.volumes'],

@@ -37,8 +37,9 @@ export interface Attack {
 }
 
 /**
- * The minimum size of the plain request that costs are compared with, in bytes. As in Kubernetes, the `copy` operations
- * of even a tiny JSON patch may add 3 MiB to an object, which costs about as much as a plain request of this size.
+ * The minimum size, in bytes, of the harmless request whose cost is the baseline for hostile requests. As in
+ * Kubernetes, the `copy` operations of even a tiny JSON patch may add 3 MiB to an object, which costs about as much as
+ * a harmless request of this size.
  */
 const plainMinBytes = 128 * 1024;
 /** The maximum cost of a forged request, as a multiple of the cost of a large but harmless reference request. */
@@ -93,8 +94,8 @@ interface Fault {
 }
 
 /**
- * Returns a function that sends a batch of requests concurrently and returns their faults. The requests' costs are
- * measured one by one only if the batch as a whole was expensive.
+ * Returns a function that sends a batch of hostile requests concurrently, and returns the problems that they revealed
+ * in the API server. The requests' costs are measured one by one only if the batch as a whole was expensive.
  */
 async function createJudge(
   victim: ApiVictim,

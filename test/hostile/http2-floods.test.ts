@@ -49,8 +49,8 @@ const secureTo =
     connectTls(port, '127.0.0.1', { ...identity, rejectUnauthorized: false, ALPNProtocols: ['h2'] });
 const ourEngineAbsorbs = /data dribble|zero-length headers|data buffering|HPACK bomb/;
 /**
- * The floods that Node's HTTP/2 server may read to the end. They include the "resource loop" flood, because nghttp2
- * does not limit PRIORITY frames.
+ * Matches the flood attacks that Node's HTTP/2 server is allowed to read to the end without closing the connection.
+ * They include the "resource loop" flood, because nghttp2 does not limit PRIORITY frames.
  */
 const nodeAbsorbs = new RegExp(`${ourEngineAbsorbs.source}|resource loop`);
 
@@ -132,8 +132,8 @@ for (const [name, start] of Object.entries(listeners)) {
     const listener = await start(t);
     t.equal(await askHonestly(listener), 200);
     const before = retainedBytes();
-    // In the small suite the store gets only a sample of the floods, because it uses the same HTTP/2 engines as the
-    // other listeners.
+    // Except in full-size test runs, the store gets only a sample of the floods, because it shares its HTTP/2 code with
+    // the other servers.
     const floods = sampledTests(Object.entries(floodsOfClients), name.includes('store') ? 5 : 1);
     for (const [[title, flood], sample] of floods) {
       await t.test(title, sample, async (t) => {

@@ -35,8 +35,8 @@ export interface Network {
    */
   readonly sockets: Omit<ReturnType<typeof createSocketFactory>, 'close'>;
   /**
-   * Opens a port on the test process's loopback that forwards connections to `target` through the router, and returns
-   * the port.
+   * Opens a loopback port in the test process, and returns its number. Connections to it are forwarded to `target`
+   * through the test network's router.
    */
   forward(target: DialTarget): Promise<number>;
   /** Drops all packets between the two groups; with `oneWay`, only those from the first to the second. */

@@ -31,7 +31,10 @@ export function copyRepository(copy: string): void {
   linkLibraries(copy);
 }
 
-/** Compiles `files` without type checking, and overwrites the corresponding files in the copy's `dist/` directories. */
+/**
+ * Compiles `files` without type checking, and writes the output to the `dist/` directories of the repository copy at
+ * `copy`.
+ */
 export function compileInto(copy: string, files: readonly Source[]): void {
   for (const { name, content } of files) {
     const isCommonJs = name.endsWith('.cts');

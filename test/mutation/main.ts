@@ -73,7 +73,7 @@ const sample = drawSample(all, Number(MUTANTS || 40));
 console.log(`${PACKAGE}: ${sample.length} of ${all.length} mutants, SEED=${SEED}, ${testFiles.length} test files`);
 
 // Ignore SIGINT in this process. Ctrl-C then stops only the child that runs the tests, and this process can still
-// remove the copy.
+// remove its temporary copy of the repository.
 process.on('SIGINT', () => undefined);
 const workDirectory = mkdtempSync(join(tmpdir(), 'flotilla-mutation-'));
 try {

@@ -72,8 +72,8 @@ export async function plantMutants(
     }))
     .filter(({ mutate }) => mutate.length > 0);
   const { files, mutants } = await instrumenter.instrument(affected, options);
-  // Stryker inserts every mutant within the given ranges, so look up those of the sample. The others are never switched
-  // on.
+  // Stryker inserts every possible mutant within the given source ranges, so look up the ones in `sample`. The others
+  // are never switched on.
   const planted = new Map(mutants.map((mutant) => [describeChange(mutant), mutant]));
   return {
     files: files.map(({ name, content }) => ({ name, content: `${content}\n${switches(controlDirectory)}` })),

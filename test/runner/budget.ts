@@ -31,10 +31,10 @@ export interface KnownTimes {
 
 /**
  * Returns how many seconds of the run's time budget must remain for a test file to start. If the file's usual duration
- * is unknown, it is estimated from its duration at the small test size.
+ * is unknown, it is estimated from its duration in a run without `SIZE=full`.
  */
 export function secondsNeeded(file: string, { usual, small = 60, earlier = 0 }: KnownTimes): number {
-  // Many long files skip their tests at the small size, so a short time at that size says nothing about them.
+  // Many long test files skip their tests without `SIZE=full`, so a short `small` time says nothing about them.
   const guess = isLong(file) ? 4 * Math.max(small, 60) : 2 * small;
   return margin * Math.max(earlier, usual ?? guess);
 }

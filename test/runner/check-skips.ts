@@ -37,7 +37,7 @@ export function findUnlistedSkips(file: string, skips: readonly Skip[]): readonl
 
 /**
  * Returns a failure message for each test that `allowed-skips.ts` lists for this file but that was not skipped. Call it
- * only if the file ran to completion in the small suite.
+ * only if the file ran to completion in a small test run, such as that of `make test`.
  */
 export function findStaleEntries(file: string, skips: readonly Skip[]): readonly string[] {
   return findEntries(file)

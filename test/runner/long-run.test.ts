@@ -36,7 +36,7 @@ function resume(entries: readonly JournalEntry[], commit: string, variables: Res
 }
 
 t.test(
-  "a resumed long test run keeps a file's earlier result unless RERUN names the file, or the commit is new and the file failed or changed",
+  'a resumed long test run repeats the files that RERUN names, and after a new commit also repeats failed and changed files',
   async (t) => {
     const cases = [
       ['old', {}, '', 'raft store swap#1/2'],

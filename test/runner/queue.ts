@@ -37,15 +37,14 @@ const isTimingSensitive = ({ file }: Job): boolean => /^test\/(e2e|chaos|guests|
 const twoCoreFiles = new Set([
   // With only one core, the leaders lose their leases before they can do any work.
   'test/chaos/cluster/chaos.long.test.ts',
-  // This file checks how soon a dead node's pods move, and on an overloaded machine the controllers wait longer on
-  // purpose.
+  // This test checks how soon a dead node's pods move. On an overloaded machine, the controllers delay that on purpose.
   'test/e2e/machines/failover.long.test.ts',
 ]);
 const needsTwoCores = ({ file }: Job): boolean => twoCoreFiles.has(file);
 
 /**
- * Returns true for the test of a cluster of five test hosts. It tolerates one light file next to it, but next to three
- * others an eviction once took minutes.
+ * Returns true for the test file that runs a cluster on five test hosts. It can run alongside one light test file. When
+ * it ran alongside three, a pod eviction once took minutes.
  */
 const needsMostOfTwoCores = ({ file }: Job): boolean => file === 'test/e2e/machines/cluster.test.ts';
 
@@ -65,7 +64,8 @@ export function nextJob<J extends Job>(
   { running, idleCores, cores, maxJobs }: Limits & { readonly running: readonly Job[]; readonly idleCores: number },
 ): J | undefined {
   if (running.length >= maxJobs || (cores <= 2 && running.some(needsTwoCores))) return undefined;
-  // If only timing-sensitive files are still waiting and a core is idle, allow one more of them than there are cores.
+  // Timing-sensitive files are limited to one per core. Allow one extra if no other files are waiting and a core is
+  // idle.
   const extra = waiting.every(isTimingSensitive) && idleCores >= minIdleCores ? 1 : 0;
   const admitsSensitive = running.filter(isTimingSensitive).length < cores + extra;
   const job = waiting.find((job) => admitsSensitive || !isTimingSensitive(job));

@@ -156,8 +156,8 @@ t.test(
     const marker = join(t.testdir(), 'has-failed');
     const interruption = new AbortController();
     let sightings = 0;
-    // The runner polls this function for the timeout. Abort only at the second poll that finds the marker file, because
-    // by then the runner has read the failed test's output.
+    // The runner polls this function to get the test's timeout. Abort only at the second poll that finds the marker
+    // file, because by then the runner has read the failed test's output.
     const abortAfterFailure = (): number => {
       if (existsSync(marker) && ++sightings === 2) interruption.abort();
       return Infinity;

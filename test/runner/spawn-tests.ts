@@ -34,9 +34,9 @@ const cheaperOnNode24 = [
 ];
 
 /**
- * Matches the test files that always run on the installed Node.js. Most of them follow a user's steps through a whole
- * cluster, which must work on that version too. `hostile-custom-objects` is here because its regular expressions take
- * three times as long on Node 24.
+ * Matches the test files that always run on the installed Node.js, and are never switched to Node 24 for speed. Most of
+ * them follow a user's steps through a whole cluster, and those steps must also work on the installed version.
+ * `hostile-custom-objects` is here because its regular expressions take three times as long on Node 24.
  */
 const keptOnInstalledNode = /\/(newcomer|readme|default-cluster|oldest-node|laptop|hostile-custom-objects)\./;
 

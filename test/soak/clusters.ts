@@ -84,7 +84,8 @@ async function describeCluster(
 ): Promise<SoakCluster> {
   const [{ host, daemon, state }] = machines;
   const { server, tls, token } = await loadKubeconfig(host.path(`${state}/kubeconfig`));
-  // A laptop's API server listens only on the loopback, so connections to it are made from inside the host's network namespace.
+  // A local cluster's API server listens only on loopback, so connect to it from inside the test host's network
+  // namespace.
   const sockets = createSocketFactory([`--net=/proc/${daemon.pid()}/ns/net`]);
   const { hostname, port } = new URL(server);
   const target: DialTarget = { host: hostname, port: Number(port) };

@@ -13,7 +13,7 @@ export interface HeapProbes {
   /** The value of `NODE_OPTIONS` that loads the probe. */
   readonly nodeOptions: string;
   /**
-   * Measures the live heap of each Flotilla daemon among the subjects of `measurements`.
+   * Measures the live heap of each Flotilla daemon that appears in `measurements`.
    * @param snapshotPrefix if given, each daemon first writes a heap snapshot to a path that begins with it
    */
   measure(measurements: readonly Measurement[], snapshotPrefix?: string): Promise<readonly Measurement[]>;

@@ -1,4 +1,7 @@
-/** Churns exec streams, log streams and watches. Some end in good order, and the others are abandoned by their clients. */
+/**
+ * Repeatedly opens exec streams, log streams and watches. Some are closed properly, and the others are abandoned by
+ * their clients.
+ */
 import { type Pod, isTerminating, pods } from '@flotilla/api';
 import type { ResourceType } from '@flotilla/api-client';
 import { kubectlCommand, persist } from './actions.ts';

@@ -8,8 +8,8 @@ import type { Maker } from '../control-plane/control-plane.ts';
 const parts = ['store', 'apiserver', 'controllers', 'scheduler', 'kubelet', 'proxy', 'dns', 'ingress'] as const;
 
 /**
- * One cell of the swap matrix: for each component, whether the real one or Flotilla's runs. DNS and ingress may be
- * undefined, which leaves them out.
+ * One combination of components to test. It says for each component whether the upstream implementation or Flotilla's
+ * runs. DNS and ingress may be undefined, which leaves them out.
  */
 export type Cell = Readonly<Record<Exclude<(typeof parts)[number], AddOn>, Maker>> &
   Readonly<Record<AddOn, Maker | undefined>>;
@@ -21,18 +21,21 @@ export const allReal = madeBy('real');
 export const allOurs = madeBy('flotilla');
 export const withoutAddOns = { dns: undefined, ingress: undefined } as const;
 
-/** All cells of the swap matrix, by name. `all-real` is the reference: if a check fails there, the check is wrong. */
+/**
+ * All tested combinations of Flotilla's and upstream ("real") components, by name. `all-real` is the reference: if a
+ * check fails there, the check is wrong.
+ */
 export const cells: Readonly<Record<string, Cell>> = {
   'all-real': allReal,
   'all-ours': allOurs,
   ...Object.fromEntries(parts.map((part) => [`real-${part}`, { ...allOurs, [part]: 'real' }])),
   ...Object.fromEntries(parts.map((part) => [`our-${part}`, { ...allReal, [part]: 'flotilla' }])),
-  // This cell leaves out DNS and ingress so that it can run in CI, where `make tools` installs neither CoreDNS nor
-  // Traefik.
+  // This combination leaves out DNS and ingress so that it can run in CI, where `make tools` installs neither CoreDNS
+  // nor Traefik.
   'our-apiserver-without-add-ons': { ...allReal, apiserver: 'flotilla', ...withoutAddOns },
 };
 
 /**
- * The two combinations of upstream and Flotilla components ("cells") that CI runs, chosen because they cover the most.
+ * The two combinations of upstream and Flotilla components that CI runs. They were chosen for the widest test coverage.
  */
 export const ciCells: readonly string[] = ['real-apiserver', 'our-apiserver-without-add-ons'];

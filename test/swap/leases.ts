@@ -26,8 +26,8 @@ function startPair(plane: ControlPlane, maker: Maker): Promise<readonly Daemon[]
 }
 
 /**
- * Returns how many of `maker`'s two components (scheduler and controller manager) report in their metrics that they are
- * the leader.
+ * Checks the scheduler and the controller manager of one implementation (`maker`: Kubernetes or Flotilla), and returns
+ * how many of the two report in their metrics that they are the leader.
  */
 async function leadersOf({ host }: ControlPlane, maker: Maker): Promise<number> {
   const scrape = 'curl --silent --fail --insecure --cert /etc/admin.pem "https://127.0.0.1:$1/metrics"';
@@ -69,8 +69,8 @@ export async function untilWorkIsDone({ api }: ControlPlane, name: string): Prom
 }
 
 /**
- * Starts the scheduler and controller manager of `maker` next to the current leaders, and checks that they stay on
- * standby. Then kills the leaders and checks that the standbys take over.
+ * Starts the scheduler and controller manager of `maker` (Kubernetes or Flotilla) next to the current leaders, and
+ * checks that they stay on standby. Then kills the leaders and checks that the standbys take over.
  */
 async function handOver(t: Test, plane: ControlPlane, leaders: readonly Daemon[], maker: Maker) {
   const holders = (await readLeases(plane)).map((lease) => lease?.holderIdentity);

@@ -77,9 +77,9 @@ async function inventory({ api }: ControlPlane): Promise<ReadonlyMap<string, Kub
 }
 
 /**
- * Replaces the running API server with that of `maker`, and checks that all objects are still there and read the same.
- * Objects that were rewritten in between are not compared, because an API server rewrites its default objects when it
- * starts. APIServices are ignored, because it recreates those of its own groups.
+ * Replaces the running API server with that of `maker` (Kubernetes or Flotilla), and checks that all objects are still
+ * there and read the same. Objects that were rewritten in between are not compared, because an API server rewrites its
+ * default objects when it starts. APIServices are ignored, because an API server recreates those of its own groups.
  */
 export async function replaceApiServer(
   t: Test,
@@ -140,7 +140,10 @@ async function podStates(cluster: MixedCluster): Promise<readonly unknown[]> {
 
 type Workload = KubeObject & { readonly status?: { readonly observedGeneration?: number | undefined } | undefined };
 
-/** Makes a change to each workload that replaces no pod, and waits until the new controllers have observed it. */
+/**
+ * Changes each workload's `minReadySeconds`, which does not replace any pod, and waits until the controllers that have
+ * taken over observe the change.
+ */
 async function untilAdopted(t: Test, cluster: MixedCluster): Promise<void> {
   const workloads: Record<string, ResourceType<Workload>> = { web: deployments, db: statefulSets, agent: daemonSets };
   for (const [name, type] of Object.entries(workloads)) {

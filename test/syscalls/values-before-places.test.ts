@@ -34,15 +34,16 @@ interface Place {
 }
 
 /**
- * The bytes that begin a LevelDB log entry that records where a page of data lies in a value file: the Put tag, a key
- * length of 14, and the key's prefix.
+ * Some LevelDB log entries record where a page of data lies in a value file. Each begins with these bytes: the Put tag,
+ * a key length of 14, and the key's prefix.
  */
 const placeHead = Buffer.of(0x01, 0x0e, 0xfe, 0x70);
 const keyBytes = 14;
 const placeBytes = 20;
 
 /**
- * Returns the value locations in one write to LevelDB's log. A location that is split across two log blocks is skipped.
+ * Parses one write to LevelDB's log, and returns the locations in value files that it refers to. A location that is
+ * split across two log blocks is skipped.
  */
 function placesIn({ bytes, began }: Call): readonly Place[] {
   const places: Place[] = [];

@@ -45,7 +45,10 @@ const idlePlugins = [
   'MutatingAdmissionPolicy',
 ];
 
-/** Starts the extension server without waiting for it. When it runs standalone, it never reports that it is ready. */
+/**
+ * Starts the upstream `apiextensions-apiserver`. This does not wait for readiness, because the server never reports
+ * ready when it runs without a core API server.
+ */
 export async function startExtensionServer(options: ExtensionServerOptions): Promise<ExtensionServer> {
   const { folder, etcdServers, trust, flags = [] } = options;
   await mkdir(folder, { recursive: true });

@@ -101,8 +101,8 @@ function sourcesOf(tool: Tool): readonly string[] {
 const pythonVersion = (): string => spawnSync('python3', ['--version'], { encoding: 'utf8' }).stdout ?? '';
 
 /**
- * Returns the content of /etc/os-release. It is part of a Debian root's hash, because the root has the same release as
- * the machine that builds it.
+ * Returns the content of /etc/os-release. It is part of the cache key of a Debian root file system, which is built with
+ * the same release as this machine.
  */
 const systemRelease = (): string => (existsSync('/etc/os-release') ? readFileSync('/etc/os-release', 'utf8') : '');
 

@@ -1,7 +1,7 @@
 /**
- * Three servers under systemd, which the previous release has set up, are upgraded and downgraded again as
- * docs/upgrading.md describes. Clients write to every API server and send requests to every machine's LoadBalancer port
- * meanwhile. `LOGS=DIRECTORY` keeps the machines' logs.
+ * Tests the upgrade and downgrade that docs/upgrading.md describes, on three servers that the previous release has set
+ * up under systemd. Clients write to every API server and send requests to every machine's LoadBalancer port meanwhile.
+ * `LOGS=DIRECTORY` keeps the machines' logs.
  */
 import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -90,7 +90,7 @@ async function untilStatusIsClean(
     for (const finding of findings) t.comment(finding);
     if (!status.includes('MEMBER')) return false;
     if (!hasOlderNodes) return findings.length === 0;
-    // The command may also be connected to an API server of the previous release, which does not list the leaders.
+    // `flotilla status` may also reach an API server of the previous release, which does not list election leaders.
     const expected = /^\? did not check .*(runs an older Flotilla|does not serve \/flotilla\/elections)/;
     return findings.length > 0 && findings.every((finding) => expected.test(finding));
   };

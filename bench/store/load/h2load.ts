@@ -77,8 +77,8 @@ export async function runH2load(scope: Teardown, load: Load): Promise<LoadResult
 }
 
 /**
- * How long after its requested duration h2load is killed. It would otherwise wait forever on a connection that gets no
- * response.
+ * h2load is killed if it runs this much longer than its requested duration. It would otherwise wait forever on a
+ * connection that gets no response.
  */
 const timeoutMs = 20_000;
 

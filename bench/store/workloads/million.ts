@@ -18,8 +18,8 @@ import { inFreshRounds, meteredRound } from '../rounds.ts';
 import type { Usage } from '../usage.ts';
 
 /**
- * How long to wait after loading the keys before reading memory use, because the runtime collects the load's garbage at
- * an unpredictable time.
+ * The delay between loading the keys and measuring memory use. Loading leaves garbage, which is collected at an
+ * unpredictable time.
  */
 const settleMs = 3_000;
 const countTimeoutMs = 60_000;

@@ -19,8 +19,8 @@ export const warmUpSeconds = 6;
  */
 const warmUpSecondsOfOne = 25;
 /**
- * The number of rounds per requested run for benchmarks with one call in flight. Their results depend on which CPU core
- * happens to wake up for each step, so medians of only five rounds differ by about 10 %.
+ * The factor by which the number of rounds is multiplied for benchmarks with one call in flight. Their results depend
+ * on which CPU core happens to wake up for each step, so medians of only five rounds differ by about 10 %.
  */
 const roundsOfOnePerRun = 3;
 

@@ -10,8 +10,8 @@ import { runInNewContext } from 'node:vm';
 const firstAffectedV8 = 13;
 
 /**
- * Registers an exit handler that collects garbage, which unblocks a waiting compiler thread and frees heap space for
- * the other threads. The collection takes about 20 ms.
+ * Registers an exit handler that collects garbage. This unblocks any V8 compiler thread that is waiting for a
+ * collection, and frees heap space for V8's other threads. The collection takes about 20 ms.
  */
 export function preventExitDeadlock(): void {
   if (Number.parseInt(process.versions.v8, 10) < firstAffectedV8) return;

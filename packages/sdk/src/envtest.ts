@@ -138,8 +138,9 @@ async function startWhenNeeded(
 }
 
 /**
- * Resolves once any namespace may have been modified after its creation, which is true of every terminating namespace.
- * It checks only key versions in the store, because the values may be encrypted. Rejects when the signal is aborted.
+ * Resolves as soon as some namespace might be terminating, which is assumed of any namespace that was modified after
+ * its creation. It checks only key versions in the store, because the values may be encrypted. Rejects when the signal
+ * is aborted.
  */
 export async function untilNamespaceChanges(store: EtcdClient, signal: AbortSignal): Promise<void> {
   const range = prefixRange(namespaces.resource.storagePrefix);

@@ -15,7 +15,8 @@ import type { TestClient } from '@flotilla/brain/test/support/cluster';
 import { callTimeoutMs } from './attempts.ts';
 
 /**
- * Sends a model input to the store, and returns the response as a model output.
+ * Sends an operation to the store, and returns the response. Both are in the format of the linearizability checker's
+ * etcd model.
  * @throws RpcError if the call was rejected or its outcome is unknown
  */
 export async function call({ kv }: TestClient, input: EtcdInput): Promise<EtcdOutput> {

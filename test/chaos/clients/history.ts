@@ -70,8 +70,8 @@ export interface PastRead {
 }
 
 /**
- * A lease with one attached key. Records until when the store guaranteed the lease, and when a client first saw that
- * the key was deleted.
+ * A lease with one attached key. It records the time until which the store guaranteed the lease, and the time at which
+ * a client first saw that the key was deleted.
  */
 export interface Tenancy {
   readonly lease: string;

@@ -1,6 +1,6 @@
 /**
- * Runs `make chaos-cluster` as a test, and tests its checkers. At the small size, it runs one round with the default
- * runtime.
+ * Runs `make chaos-cluster` as a test, and tests its checkers. Outside `make test-long`, it runs only one round, with
+ * the default runtime.
  */
 import { fullSizeOnlyUnless, inThisPart, seed, sized } from '@flotilla/base/test/support/test-run';
 import t from 'tap';

@@ -122,8 +122,8 @@ async function startOver({ kind, machine: name }: Disaster, fleet: Fleet, worklo
   const keptUntilMs = performance.now();
   writeFileSync(passphrase, 'chaos\n', { mode: 0o600 });
   rmSync(backup, { force: true });
-  // Both commands do a linearizable read, which ensures that the server `first`, from which the cluster will be
-  // rebuilt, has every write that was acknowledged so far.
+  // The cluster will be rebuilt from the server `first`. Both commands do a linearizable read, which ensures that this
+  // server has every write acknowledged so far.
   if (kind === 'restore') await first.run(['backup', backup, passphraseFlag]);
   else await first.run(['get', 'nodes']);
   await delay(2_000);

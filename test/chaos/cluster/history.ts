@@ -13,8 +13,8 @@ export interface Write {
 }
 
 /**
- * One leader's term in the election that the test runs. The term's fence is the create revision of the leader's
- * election key.
+ * One leader's term in the election that the test runs. `fence` is the term's fencing token: the create revision of the
+ * leader's election key.
  */
 export interface Term {
   readonly fence: number;

@@ -88,9 +88,7 @@ export interface VolumeOperation {
   readonly fault: 'SIGINT' | 'SIGKILL' | 'power' | 'partition' | 'pause' | 'disk' | 'kill';
   readonly victim: Participant;
   readonly seconds: number;
-  /**
-   * The number of lines that the command must print before the fault is injected, after a further delay of `afterMs`.
-   */
+  /** The fault is injected `afterMs` milliseconds after the command has printed this many lines. */
   readonly lines: number;
   readonly afterMs: number;
 }
@@ -172,8 +170,8 @@ function drawOutage(random: Randomness, kind: Outage['kind'], machine: MachineNa
 }
 
 function drawVolumeOperation(random: Randomness, kind: VolumeOperation['kind']): VolumeOperation {
-  // Not every role can be the victim: a backup has no target machine, and for `destroy` the source machine is already
-  // destroyed.
+  // A fault cannot hit every participant: a backup has no target machine, and for `destroy` the source machine is
+  // already destroyed.
   const victims: Readonly<Record<typeof kind, readonly Participant[]>> = {
     move: ['source', 'target', 'operator'],
     backup: ['source', 'operator'],

@@ -23,8 +23,8 @@ export interface Observation {
 }
 
 /**
- * `flotilla status` must report an injected fault once the workload has been failing for this many milliseconds. At the
- * end of the fault, it must report it even if the workload is not failing.
+ * `flotilla status` must report an injected fault once the workload has been failing for this many milliseconds. By the
+ * end of the fault, the command must report the fault even if the workload is not failing.
  */
 const graceMs = 30_000;
 const sicknessMs = 45_000;
@@ -91,8 +91,8 @@ export async function readFindings(host: Host): Promise<readonly Finding[]> {
 }
 
 /**
- * Samples the workload every 2 s while a machine is degraded. Runs `flotilla status` on the `observer` host at each
- * sample at which that command is required to report the fault.
+ * Samples the workload every 2 s while a machine is degraded. Also runs `flotilla status` on the `observer` host
+ * whenever it must report the fault: when the workload has been failing for `graceMs`, and at the last sample.
  */
 export async function observeSickness(observer: Host, isFailing: () => boolean): Promise<readonly Observation[]> {
   const startMs = performance.now();

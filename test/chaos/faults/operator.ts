@@ -44,8 +44,8 @@ export class Operator {
     const { stage } = this.#options;
     stage.setStanding(member, 'leaving');
     await this.#remove(member);
-    // A member that was down when it was removed learns of the removal after a restart. Restart it each time that a
-    // fault kills it first.
+    // A member that was down when it was removed learns of the removal after a restart. Restart it whenever a fault
+    // kills it before it has exited by itself.
     while ((await this.#unlessStopped(stage.ended(member))) === undefined) await stage.start(member);
     stage.setStanding(member, 'gone');
   }

@@ -35,8 +35,8 @@ interface Cable {
   /** The command prefix that runs a program in the member's network namespace. */
   readonly launcher: readonly string[];
   /**
-   * The addresses that this member currently cannot send to. Together with `delayMs`, these are the active faults of
-   * the member's network interface.
+   * The addresses that this member currently cannot send to. This field and `delayMs` describe the faults that are
+   * currently injected on the member's network interface.
    */
   readonly held: Set<string>;
   delayMs: number;

@@ -31,7 +31,10 @@ const noFaults: ProcessFaults = { wallOffsetMs: 0, diskDelayMs: 0 };
  */
 export type Standing = 'joining' | 'learning' | 'voting' | 'leaving' | 'gone';
 
-/** For each membership state in which a member may exit on its own, the message that it must log when it does. */
+/**
+ * A store member may exit on its own while it is joining or leaving the cluster. This table has the message that it
+ * must log in each case.
+ */
 const lastWordsOf: Partial<Readonly<Record<Standing, string>>> = {
   joining: "can't be joined",
   leaving: 'has been permanently removed from the cluster',
@@ -56,7 +59,8 @@ export class Stage {
   readonly #directory = mkdtempSync(join(tmpdir(), 'flotilla-chaos-'));
   readonly #seats: Seat[] = [];
   /**
-   * The small disk that is mounted on the directory of the last initial member. Undefined without the right to mount.
+   * The small disk that is mounted on the directory of the last initial member. Undefined if this process may not mount
+   * file systems.
    */
   #smallDisk: { readonly disk: SmallDisk; readonly member: number } | undefined;
   #closing: Promise<void> | undefined;

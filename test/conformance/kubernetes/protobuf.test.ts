@@ -13,8 +13,8 @@ import { randomObjects } from './random-objects.ts';
 const skip = skipWithout('apimachinery');
 const objectsPerKind = 60;
 /**
- * A kind that is not compared, because the Go packages are from Kubernetes 1.37, which added a field to CSINode drivers
- * that is always serialized.
+ * A kind whose encoding is not compared with that of Kubernetes' Go packages. Those are from Kubernetes 1.37, which
+ * added an always-serialized field to a CSINode's drivers.
  */
 const changedSince = 'CSINode';
 /**

@@ -1,7 +1,7 @@
 /**
- * The fixed histories (sequences of steps) of the differential test. They include regression cases in which Flotilla
- * differed from Kubernetes, cases that wait for a timer, which random histories avoid, and cases that demonstrate each
- * accepted difference.
+ * The fixed histories (sequences of steps) of the differential test. Some are regression cases in which Flotilla
+ * differed from Kubernetes. Others wait for a timer, which random histories avoid, or demonstrate an accepted
+ * difference.
  */
 import {
   daemonSets,

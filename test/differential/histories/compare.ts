@@ -36,8 +36,8 @@ export interface CompareOptions {
   /** The number of histories that run in parallel. */
   readonly concurrency: number;
   /**
-   * For each run of a history, how many seconds the control planes may differ without any change before the run fails.
-   * Each value must exceed a Job's backoff.
+   * One timeout, in seconds, for each attempt to run a history (a sequence of steps). An attempt fails if the two
+   * control planes differ for this long without any change. Each value must exceed a Job's backoff.
    */
   readonly timeoutsSeconds?: readonly number[];
 }
@@ -149,8 +149,8 @@ async function untilRest(watched: Watched, timeoutMs: number): Promise<readonly 
 }
 
 /**
- * Returns a fingerprint that changes whenever the view of either control plane may have changed. Events that only
- * repeat a reason are ignored, because some repeat forever.
+ * Returns a fingerprint that changes whenever the compared state of Kubernetes or Flotilla may have changed. Events
+ * that only repeat a reason are ignored, because some repeat forever.
  */
 function versionsOf({ planes, namespace }: Watched): string {
   const versionOf = (plane: Plane, object: KubeObject): string =>

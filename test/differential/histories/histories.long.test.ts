@@ -1,7 +1,7 @@
 /**
  * Compares Flotilla's controllers and scheduler with those of Kubernetes, by running the same histories (sequences of
- * steps) on both. The small size runs only the fixed histories. At the full size, `HISTORIES` sets the number of random
- * histories.
+ * steps) on both. A small test run, as in CI, has only the fixed histories. In a full run, the environment variable
+ * `HISTORIES` sets the number of random histories.
  */
 import { fullSizeOnly, seed } from '@flotilla/base/test/support/test-run';
 import t, { type Test } from 'tap';

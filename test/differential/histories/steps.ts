@@ -76,8 +76,8 @@ export function remove(type: ResourceType, name: string, propagationPolicy: stri
 }
 
 /**
- * Returns a step that sets or removes a label on a node. The label's key is the history's namespace, so that other
- * histories are not affected.
+ * Returns a step that sets or removes a label on a node. The label's key is the name of this test scenario's namespace,
+ * so that other scenarios are not affected.
  */
 export function labelNode(name: string, value: string | null): Step {
   return {

@@ -64,8 +64,8 @@ const labels = { app: 'web' };
 export const selector = { matchLabels: labels };
 
 /**
- * The variants of the pod template. Each variant's name is also its image name, which the comparison substitutes for
- * the template's hash.
+ * The variants of the pod template. Each variant's name is also its image name. When the results of a history are
+ * compared, that name replaces the template's hash.
  */
 const variants = ['one', 'two', 'portless', 'never-ready', 'huge'] as const;
 
@@ -260,8 +260,8 @@ const daemonSet: Subject = (pick, { namespace }) => {
     { type: 'OnDelete' },
     {},
   );
-  // Use templates that block a rollout only if the strategy updates all nodes at once, because Kubernetes replaces
-  // DaemonSet pods in a random order.
+  // Some pod templates make a rollout stall. Use them only if all nodes are updated at once, because Kubernetes
+  // replaces DaemonSet pods in a random order.
   const usable = JSON.stringify(updateStrategy).includes('100%') ? variants : variants.slice(0, 3);
   const spec = {
     selector,

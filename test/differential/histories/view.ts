@@ -1,7 +1,7 @@
 /**
- * Normalizes the objects of a history for comparison. It removes everything that would also differ between two runs of
- * Kubernetes: UIDs, timestamps, addresses, generated names, template hashes, the choice among equivalent nodes, and the
- * order of sets.
+ * Normalizes the objects of a history (a random test scenario) for comparison. It removes everything that would also
+ * differ between two runs of Kubernetes: UIDs, timestamps, addresses, generated names, template hashes, the choice
+ * among equivalent nodes, and the order of sets.
  */
 import {
   type ControllerRevision,
@@ -95,8 +95,8 @@ export function viewer(plane: Plane, namespace: string): () => View {
         .replace(/[\da-z]{6,}/g, (word) => hashes.get(word) ?? word);
       for (const [pattern, replacement] of [...chance, ...(isFirstRolloutWithoutPods(object) ? [] : rolloutChance)])
         text = text.replace(pattern, replacement);
-      // Mask observedGeneration, because a PodDisruptionBudget that cannot be computed keeps the value from its last
-      // successful sync, which may have happened before there were pods.
+      // Mask observedGeneration, because a PodDisruptionBudget whose status cannot be computed keeps the value from its
+      // last successful sync, which may have happened before there were pods.
       if (isUncounted(object)) text = text.replace(/"observedGeneration":\d+/g, '"observedGeneration":null');
       if (isSetDeleted) text = text.replace(/"current(Revision|Replicas)":[^,}]+/g, '"current$1":null');
       const { apiVersion: _, ...plain } = JSON.parse(text) as KubeObject;
@@ -162,8 +162,8 @@ const isSelected = (object: KubeObject): boolean => isPod(object) && object.meta
 const isUnbound = (claim: KubeObject): boolean => (claim as PersistentVolumeClaim).spec.volumeName === undefined;
 
 /**
- * Event reasons that a controller also records if it happens to observe a transient state. Each is compared only while
- * its predicate shows that the state still holds.
+ * Reasons of Events that depend on timing, because a controller may or may not observe a transient state. Such an Event
+ * is compared only while its predicate here shows that the state still holds.
  */
 const lasts: Readonly<Record<string, (object: KubeObject, all: readonly KubeObject[]) => boolean>> = {
   FailedScheduling: (pod) => isPod(pod) && pod.spec.nodeName === undefined,
@@ -183,8 +183,8 @@ function reasonsOf(
   all: readonly KubeObject[],
   events: readonly Event[],
 ): readonly (readonly [string, string])[] {
-  // Ignore the UnmanagedPods Event if a PodDisruptionBudget cannot be computed. The Events from the controller's
-  // retries may use up the rate limit's burst of 25, after which UnmanagedPods is dropped.
+  // Ignore the UnmanagedPods Event if a PodDisruptionBudget's status cannot be computed. The controller's retries may
+  // exhaust the Event rate limit (a burst of 25), so UnmanagedPods may never be recorded.
   const mayBeDropped = events.some(({ reason }) => reason === 'CalculateExpectedPodCountFailed') && 'UnmanagedPods';
   return events
     .filter(({ reason }) => reason !== mayBeDropped)

@@ -68,7 +68,8 @@ export function translator(real: JsonObject, ours: JsonObject): (request: Reques
     }
   };
   pair(real, ours, '');
-  // The name of the token volume needs a substring replacement, because it also occurs inside keys of `managedFields`.
+  // The ServiceAccount token volume's random name is replaced as a substring, because it also occurs inside keys of
+  // `managedFields`.
   const [theirs, own] = [real, ours].map(
     (object) => /kube-api-access-\w{5}/u.exec(JSON.stringify(object['spec'] ?? {}))?.[0],
   );

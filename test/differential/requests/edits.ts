@@ -80,8 +80,8 @@ function isRespelled(schema: Schema, value: unknown): boolean {
 
 /**
  * Returns the paths of quantities and times that are not in their canonical spelling, and of structs that omit a
- * quantity that defaults to 0. Go's structs preserve the spelling, so inside an atomic value Kubernetes counts it as a
- * change.
+ * quantity that defaults to 0. Go's structs preserve the spelling, so Kubernetes counts a different spelling inside an
+ * atomic value as a change.
  */
 export const respelledValues = (model: Model, object: unknown): readonly string[] =>
   pathsWhere(isRespelled, model, object);

@@ -72,8 +72,8 @@ export async function replayCase({ exchanges }: Case, send: Send): Promise<reado
   let stored: Pair | undefined;
   let translate = (request: Request): Request => request;
   /**
-   * The paths of empty byte strings in earlier writes. Kubernetes stores them without returning them, so they affect
-   * later writes.
+   * The paths of the fields that earlier writes set to an empty byte string. Kubernetes stores such values although it
+   * does not return them, so they affect later writes.
    */
   const emptyBytes: string[] = [];
   for (const exchange of exchanges) {

@@ -1,6 +1,6 @@
 /**
  * Tests that kube-apiserver and Flotilla's API server give the same responses to the same requests. docs/developing.md
- * describes the tool.
+ * describes this comparison under `make differential`.
  */
 import { seed, sized } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
@@ -12,8 +12,8 @@ import { startOurServer } from './servers.ts';
 import { listWitnesses } from './witness-case.ts';
 
 /**
- * The cases to run. The small size runs the fixed cases that demonstrate the accepted differences, and one short case
- * for each object in `seeds.yaml`.
+ * The cases to run. A small test run, as in CI, has the fixed cases that demonstrate the accepted differences from
+ * Kubernetes, and one short case for each object in `seeds.yaml`.
  */
 const selection = sized<{ only?: number[]; writes: number }>({
   small: { only: [...listWitnesses(seeds), ...seeds.keys()], writes: 12 },

@@ -1,6 +1,7 @@
 /**
- * Loads the seed objects that test cases start from, with their schemas. Built-in kinds use Flotilla's table of API
- * facts, and custom resources use their CustomResourceDefinition.
+ * Loads the seed objects that test cases start from, with their schemas. The schemas of built-in kinds come from
+ * Flotilla's generated table of Kubernetes API fields, and those of custom resources from their
+ * CustomResourceDefinitions.
  */
 import { readFileSync } from 'node:fs';
 import { type Field, type Model, type Schema, builtinKinds, loadModel } from '@flotilla/api';

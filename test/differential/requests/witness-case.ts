@@ -1,6 +1,6 @@
 /**
- * Sends the fixed cases of `witnesses.yaml` to the real server. These "witnesses" prove that each accepted difference
- * still exists.
+ * Sends the fixed test cases of `witnesses.yaml` to the real kube-apiserver. These "witnesses" prove that each known
+ * and accepted difference between it and Flotilla's API server still exists.
  */
 import { readFileSync } from 'node:fs';
 import type { JsonObject } from '@flotilla/base';
@@ -11,8 +11,8 @@ import type { Case, Send } from './exchange.ts';
 import { type Seed, type Version, seeds } from './seeds.ts';
 
 /**
- * The witness cases. Each is a map with a single key, which names its seed object, and whose value lists the titles of
- * its requests.
+ * The fixed test cases ("witnesses"). Each is a map with one entry. The key names the object that the case starts from,
+ * and the value lists the titles of the case's requests.
  */
 const witnesses = parse(
   readFileSync(new URL('../../../test/differential/requests/witnesses.yaml', import.meta.url), 'utf8'),

@@ -1,7 +1,7 @@
 /**
  * Tests the shipped cluster configuration `cell`: the examples in docs/borg.md, its priority bands, and the failures
- * that it must survive. The full size runs the configuration unchanged. The small size runs it in one process, with all
- * store members but only one replica of every other component.
+ * that it must survive. A full-size test run uses the configuration unchanged. A small test run starts the cluster in
+ * one process, with all store members but only one replica of every other component.
  */
 import { readFileSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';

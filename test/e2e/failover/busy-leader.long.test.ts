@@ -1,6 +1,6 @@
 /**
- * Tests leaders and a node, in real processes, that are busy, paused or hung for longer than their lease. The waits use
- * no CPU time.
+ * Tests what happens when a leader or a node is busy, paused or hung for longer than its lease. Each runs in a real
+ * process. The waits use no CPU time.
  */
 import { fork } from 'node:child_process';
 import { once } from 'node:events';

@@ -33,8 +33,8 @@ const shape = { brains: 1, apiServers: 1, schedulers: 0, controllers: 0, kubelet
 
 /**
  * Environment variables that disable fencing. They mutate the API server's code, so that its store transactions omit
- * the comparisons that reject a deposed leader. They are computed at every test size, so that CI notices when the
- * mutation no longer matches the code.
+ * the comparisons that reject a deposed leader. They are computed even in test runs that do not use them, so that CI
+ * notices when the mutation no longer matches the code.
  */
 const withoutFencing = mutatedEnvironment({ find: String.raw`\.\.\.guard\d*\.compares`, replace: '' });
 

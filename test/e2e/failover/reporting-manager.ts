@@ -1,6 +1,7 @@
 /**
  * A controller manager in a child process, which reports to its parent when it becomes the leader and when it sends a
- * write. On a message from the parent, it creates the ConfigMap `late` with its term's fence, and reports the outcome.
+ * write. On a message from the parent, it creates the ConfigMap `late` with its term's fencing token, and reports the
+ * outcome.
  *
  * Usage: `node reporting-manager.js KUBECONFIG SERVER IDENTITY TTL`
  */

@@ -10,8 +10,8 @@ import { readProcessActivity } from '../support/processes.ts';
 import { median } from '../support/timing.ts';
 
 /**
- * The limit on wake-ups per second for all processes together. About 80 is normal. The rate is 125 without two
- * optimizations: kubelets and election candidates coalesce their lease renewals, and store members sleep between
+ * The limit on wake-ups per second for all processes together. About 80 is normal. Two optimizations bring the rate
+ * down from 125: kubelets and election candidates coalesce their lease renewals, and store members sleep between
  * heartbeats.
  */
 const maxWakeUpsPerSecond = 100;

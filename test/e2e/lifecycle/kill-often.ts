@@ -115,8 +115,8 @@ try {
     await until('pods run', podsRun);
   });
   for (let i = 0; i < Number(times); i++) {
-    // Alternate between the two process modes. Without the `Math.floor` term, every fourth run, which is killed only
-    // once its pods are running, would always use the same mode.
+    // Alternate between the two process modes. Every fourth run is killed only once its pods are running. Without the
+    // `Math.floor` term, all those runs would use the same mode.
     const cluster = up((i + Math.floor(i / livesAFullOne)) % 2 === 0 ? 'one' : 'separate');
     const ended = once(cluster, 'exit');
     if (i % livesAFullOne === 0) await until('pods run', podsRun);
@@ -137,8 +137,7 @@ try {
   });
   await flotilla('image', 'rm', 'box:1');
   const layers = join(images, 'layers');
-  // Layers are unpacked separately for each user id mapping that containers can have, so check each of those
-  // directories.
+  // Layers are unpacked into one directory per user ID mapping, so check each of those directories.
   const places = [...readdirSync(layers).map((users) => join(layers, users)), join(images, 'blobs/sha256')];
   const files = places.flatMap((place) => readdirSync(place));
   // Ignore the cache of compiled code, which is kept on purpose.

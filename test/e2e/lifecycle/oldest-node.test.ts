@@ -52,7 +52,8 @@ t.test('a cluster runs on the oldest supported Node.js', { skip }, async (t) => 
       t.ok(before > 0);
       const other = await startCluster(t, shape);
       t.ok(other.running().processes.every(({ restarts }) => restarts === 0));
-      // Stop the cluster before counting, because a process writes its code cache just after it reports that it is ready.
+      // Stop the cluster before counting the code cache files, because a process writes its file just after it reports
+      // that it is ready.
       await other.stop();
       t.equal(filesKept(), 2 * before);
     },

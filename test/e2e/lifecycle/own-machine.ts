@@ -7,8 +7,8 @@ import { readFileSync, readdirSync, readlinkSync } from 'node:fs';
 import { ifThere } from '../support/processes.ts';
 
 /**
- * Returns the `setpriv` arguments that run a program in private namespaces, so that it sees only its own processes,
- * mounts and links, and exits with its parent. A shell runs as pid 1 to reap orphaned processes.
+ * Returns the `setpriv` arguments that run a program in private namespaces. The program sees only its own processes,
+ * mounts and network interfaces, and exits with its parent. A shell runs as pid 1 to reap orphaned processes.
  */
 export function ownMachine(program: readonly string[]): readonly string[] {
   const namespaces = ['--net', '--mount', '--pid', '--fork', '--kill-child', '--mount-proc'];
@@ -27,8 +27,8 @@ export interface Traces {
 const kinds = ['cgroup', 'ipc', 'mnt', 'net', 'pid', 'user', 'uts'];
 
 /**
- * Returns the processes, mounts, links and namespaces that the caller can see, apart from its own process, and the
- * number of cgroups that `uid` owns.
+ * Returns the processes, mounts, network interfaces and namespaces that the caller can see, apart from its own process,
+ * and the number of cgroups that `uid` owns.
  */
 export function tracesOnMachine(uid: number): Traces {
   const pids = readdirSync('/proc').filter((name) => /^\d+$/.test(name) && Number(name) !== process.pid);

@@ -19,8 +19,8 @@ import { give, unprivilegedUser } from '../support/unprivileged.ts';
 import { until } from '../support/until.ts';
 
 /**
- * A claim, and a pod that appends a line to a file in that claim at each start. The pod runs as a user whose files the
- * cluster's user cannot remove.
+ * A claim, and a pod that appends a line to a file in that claim at each start. The pod runs as uid 999, so the host
+ * user who runs the cluster cannot remove its files directly.
  */
 const database = `
 apiVersion: v1
@@ -94,7 +94,7 @@ await t.test(
       process.kill(pid, 'SIGSTOP');
       await runCommand('unshare', ['--map-root-user', '--map-auto', 'cp', '-a', base, copy], user);
       process.kill(pid, 'SIGCONT');
-      // Rename the copy's directory, although its store members and its kubelet still know the cluster by its old name.
+      // Rename the copied state directory. Its store members and its kubelet still know the cluster by its old name.
       renameSync(join(copy, 'single'), join(copy, 'My copy (2)'));
       t.teardown(() => run(`down${flags}`));
       t.match(await run(`down${flags}`), { code: 1, stderr: /no cluster is up/ });

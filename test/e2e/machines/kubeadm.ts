@@ -75,8 +75,8 @@ export async function testKubeadmJoin(t: Test, cluster: KubeadmCluster): Promise
 }
 
 /**
- * Returns a PEM bundle with the private key of `pair` and a new node certificate for that key that is 99 % through its
- * lifetime.
+ * Returns a PEM bundle with the private key of `pair` and a new node certificate for that key. The certificate is 99 %
+ * through its lifetime.
  */
 async function nearlyExpired(
   pair: string,

@@ -100,8 +100,8 @@ export async function testSharedImages(t: Test, cluster: MachineCluster, onConta
       const urlOf = (hex = ''): string => `${server}/flotilla/images/app/blobs/sha256:${hex}`;
       t.equal(await worker.host.sh(`${asNode} ${urlOf(shared[0])}`), '200');
       t.match(await worker.host.sh(`${curl} ${urlOf(shared[0])}`), /^40[13]$/);
-      // Load an image into the server's private image store. Its kubelet pulls into that store with pods' credentials, so
-      // other nodes must not be able to read it.
+      // Load an image into the server's private image store. The server's kubelet pulls into that store with pods'
+      // credentials, so other nodes must not be able to read it.
       await load(a, 'private:1', 'secret', `--image-dir=${stateDirectory}/images`);
       const own = readdirSync(a.host.path(`${stateDirectory}/images/blobs/sha256`)).filter(
         (hex) => !shared.includes(hex),

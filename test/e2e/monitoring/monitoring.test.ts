@@ -1,6 +1,6 @@
 /**
- * Tests that Prometheus can scrape every Flotilla component in the same way as its Kubernetes counterpart. In the
- * full-size suite, the pods use the sandbox runtime and a real Prometheus scrapes the cluster too.
+ * Tests that Prometheus can scrape every Flotilla component in the same way as its Kubernetes counterpart. With
+ * `SIZE=full`, the pods use the sandbox runtime and a real Prometheus scrapes the cluster too.
  */
 import { readFileSync } from 'node:fs';
 import { jobs, pods } from '@flotilla/api';

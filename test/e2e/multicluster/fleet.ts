@@ -1,8 +1,8 @@
 /**
  * Starts a parent cluster (`flotilla init`) and three child clusters on test hosts. Each child is behind a firewall
  * that rejects all inbound connections. The child `shop` runs `flotilla init`, `laptop` runs `flotilla up`, and `real`
- * is upstream Kubernetes. In the small suite the parent has two servers instead of three, and `real` consists only of
- * etcd and kube-apiserver.
+ * is upstream Kubernetes. Unless the tests run at full size, the parent has two servers instead of three, and `real`
+ * consists only of etcd and kube-apiserver.
  */
 import { json } from 'node:stream/consumers';
 import { type ApiClient, loadKubeconfig } from '@flotilla/api-client';

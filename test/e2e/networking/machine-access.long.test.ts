@@ -1,6 +1,6 @@
 /**
  * Tests that programs on the host can reach the Services of a cluster that runs in its own Linux namespaces. The same
- * steps run for a rootless cluster and for a cluster of root.
+ * steps run for a rootless cluster and for a cluster that runs as root.
  */
 import { chmodSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -33,8 +33,8 @@ async function shortcutsAt(address: string, files: Readonly<Record<'certificate'
 }
 
 /**
- * Checks the store, the API server and a kubelet. The cluster must use the process runtime, because only then does the
- * kubelet listen on the host's network.
+ * Checks that the store, the API server and a kubelet refuse TLS session resumption and renegotiation. The cluster must
+ * use the process runtime, because only then does the kubelet listen on the host's network.
  */
 export async function testHandshakes(t: Test, cluster: Cluster): Promise<void> {
   const { brainEndpoints, storeCredential, apiServers } = cluster.running();

@@ -61,8 +61,8 @@ export interface ClusterShape {
   /** The path of a manifest to pass to `flotilla up --apply`. */
   readonly apply?: string;
   /**
-   * The path of a `registries.yaml`. It is passed as `--registries` if `isDefault` is set, and otherwise written to the
-   * config.
+   * The path of a `registries.yaml`. If the cluster starts without a config file (`isDefault`), the path is passed as
+   * `--registries`. Otherwise it is written to the config file.
    */
   readonly registries?: string;
   /** The path of the Node.js binary that runs the cluster. Default: the binary that runs the test. */

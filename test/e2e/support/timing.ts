@@ -13,8 +13,8 @@ export function median(samples: readonly number[]): number {
 }
 
 /**
- * Prints the measured times, and asserts that their median is below `limitMs`. The assertion is skipped in the small
- * suite, which takes so few samples that a single stall of a shared disk could affect all of them.
+ * Prints the measured times, and asserts that their median is below `limitMs`. Only a full-size run (`make test-long`)
+ * makes the assertion. Other runs take so few samples that a single stall of a shared disk could affect all of them.
  */
 export function checkMedianTime(
   t: Test,

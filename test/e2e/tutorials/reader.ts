@@ -83,8 +83,9 @@ async function runStep(terminal: Terminal, { script, shownOutput }: CommandStep)
 }
 
 /**
- * Follows a tutorial from top to bottom. Steps run in the terminal of the host that they name. Other steps run in the terminal that
- * was used last, at first `terminals[0]`. `TOKEN` in a command is replaced with the output of the step before.
+ * Follows a tutorial from top to bottom. A step that names a host runs in that host's terminal. Any other step runs in
+ * the terminal that was used last, which is initially `terminals[0]`. `TOKEN` in a command is replaced with the output
+ * of the step before.
  * @throws if a command fails, because the later steps depend on it
  */
 export async function followTutorial(t: Test, page: string, terminals: readonly Terminal[]): Promise<void> {

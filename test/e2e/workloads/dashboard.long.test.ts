@@ -17,7 +17,7 @@ import { testChanges } from './dashboard/changes.ts';
 
 /**
  * The number of pods in the test of large tables. Each row has more than four DOM elements, so a table that rendered
- * all rows would have over 4,000.
+ * all rows would have over 4,000 elements.
  */
 const manyPods = 1000;
 

@@ -18,15 +18,15 @@ const server = await startGrowthServer();
 t.teardown(() => server.stop());
 
 /**
- * The number of items in the small request. The large request has four times as many, which is enough for `growth` to
- * detect a loop over half of all pairs of items.
+ * The number of items in the smaller of two compared requests. The larger has four times as many, which is enough for
+ * `growth` to detect a quadratic loop, even one that visits only half of all pairs of items.
  */
 const size = 64;
 
 /**
- * The body lengths from which the API server makes one more pass over a request, in `parseJson` and in
- * `checkManyEmptyItems`. Each pass is linear, but it would look like superlinear growth if only the larger of two
- * compared requests caused it.
+ * Thresholds for the length of a request body. At each one, the API server starts to make an extra pass over the body:
+ * first in `parseJson`, then in `checkManyEmptyItems`. Each pass is linear, but it would look like superlinear growth
+ * if only the larger of two compared requests caused it.
  */
 const extraPassLengths = [2 * jsonMaxDepth + 1, 150_000];
 
@@ -39,8 +39,9 @@ function padToMatch(small: Call, large: Call): Call {
 type Task = readonly [Subject, readonly Operation[]];
 
 /**
- * Sends each task's requests at both sizes, and returns the file and function of each place whose work grows faster
- * than linearly. Several tasks are measured together, because reading the counters is slower than a request.
+ * Sends each task's requests with a small object and with one that is four times as large. Returns the functions, with
+ * their files, whose work grows faster than linearly. Several tasks are measured together, because reading the
+ * execution counts takes longer than a request.
  */
 async function placesThatGrow(tasks: readonly Task[]): Promise<readonly string[]> {
   const [small, large]: [Call[], Call[]] = [[], []];

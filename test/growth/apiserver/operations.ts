@@ -10,7 +10,10 @@ import { type Call, type GrowthServer, collectionPath } from './server.ts';
 export interface Subject {
   readonly kind: Kind;
   readonly name: string;
-  /** The subresource through which the growing part is written, such as `status`. Empty for the main resource. */
+  /**
+   * The subresource, such as `status`, through which the test writes the fields that it enlarges. Empty for the main
+   * resource.
+   */
   readonly subresource: string;
   objectAt(size: number): KubeObject;
   /**
@@ -109,8 +112,8 @@ export interface Trial {
 let storedCount = 0;
 
 /**
- * Starts a trial, which prepares the requests for one subject (a family of test objects that differ only in size).
- * Operations of the same size share one stored object.
+ * Returns a `Trial`, which prepares the API requests for `subject`, a family of test objects that differ only in size.
+ * Requests for the same object size share one stored object.
  */
 export function startTrial(server: GrowthServer, subject: Subject): Trial {
   const { kind, subresource } = subject;

@@ -24,8 +24,8 @@ export const writtenKinds: readonly Kind[] = [pods, ...kinds.filter((kind) => ki
 const firstPlaces = new Map<string, string>();
 for (const kind of writtenKinds) {
   for (const { field, path } of findCollections(kind)) {
-    // For the custom resource, use the path as the key, so that all of its collections count as first occurrences. Even
-    // its metadata is handled by separate code.
+    // Key the custom resource's lists and maps by path, so that each is a first occurrence and is tested thoroughly.
+    // Not even its metadata shares code with built-in kinds.
     const key = kind === grownKind ? path : field;
     if (!firstPlaces.has(key)) firstPlaces.set(key, `${kind.apiVersion} ${kind.kind} ${path}`);
   }
@@ -49,8 +49,8 @@ export function shapesFor(kind: Kind): readonly GeneratedShape[] {
 }
 
 /**
- * Returns one test subject for each endpoint (the main resource or a subresource) that is needed to write the lists and
- * maps that `shape` enlarges.
+ * Returns the test subjects for `shape`, which describes an object with large lists and maps. There is one subject for
+ * each endpoint (the main resource or a subresource) through which those fields are written.
  */
 export function subjectsForShape(shape: Shape): readonly Subject[] {
   const { kind, name, parts } = shape;

@@ -103,7 +103,10 @@ let neighbors: Promise<string> | undefined;
 interface WatchedBench extends Bench {
   /** The resources that the component has watched so far, such as `apps/deployments`. */
   readonly watched: ReadonlySet<string>;
-  /** Records the currently stored objects. Returns a function that restores them and resets the creation quota. */
+  /**
+   * Records the currently stored objects. Returns a function that restores them, and resets the quota on the number of
+   * objects that the component may create.
+   */
   snapshot(): () => void;
 }
 
@@ -187,8 +190,8 @@ async function withNewSession<T>(consumer: Consumer, use: (session: Session) => 
 
 const sessions = new Map<Consumer, Session>();
 /**
- * The simulated milliseconds after which a running component is no longer reused. No kubelet renews the node's Lease,
- * so soon after this the controllers would mark the node as dead.
+ * A running component is reused for further scenarios until this many simulated milliseconds have passed. No kubelet
+ * renews the node's Lease, so soon after this the controllers would mark the node as dead.
  */
 const sessionMaxMs = 8000;
 
@@ -227,8 +230,8 @@ export function probeConsumer(
 }
 
 /**
- * Creates a scenario's objects, lets the component work on them, and returns the result of calling `look` on the bench.
- * The objects are not changed or deleted.
+ * Creates a scenario's objects, lets the component under test work on them, and returns the result of `look`, which
+ * inspects the test environment. The objects are not changed or deleted.
  */
 export function observe<T>(consumer: Consumer, scenario: Scenario, look: (bench: Bench) => T | Promise<T>): Promise<T> {
   return withNewSession(consumer, async ({ bench }) => {

@@ -12,7 +12,9 @@ export const accountName = 'guard';
 export const configurationName = 'guard';
 /** The DNS name in the serving certificate of the engine's webhooks. */
 export const serviceHost = `guard.${namespace}.svc`;
-/** The label that exempts a namespace from the engine's rules. A webhook allows only the user `admin` to set it. */
+/**
+ * The label that exempts a namespace from the policy engine's rules. A webhook allows only the user `admin` to set it.
+ */
 export const ignoreLabel = `${group}/ignore`;
 
 type Manifest = KubernetesObject & Readonly<Record<string, unknown>>;

@@ -75,8 +75,8 @@ const four = [
 ];
 
 /**
- * Runs `planNode` for each usage sample of one ordinary pod that requests 800, and returns the batch pods that the last
- * plan evicts, as text.
+ * Runs `planNode` once for each usage sample, on a node whose only non-batch pod requests 800 units each of CPU and
+ * memory. Returns, as text, the batch pods that the last plan evicts.
  */
 function victimsAfter(
   samples: readonly (readonly [minute: number, usage: PerResource | undefined])[],

@@ -129,8 +129,8 @@ function connect(
 }
 
 function execPath({ namespace, pod, container, as, command, stdin, terminal }: PodExecution): string {
-  // With `as`, the request is proxied directly to the kubelet, which uses different parameter names for the streams
-  // than the API server does.
+  // If the `as` option is set, the request is proxied directly to the kubelet, which names the stream parameters
+  // differently from the API server.
   const [input, output, error] = as
     ? (['input', 'output', 'error'] as const)
     : (['stdin', 'stdout', 'stderr'] as const);

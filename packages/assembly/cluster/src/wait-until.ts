@@ -35,7 +35,8 @@ export interface CommandContext extends WaitContext {
 }
 
 /**
- * One polling round. A check uses it to report slowness or progress that is not visible in the text that it returns.
+ * The object that is passed to a check each time it is polled. A check returns a text that says what it is still
+ * waiting for. It uses this object to report a slow server, or progress that does not change that text.
  */
 export interface Round {
   /**
@@ -77,13 +78,13 @@ const defaultStallMs = 120_000;
 const longestPollMs = 1_000;
 const slowAnswerMs = 500;
 /**
- * Time during which the machine is busy or the server is slow is divided by this factor. It is not ignored completely,
- * because a process stuck in a loop also looks busy.
+ * While the machine is busy or the server is slow, a wait's timeout runs this many times more slowly. The timeout is
+ * not paused completely, because a process stuck in a loop also looks busy.
  */
 const slowTimeFactor = 15;
 /**
- * Maximum number of distinct check results that count as progress. Without a limit, a text that contains a port or a
- * time could look like progress forever.
+ * A wait counts each new message from its check as progress, up to this many distinct messages. Without a limit, a
+ * message that contains a port or a time could look like progress forever.
  */
 const maxClauses = 1_000;
 

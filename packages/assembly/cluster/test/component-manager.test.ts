@@ -107,7 +107,7 @@ void t.test(
 );
 
 void t.test(
-  'the component manager does not start the dependents of a failed component until that component is removed from the list',
+  'the component manager does not start the dependents of a failed component until that component is no longer configured',
   async (t) => {
     const dependent = plan('api', { waitsFor: ['sandbox'] });
     const { manager, finish } = scripted([plan('sandbox'), dependent]);

@@ -120,7 +120,7 @@ t.test('the API load balancer holds a connection until a server is ready, and cl
 });
 
 t.test(
-  "the API load balancer's per-client connection limit includes connections that were already handed over",
+  "the API load balancer's per-client connection limit includes connections that it has already passed to an API server",
   async (t) => {
     const server = startServer(t, 'a');
     await server.ready;

@@ -67,8 +67,8 @@ export async function diagnoseMachine(env: Environment): Promise<Diagnosis> {
 }
 
 /**
- * The supported package managers, each with its install command and its own names for the Debian packages that it calls
- * differently.
+ * The supported package managers. Each has its install command, and a map from Debian's package names to its own where
+ * they differ.
  */
 const installers: Readonly<
   Record<string, { readonly verb: string; readonly names?: Readonly<Record<string, string>> }>

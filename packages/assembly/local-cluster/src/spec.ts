@@ -16,8 +16,7 @@ export interface LocalSpec extends ClusterSpec {
    */
   readonly sandbox?: SandboxSpec | undefined;
   /**
-   * The names of the nodes that were added while the cluster was running, after the cluster namespaces had been
-   * created.
+   * The names of the nodes that were added while the cluster was running, after its Linux namespaces had been created.
    */
   readonly lateNodes: readonly string[];
 }

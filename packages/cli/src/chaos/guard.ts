@@ -29,7 +29,8 @@ export interface Guard {
 const cleanupTimeoutMs = 60_000;
 
 export function startGuard(): Guard {
-  // The guard is detached into a new session so that it does not receive signals meant for the command, such as Ctrl-C.
+  // The cleanup process runs in a new session so that it does not receive signals meant for the command, such as
+  // Ctrl-C.
   const child = spawn(process.execPath, [packageFiles.command, 'chaos-guard'], {
     detached: true,
     stdio: ['ignore', 'ignore', 'ignore', 'ipc'],
@@ -37,7 +38,8 @@ export function startGuard(): Guard {
   const ended = new Promise<undefined>((resolve) => {
     child.once('exit', () => resolve(undefined)).on('error', () => resolve(undefined));
   });
-  // The guard's first message signals that it is ready to receive updates. Each later message acknowledges one update.
+  // The child process's first message signals that it is ready to receive updates. Each later message acknowledges one
+  // update.
   const nextMessage = (): Promise<true | undefined> =>
     Promise.race([new Promise<true>((resolve) => child.once('message', () => resolve(true))), ended]);
   const listening = nextMessage();
@@ -69,8 +71,8 @@ export async function runGuard(): Promise<number> {
   process.on('message', (message: Leftovers) => {
     leftovers = message;
     limit?.cancel();
-    // Resume the paused process after a time limit, because the user may suspend the command with Ctrl-Z before the
-    // command resumes it.
+    // Resume the paused process after a time limit, in case the user suspends `flotilla chaos` with Ctrl-Z during the
+    // pause.
     limit = message.paused && systemClock.after(message.paused.limitMs, resume);
     answer();
   });

@@ -25,7 +25,7 @@ export interface Workload {
   /** Returns each probe's longest operation time since the previous call, and resets these times. */
   takePauses(): Pauses;
   /**
-   * Stops the probes, reads the writes from the store, and waits until the watch has delivered them. Returns the
+   * Stops the workload, reads its writes back from the store, and waits until its watch has delivered them. Returns the
    * history to verify.
    */
   finish(signal: AbortSignal): Promise<WriteHistory>;

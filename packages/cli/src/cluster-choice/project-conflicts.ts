@@ -9,7 +9,7 @@ import { ownCommand, pathWord, stateFlag } from './hints.ts';
 import { projectPath } from './project.ts';
 
 /**
- * Checks whether a project conflict is the reason why a command found no cluster.
+ * Checks whether a command found no cluster because it is unclear which clusters belong to the project directory.
  * @throws OperatingError `PROJECT_CONFLICT` if the project has no clusters and it is unclear which ones belong to it
  */
 export function refuseConflict(stateDir: string): void {

@@ -76,8 +76,8 @@ export async function withBindablePorts(
     const moved = service.ports?.map((port) => {
       const wanted = numberOf(port);
       const usual = local.get(wanted) ?? wanted;
-      // The cluster substitutes only the ports of LoadBalancer Services, so a port with a `host_ip` or with
-      // `mode: host` must be replaced here.
+      // The cluster remaps privileged ports only for LoadBalancer Services, so a port with a `host_ip` or with
+      // `mode: host` must be remapped here.
       if (usual === wanted || !(taken.has(usual) || port.host_ip || port.mode === 'host')) return port;
       let free = usual;
       while (taken.has(free)) free += furtherOffset;

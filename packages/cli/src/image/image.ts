@@ -103,8 +103,8 @@ function isWorker(flags: ImageFlags): boolean {
 }
 
 /**
- * On a server, shares the named images of this machine's store with all machines. Returns one line of output per image,
- * with its name and the machines that can use it.
+ * If this machine is a server, shares the named images from its image store with all machines. Returns one line of
+ * output per image, with its name and the machines that can use it.
  */
 export async function publishImages(
   flags: ImageFlags,
@@ -199,7 +199,7 @@ export function withRegistries(flags: ImageFlags, { env }: ImageContext): ImageF
 }
 
 /**
- * Removes the named images or tags. On a server, it also stops sharing them.
+ * Removes the named images or tags. On a server, it also stops sharing them with the cluster's other machines.
  * @throws OperatingError `IMAGE_NOT_FOUND` if any name is unknown; nothing is removed in that case
  */
 export async function removeImages(flags: ImageFlags, names: readonly string[], context: ImageContext): Promise<void> {

@@ -81,7 +81,10 @@ async function waitForStart(command: Command, context: ProgramContext): Promise<
   }, context);
 }
 
-/** Returns the parent of the state directories that a command may use, and the name of its cluster if that is known. */
+/**
+ * Determines which clusters a command may act on. Returns the directory that contains their state directories and, if
+ * it is known, the name of the specific cluster.
+ */
 function findAddressedClusters(
   command: Command,
   env: ProgramContext['env'],

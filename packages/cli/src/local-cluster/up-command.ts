@@ -97,8 +97,8 @@ async function settleAndLock(
   context: ProgramContext,
   hasWaited = false,
 ): Promise<ClusterLock & { readonly request: StartRequest }> {
-  // On a retry, drop `--adopt` and `--new`, because the first attempt has already resolved the conflict that they were
-  // given for.
+  // On a retry, drop `--adopt` and `--new`, because the first attempt has already settled which clusters belong to the
+  // project.
   const settling = hasWaited ? { ...flags, adopt: false, new: false } : flags;
   const request = toStartRequest(flags, await settleProject(settling, context));
   refuseToStartEmpty(request.state, flags);
@@ -152,8 +152,8 @@ async function start(
 }
 
 /**
- * Checks that the working directory still exists, unless `--state-dir` is absolute. Otherwise `/` would be used as the
- * project.
+ * Checks that the working directory still exists, unless `--state-dir` is absolute. Without this check, `/` would be
+ * used as the project directory.
  * @throws OperatingError `STATE_UNUSABLE` if the working directory was removed
  */
 function requireWorkingDirectory(stateDir: string): void {

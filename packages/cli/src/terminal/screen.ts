@@ -50,8 +50,8 @@ export function writeReport(text: string): void {
 }
 
 /**
- * A screen that combines ordinary printed lines with a live view that is redrawn in place and covers them. If the
- * output is not a terminal, there is no live view.
+ * A screen with ordinary printed lines and a live view. The live view is redrawn in place, and hides the printed lines
+ * while it is shown. If the output is not a terminal, there is no live view.
  */
 export interface LiveScreen {
   readonly isTerminal: boolean;

@@ -10,8 +10,8 @@ import { type Clock, type TaskGroup, isInRanges, sleep } from '@flotilla/base';
 export interface FollowUrlsOptions {
   readonly api: ApiClient;
   /**
-   * The CIDR range of the cluster's load balancer addresses. After the range has changed, an object's status holds
-   * outdated addresses, which may be another cluster's, until it is updated.
+   * The CIDR range of the cluster's load balancer addresses. After the range has changed, a Service or Ingress keeps
+   * its old addresses until its status is updated. Those addresses may now belong to another cluster.
    */
   readonly range: string;
   readonly clock: Clock;

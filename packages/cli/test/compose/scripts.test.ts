@@ -144,8 +144,8 @@ void t.test("compose stop, kill and down return only when the services' publishe
   await serveProject(t, { web: { restart: 'always', ports: [`${port}:80`] } });
   for (const words of ['stop', 'kill', 'down']) {
     await output('compose up -d');
-    // This listener simulates a cluster that is slow to close the port. A command that did not wait would return while
-    // it is still listening.
+    // This listener simulates a cluster that is slow to close the port. A command that did not wait for that would
+    // return while the port is still open.
     const listener = createServer().listen(port, '127.0.0.1');
     await once(listener, 'listening');
     setTimeout(() => listener.close(), 300);

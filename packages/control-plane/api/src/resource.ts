@@ -38,7 +38,7 @@ export interface Part {
   /** Returns the representation that a patch is applied to, for a write-only subresource. Default: `view`. */
   readonly draft?: (stored: KubeObject) => KubeObject;
   /**
-   * Merges the request body into the stored object, before the strategy runs.
+   * Merges the request body into the stored object, before the hooks of the kind's `Strategy` run.
    * @throws ApiError if the change is not allowed.
    */
   merged(sent: KubeObject, stored: KubeObject, now: string): KubeObject;

@@ -12,7 +12,10 @@ const facts = readFileSync(new URL('../facts/fields.tsv', import.meta.url), 'utf
 /** Markers that are not validation rules: they declare how a list merges and which subresources a kind has. */
 const noRules = new Set(['+k8s:listType', '+k8s:supportsSubresource']);
 
-/** Every line of the field table that has a validation marker, with its section, such as `scheduling/v1alpha2`. */
+/**
+ * The lines with a `+k8s:` validation marker in the table of Kubernetes API fields. Each comes with its group version,
+ * such as `scheduling/v1alpha2`.
+ */
 const rules = facts.split(/^# (?=\w+\/v\w+$)/mu).flatMap((text) => {
   const [section = '', ...lines] = text.split('\n');
   return lines.flatMap((line) =>

@@ -119,8 +119,8 @@ export async function startControllers(options: ControllersOptions): Promise<Run
       if (isEnabled) await elector.run(signal);
       else await lead({ client, fence: undefined, electedRevision: 0, signal });
     } finally {
-      // Close the caches only after the term has ended. A standby is waiting to take over, and canceling dozens of
-      // watches first would delay it.
+      // Close the caches only after the leadership term has ended. A standby is waiting to take over, and canceling
+      // dozens of watches first would delay it.
       await caching.close();
     }
   });

@@ -49,8 +49,8 @@ const eventLabels: Readonly<Record<MoveCause, string>> = {
 };
 
 /**
- * The minimum interval between two attempts that are timed by extension point. In a quiet cluster every attempt is
- * timed; during a burst only a few are.
+ * The minimum interval between two scheduling attempts for which the duration of each extension point is measured. In a
+ * quiet cluster every attempt is measured; during a burst only a few are.
  */
 const sampleEveryMs = 100;
 

@@ -41,8 +41,8 @@ const cyclesPerTurn = 32;
  */
 const turnMaxMs = 10;
 /**
- * The number of pending binding writes at which scheduling pauses. This many keep the API server busy, and more would
- * only delay the binding of a high-priority pod that arrives later.
+ * The number of pending binding writes at which scheduling pauses. That many writes are enough to keep the API server
+ * busy, and more would only delay the binding of a high-priority pod that arrives later.
  */
 const writesMax = 400;
 

@@ -103,7 +103,7 @@ export interface NodeRuntime {
 export interface FileOwners {
   /**
    * Runs a program as root in the containers' user namespace, with the host's mounts.
-   * @param id the uid or gid that the program makes the owner of the files
+   * @param id the uid or gid to which the program transfers the ownership of files
    * @throws OperatingError `MOUNT_FAILED`, `ID_NOT_MAPPED`
    */
   run(argv: readonly string[], id: number): Promise<void>;

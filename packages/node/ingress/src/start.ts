@@ -116,8 +116,8 @@ export function startIngress(options: IngressOptions): Promise<IngressController
     const entryPoints =
       publishService === undefined ? listeners.list() : publishedEntryPoints(backends.services.get(publishService));
     const situation = { ...now, owners, sharingProblems: shared.problems, entryPoints, problems };
-    // Persist host ownership before the Ingresses get an address. If that fails, the Ingresses are still served, and
-    // still get their status and Events.
+    // Persist which namespace owns each host before the Ingresses get an address. If that fails, the Ingresses are
+    // still served, and still get their status and Events.
     const isRecorded = await replace(nextRecords(claims)).then(
       () => true,
       (error: unknown) => {

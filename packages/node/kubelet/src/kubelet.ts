@@ -162,7 +162,7 @@ export interface KubeletOptions {
   /** The duration of the node's Lease, in seconds. Default: 40. */
   readonly nodeLeaseDurationSeconds?: number;
   /**
-   * The duration in seconds to which `close` extends the node's Lease if the pods keep running, so that a restart of the
+   * If the pods keep running after `close`, the node's Lease is extended to this many seconds, so that a restart of the
    * kubelet does not get them evicted. Default: the Lease is not extended.
    */
   readonly restartLeaseDurationSeconds?: number;

@@ -40,7 +40,8 @@ export function digestTree(directory: string, signal: AbortSignal): Promise<stri
 }
 
 /**
- * Runs a program as root in a user namespace, where those are available, and returns the SHA-256 digest of its stdout.
+ * Runs a program and returns the SHA-256 digest of its stdout. If user namespaces are available, the program runs as
+ * root in a new one.
  */
 async function runAsRoot(argv: readonly string[], signal: AbortSignal): Promise<string> {
   signal.throwIfAborted();

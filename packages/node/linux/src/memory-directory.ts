@@ -41,8 +41,8 @@ export function isInMemoryDirectory(path: string): boolean {
 }
 
 /**
- * Opens the memory directory that is paired with `onDisk`, and removes abandoned memory directories. Returns undefined
- * on a machine without /dev/shm, such as macOS.
+ * Opens the directory in /dev/shm that is paired with the directory `onDisk`, and removes any such directories that
+ * were abandoned. Returns undefined on a machine without /dev/shm, such as macOS.
  */
 export function openMemoryDirectory(onDisk: string, mode = 0o700): MemoryDirectory | undefined {
   if (process.platform !== 'linux' || !existsSync(sharedMemory)) return undefined;
@@ -109,8 +109,9 @@ function ownerOf(path: string): Owner | undefined {
 }
 
 /**
- * Returns the path prefix of the memory directory for a directory on disk. It includes the inode number, because
- * machines that are containers may share /dev/shm and have different directories at the same path.
+ * Returns the path prefix of the directory in /dev/shm that belongs to a directory on disk. The prefix depends on the
+ * inode number as well as the path. Machines that are themselves containers may share /dev/shm, yet have different
+ * directories at the same path.
  */
 function prefixOf(directory: string): string {
   const identity = `${resolve(directory)}\n${lstatSync(directory).ino}`;

@@ -69,7 +69,7 @@ export async function distinctAddressSpaces(pids: readonly number[]): Promise<re
     return code === 0 ? (stdout.match(/\d+/g) ?? []).map(Number) : pids;
   } catch (error) {
     // The Perl helper could not start: Perl is not installed, or the container that is being measured has used up the
-    // memory or PIDs. Return all PIDs, because that container's memory limit must still be enforced.
+    // memory or PIDs. Return `pids` unfiltered, because that container's memory limit must still be enforced.
     if (errorCodeOf(error) === undefined) throw error;
     return pids;
   }

@@ -284,7 +284,8 @@ export function readProcFile(path: string, maxBytes = procFileMaxBytes): string 
     }
     return text;
   } catch {
-    // Processes can exit at any time, and a process whose files cannot be read is not one that Flotilla started.
+    // Ignore the error: either the process has exited, or its files are unreadable, in which case Flotilla did not
+    // start it.
     return undefined;
   } finally {
     if (file !== undefined) closeSync(file);

@@ -10,8 +10,8 @@ export interface ServiceOptions {
 }
 
 /**
- * If `leavesService` is set, creates the sibling cgroup and returns the `spawn` option that moves a child process into
- * it.
+ * If `leavesService` is set, creates a cgroup next to that of this process's systemd service, and returns the `spawn`
+ * option that moves a child process into the new cgroup.
  */
 export function outsideService({ leavesService }: ServiceOptions): { readonly cgroupFiles: readonly string[] } {
   const sibling = leavesService === true ? serviceSibling() : [];

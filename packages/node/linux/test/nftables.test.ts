@@ -85,7 +85,10 @@ t.test('followTableChanges rejects if its helper process exits unexpectedly', op
 
 const workingHelper = 'echo ready; exec cat /run/notifications';
 
-/** Creates a table keeper with a fake helper process, which reports the changes that the test passes to `announce`. */
+/**
+ * Creates a `TableKeeper`, which repairs changed nftables tables. Its helper process is a fake that reports the changes
+ * that the test passes to `announce`.
+ */
 function openKeeper(t: Test, helper = workingHelper) {
   sh('rm -f /run/notifications; mkfifo /run/notifications');
   const pipe = openSync('/run/notifications', 'r+');
@@ -114,8 +117,8 @@ function openKeeper(t: Test, helper = workingHelper) {
   };
 
   /**
-   * Reports a change of the named table to the keeper, and resolves when the keeper has read it. Without a name, it
-   * reports lost notifications.
+   * Simulates a notification that the named nftables table has changed, and resolves when `keeper` has read it. Without
+   * a name, it simulates a loss of notifications.
    */
   const announce = async (name?: string): Promise<void> => {
     const before = seen.otherChanges;

@@ -99,8 +99,9 @@ t.test(
 );
 
 /**
- * A Python program that holds a real System V segment and an imitation. The imitation is a file on an unmounted tmpfs,
- * so it has the same path as a segment and likewise no mount.
+ * A Python program that holds a real System V shared memory segment and a file that imitates one. The file is on a
+ * tmpfs that has been unmounted. Like a real segment, it therefore appears as `/SYSV00000000` and belongs to no visible
+ * mount.
  */
 const imitateSegment = `import ctypes, os, sys
 libc = ctypes.CDLL(None)

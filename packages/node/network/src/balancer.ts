@@ -93,7 +93,8 @@ export async function startBalancer(options: BalancerOptions): Promise<Balancer>
   }
 
   /**
-   * Offers the waiting clients to the next server, round-robin among the servers that have no ping or handover pending.
+   * Offers the waiting clients to the next server, round-robin among the servers that are not currently being pinged or
+   * handed a socket.
    */
   function askNext(): void {
     const free = backends().filter((backend) => !asked.has(backend));

@@ -158,8 +158,8 @@ function forwardToFirstLive(client: Socket, candidates: readonly Backend[], forw
       answering.set(attempt, candidate.name);
       answered.set(candidate.name, (answered.get(candidate.name) ?? 0) + 1);
       timer.cancel();
-      // Exempt this connection from being closed to make room for a flood of new connections. From now on the backend
-      // knows whether the client has authenticated, and closes the connection if necessary.
+      // During a connection flood, the listener closes connections to make room. Exempt this one. From now on the
+      // backend knows whether the client has authenticated, and closes the connection if necessary.
       trust(client);
       attempt.once('end', () => client.setTimeout(lingerMs, () => client.destroy()));
       client.off('data', collect);

@@ -47,7 +47,8 @@ export interface PodRoutes {
    */
   problem(): string | undefined;
   /**
-   * Stops the table keeper, and removes the routes if `endWithKubelet` is set. Call it after the task group has ended.
+   * Stops monitoring and repairing the nftables tables, and removes the routes if `endWithKubelet` is set. Call it
+   * after the task group has ended.
    */
   close(): Promise<void>;
 }
@@ -117,8 +118,8 @@ export function createPodRoutes(options: PodRoutesOptions): PodRoutes {
     }
   };
   /**
-   * Requests a pass on each kernel notification, and restarts `ip monitor` if it exits. While the monitor is not
-   * running, every periodic check is a full pass.
+   * Requests a reconciliation pass on each kernel notification, and restarts `ip monitor` if it exits. While the
+   * monitor is not running, every periodic check is a full pass.
    */
   const followKernel = async (signal: AbortSignal): Promise<void> => {
     while (!signal.aborted) {
@@ -170,8 +171,8 @@ function createProblemReport(options: PodRoutesOptions) {
   let tablesProblem: string | undefined;
   let lastFailure: string | undefined;
   /**
-   * The last failure, if the check before it failed too. A single failure is not reported, because it is normal when a
-   * pod's link is deleted during a pass.
+   * The error message of the last network check, if the check before it failed too. A single failure is not reported,
+   * because it is normal when a pod's interface is deleted during a check.
    */
   let repeatedFailure: string | undefined;
   const reportRepairs = (): void => options.onRepairProblem?.(tablesProblem ?? repeatedFailure);

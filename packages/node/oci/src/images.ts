@@ -16,8 +16,8 @@ export interface ImagesOptions {
   /** The user namespace that owns the layers' files. */
   readonly users: UserNamespace;
   /**
-   * The uid and gid to swap with root's for containers in keep-id mode, in which the host user has the same IDs inside
-   * the container. Default: no container uses keep-id.
+   * The uid and gid that are swapped with root's in keep-id mode. That mode gives the host user the same IDs inside a
+   * container as on the host. Default: no container uses keep-id.
    */
   readonly keptIds?: KeptIds | undefined;
   readonly clock: Clock;

@@ -84,10 +84,10 @@ export function chooseAddresses(
 
 export interface AddressFollower {
   /**
-   * Waits for the settings that choose which of the machine's addresses serve Services, if any of the given Services
-   * depends on those settings. Otherwise a restarted proxy would briefly remove the rules of the previous process.
-   * Resolves after 10 s at the latest; the value `cluster`, which selects no additional addresses, is then assumed
-   * until the settings arrive.
+   * If any of the given Services needs them, waits for the settings that say on which of the machine's addresses
+   * Services are served. Otherwise a restarted proxy would briefly remove the rules of the previous process. The wait
+   * ends after 10 s at the latest, and no additional addresses are then used (the setting `cluster`) until the settings
+   * arrive.
    */
   prepare(services: readonly Service[]): Promise<void>;
   /**

@@ -18,8 +18,8 @@ export type PortClaim = Pick<Route, 'protocol' | 'host' | 'port' | 'owner' | 'is
 
 export interface PortClashes {
   /**
-   * Replaces the tracked claims with `claims`, and returns the route keys of the claims that must not be served because
-   * their port is in use.
+   * Replaces the list of ports that routes want to use. Returns the keys of the routes that must not be served because
+   * their port is already in use.
    */
   findClashes(claims: readonly PortClaim[]): ReadonlySet<string>;
   close(): void;
@@ -116,8 +116,8 @@ export function createPortClashes(options: PortClashOptions): PortClashes {
 }
 
 /**
- * Returns a function that describes who is using the port of a claim, or returns undefined if the port is free. The
- * machine's sockets and addresses are read lazily and at most once.
+ * Returns a function that describes who is using a port that the proxy wants to serve, or returns undefined if the port
+ * is free. The machine's sockets and addresses are read lazily and at most once.
  */
 function takeReading({ reservedPorts, nodeAddresses, readPorts = readBoundPorts }: PortClashOptions) {
   const bound = new Map<Protocol, BoundPorts>();
@@ -132,8 +132,8 @@ function takeReading({ reservedPorts, nodeAddresses, readPorts = readBoundPorts 
     return ownAddresses.has(host);
   };
   return ({ protocol, host, port, isAtFurtherAddress = false }: PortClaim): string | undefined => {
-    // An additional address always counts as local: a floating IP may have moved away since the route table was
-    // computed, and can move back before the next check.
+    // An additional (non-node) address always counts as local: a floating IP may have moved away since the route table
+    // was computed, and can move back before the next check.
     const isLocal = (): boolean => isAtFurtherAddress || isOwn(host);
     if (reservedPorts.includes(`${port}/${protocol}`) && isLocal()) return 'Flotilla itself';
     if (!bound.has(protocol)) bound.set(protocol, readPorts(protocol));

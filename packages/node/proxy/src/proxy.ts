@@ -63,8 +63,8 @@ export interface ProxyOptions {
   /** True if LoadBalancer Services of the built-in load balancer are served on `nodePortAddresses`. Default: false. */
   readonly nodeLoadBalancers?: boolean;
   /**
-   * If set, Services are also served on the machine's other addresses, as configured in the ConfigMap
-   * `addressSettings`. Default: those addresses are not used.
+   * If set, Services are also served on additional addresses of the machine, which the administrator selects in the
+   * ConfigMap `flotilla-addresses`. Default: those addresses are not used.
    */
   readonly furtherAddresses?: NamedAddresses | undefined;
   /**
@@ -80,8 +80,8 @@ export interface ProxyOptions {
    */
   readonly suspects?: Suspects | undefined;
   /**
-   * The address of this machine's DNS server, which then receives all traffic for the `kube-dns` Service. That server
-   * stops together with the proxy, so `close` restores the Service's regular endpoints.
+   * The address of this machine's DNS server. If it is set, that server receives all traffic for the `kube-dns`
+   * Service. The server stops together with the proxy, so `close` restores the Service's regular endpoints.
    */
   readonly localDns?: string | undefined;
   /**

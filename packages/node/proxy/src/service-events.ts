@@ -30,8 +30,8 @@ export function createServiceEvents({ events, logger, isOutside, noteServed }: S
       events.record(subjectOf(owner), { type: 'Normal', reason: 'ServedAtOtherPort', message });
     },
     taken(route) {
-      // Only a host-side proxy reports a busy port. For a node's proxy it is normal, because the proxies of nodes that
-      // share a machine act as standbys for each other.
+      // Only a proxy that runs outside the nodes reports a busy port. For a node's proxy a busy port is normal, because
+      // the proxies of nodes that share a machine act as standbys for each other.
       if (!isOutside) return;
       const port = route.substitutePort === undefined ? 'the port' : `the port (without root: ${route.substitutePort})`;
       const message = `another program or cluster of this machine uses ${port}; stop it, or choose another port`;

@@ -314,8 +314,8 @@ t.test(
   standsBy,
   async (t) => {
     const delaysMs: number[] = [];
-    // A manual clock is used because, on the real clock, the first short retry timer could fire before the standby has
-    // connected to the guard socket, through which the port's holder signals its release.
+    // Use a manual clock, or the first short retry timer could fire too early. The standby must first connect to the
+    // socket on which the port's holder announces that the port is free.
     const stopped = createManualClock();
     const clock: Clock = {
       ...stopped,

@@ -39,8 +39,8 @@ const delegated = delegatedCgroup();
 const withCgroups = { skip: whereAllowed.skip || (delegated.length === 0 && 'this user has no cgroups') };
 const isV1 = delegated.some(({ version }) => version === 1);
 /**
- * The cgroup v2 hierarchy on a machine that uses v1. It may have no controllers, which is enough for every test except
- * that of resource limits.
+ * The cgroup v2 hierarchy that a machine has alongside v1. It may have no controllers, but only the test of resource
+ * limits needs any.
  */
 const bareV2 = isV1 ? readProcessCgroup('self').filter((one) => one.version === 2 && mayManageCgroup(one)) : [];
 

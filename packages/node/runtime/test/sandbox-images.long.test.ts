@@ -25,8 +25,8 @@ import { openSandboxBench, whereAllowed, type SandboxBench } from './support/san
 
 const withAll = { skip: whereAllowed.skip || withImageTools.skip };
 /**
- * The directory of the image archives. It is shared with the repeated runs of this file, so that each image is built
- * only once.
+ * The directory of the image archives. This test file reruns itself under other conditions, and all runs share the
+ * directory, so that each image is built only once.
  */
 const archives = process.env['FLOTILLA_TEST_ARCHIVES'] ?? temporaryDirectory(t);
 if (isRoot) chmodSync(archives, 0o755);

@@ -22,8 +22,8 @@ export const simulatedNodesOptions = {
   'name-prefix': {
     kind: 'string',
     placeholder: 'TEXT',
-    // The default prefix is not `node-`, because the command may join a cluster with real nodes, and `flotilla up`
-    // names those `node-N`.
+    // The default prefix is not `node-`, because simulated nodes may share a cluster with real ones, which
+    // `flotilla up` names `node-N`.
     default: 'simulated-',
     help: 'Prefix of the node names, which are numbered from 0',
   },

@@ -32,10 +32,10 @@ export interface EtcdClientOptions {
    */
   readonly isHeavyWriter?: boolean;
   /**
-   * For a client that runs on the same machine as a member. The client uses the first endpoint whenever that is a voter
-   * that serves reads, and the other endpoints only while it is not. In this mode, the client does not follow the
-   * leader, rejects endpoints whose cluster ID differs from that of the first responder, and adds voters that join
-   * later as endpoints. Default: false.
+   * Set this for a client that runs on the same machine as a store member. The client uses the first endpoint as long
+   * as the member there is a voter and serves reads. Otherwise it uses the other endpoints. In this mode, the client
+   * does not follow the leader, rejects endpoints whose cluster ID differs from that of the first responder, and adds
+   * voters that join later as endpoints. Default: false.
    */
   readonly prefersFirst?: boolean;
   readonly clock?: Clock;

@@ -60,7 +60,10 @@ export interface Endpoints {
    * @throws OperatingError `ETCD_ENDPOINTS` if the client has no such endpoint.
    */
   named(name: string): Endpoint;
-  /** Reports that a call failed because of `endpoint`. If it is still in use, the client moves to the next one. */
+  /**
+   * Reports that a call failed because of `endpoint`. If the client is still using that endpoint, it moves to the next
+   * one.
+   */
   failed(endpoint: Endpoint, reason: string): void;
   /**
    * Appends an endpoint to the list, unless it is already there.

@@ -33,8 +33,9 @@ export type LeaseLoss = 'expired' | 'unconfirmed';
 export interface KeepAliveOptions {
   readonly signal?: AbortSignal;
   /**
-   * The lease's granted TTL in seconds. If set, the keeper reports `unconfirmed` when no renewal succeeds within this
-   * time of its start. Otherwise that deadline applies only after the first successful renewal.
+   * The lease's granted TTL in seconds. If set, the lease keeper reports `unconfirmed` when this much time passes after
+   * the keeper starts without a successful renewal. If unset, the keeper has no such deadline until its first renewal
+   * succeeds.
    */
   readonly ttlSeconds?: number;
 }

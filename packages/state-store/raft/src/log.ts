@@ -203,8 +203,8 @@ export class RaftLog {
   }
 
   /**
-   * Records that the outstanding write is durable. A truncation in the meantime has already lowered `#writing`, so a
-   * late confirmation of old entries never counts for the entries that replaced them.
+   * Records that the outstanding write is durable. If the log was truncated during the write, `#writing` (the last
+   * index being written) was lowered too. So entries that replaced the truncated ones are never mistaken for durable.
    */
   writtenSynced(): void {
     this.#synced = this.#writing;

@@ -39,8 +39,8 @@ export interface ReadRound {
 }
 
 /**
- * A configuration, and the log index from which it applies: the index of its conf change, or else the compaction point
- * at which this member learned it.
+ * A Raft configuration, and the log index from which it applies. That is the index of the conf change that created it
+ * or, if this member did not learn it from a log entry, the log's compaction point at that time.
  */
 export interface ConfigSince {
   readonly index: number;
@@ -54,7 +54,10 @@ export interface Member {
   readonly log: RaftLog;
   /** The current configuration, as of the last applied conf change. It is the last element of `configs`. */
   config: Config;
-  /** The configurations of the log, oldest first, back to the one at the compaction point if that is known. Never empty. */
+  /**
+   * The membership configurations that the log contains, oldest first. The list starts with the one that was in effect
+   * at the compaction point, if that is known. Never empty.
+   */
   configs: ConfigSince[];
 
   /** The current term. It never decreases. */

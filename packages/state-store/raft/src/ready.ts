@@ -25,8 +25,8 @@ export interface ReadState {
 
 export interface Ready {
   /**
-   * A snapshot to install; its data was received with the snapshot message. The driver must restart the log after it
-   * before appending `entries`.
+   * A snapshot to install; its data was received with the snapshot message. Before appending `entries`, the driver must
+   * reset the log so that it starts right after the snapshot's index.
    */
   readonly snapshot: SnapshotMeta | undefined;
   /** The entries to append to the log. The driver must first remove any existing entries from `entries[0].index` on. */

@@ -105,8 +105,8 @@ function isForwarded(message: Message): boolean {
 
 /**
  * Replies to a message from an earlier term with this member's term, so that an outdated leader or pre-candidate
- * catches up. Otherwise a member with a higher term whose pre-votes fail would never rejoin, because it ignores the
- * leader.
+ * catches up. Without the reply, this member might never rejoin: it ignores a leader with a lower term, and its own
+ * pre-votes may keep failing.
  */
 function answerEarlierTerm(member: Member, message: Message): void {
   const { preVote, checkQuorum } = member.limits;

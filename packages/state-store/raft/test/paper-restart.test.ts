@@ -91,8 +91,8 @@ t.test(
     for (const from of [2n, 3n]) confirm(spread, { from, index: 2 });
     t.equal(spread.commit, 0);
 
-    // Figure 8 (d): a candidate whose last entry is from term 3 can still win those members' votes, and then overwrites
-    // the entry from term 2.
+    // Figure 8 (d): a candidate whose last entry is from term 3 can still win the votes of the members that store the
+    // entry from term 2, and then overwrites that entry.
     const overwritten = solo({ config: five, entries: log(1, 2), hardState: { term: 4, vote: 0n, commit: 0 } });
     const ask = { type: 'vote', from: 5n, to: 1n, term: 5, lastIndex: 2, lastTerm: 3, transfer: false } as const;
     overwritten.step(ask);

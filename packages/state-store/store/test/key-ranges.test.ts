@@ -10,8 +10,8 @@ const range = fc.tuple(key, end);
 type Range = readonly [key: string, end: string];
 
 /**
- * The letters from which `keys` is built. That list has every key that can affect the result: each short key, and its
- * immediate successors.
+ * The letters from which `keys` is built. `keys` has every key that can affect a permission check in this test: each
+ * key of up to two letters, and its immediate successors in byte order.
  */
 const letters = ['a', 'b', 'c', 'd'];
 const shorter = ['', ...letters, ...letters.flatMap((one) => letters.map((other) => one + other))];

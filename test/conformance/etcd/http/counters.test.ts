@@ -20,8 +20,8 @@ const countedNames = [
 ];
 
 /**
- * The metrics that count operations that took 100 ms or more. A busy machine can make any operation slow, so such a
- * count is compared only if the elapsed time cannot explain it.
+ * The metrics that count operations that took 100 ms or more. A busy machine can make any operation slow, so an
+ * increase is ignored if the test ran long enough for that many slow operations.
  */
 const slowSteps = { names: /^etcd_server_slow_(apply|read_indexes)_total /, minMs: 100 };
 

@@ -30,7 +30,10 @@ export interface RuleOptions {
    * `docs/divergence/etcd.md`, without the final period.
    */
   readonly divergence?: string;
-  /** The first etcd release that differs from Flotilla in this test, if earlier releases behave like Flotilla. */
+  /**
+   * The first etcd release that behaves differently from Flotilla in this test. Set it only if earlier releases behave
+   * like Flotilla.
+   */
   readonly differsSince?: Level;
   /** True if the test needs a cluster of more than one member. */
   readonly cluster?: boolean;
@@ -66,7 +69,7 @@ export function conformance(
       { skip: 'etcd is not installed' },
       () => undefined,
     );
-  // The one-member server runs only at the full size, because the three-member cluster covers the same behavior.
+  // Only the full-size suite tests the one-member server, because the three-member cluster covers the same behavior.
   for (const kind of kinds) {
     t.test(
       `${service}: the etcd conformance tests pass against ${kind.name}`,

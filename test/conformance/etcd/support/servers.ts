@@ -46,7 +46,10 @@ export interface Server {
   readonly idsBeforeDeath?: string;
   /** Allocates the ports and the data directory for one more member. */
   place(name: string): Promise<Place>;
-  /** Starts a member that has been added to the cluster. It is stopped together with the server, at the latest. */
+  /**
+   * Starts a member that has been added to the cluster. If it is still running when `stop` is called, it is stopped
+   * too.
+   */
   join(place: Place, initialCluster: string): Promise<RunningMember>;
   stop(): Promise<void>;
 }

@@ -31,8 +31,8 @@ const restricted = {
   seccompProfile: { type: 'RuntimeDefault' },
 };
 
-// These tests run only at the full size, because the images of PostgreSQL, MongoDB and a JVM are several hundred MB
-// large.
+// These tests run only in `make test-long`, because the images of PostgreSQL, MongoDB and a JVM take up several hundred
+// MB.
 const skip =
   fullSizeOnly.skip || missingTools('kubectl', 'nginx', 'docker-registry', 'skopeo', 'umoci', 'busybox', 'newuidmap');
 

@@ -1,6 +1,6 @@
 /**
- * Runs every pod test case in this folder on each runtime that supports it, with one cluster per runtime. The small
- * size runs only a sample, mostly on the default runtime.
+ * Runs every pod test case in this folder on each runtime that supports it, with one cluster per runtime. Outside the
+ * full-size test suite, only a sample of the cases runs, mostly on the default runtime.
  */
 import t from 'tap';
 import { fullSizeOnly, sampledTests } from '@flotilla/base/test/support/test-run';

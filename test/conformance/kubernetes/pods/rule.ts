@@ -32,7 +32,10 @@ export interface Rule {
 export interface RuleBench {
   readonly cluster: Cluster;
   readonly kubectl: string;
-  /** The image that replaces `image: none` in manifests. With `none` itself, containers run the host's programs. */
+  /**
+   * The image that replaces `image: none` in manifests. If this value is also `none`, containers run the host's
+   * programs.
+   */
   readonly image: string;
 }
 

@@ -32,8 +32,8 @@ export interface Attack {
   /** Returns false if the attack makes no sense against this cluster. By default an attack applies to every cluster. */
   appliesTo?(arena: Arena): boolean;
   /**
-   * Additional kinds of cluster that this attack runs against in the small suite. Every attack runs against the
-   * rootless cluster.
+   * Additional kinds of cluster that this attack runs against even in a shortened test run. Every attack runs against
+   * the rootless cluster.
    */
   readonly alsoAgainst?: readonly Arena['kind'][];
   readonly run: (t: Test, arena: Arena) => Promise<void>;

@@ -83,8 +83,8 @@ async function setup(term: ControllerTerm): Promise<void> {
     caches.autoscalers.list().forEach(enqueue);
   };
 
-  // Run the first round before setup returns, because the queue workers need the pod usage and node sizes that it
-  // reads.
+  // Run the first polling round before setup returns. It reads the pod usage and node sizes that the queue workers
+  // need.
   await term.waitForSync();
   await startRound();
   term.tasks.run('rounds', async () => {

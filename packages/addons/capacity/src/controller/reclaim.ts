@@ -36,8 +36,8 @@ import { type Dependencies, byNode } from './caches.ts';
  */
 const graceSeconds = 10;
 /**
- * The batch resources offered on a node are rounded down to a multiple of this fraction of its allocatable resources,
- * which limits the number of Node status writes.
+ * The step in which a node offers batch resources, as a fraction of its allocatable resources. Each offer is rounded
+ * down to a whole number of steps, which limits the number of Node status writes.
  */
 const offerStep = 0.01;
 

@@ -101,9 +101,9 @@ export function rightSizer(dependencies: Dependencies, largestNode: () => PerRes
 type Claim = (update: Update) => boolean;
 
 /**
- * Returns a `Claim` function that keeps a container restart at least `disruptionIntervalMs` apart from any other
- * disruption in the same namespace. This is needed because a restart counts against a PodDisruptionBudget only once the
- * pod is unready, and one budget may cover several workloads.
+ * Returns a function that decides whether a disruptive pod update may happen now. It keeps a container restart at least
+ * `disruptionIntervalMs` apart from any other disruption in the same namespace. This is needed because a restart counts
+ * against a PodDisruptionBudget only once the pod is unready, and one budget may cover several workloads.
  */
 function disruptionClaims(clock: Clock): Claim {
   const recent = new Map<string | undefined, { readonly method: Update['method']; readonly atMs: number }>();

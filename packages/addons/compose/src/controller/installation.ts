@@ -63,8 +63,8 @@ export const writersPolicy: Pick<KubeObject, 'metadata'> & { readonly spec: unkn
         },
       ],
     },
-    // Skip updates that change only metadata, so that the garbage collector can remove finalizers without having these
-    // permissions.
+    // Skip updates that change only metadata, so that the garbage collector can remove finalizers without the
+    // permissions checked below.
     matchConditions: [
       {
         name: 'changes-what-runs',

@@ -96,8 +96,8 @@ export interface Neighborhood {
 export function hostsAnnotation(subject: Subject, neighborhood: Neighborhood): StringMap {
   if (!hasNamesInHosts(subject.spec.task)) return {};
   /**
-   * Maps each name to the network whose addresses are used for it. The service's own names map to `''`, so that no
-   * other service can claim them.
+   * Maps each host name to the network in which it is resolved. The service's own names map to `''`, so that no other
+   * service can claim them.
    */
   const givenBy = new Map(aliasesOf(subject).map(({ alias }) => [alias, '']));
   const lines: string[] = [];

@@ -81,8 +81,8 @@ export function networkObjects(subject: Subject, annotations: StringMap = {}): r
   };
   return [
     ...(task.networkMode === 'host' ? [] : [policyOf(subject)]),
-    // The virtual IP Services must be written before the headless Service. Otherwise a client could resolve the name to
-    // a replica's address between the two writes.
+    // The virtual IP Services must be written before the headless Service. Otherwise, between the two writes, a client
+    // could resolve the Compose service's name to a replica's address.
     ...virtualIpServices(subject),
     headlessService(subject, annotations),
     ...(fixed.length > 0

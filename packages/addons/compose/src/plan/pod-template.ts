@@ -61,7 +61,8 @@ function unlabeledTemplate(subject: Subject): PodTemplateSpec {
   const selector = serviceSelector(subject);
   const networks = networkAttachmentsOf(task).map(({ name }) => [networkLabel(name), ''] as const);
   const volumes = volumesOf(task);
-  // Add the draining preStop sleep only if the user has not set a preStop hook, because a container can have only one.
+  // Add a preStop sleep to drain connections only if the user has set no preStop hook, because a container can have
+  // only one.
   const drains = !task.preStop && (task.drains === true || ports.some((port) => !isOnHost(port)));
   const { hostname, ...resolution } = nameFields(subject);
   const container: Container = {

@@ -70,8 +70,8 @@ const startingReasons = ['ContainerCreating', 'PodInitializing', missingImageVol
  */
 const imageHealthcheckSeconds = 300;
 /**
- * How long after the end of its grace period a terminating pod is assumed to be on an unreachable node. The rollout
- * then stops waiting for it.
+ * A pod that is still terminating this long after the end of its grace period is assumed to be on an unreachable node.
+ * The rollout then stops waiting for it.
  */
 const overdueMs = 30_000;
 

@@ -77,8 +77,8 @@ function volumeSlots(spec: StackServiceSpec): readonly string[] {
  */
 export const anonymousVolumesMax = 5_000;
 /**
- * A volume counts toward `anonymousVolumesMax` once for every this many characters of its mount path, because the
- * status repeats the path for each replica.
+ * A volume with a long mount path counts several times toward `anonymousVolumesMax`, because the service's status
+ * repeats the path for each replica. This is the number of path characters that count as one volume.
  */
 export const countedTargetLength = 200;
 

@@ -128,8 +128,7 @@ function accept(observed: Observed, { currentSpec, previousSpec, update }: Rollo
   const isUnproven =
     update?.state === 'paused' || (update?.state === 'updating' && !hasConverged(observed, currentSpec));
   const previous = isUnproven ? previousSpec : currentSpec;
-  // If the service is stopped before or after this change, there are no replicas to roll over or roll back, so no
-  // update is started.
+  // If the old or the new spec is `stopped`, there are no replicas to replace or roll back, so no update is started.
   if (spec.stopped || currentSpec.stopped) return { ...accepted, previousSpec: previous, update: undefined };
   if (!replacesReplicas(observed, currentSpec)) {
     return { ...accepted, previousSpec: previous, update: update?.completedAt === undefined ? update : undefined };

@@ -210,8 +210,8 @@ export interface Task {
 }
 
 /**
- * Controls how long a replica's data is kept. The client that writes the spec chooses the two IDs, each of up to 20
- * lowercase letters and digits.
+ * Controls how long a replica's data is kept. The client that writes the spec chooses `containerId` and `volumesId`,
+ * each of up to 20 lowercase letters and digits.
  */
 export interface Retention {
   /**

@@ -116,8 +116,8 @@ const filters: Filters<SwarmTask> = {
   name: ({ service, slot, pod }, value) => `${service?.Name}.${slot ?? pod.spec.nodeName}`.startsWith(value),
   service: ({ service }, value) => service?.id === value || service?.Name === value,
   node: ({ pod }, value) => pod.spec.nodeName === value,
-  // `docker stack rm` waits for the tasks of removed services, which it finds by the stack's label. Without a service,
-  // the filter uses the container's labels (the pod's annotations), which include that label.
+  // `docker stack rm` waits for the tasks of removed services, which it finds by the stack's label. Once a task's
+  // service is gone, the filter uses the container's labels (the pod's annotations), which include that label.
   label: ({ service, pod }, value) => hasLabel(service ? service.Labels : pod.metadata.annotations, value),
   'desired-state': (task, value) => desiredStateOf(task) === value,
   '_up-to-date': isUpToDate,

@@ -17,8 +17,8 @@ const replicated = (replicas: number, task: Partial<StackServiceSpec['task']> = 
 });
 
 /**
- * Returns the planner's input for a service at generation 2, whose pod is waiting for volumes for the VOLUME
- * directories in `imageVolumes`.
+ * Returns the planner's input for a service at generation 2. The service's pod cannot start, because its image declares
+ * VOLUME directories (`imageVolumes`) that have no volume yet.
  */
 function observed(spec: StackServiceSpec, status: StackServiceStatus, imageVolumes: readonly string[]): PlanInput {
   const metadata = { namespace: 'tenant', name: 'web', uid: 'web', generation: 2 };
@@ -46,8 +46,8 @@ await t.test(
       [replicated(500, { mounts: anonymous(10) }), /^$/],
       [replicated(500, { mounts: anonymous(11) }), /5000 anonymous volumes/],
       [replicated(500, { mounts: [{ type: 'volume', target: `/${long}` }] }), /5000 anonymous volumes/],
-      // The length of a volume's name is limited too. The next spec could turn the named volume into an anonymous one,
-      // and the status would then repeat the name for each replica.
+      // The length of a volume's name is limited too. A later spec could make this named volume anonymous, and the
+      // service's status would then repeat the name for each replica.
       [replicated(500, { mounts: [{ type: 'volume', target: '/a', source: long }] }), /253 characters/],
     ];
     for (const [spec, problem] of cases) t.match(findSpecProblems(spec).join(), problem);

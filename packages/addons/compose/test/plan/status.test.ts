@@ -364,8 +364,8 @@ type Slot =
   | { readonly pod?: PodStatus; readonly job?: object; readonly besideOld?: true };
 
 /**
- * Plans one step of an update. Returns a string that lists the slots whose new Job is written and the slots whose old
- * Job is kept.
+ * Plans one step of an update. Returns a string that lists the replicas (slots) whose new Job is written and those
+ * whose old Job is kept.
  */
 function roll(
   policy: UpdatePolicy,

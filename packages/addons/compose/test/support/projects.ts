@@ -87,8 +87,8 @@ export const loadingError = (text: string | undefined, setup: Setup = {}): strin
   describeRefusal(() => load(text, setup));
 
 /**
- * The translation options for the three kinds of cluster: a local cluster, a remote cluster, and several machines that
- * include this one.
+ * The options for translating a Compose project for each of three kinds of cluster: a local cluster, a remote cluster,
+ * and a multi-machine cluster in which this machine is a node.
  */
 export const clusters = {
   local: { sharesFiles: true },

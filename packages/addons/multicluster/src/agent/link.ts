@@ -31,8 +31,8 @@ export interface LinkOptions {
   /** Called with the new addresses when the parent's list of API servers changes. */
   readonly onServers: (servers: readonly string[]) => void;
   /**
-   * Called with the reason when the link goes down or fails for a new reason, and with undefined when the link is up
-   * again.
+   * Called with the reason when the connection to the parent cluster goes down or fails for a new reason. Called with
+   * undefined when the connection is up again.
    */
   readonly onProblem: ((problem: string | undefined) => void) | undefined;
   readonly clock: Clock;

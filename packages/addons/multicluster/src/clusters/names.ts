@@ -8,8 +8,8 @@ export const agentAddon = 'multicluster-agent';
  */
 export const systemNamespace = 'clusternet-system';
 /**
- * The namespace of the child clusters' ServiceAccounts. They are kept out of the children's dedicated namespaces,
- * because users have access to those to write Localizations.
+ * The namespace of the child clusters' ServiceAccounts. They are not in each child's dedicated namespace, because users
+ * need access to that namespace to write Localizations (per-cluster overrides).
  */
 export const childrenNamespace = 'clusternet-children';
 

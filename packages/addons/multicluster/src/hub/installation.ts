@@ -91,8 +91,9 @@ function grant(
 /**
  * Returns the objects that install the add-on in a parent cluster, in the order in which to create them. The
  * CustomResourceDefinitions come last, so that nobody can write their kinds before the admission policies exist.
- * @param users the user names of the controller and of the hubs. They must differ, because all writes of a user that
- *   takes part in leader election must be fenced, whereas all hubs write concurrently.
+ * @param users the user names of the controller and of the hubs. They must differ: a user that takes part in a leader
+ *   election, as the controller does, must send the leader's fencing token with every write, but the hubs have no
+ *   leader and all write concurrently.
  */
 export function hubInstallationObjects({
   controller,

@@ -20,8 +20,9 @@ const graceTicks = 15;
 interface Silence {
   readonly ticks: number;
   /**
-   * The number of most recent consecutive ticks in which this child was disconnected while some other child was
-   * connected. If no child is connected, the parent's own network is the more likely cause.
+   * The number of consecutive timer ticks, up to now, in which this child cluster was disconnected while another child
+   * was connected. Ticks with no connected child do not count, because the parent's own network is then more likely at
+   * fault.
    */
   readonly ticksAlone: number;
 }
@@ -35,8 +36,8 @@ const silent = {
 } as const;
 
 /**
- * Returns the new Ready condition and the new taints for a cluster, each undefined if no change is needed. Nothing
- * changes during the grace period.
+ * Returns the new Ready condition and the new taints for a cluster, each undefined if no change is needed. A cluster
+ * that goes silent gets a grace period, during which nothing changes.
  */
 function changesOf(cluster: ManagedCluster, { ticks, ticksAlone }: Silence) {
   const wanted = ticks === 0 ? connected : ticks >= graceTicks ? silent : undefined;

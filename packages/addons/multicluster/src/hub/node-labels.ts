@@ -14,8 +14,8 @@ import { type ManagedCluster, managedClusters } from '../clusters/kinds.ts';
  */
 const liftedAnnotation = 'multicluster.flotilla.dev/lifted-labels';
 /**
- * The delay before reported labels are copied. It limits how often a child can change its labels, because each change
- * reschedules all Subscriptions.
+ * The delay before the node labels that a child cluster reports are copied to its ManagedCluster. It limits how often a
+ * child can change its labels, because each change reschedules all Subscriptions.
  */
 const liftDelayMs = 5000;
 

@@ -31,7 +31,8 @@ export const widgetDefinition = {
 };
 
 /**
- * Starts the two API servers and the deployer, and returns their clients and functions that write and read releases.
+ * Starts in-memory API servers for a parent and a child cluster, and the deployer, which installs the parent's releases
+ * in the child. Returns a client for each server, and functions that write and read releases.
  * @param type the kind of the releases that the test writes
  */
 export function startDeployer<R extends Release>(t: Test, type: ResourceType<R>, helm?: string) {

@@ -81,8 +81,9 @@ export async function runDaemon(name: string, daemon: Daemon, argv: readonly str
 }
 
 /**
- * Splits a daemon's arguments into the planned options from the supervisor and the remaining flags.
- * @throws OperatingError `INVALID_OPTIONS` if the planned options are not a JSON object
+ * Splits a daemon's arguments into the options that the supervisor passes as JSON in the first argument, and the
+ * remaining flags.
+ * @throws OperatingError `INVALID_OPTIONS` if those options are not a JSON object
  */
 function inputOf(argv: readonly string[]): ComponentInput {
   const [first = '', ...flags] = argv;

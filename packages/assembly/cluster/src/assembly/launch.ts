@@ -183,8 +183,8 @@ function launchInProcess(plan: ComponentPlan, context: LaunchContext): Instance 
       closing.abort();
       onProblem?.(undefined);
       if (started) return closeOnceStarted();
-      // Starting cannot be interrupted. If it outlasts the grace period, stop waiting; the component is closed as soon
-      // as it has started.
+      // A component's startup cannot be interrupted. If it outlasts the grace period, stop waiting; the component is
+      // closed as soon as it has started.
       return new Promise((resolve, reject) => {
         const timer = clock.after(graceMs, resolve);
         void closeOnceStarted()

@@ -34,8 +34,8 @@ export function addonInformer(
 }
 
 /**
- * Timeout for reading the add-on settings. It is short because no API server may be running any more during a cluster
- * shutdown.
+ * Timeout for reading the add-on settings. It is short because the read also happens during a cluster shutdown, when
+ * all API servers may already have stopped.
  */
 const settingsTimeoutMs = 2_000;
 

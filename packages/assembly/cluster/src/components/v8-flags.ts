@@ -41,8 +41,8 @@ const hasMaglev = v8Major >= 13;
 
 /**
  * Sets V8 flags for the rest of the process's life. This works because V8 rereads them whenever it needs them. Does
- * nothing on a V8 newer than `newestCheckedV8`, which may have removed a flag or changed its meaning. V8 prints two
- * lines to stderr for each unknown flag.
+ * nothing on a V8 newer than `newestCheckedV8`, which may have removed a flag or changed its meaning. V8 would then
+ * print two lines to stderr for each unknown flag.
  */
 function setFlags(...flags: readonly string[]): void {
   if (v8Major <= newestCheckedV8) for (const flag of flags) setFlagsFromString(flag);
@@ -96,8 +96,8 @@ export function tuneForServer(): void {
 }
 
 /**
- * Tunes V8 for a scheduler. TurboFan is delayed because the work comes in bursts. Inlining keeps its defaults, because
- * the loops over all nodes benefit from it.
+ * Tunes V8 for a scheduler. It makes the optimizing compiler TurboFan start later than usual, because a scheduler's
+ * work comes in bursts. Inlining keeps its defaults, because the loops over all nodes benefit from it.
  */
 export function tuneForScheduler(): void {
   tuneForLatency();
@@ -116,8 +116,8 @@ export function tuneForStore(): void {
 }
 
 /**
- * Tunes V8 for low memory use in the supervisor of a multi-process cluster, which only hands over connections and draws
- * the live view.
+ * Tunes V8 for low memory use in the supervisor of a multi-process cluster. That supervisor only passes connections to
+ * the other processes and draws the cluster's status in the terminal.
  */
 export function tuneForSupervisor(): void {
   setFlags('--semi-space-growth-factor=1');

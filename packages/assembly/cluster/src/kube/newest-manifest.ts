@@ -14,8 +14,8 @@ import { type ApplyOptions, serverSideApply } from './server-side-apply.ts';
 const sourceAnnotation = 'flotilla.dev/manifest-source';
 
 /**
- * How far in the future a recorded modification time may be. A later time is ignored as the result of a wrong clock,
- * because it would block all later edits.
+ * An applied object records the modification time of its manifest file. That time may be at most this far in the
+ * future. A later time is ignored as the result of a wrong clock, because it would block all later edits.
  */
 const maxClockSkewMs = 60_000;
 

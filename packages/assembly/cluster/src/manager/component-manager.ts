@@ -20,8 +20,8 @@ export interface ManagedComponent {
   /** The kinds that must be ready before this component starts. This component also stops before them. */
   readonly waitsFor: readonly string[];
   /**
-   * The kinds that this component uses but does not wait for at startup, because it retries until they are available.
-   * This component stops before them.
+   * The kinds of components that this component uses but does not wait for at startup, because it retries until they
+   * are available. This component stops before them.
    */
   readonly uses: readonly string[];
   /** The component's shutdown grace period. Any grace time that its dependents did not use is added to it. */

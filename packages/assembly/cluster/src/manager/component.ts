@@ -68,7 +68,7 @@ export interface ComponentContext {
   /** Objects shared by other components in the same process. Empty if the daemon runs as a separate process. */
   readonly shared: Shared;
   /**
-   * Returns the acceptor through which connections are handed to the named daemon of the same supervisor. Returns
+   * Returns an object that hands connections to the named daemon, which must run under the same supervisor. Returns
    * undefined if that daemon is not ready.
    */
   readonly acceptorOf?: ((name: string) => Acceptor | undefined) | undefined;

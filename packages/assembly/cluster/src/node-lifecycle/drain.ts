@@ -39,8 +39,8 @@ export async function drainNode(api: ApiClient, name: string, context: CommandCo
   report(`draining node ${name}`);
   await cordon(true);
   /**
-   * The time at which each terminating pod's grace period ends, by pod UID. Until then, waiting for the pod counts as
-   * progress.
+   * The time at which each terminating pod's grace period ends, by pod UID. Until then, the pod does not make the drain
+   * count as stalled.
    */
   const graceEndsMs = new Map<string | undefined, number>();
   const whatIsLeft: Check = async ({ measure, noteProgress }) => {

@@ -15,8 +15,8 @@ const firstAttemptMs = 5_000;
 
 /**
  * Keeps reconciling the objects until the returned handle is closed. Resolves after the first attempt, and never
- * rejects. If a webhook or policy that rejects the objects could block the cluster's startup, nobody could delete that
- * webhook or policy.
+ * rejects. Otherwise a webhook or policy that denies the objects would block the cluster's startup, and nobody could
+ * then delete it.
  */
 export function keepObjects(objects: readonly WantedObject[], context: ComponentContext): Promise<Running> {
   const api = adminApi(context);

@@ -62,8 +62,8 @@ export function planMember(input: PlanInput): readonly Planned<PlannedMemberOpti
     'initial-cluster-token': clusterIdOf(spec),
     'heartbeat-interval': spec.store.heartbeatIntervalMs,
     'election-timeout': spec.store.electionTimeoutMs,
-    // The value cache is small because the API servers have their own caches. The quota is raised because a burst of
-    // 150,000 pods writes more than etcd's default quota between two compactions.
+    // The value cache is small because the API servers have their own caches. The storage quota is raised because a
+    // burst of 150,000 pods writes more than etcd's default quota between two compactions.
     'value-cache-bytes': 4 * 1024 ** 2,
     'quota-backend-bytes': 8 * 1024 ** 3,
     // Snapshot often, because the Raft log is also held in memory. This keeps the log near the 5,000 entries that slow

@@ -69,7 +69,8 @@ export function planProxy(input: PlanInput): readonly Planned<PlannedProxyOption
     'hostname-override': name,
     'nodeport-addresses': worker.ipv6 ? [address, worker.ipv6.nodeAddress] : [address],
     'cluster-cidr': [spec.network.podCidr, ...(spec.network.workerPodCidrs ?? [])].filter((cidr) => cidr !== undefined),
-    // The process runtime needs the userspace proxy, because it uses loopback addresses, which the kernel does not NAT.
+    // The process runtime needs the userspace proxy, because its pods use loopback addresses, which the kernel does not
+    // NAT.
     'proxy-mode': spec.runtime?.type === 'process' ? 'userspace' : 'auto',
     'cluster-only': spec.runtime?.type === 'process',
     ...monitoringOptions(input, { name: `${name}-proxy`, address }),

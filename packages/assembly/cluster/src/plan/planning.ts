@@ -27,7 +27,8 @@ export interface ClusterInput<Spec extends ClusterSpec = ClusterSpec> {
 export interface PlanInput<Spec extends ClusterSpec = ClusterSpec> extends ClusterInput<Spec> {
   readonly machine: Machine;
   /**
-   * The identities requested by all catalog entries together. `certificates` has the certificates that they request.
+   * The identities (API server users) that the cluster's components request. `certificates` has the certificates that
+   * the components request.
    */
   readonly identities: readonly Identity[];
   readonly certificates: readonly CertificateSpec[];
@@ -85,8 +86,8 @@ export interface ComponentPlan extends ManagedComponent, Pick<Planned<object>, '
 
 /**
  * The dependencies and grace period of a daemon that is a client of the API server. The daemon need not wait for an API
- * server, because the load balancer holds its connections until one is ready. So its code can load while the store
- * elects a leader.
+ * server, because the load balancer holds its connections until one is ready. The daemon's code can therefore load
+ * while the store elects a leader.
  *
  * Once the pods have stopped, a shutdown takes under 3 s: these daemons get 1.9 s, and API servers and store members
  * get 400 ms each.
@@ -101,8 +102,8 @@ export const apiClient = {
 export const adminClient = { waitsFor: ['admin', 'apiserver', 'api-load-balancer'] };
 
 /**
- * A long grace period for a component that must finish starting before a shutdown completes, because an interrupted
- * start would leave files or processes behind.
+ * A long stop grace period, which lets a component finish starting if a shutdown begins meanwhile. It is for components
+ * whose interrupted start would leave files or processes behind.
  */
 export const finishesItsStart = { stopGraceMs: 10_000 };
 

@@ -34,7 +34,8 @@ export function isCopy({ origin }: StateDirectory): boolean {
  */
 export function markAsOriginal(state: StateDirectory): void {
   const { origin } = state;
-  // In a copy, delete the file instead of overwriting it, because it may be a hard link to the original's file.
+  // In a copied state directory, delete the `origin` file instead of overwriting it, because it may be a hard link to
+  // the original's.
   if (isCopy(state)) rmSync(origin);
   writeFileSync(origin, '', { flag: 'a', mode: 0o600 });
   const text = `${identityOf(origin)}\n${realpathSync(origin)}`;

@@ -115,8 +115,9 @@ export async function surveyNodes(all: readonly Node[], given: CheckContext, dea
 }
 
 /**
- * Adds the CPU starvation recorded on each node's Lease, if any kubelet failed to respond. The Leases are read after
- * the kubelets have been queried, because a starved kubelet renews its Lease late.
+ * If any kubelet failed to respond, reads the nodes' Leases, in which kubelets report being starved of CPU time, and
+ * adds those reports to `surveyed`. The Leases are read after the kubelets have been queried, because a starved kubelet
+ * renews its Lease late.
  */
 async function addNotedStarvation(
   surveyed: readonly SurveyedNode[],

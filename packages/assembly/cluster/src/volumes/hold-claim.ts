@@ -51,11 +51,14 @@ export interface Hold {
    * @throws OperatingError `VOLUME_HELD` if the hold was lost
    */
   confirm(): Promise<void>;
-  /** Ends the hold and changes the volume in one write. @throws OperatingError `VOLUME_HELD` if the hold was lost */
+  /**
+   * Releases the exclusive lock (the hold) on the volume, and changes the volume in the same write. @throws
+   * OperatingError `VOLUME_HELD` if the hold was lost
+   */
   commit(changed: Change): Promise<void>;
   /**
-   * Releases the hold. This works even after the user has interrupted the command. No commit can take effect
-   * afterwards.
+   * Releases this lock on the volume, after which no call of `commit` can take effect. This works even after the user
+   * has interrupted the command.
    * @returns the volume after the release, or undefined if the update failed
    */
   release(): Promise<PersistentVolume | undefined>;
@@ -107,7 +110,7 @@ export async function holdClaim<T>(
 }
 
 /**
- * Places a hold on a claim. The caller must release the hold.
+ * Places a hold (an exclusive lock) on a PersistentVolumeClaim. The caller must release the hold.
  * @throws OperatingError `VOLUME_UNUSABLE` if the claim has no usable volume, or `VOLUME_HELD` if another command holds
  *   it
  */
@@ -116,7 +119,8 @@ export async function acquireHold(context: VolumeContext, claim: ClaimName, purp
 }
 
 /**
- * Places a hold on a PersistentVolume, and renews it until it is committed or released.
+ * Places a hold (an exclusive lock that keeps pods away) on a PersistentVolume. The hold is renewed until it is
+ * committed or released.
  * @param name the name of the claim's PersistentVolume
  */
 async function holdVolume(
@@ -189,8 +193,8 @@ function withHold(volume: PersistentVolume, hold: VolumeHold): PersistentVolume 
 }
 
 /**
- * Writes the hold annotation. If another hold exists, waits for it to expire, but fails as soon as its holder renews
- * it.
+ * Writes the annotation that places a hold (an exclusive lock) on the PersistentVolume. If another hold exists, waits
+ * for it to expire, but fails as soon as its holder renews it.
  */
 async function takeHold(
   context: VolumeContext,

@@ -29,8 +29,8 @@ import type { Hold } from './hold-claim.ts';
 import { type Copy, type Upload, askKubelet, uploadVolume } from './kubelet-calls.ts';
 
 /**
- * The PersistentVolume annotation that records, as `NODE/DIRECTORY`, the old copy that the last switch replaced. It is
- * removed once that copy has been deleted.
+ * The PersistentVolume annotation that records, as `NODE/DIRECTORY`, the old copy of the data after the volume was
+ * switched to a new copy. It is removed once the old copy has been deleted.
  */
 const replacedAnnotation = 'flotilla.dev/volume-replaced-copy';
 const cleanupTimeoutMs = 20_000;
@@ -41,8 +41,8 @@ export interface Switch extends Pick<Upload, 'archive' | 'original'> {
   /** The node that gets the data. */
   readonly node: string;
   /**
-   * The old copy to delete after the switch. Undefined if that copy is missing or is on a removed node; it is then kept
-   * in case its disk or node comes back.
+   * The old copy of the volume's data, to be deleted once the claim has switched to the new copy. Undefined if that
+   * copy is missing or is on a removed node; it is then kept in case its disk or node comes back.
    */
   readonly replaced: Copy | undefined;
   /** If true, an archive that contains no files is rejected. */
@@ -119,14 +119,18 @@ export async function switchCopy(
   }
 }
 
-/** Returns the old copy that the volume's last switch replaced, or undefined if it has already been deleted. */
+/**
+ * Returns the copy of the data that the volume used before it was last switched to a new directory, or undefined if
+ * that copy has already been deleted.
+ */
 export function replacedCopy({ metadata }: PersistentVolume): Copy | undefined {
   const [node, directory] = metadata.annotations?.[replacedAnnotation]?.split('/') ?? [];
   return node !== undefined && directory?.startsWith(`${metadata.name}_`) === true ? { node, directory } : undefined;
 }
 
 /**
- * Deletes an old copy that a switch has replaced, and removes the annotation that records it.
+ * Deletes the old copy of a volume's data after the volume was switched to a new copy. It also removes the annotation
+ * that records the old copy.
  * @throws OperatingError `VOLUME_TRANSFER_FAILED` if the kubelet fails to delete it
  */
 export async function deleteReplacedCopy(

@@ -90,8 +90,8 @@ const answer =
   (c) =>
     (c.kubelets.before[operation] = () => fields);
 /**
- * Creates PersistentVolumes through which three Compose projects share another claim's directory. Only the one of the
- * project `blog` is both bound and linked to the claim under test.
+ * Creates three PersistentVolumes, each of which gives one Compose project access to another project's volume. Only the
+ * PersistentVolume `blog` both is bound and refers to the volume under test.
  */
 async function addLinks({ api }: VolumeCluster): Promise<void> {
   for (const [name, target, phase] of [

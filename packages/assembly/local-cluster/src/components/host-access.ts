@@ -27,8 +27,8 @@ export interface ApiLoadBalancerOptions {
 }
 
 /**
- * The load balancer in front of the API servers. It listens on the host, and also inside the cluster namespaces if they
- * exist.
+ * The load balancer in front of the API servers. It listens on the host, and also inside the cluster's network
+ * namespace if there is one.
  */
 export const apiLoadBalancer: Component<ApiLoadBalancerOptions> = {
   async start({ listen, apiServers }, { clock, logger, shared, acceptorOf }) {

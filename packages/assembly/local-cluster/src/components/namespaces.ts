@@ -61,9 +61,9 @@ export interface NamespacesOptions
 
 export const clusterNamespaces: Component<NamespacesOptions> = {
   /**
-   * Creates or reuses the cluster namespaces, and connects them to the host.
+   * Creates or reuses the cluster's Linux namespaces, and connects them to the host.
    * @throws SandboxUnavailableError, after cleaning up, if this machine cannot run the sandbox runtime
-   * @throws OperatingError `KEPT_PODS_ELSEWHERE` if the kept namespaces have a different network layout
+   * @throws OperatingError `KEPT_PODS_ELSEWHERE` if namespaces kept from an earlier run have a different network layout
    */
   async start(options, context) {
     const { network, gateway, hostAccess, podIngressAddress, names } = options;

@@ -20,8 +20,8 @@ interface ConfiguredNode {
 export interface NodeSettingsOptions {
   readonly nodes: readonly ConfiguredNode[];
   /**
-   * The directory with one subdirectory for each node that has ever run in this cluster. Nodes without one, such as
-   * simulated nodes, are never deleted.
+   * The directory with one subdirectory for each node that has ever run in this cluster. A Node that is not in the
+   * config is deleted only if it has such a subdirectory, so simulated nodes, for example, are left alone.
    */
   readonly nodesDirectory: string;
 }
@@ -39,8 +39,7 @@ export const nodeSettings: Component<NodeSettingsOptions> = {
     const former = new Set(existsSync(nodesDirectory) ? readdirSync(nodesDirectory) : []);
     for (const { name } of configured) former.delete(name);
     /**
-     * The Nodes that are being recreated, by name. If a Node was deleted but creating it failed, the retry needs this
-     * copy.
+     * Copies of the Nodes that are being deleted and recreated, by name. If the create fails, the retry needs the copy.
      */
     const outdated = new Map<string, Node>();
     const reconcile = async (node: ConfiguredNode, signal: AbortSignal): Promise<void> => {

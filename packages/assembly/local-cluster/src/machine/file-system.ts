@@ -40,7 +40,7 @@ interface Feature {
   /** The feature's name, which completes the message "the file system lacks …". */
   readonly name: string;
   /**
-   * True if the test starts a program. Such a test is skipped on file system types that are known to support the
+   * True if `test` has to start a program. The test is then skipped on file system types that are known to support the
    * feature.
    */
   readonly isSlow?: boolean;
@@ -171,7 +171,7 @@ async function findMissing<T extends Feature>(
     return missing;
   } catch {
     // Only creating the temporary directory or its file can throw here, because `isMissing` catches the errors of the
-    // tests.
+    // feature checks.
     return undefined;
   } finally {
     if (directory !== undefined) await removeTree(directory);

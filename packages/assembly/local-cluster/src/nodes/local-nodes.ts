@@ -82,8 +82,8 @@ export async function stopLocalNode(
   const { running } = context;
   requireNode(running, name);
   const pids = processesOf(running, name).flatMap(({ pid = running.pid }) => (pid === running.pid ? [] : pid));
-  // This command only follows the pod shutdown. The supervisor starts it, so that the node stops even if this command
-  // is killed.
+  // This command only watches the pods shut down. The supervisor initiates the shutdown, so that the node stops even if
+  // this command is killed.
   const shutdown = await openPodShutdown([stateOf(running).node(name)], podWait);
   await changeNodes(running, (changes) => ({ ...changes, [how]: [...without(changes[how], name), name] }));
   await shutdown.follow();

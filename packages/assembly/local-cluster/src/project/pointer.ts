@@ -26,8 +26,8 @@ const pointerMaxBytes = 64;
 export const pointerFile = (project: string): string => join(project, projectMarker, 'project-id');
 
 /**
- * Reads a project's pointer file. Because the file is untrusted, this follows no symlinks, never blocks, and reads only
- * a few bytes.
+ * Reads the pointer file in a project directory, which holds the project's ID. Because the file is untrusted, this
+ * follows no symlinks, never blocks, and reads only a few bytes.
  */
 export function readPointer(project: string): Pointer {
   const file = pointerFile(project);
@@ -54,8 +54,8 @@ function pointsTo(project: string, id: string): boolean {
 }
 
 /**
- * Writes a project's pointer file, and a `.gitignore` that hides it from Git. It never writes through a symlink. Node's
- * file system errors are rethrown.
+ * Writes the file in `.flotilla` that holds a project's ID, and a `.gitignore` that hides that file from Git. It never
+ * writes through a symlink. Node's file system errors are rethrown.
  * @throws OperatingError `STATE_UNUSABLE` if `.flotilla` is not a directory
  */
 export function writePointer(project: string, id: string): void {
@@ -72,8 +72,8 @@ export function writePointer(project: string, id: string): void {
 }
 
 /**
- * Removes the pointer file if it contains this ID. The `.flotilla` directory is kept, because it still marks the
- * project's root.
+ * Removes the file `.flotilla/project-id` if it contains this ID. The `.flotilla` directory is kept, because it still
+ * marks the project's root.
  */
 export function removePointer(project: string, id: string): void {
   if (pointsTo(project, id)) rmSync(pointerFile(project));

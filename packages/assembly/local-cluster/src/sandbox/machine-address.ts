@@ -3,16 +3,16 @@
  * `host-gateway`. Each node DNATs that name's address to one of the machine's own addresses, which pods can already
  * reach.
  *
- * The ports in `network.hostPorts` are excluded, because `host-ports.ts` forwards them to the machine's localhost. For
- * pods on a node's network, the same ports on the node's 127.0.0.1 are forwarded there too.
+ * The ports in `network.hostPorts` are excluded, because `host-ports.ts` forwards them to the machine's localhost. Pods
+ * that use `hostNetwork` can also reach those forwarded ports on their node's 127.0.0.1.
  */
 import { type NetworkInterfaceInfo, networkInterfaces } from 'node:os';
 import { type Clock, type EndStep, type Logger, createTaskGroup, errorMessageOf, sleep } from '@flotilla/base';
 import type { OwnedNamespaces } from '@flotilla/runtime';
 
 /**
- * How often the rules are checked. They must be updated when a laptop moves to another network and gets a new address,
- * and when nodes are added.
+ * How often the nodes' nftables rules for `host.flotilla.internal` are checked. They must be updated when a laptop
+ * moves to another network and gets a new address, and when nodes are added.
  */
 const pollMs = 5_000;
 

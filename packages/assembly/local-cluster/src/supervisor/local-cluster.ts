@@ -262,7 +262,8 @@ async function serve(cluster: Launched, whileUp: (cluster: LocalCluster) => Prom
 }
 
 /**
- * Applies the node changes that `flotilla node` records and signals, one change at a time.
+ * Applies changes to the cluster's nodes, one at a time. `flotilla node` records each change and then signals this
+ * process.
  * @returns a function that stops listening for changes
  */
 function followNodeChanges(cluster: Launched): () => void {

@@ -7,7 +7,10 @@ import { type ProcessEvent, type RunningCluster, writeRunning } from '@flotilla/
 
 export type Progress =
   | { readonly type: 'process'; readonly event: ProcessEvent; readonly serves: string | undefined }
-  /** Emitted once the runtime is chosen. `summary` describes pod isolation and how to improve it, without a full stop. */
+  /**
+   * Emitted once the runtime is chosen. `summary` is a sentence, without a final period, that describes how pods are
+   * isolated and how to improve that.
+   */
   | { readonly type: 'runtime'; readonly summary: string }
   /** Something is stuck and is being retried, or needs the user's attention. */
   | { readonly type: 'problem'; readonly problem: string }

@@ -21,8 +21,8 @@ export function linkedClusters(): readonly StateDirectory[] {
 }
 
 /**
- * Adds a cluster to the user's list, and removes the links to clusters that no longer exist. A cluster that was moved
- * is listed again at its next start.
+ * Adds a cluster to the user's list of clusters, which is a directory of symlinks. Also removes the symlinks of
+ * clusters that no longer exist. A cluster that was moved is listed again at its next start.
  */
 export function addToList(state: StateDirectory): void {
   for (const link of links()) if (!leadsToCluster(link)) removeLink(link);

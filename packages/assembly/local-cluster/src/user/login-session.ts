@@ -56,8 +56,9 @@ async function busctl(...args: readonly string[]): Promise<string> {
 type ScopeOutcome = { readonly type: 'entered' | 'not-needed' } | { readonly type: 'refused'; readonly reason: string };
 
 /**
- * The signal that systemd uses to stop the scope. systemd sends it to all processes in the scope simultaneously. SIGURG
- * is ignored by default, so the store and the kubelet keep running until the supervisor has stopped the pods.
+ * The signal that systemd uses to stop the scope unit in which the cluster runs. systemd sends it to all processes in
+ * the scope simultaneously. SIGURG is ignored by default, so the store and the kubelet keep running until the
+ * supervisor has stopped the pods.
  */
 const stopSignal = { name: 'SIGURG', number: 23 } as const;
 const moveTimeoutMs = 30_000;

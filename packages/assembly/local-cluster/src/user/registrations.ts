@@ -82,8 +82,8 @@ function adoptEntries(document: Document, state: StateDirectory, file: string): 
   const authority = clusterOf(from)?.getIn(['cluster', 'certificate-authority']);
   // kubectl rewrites paths inside the kubeconfig's directory as relative paths, so the path must be resolved.
   const path = typeof authority === 'string' ? resolve(dirname(file), authority) : undefined;
-  // If the entry refers to an existing CA file in another directory, this cluster is a copy and the entry belongs to
-  // the original.
+  // If the kubeconfig entry refers to an existing CA file in another directory, this cluster is a copy and the entry
+  // belongs to the original.
   if (path === undefined || (existsSync(path) && dirname(path) !== state.pki)) return false;
   renameEntries(document, { from, to });
   return true;

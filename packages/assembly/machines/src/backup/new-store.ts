@@ -98,7 +98,8 @@ export async function revokeRestoredCandidates(
   const { kvs } = await etcd.kv.range(prefixRange('/flotilla/elections/'), { signal });
   for (const { lease } of kvs.filter((kv) => kv.lease !== 0n && kv.createRevision <= snapshotRevision)) {
     await etcd.lease.revoke(lease, { signal }).catch((error: unknown) => {
-      // The lease may already have expired, or have been revoked by a replica with the same name. Neither is an error.
+      // The lease may have expired, or a new election candidate with the same name may have revoked it. Neither is an
+      // error.
       if (errorCodeOf(error) !== 'ETCD_LEASE_NOT_FOUND') throw error;
     });
   }

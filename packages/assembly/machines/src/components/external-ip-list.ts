@@ -1,7 +1,7 @@
 /**
- * Creates the allow list for the `externalIPs` of Services. Earlier versions served every address, so a cluster's
- * initial list allows each namespace the addresses that its Services already use. In a new cluster, the initial list is
- * empty.
+ * Creates the allow list for the `externalIPs` of Services. Earlier Flotilla versions served every external IP. So the
+ * initial list of an upgraded cluster lets each namespace keep the addresses that its Services already use. In a new
+ * cluster, the initial list is empty.
  */
 import {
   type Service,

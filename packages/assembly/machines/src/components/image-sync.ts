@@ -20,8 +20,9 @@ export interface ImageSyncOptions extends ImageServerFiles {
 
 const intervalMs = 600_000;
 /**
- * The minimum age of an image before it may be deleted. `flotilla image load` stores an image before adding it to the
- * shared list, so an image that was just reloaded must not be deleted in between.
+ * The minimum age at which a stored image may be deleted because it is no longer on the cluster's list of shared
+ * images. `flotilla image load` first stores an image and then lists it, and the image must not be deleted between
+ * these steps.
  */
 const unlistedMs = 600_000;
 
@@ -73,7 +74,8 @@ export function findWithdrawnDigests(old: ConfigMap, current: ConfigMap): readon
 }
 
 /**
- * Copies the listed images to this server, and deletes the images whose digest was withdrawn from the list.
+ * Copies the cluster's shared images (`listed`) to this server, and deletes the images whose digests are no longer
+ * shared (`withdrawn`).
  * @returns an error message for each image that could not be copied
  */
 export async function syncImages(

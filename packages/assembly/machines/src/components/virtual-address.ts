@@ -27,8 +27,9 @@ export interface VirtualAddressOptions {
 
 const probeEveryMs = 1_000;
 /**
- * How long the agent may fail its readiness probes before the server counts as unhealthy. An agent restart takes less
- * time, and the proxy's rules keep working meanwhile.
+ * How long this server's agent process, which runs the kubelet and the Service proxy, may fail its readiness probes
+ * before the server counts as unhealthy. An agent restart takes less time, and the proxy's rules keep working
+ * meanwhile.
  */
 const agentSilenceMs = 7_000;
 
@@ -43,8 +44,8 @@ export const virtualAddress: Component<VirtualAddressOptions> = {
 };
 
 /**
- * Starts polling the agent's readiness URL. Returns a function that returns true if the agent has recently reported
- * ready.
+ * Starts polling the readiness URL of the agent, the process that runs this machine's node components. Returns a
+ * function that returns true if the agent has recently reported ready.
  */
 function watchAgent(group: TaskGroup, url: string, clock: Clock): () => boolean {
   let readyMs = -Infinity;

@@ -90,7 +90,8 @@ function checkWritable(log: string): void {
 }
 
 /**
- * Checks the API server flags as a whole, and returns a message for each combination that a machine does not support.
+ * Checks the API server flags as a whole, and returns a message for each combination that is unsupported in a cluster
+ * set up with `flotilla init`.
  * @throws OperatingError `INVALID_OPTIONS` if the API server rejects the flags, with one problem per line
  */
 async function combinationProblems(flags: readonly string[]): Promise<readonly string[]> {

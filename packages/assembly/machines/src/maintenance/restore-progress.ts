@@ -12,7 +12,8 @@ export interface RestoreProgress {
    */
   readonly oldNodeUids: readonly string[];
   /**
-   * True once the restore has finished, except for the parts that require the old machines to be declared powered off.
+   * True once the restore has finished, apart from the steps that must wait until the user confirms that the original
+   * cluster's machines are powered off.
    */
   readonly isFinished: boolean;
 }

@@ -3,8 +3,8 @@
  * then restores the volumes.
  *
  * If the `init` phase fails, all changes are undone. After that phase, repeating the command resumes an interrupted
- * restore. Once the restore has finished, repeating the command only restarts the machine, unless it now declares the
- * old machines powered off.
+ * restore. Once the restore has finished, repeating the command only restarts the machine, unless the user now declares
+ * that the old cluster's machines are powered off.
  */
 import { rmSync } from 'node:fs';
 import { nodes } from '@flotilla/api';
@@ -157,8 +157,9 @@ async function loadImages(
 
 /**
  * Resets the backup records in a restored store. The store was saved in the middle of a backup run, so that run's lock
- * and history are deleted. The schedule is pointed at the repository given for this restore, and is paused, so that the
- * restored cluster does not push out the backups of an original that is still running.
+ * and history are deleted. The backup schedule is switched to the repository given for this restore. It is also paused,
+ * because the original cluster may still be running, and new backups from the restored cluster would make the
+ * original's backups expire.
  */
 async function takeOverRecords(
   session: BackupSession,

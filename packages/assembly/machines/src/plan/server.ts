@@ -46,16 +46,16 @@ export function extendMember(): Addition<PlannedMemberOptions> {
       // Spare log segments reserve disk space for the store, because the pods on a server share its disk and may fill
       // it.
       'spare-log-segments': 3,
-      // The SAN check is skipped because a machine with several addresses may connect from an address other than its
-      // member's.
+      // Do not check a peer's source address against its certificate's SANs, because a machine with several addresses
+      // may connect from any of them.
       'peer-skip-client-san-verification': true,
     },
   };
 }
 
 /**
- * Passes the state directory to the API server, which needs it to run the cluster checks for the dashboard, the metrics
- * and the workers.
+ * Passes the state directory to the API server, which needs it to run the health checks of `flotilla status`. The
+ * dashboard, the metrics and worker machines use the results.
  */
 export const extendApiServer = ({ state }: MachineInput) => ({ options: { 'cluster-state-dir': state.root } });
 

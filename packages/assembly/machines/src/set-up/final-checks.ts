@@ -19,15 +19,15 @@ import { machinePids } from '../context.ts';
 const stallMs = 20_000;
 const serverTimeoutMs = 20_000;
 /**
- * The retry limits for the final cluster check. Retries are needed because a new kubelet still waits for its serving
- * certificate, and a new cluster for its leader elections.
+ * The retry limits for the final cluster check. Retries are needed because a new kubelet may not have its serving
+ * certificate yet, and a new cluster may not have finished its leader elections.
  */
 const settling = { rounds: 4, pauseMs: 1_100, maxMs: 8_000 };
 
 /**
  * Checks that pods on this machine can reach the API and DNS. A fault that other nodes also have is not caused by this
  * machine, and does not fail the check.
- * @throws OperatingError `POD_NETWORK_BLOCKED` if the pods cannot, with the causes and remedies in the message
+ * @throws OperatingError `POD_NETWORK_BLOCKED` if the check fails; the message lists the causes and remedies
  */
 export async function checkPodServices(record: MachineRecord, context: MachineContext): Promise<void> {
   const { clock, signal } = context;
@@ -60,8 +60,8 @@ export async function checkPodServices(record: MachineRecord, context: MachineCo
 }
 
 /**
- * Requests the `flotilla status` checks from a server, and returns the findings. The setup is already complete and does
- * not depend on them, so this function resolves even if the user interrupts it.
+ * Requests the `flotilla status` checks from a server, and returns the findings. The machine's setup is already
+ * complete and does not depend on the findings, so this function resolves even if the user interrupts it.
  */
 export async function checkWholeCluster(context: MachineContext): Promise<readonly Finding[]> {
   const { clock, signal } = context;

@@ -130,8 +130,7 @@ async function checkedSettings(api: ApiClient, { state, signal }: MachineContext
     );
   }
   const settings = { podCidr, serviceCidr, ...(virtualAddress !== '' && { virtualAddress }) };
-  // The overlap check is skipped after an earlier attempt, because that attempt has added routes for the cluster's own
-  // ranges.
+  // Skip the overlap check if an earlier join attempt ran the node, which added routes for the cluster's own IP ranges.
   const overlaps = hasNodeRun(state) ? [] : await overlappingRanges(settings);
   throwOnProblems(
     overlaps.map((problem) => `${problem}: renumber that network, or create the cluster with other ranges`),
@@ -194,8 +193,8 @@ async function findServerAddress(
 }
 
 /**
- * Checks that this machine's shared settings match those of a server. Call it after the node has its certificate,
- * because a bootstrap token is not allowed to list Nodes.
+ * Checks that this machine agrees with a server on the settings that must be the same on all machines. Call it after
+ * the node has its certificate, because a bootstrap token is not allowed to list Nodes.
  * @throws OperatingError `PREFLIGHT_FAILED` if a setting differs
  */
 export async function checkSharedSettings(record: MachineRecord, context: MachineContext): Promise<void> {
@@ -231,8 +230,8 @@ export function withLearner(record: MachineRecord, context: MachineContext, star
       const initialCluster = await addLearner(store, ownMember(record));
       const isDialed = async ({ measure }: Round): Promise<string | undefined> => {
         const [problem] = await peerReachProblems(record.address, signal);
-        // The other store members may not have connected yet just because they are slow. Measuring the store's response
-        // time extends the timeout of this check accordingly.
+        // The other store members may just be slow to connect. Time a request to the store, so that a slow store
+        // extends this check's timeout.
         if (problem !== undefined) await measure(listMembers(store));
         return problem;
       };

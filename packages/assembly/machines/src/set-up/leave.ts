@@ -32,7 +32,10 @@ import { privilegeProblems, throwOnProblems } from './preflight.ts';
 
 export const serverLabel = 'node-role.kubernetes.io/control-plane';
 
-/** How long a rollback waits for the cluster to confirm the changes. After that, the machine is cleaned up anyway. */
+/**
+ * How long the rollback of an incomplete `init` or `join` waits for the cluster to confirm that the command's changes
+ * are undone. After that, the machine is cleaned up anyway.
+ */
 const undoStallMs = 20_000;
 
 export interface LeaveOptions {
@@ -169,8 +172,8 @@ async function withdraw(
 }
 
 /**
- * Removes only the store member of a machine whose node credential the cluster no longer accepts. This is needed
- * because `kubectl delete node` leaves a server's member in the store.
+ * Removes this machine's store member, and nothing else, when the cluster no longer accepts the machine's node
+ * credential. This is needed because `kubectl delete node` leaves a server's member in the store.
  */
 async function withdrawMember(
   { store }: ClusterClients,
@@ -226,8 +229,9 @@ async function undoInit({ state }: MachineContext): Promise<void> {
 }
 
 /**
- * Removes a partly joined machine's learner and node from the cluster. The node is revoked with its own credential, so
- * that a join under a name that is already taken cannot remove the existing node.
+ * Undoes an incomplete join by removing this machine's store member (a Raft learner) and its Node from the cluster. The
+ * node is revoked with its own credential, so that a join under a name that is already taken cannot remove the existing
+ * node.
  */
 async function undoJoin(record: MachineRecord, context: MachineContext): Promise<void> {
   const { state } = context;

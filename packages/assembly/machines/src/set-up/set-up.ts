@@ -134,8 +134,8 @@ async function setUp(
 }
 
 /**
- * Stops the processes that a killed `init` or `join` left running, and returns the record with which to resume the
- * setup.
+ * Stops the processes that a killed `init` or `join` left running, and returns the `MachineRecord` with which to resume
+ * the setup.
  */
 async function takeOver(known: MachineRecord, request: MachineRequest, options: SetUpOptions): Promise<MachineRecord> {
   const command = known.backupId === undefined ? known.origin : 'restore';
@@ -297,8 +297,8 @@ async function awaitPromotions(options: SetUpOptions): Promise<void> {
 }
 
 /**
- * Creates a join string for workers. If that fails, for example because a resumed cluster is not serving yet, reports
- * the reason and returns undefined.
+ * Creates a join string for workers. If that fails, for example because the cluster is not serving yet after a repeated
+ * `init`, reports the reason and returns undefined.
  */
 function workerJoinString(record: MachineRecord, options: SetUpOptions): Promise<string | undefined> {
   return withClients(options, record, ({ api }) => createJoinString({ ...options, api, role: 'worker' })).catch(

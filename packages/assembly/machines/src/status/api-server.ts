@@ -1,6 +1,6 @@
 /**
- * Defines the API server component of a machine. It serves `/flotilla/status` by running the health checks for a
- * cluster of machines.
+ * Defines the API server component for a cluster that was set up with `flotilla init`. It serves `/flotilla/status` by
+ * running that cluster's health checks.
  */
 import { createApiServer } from '@flotilla/cluster/apiserver';
 import { requireRecord } from '../context.ts';

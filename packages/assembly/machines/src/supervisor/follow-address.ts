@@ -40,8 +40,8 @@ interface Situation {
 
 const checkEveryMs = 2_000;
 /**
- * How long the machine waits for its old address to return before it adopts a new static address, which might be a
- * floating address that has just arrived.
+ * How long the machine waits for its old IP address to return before it adopts a new static address. It waits because
+ * the new one might be a floating address that has just moved to this machine.
  */
 const staticWaitMs = 15_000;
 const companionsMax = 64;
@@ -59,8 +59,8 @@ export function chooseOwnAddress(history: AddressHistory, situation: Situation):
     prefixLength === 32 && history.prefixLength !== 32;
   const leased = fresh.find((one) => one.isDynamic && !looksFloating(one));
   if (leased || goneForMs < staticWaitMs) return leased;
-  // A /32 address usually indicates a floating address, but some clouds assign /32 addresses by DHCP. One from DHCP is
-  // therefore accepted if the old address's prefix length is unknown, as on a machine that was just upgraded.
+  // A /32 address usually indicates a floating address, but some clouds assign /32 addresses by DHCP. So accept a DHCP
+  // /32 if the prefix length of the machine's previous address is unknown, as it is right after an upgrade.
   return fresh.find((one) => !looksFloating(one) || (one.isDynamic && history.prefixLength === undefined));
 }
 

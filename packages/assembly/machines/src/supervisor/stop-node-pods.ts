@@ -17,7 +17,8 @@ const busyRetry = { attempts: 30, delayMs: 1_000 };
 /**
  * Stops the machine's pods, whether or not Flotilla is running. The node reports NotReady, and starts no pods until
  * Flotilla is restarted.
- * @throws OperatingError `PODS_NOT_STOPPED` if the stop is not confirmed, and the runtime's errors
+ * @throws OperatingError `PODS_NOT_STOPPED` if the stop is not confirmed. Errors from the container runtime are
+ *   rethrown.
  */
 export async function stopNodePods(state: StateDirectory, nodeName: string, wait: PodWait): Promise<void> {
   const directory = state.node(nodeName);

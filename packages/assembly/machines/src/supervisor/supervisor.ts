@@ -59,8 +59,8 @@ export async function runMachine(context: MachineContext): Promise<void> {
   // the pod's QoS class.
   const reason = setOwnOomScore(daemonOomScore);
   if (reason !== undefined) logger.warn('Flotilla is not shielded from the OOM killer', { reason });
-  // A failure to start the shutdown unit, for example on a full disk, is only reported, because the node must start
-  // anyway.
+  // A failure to start `flotilla-shutdown.service`, for example on a full disk, is only reported, because the node must
+  // start anyway.
   await startShutdownUnit(state, firstRecord).catch((error: unknown) =>
     context.report(`a reboot may kill the pods without their grace periods: ${errorMessageOf(error)}`),
   );

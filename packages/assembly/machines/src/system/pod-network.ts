@@ -39,8 +39,8 @@ export async function checkPodNetwork({ kubeconfig, nodeName, ...waiting }: PodN
   let peers: readonly Node[] = [];
   let stopped: readonly Node[] = [];
   const whoIsSilent = async ({ measure }: Round): Promise<string | undefined> => {
-    // The duration of this call is measured to extend the timeout of the network check, so that a slow cluster is not
-    // mistaken for a blocked port.
+    // `measure` extends the network check's timeout if this call is slow, so that a slow cluster is not mistaken for a
+    // blocked port.
     const all = await measure(listNodes(client, context));
     peers = all.filter((node) => node.metadata.name !== nodeName && isReadyHost(node));
     const silent = await silentAmong(peers, sockets.dial);
@@ -74,7 +74,7 @@ async function listNodes(client: ApiClient, context: WaitContext): Promise<reado
 
 /**
  * Returns true for a Ready node that runs Flotilla's kubelet. Nodes that joined with kubeadm are excluded, because they
- * have no probe namespace.
+ * lack the network namespace that answers Flotilla's connectivity probes.
  */
 function isReadyHost(node: Node): boolean {
   return isReady(node) && node.status?.nodeInfo?.kubeletVersion.includes('+flotilla') === true;
@@ -88,9 +88,10 @@ async function silentAmong(peers: readonly Node[], dial: Dial): Promise<readonly
 }
 
 /**
- * Returns true if the node's machine refuses connections to the kubelet's port. A node on which Flotilla has been stopped
- * stays Ready for two minutes, but it adds no route to a new node, and so cannot answer that node's probes. A
- * firewall that rejects packets causes the same error, so the status line names both causes.
+ * Returns true if the node's machine refuses connections to the kubelet's port. This detects a node on which Flotilla
+ * has been stopped. Such a node stays Ready for two minutes, but it adds no route to a new node, and so cannot answer
+ * that node's probes. A firewall that rejects packets causes the same error, so the message to the user names both
+ * causes.
  */
 async function isKubeletStopped(node: Node): Promise<boolean> {
   const target = { host: internalAddressOf(node) ?? '', port: machinePorts.kubelet };

@@ -17,8 +17,8 @@ export interface KeysRequest extends ClusterInfo {
   readonly nodeName: string;
   readonly state: StateDirectory;
   /**
-   * The file that holds the claim, a random secret to which the token is bound at its first use. It is created if it is
-   * missing. Default: a file in `state.pki`.
+   * The file that holds this machine's random secret, to which the join token is bound at its first use. The file is
+   * created if it is missing. Default: a file in `state.pki`.
    */
   readonly claimFile?: string;
   readonly signal: AbortSignal;

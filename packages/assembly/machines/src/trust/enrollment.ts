@@ -106,8 +106,8 @@ async function enrollOnce(enrollment: Enrollment): Promise<void> {
   await withClient(enrollment, credential, obtain).catch((error: unknown) => {
     signal.throwIfAborted();
     const failure = explained(error, enrollment);
-    // The node's name belongs to another machine, so the cluster has not reserved it for this machine's pending key,
-    // and the key can be deleted.
+    // Delete the pending key. Another machine owns the node name, so the cluster has not reserved the name for this
+    // key.
     if (errorCodeOf(failure) === 'NODE_NAME_TAKEN') rmSync(keyFile, { force: true });
     throw failure;
   });

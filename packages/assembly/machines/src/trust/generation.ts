@@ -21,8 +21,9 @@ export const newestGeneration = (state: StateDirectory): number =>
   Math.max(read(state.generation), ownGeneration(state));
 
 /**
- * Saves the newest generation that this machine has seen. A full disk is ignored, so that it does not keep the machine
- * from using the new servers. The generation is then only remembered until a restart.
+ * Saves the newest cluster generation (a number that increases with each restore) that this machine has seen. A full
+ * disk is ignored, so that the machine can still use the restored servers. The generation is then only remembered until
+ * a restart.
  */
 export function rememberGeneration(state: StateDirectory, generation: number): void {
   try {
@@ -47,7 +48,8 @@ export function generationNames(generation: number): readonly string[] {
 }
 
 /**
- * Extracts the cluster generation from a certificate's subject alternative names. Returns 0 if they contain none.
+ * Extracts the cluster's generation, a number that increases with each restore or recovery, from a certificate's
+ * subject alternative names. Returns 0 if they contain none.
  * @param subjectAltName the names in Node.js's format: `DNS:a, DNS:b`
  */
 export function generationIn(subjectAltName = ''): number {

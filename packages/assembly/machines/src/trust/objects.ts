@@ -116,7 +116,7 @@ export function joinObjects(settings: JoinSettings, info: ClusterInfo): readonly
   return [
     ...rights,
     configMap(flotillaConfig, { podCidr, serviceCidr, virtualAddress }),
-    // These initial address settings keep a cluster that was upgraded from an older version behaving as before. For a
+    // With these initial address settings, a cluster that was upgraded from an older version behaves as before. For a
     // new cluster, `flotilla init` changes them.
     { ...configMap(addressSettings, { loadBalancers: 'cluster', nodePorts: 'cluster' }), isEditable: true },
     configMap(kubeadmConfig, { ClusterConfiguration: clusterConfiguration(settings) }),

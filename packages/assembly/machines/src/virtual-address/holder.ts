@@ -22,8 +22,8 @@ export const holderTimings = {
   lifetimeMs: 4_000,
   refreshEveryMs: 1_000,
   /**
-   * The interval between ARP claims, and between the ARP probes of a server that holds the address but may have lost
-   * the Lease.
+   * The interval between the ARP packets with which a server claims the virtual address. It is also the interval
+   * between ARP probes while a server holds the address but may have lost the Lease.
    */
   probeEveryMs: 250,
   /**
@@ -115,8 +115,8 @@ function stepHolding(state: Extract<HolderState, { type: 'holding' }>, input: Ho
   const isRefreshDue = nowMs - state.refreshedMs >= refreshEveryMs;
   const refreshed = isRefreshDue ? { ...state, refreshedMs: nowMs } : state;
   const refresh = isRefreshDue ? (['hold'] as const) : [];
-  // Without the Lease, the server only probes and does not announce. Another server may hold the address on the other
-  // side of a partition, and announcements would draw traffic away from it.
+  // Without the Lease, the server only sends ARP probes and does not announce the virtual address. Another server may
+  // hold the address on the other side of a partition, and announcements would draw traffic away from it.
   if (lease === 'unknown') return { state: refreshed, actions: [...refresh, 'probe'], waitMs: probeEveryMs };
   const isNew = state.announcements < firstAnnouncements;
   const isRevocable = lease === 'revocable';

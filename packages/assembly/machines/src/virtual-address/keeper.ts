@@ -38,8 +38,9 @@ export async function keepVirtualAddress(options: KeeperOptions, signal: AbortSi
 }
 
 /**
- * Runs the election and the holder state machine on one network link. Resolves when the signal is aborted or the link
- * disappears. Rejects if there is no suitable link, or if the link's helper process fails.
+ * Takes part in the election for the virtual address, and runs the state machine that adds the address to one network
+ * interface or removes it. Resolves when the signal is aborted or the interface disappears. Rejects if there is no
+ * suitable interface, or if the helper process that manages the address fails.
  */
 async function campaign(options: KeeperOptions, signal: AbortSignal): Promise<void> {
   const { api, nodeName, address, preferredLink, clock, logger } = options;
@@ -71,7 +72,7 @@ async function campaign(options: KeeperOptions, signal: AbortSignal): Promise<vo
   signal.addEventListener('abort', wake);
   let state: HolderState = { type: 'idle' };
   try {
-    // The address is dropped first, because a helper process that was killed may have left it on the interface.
+    // First remove the virtual address from the interface, because a killed helper process may have left it there.
     await link.perform(['drop']);
     group.run('election', (running) => election.run(running));
     while (!signal.aborted && findLink(address, name) === name) {

@@ -10,8 +10,8 @@ export const virtualAddressLease = { namespace: 'kube-system', name: 'flotilla-v
 /** The keys of the annotations that the current holder writes on the Lease. */
 export const leaseNotes = {
   /**
-   * The annotation that is set while the holder's agent process is not responding. Any healthy server may then take
-   * over the Lease immediately.
+   * The annotation that is set while the agent process on the server that holds the virtual address is not responding.
+   * Any healthy server may then take over the Lease immediately.
    */
   degraded: 'flotilla.dev/degraded',
   /**

@@ -13,8 +13,8 @@ import { type HolderAction, holderTimings } from './holder.ts';
 const noMac = '00:00:00:00:00:00';
 
 /**
- * Returns the name of an Ethernet link that is up, and has another address in the subnet of `address`.
- * @param preferred the link to choose if there are several
+ * Returns the name of an Ethernet interface that is up, and has another address in the subnet of `address`.
+ * @param preferred the interface to choose if there are several
  */
 export function findLink(address: string, preferred: string): string | undefined {
   const names = Object.entries(networkInterfaces())
@@ -90,13 +90,13 @@ export async function openLink({ name, address, onHeard, clock }: LinkOptions): 
     else if (!isOwnMac(mac)) onHeard({ type, mac });
   });
   /**
-   * Awaits `done`, and kills the helper process if that takes longer than the address's lifetime. A frozen helper would
-   * keep this server from holding the address, while the server kept renewing the Lease.
+   * Awaits `done`, and kills the helper process if the wait exceeds the virtual address's lifetime on the interface. A
+   * frozen helper would keep this server from holding the address, while the server kept renewing the Lease.
    */
   const killUnless = async (done: Promise<unknown>): Promise<void> => {
     let isDone = false;
-    // The kill is deferred with `setImmediate`, so that a reply that arrived while this process was stalled is still
-    // processed first.
+    // Defer the kill with `setImmediate`. If this process was stalled, the child's reply may already be waiting, and is
+    // then processed first.
     const timer = clock.after(holderTimings.lifetimeMs, () => setImmediate(() => isDone || child.kill('SIGKILL')));
     await done.finally(() => {
       isDone = true;
@@ -120,8 +120,8 @@ export async function openLink({ name, address, onHeard, clock }: LinkOptions): 
 }
 
 /**
- * Returns true if the MAC address belongs to this machine. Linux answers ARP for an address on all of its links, so a
- * machine with two links in the same network receives its own packets.
+ * Returns true if the MAC address belongs to this machine. Linux answers ARP for an address on all of its network
+ * interfaces, so a machine with two interfaces in the same network receives its own packets.
  */
 function isOwnMac(mac: string): boolean {
   return Object.values(networkInterfaces()).some((infos = []) => infos.some((one) => one.mac === mac));

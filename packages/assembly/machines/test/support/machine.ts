@@ -151,8 +151,8 @@ export function createMachine(t: Test, directory: string, env: TestContext['env'
       starts.push(options?.restart);
       if (machine?.isRunning() !== true) machine = await runMachine(context);
     },
-    // The fake agent, which registers the Node, is only started once the command under test polls `problem`, because a
-    // restore must first delete the old Node of the same name.
+    // The fake agent registers the Node, but a restore must first delete the old Node of the same name. So the agent
+    // starts only once the command under test polls `problem`.
     problem: () => Promise.resolve(machine?.startAgent()).then(() => undefined),
     remove,
     ended: () => Promise.resolve(),

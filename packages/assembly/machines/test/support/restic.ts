@@ -9,8 +9,8 @@ import type { Test } from 'tap';
 import type { RepositoryAccess } from '../../dist/backup/repository/access.js';
 
 /**
- * The shell script that fakes restic. Snapshot N has an ID that is N, padded to eight digits, written twice, and its
- * time is N seconds after noon. If the repository contains a file `fail-COMMAND`, that command fails.
+ * The shell script that fakes restic. Snapshots are numbered: the third has the ID `0000000300000003`, and its time is
+ * 3 seconds after noon. If the repository contains a file `fail-COMMAND`, that command fails.
  */
 const script = `r=$RESTIC_REPOSITORY
 if [ "$1" = init ]; then mkdir -p "$r/data"; echo 0 > "$r/count"; echo "{\\"id\\":\\"repository-$$\\"}" > "$r/config"; exit; fi

@@ -79,8 +79,8 @@ t.test("checkPodNetwork probes only the other Ready nodes that run Flotilla's ku
     ...nodeWith(name, { version: 'v1.0.0+flotilla', ...facts }),
     spec: { podCIDRs: [range] },
   });
-  // In this probe namespace, only loopback addresses respond, so nodes with a 127.x pod CIDR are reachable and all
-  // others are not.
+  // The probes are sent from this network namespace, which has only loopback. So only nodes with a 127.x pod CIDR are
+  // reachable.
   sh('ip netns add flotilla-probe; ip -n flotilla-probe link set lo up');
   const ignored = [
     node('own', '10.1.0.0/24'),

@@ -13,8 +13,8 @@ import { type ApiClient, type ApiClientOptions, type ObjectName, clientOver, cre
 export interface ServiceAccountClientOptions extends ApiClientOptions {
   readonly account: ObjectName;
   /**
-   * A client with permission to create the ServiceAccount and its tokens. The new client inherits the issuer's fencing
-   * token.
+   * A client with permission to create the ServiceAccount and its tokens. The ServiceAccount's client inherits this
+   * client's fencing token.
    */
   readonly issuer: ApiClient;
   readonly clock?: Clock;

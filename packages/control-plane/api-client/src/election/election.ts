@@ -32,8 +32,8 @@ export function leaseSecondsFor({
 }
 
 /**
- * Waits until a second replica exists or the signal is aborted. A sole replica holds a lease with a long TTL, which it
- * must then give up. The result is the reason to log for that.
+ * Waits until a second replica exists or the signal is aborted. A sole replica holds a lease with a long TTL, and must
+ * give it up when a second replica appears. Returns the reason to log when the lease is given up.
  */
 export async function untilReplicated({ replication, clock }: ElectionOptions, signal: AbortSignal): Promise<string> {
   while (!signal.aborted && replication?.isSoleReplica() === true)

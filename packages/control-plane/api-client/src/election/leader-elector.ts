@@ -33,7 +33,7 @@ import type { Fence } from '../transport/transport.ts';
 export interface LeaderTerm {
   /**
    * The fencing token of this term, or undefined if the server does not support fencing. The token's fields change if
-   * the term continues after an expired lease.
+   * the leader's lease expires and the leader then wins again and continues the same term.
    */
   readonly fence: Fence | undefined;
   /** The store revision that the leader's caches must reach before the leader acts on their contents. */

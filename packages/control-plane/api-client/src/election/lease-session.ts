@@ -65,7 +65,8 @@ export interface LeaseSessionOptions {
 /** Delay before a broken keep-alive stream is reopened, in milliseconds. */
 const reopenMs = 200;
 /**
- * A lease whose TTL was extended for a slow cluster is given up after this many milliseconds without a late response.
+ * A slow cluster counts as recovered once no response has been late for this many milliseconds. A lease whose TTL was
+ * extended because of the slowness is then given up.
  */
 const calmMs = 300_000;
 /** Timeout for revoking the lease, in milliseconds. */

@@ -12,14 +12,14 @@ export interface LeaseStretch {
 }
 
 /**
- * The maximum extended TTL. It is below `longLeaseSeconds` (the TTL of a sole replica), because a lease that long is
- * not renewed by a worker thread while the main thread is busy.
+ * The longest TTL to which an election lease is extended on a slow cluster. It must stay below `longLeaseSeconds`, the
+ * TTL of a sole replica. Only shorter leases are renewed by a worker thread while the main thread is busy.
  */
 const longestSeconds = 60;
 
 /**
- * Creates a tracker that chooses the TTL of the next lease. The first lease that is lost because the cluster is slow
- * leaves the TTL unchanged, and each further consecutive loss doubles the TTL.
+ * Creates a tracker that chooses the TTL of the next lease. It counts how many leases in a row were lost because the
+ * cluster was slow. The first loss leaves the TTL unchanged, and each further loss doubles it.
  */
 export function createLeaseStretch(usualSeconds: number): LeaseStretch {
   let losses = 0;

@@ -13,8 +13,8 @@ const controllersMax = 16_384;
  */
 const uidMaxLength = 64;
 /**
- * The maximum nesting depth at which parts of objects are shared. Some objects hold arbitrary JSON, and unlimited
- * recursion could overflow the stack.
+ * The maximum nesting depth down to which identical parts of cached objects are deduplicated. Some objects hold
+ * arbitrary JSON, and unlimited recursion could overflow the stack.
  */
 const depthMax = 16;
 

@@ -26,7 +26,8 @@ export interface ProcessorMeter {
 }
 
 /**
- * The interval between samples of the scheduler statistics. A report usually covers between one and two such intervals.
+ * The interval between samples of the kernel's CPU scheduling statistics. A report usually covers between one and two
+ * such intervals.
  */
 const samplePeriodMs = 10_000;
 const shortestReportMs = samplePeriodMs / 2;

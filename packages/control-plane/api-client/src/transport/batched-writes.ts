@@ -12,8 +12,8 @@ import { type Transport, type Write, writeAlone } from './transport.ts';
  */
 const writesMax = 32;
 /**
- * The maximum number of calls in flight for each lane (each verb and resource). With two, the next call is already in
- * transit while the server processes the current one.
+ * The maximum number of calls in flight for each combination of verb and resource. With two, the next call is already
+ * in transit while the server processes the current one.
  */
 const callsMax = 2;
 
@@ -87,7 +87,7 @@ export function withBatchedWrites(transport: Transport): Transport {
 }
 
 /**
- * Removes the next batch from the front of a lane: up to `writesMax` consecutive writes that have the same abort
+ * Removes the next batch from the front of a write queue: up to `writesMax` consecutive writes that have the same abort
  * signal.
  */
 function takeBatch({ waiting }: Lane): readonly Waiting[] {

@@ -60,8 +60,8 @@ export interface ReadHints {
    */
   readonly wantsAllPages?: boolean | undefined;
   /**
-   * Makes the server send a bookmark to the same user's watches before a list returns. The bookmark is at the list's
-   * resourceVersion or later. Only the gRPC transport supports this.
+   * Before the server answers this list request, it sends a bookmark on the watches that the same user has open. The
+   * bookmark is at the list's resourceVersion or later. Only the gRPC transport supports this.
    */
   readonly wantsBookmarks?: boolean | undefined;
   /** Milliseconds for which the server may delay the events of a busy watch, in order to send them in one batch. */

@@ -35,9 +35,9 @@ export function isSame({ added, modified, removed }: Comparison): boolean {
 
 /**
  * The form of the `after` value in a comparison. `applied` means that `after` is `before` with an apply configuration
- * merged into it, and has not been decoded yet. In that case Kubernetes compares atomic values from the configuration
- * literally with the old values as Go serializes them. For example, a condition that omits `lastProbeTime: null` is
- * then a change.
+ * merged into it, and has not been decoded yet. In that case Kubernetes serializes the old atomic values as Go does,
+ * and compares them literally with those in the configuration. For example, a condition that omits
+ * `lastProbeTime: null` is then a change.
  */
 type Form = 'decoded' | 'applied';
 

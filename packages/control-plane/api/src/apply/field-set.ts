@@ -65,7 +65,10 @@ export function unionOfAll(sets: readonly FieldSet[]): FieldSet {
   );
 }
 
-/** Returns the paths in `a` that are not in `b`. A path is kept if only one of its ancestors is a member of `b`. */
+/**
+ * Returns the paths in `a` that are not in `b`. A path in `b` removes only that exact path, and not the paths nested
+ * below it.
+ */
 export function subtractFieldSet(a: FieldSet, b: FieldSet): FieldSet {
   let children: Map<string, FieldSet> | undefined;
   // Iterate over the smaller of the two sets, because an object may have many managers with few fields each, and one

@@ -38,8 +38,8 @@ export function* givenUp(kind: Kind, { all, last, owners }: Ownership): Steps<Fi
   const present = withNamedFields(place, fields);
   yield;
   const here = (owned: Owned): FieldSet => withNamedFields(place, translated(kind, owned, { all, present }));
-  // The managers in the request's own API version are processed first. They usually own all the fields that might be
-  // removed, so the other versions can be skipped, and no conversion webhook has to be called.
+  // The field managers that use the request's API version are processed first. They usually own all the fields that
+  // might be removed, so the other versions can be skipped, and no conversion webhook has to be called.
   const byVersion = new Map<string, FieldSet[]>([[kind.apiVersion, []]]);
   for (const { apiVersion, set } of owners) {
     const sets = byVersion.get(apiVersion) ?? [];

@@ -84,9 +84,9 @@ function unmanagedPart(object: KubeObject): KubeObject {
 }
 
 /**
- * Converts an object to the API version of another manager. A custom resource without a conversion webhook keeps its
- * metadata unchanged. Converting the metadata would drop an empty map such as `labels: {}`, and the field managers that
- * own that map would lose their ownership.
+ * Converts an object to the API version that another field manager uses. For a custom resource without a conversion
+ * webhook, the metadata is left unchanged. Converting the metadata would drop an empty map such as `labels: {}`, and
+ * the field managers that own that map would lose their ownership.
  */
 function convertForComparison(object: KubeObject, { from, to }: Readonly<Record<'from' | 'to', Kind>>): KubeObject {
   const converted = to.fromStored(from.toStored(object));
@@ -116,8 +116,8 @@ function comparisons(
         unmanagedPart(shown(object)),
         form,
       );
-    // For a custom resource, Kubernetes ignores `resetFields` (the fields that this endpoint does not change, such as
-    // `status`) only when it compares in the request's API version.
+    // `resetFields` are the fields that this endpoint does not change, such as `status`. For a custom resource,
+    // Kubernetes leaves them out of the comparison only in the request's API version.
     const ignored = kind.conversion && version !== kind ? emptySet : setOfPaths(resetFields);
     const left = all && {
       added: fieldsOutside(all.added, ignored),
@@ -252,8 +252,8 @@ export function* applyInSteps(write: TrackedWrite, { fields, force }: Configurat
     live && writer.name === kubectl ? conflictsOutside(conflicts, lastAppliedFields(kind, bare(live))) : conflicts;
   if (foreign.length > 0 && !force) throw conflictOf(foreign);
   yield;
-  // An entry's time is when its manager last changed the object. An apply that changes no value keeps the previous
-  // time, or has no time if it is the manager's first apply.
+  // A `managedFields` entry's time is when its manager last changed the object. An apply that changes no value keeps
+  // the previous time, or has no time if it is the manager's first apply.
   const isUnchanged = live !== undefined && isSame(compareFieldByField(place, bare(live), bare(result), 'applied'));
   const after: Manager = { ...writer, time: isUnchanged ? (last?.time ?? '') : writer.time, set: wanted };
   yield;

@@ -24,8 +24,8 @@ export function setOfValue(place: Place, value: unknown): FieldSet {
 }
 
 /**
- * Returns true if a field, map entry or list item is itself a member of the field set. All are, except the declared
- * fields of a struct that are neither null nor an empty object.
+ * Returns true if a field, map entry or list item is itself a member of the field set. The only non-members are the
+ * declared fields of a struct, and even those are members if their value is null or an empty object.
  */
 function isNamed(shape: Shape, element: string, value: unknown): boolean {
   if (shape.type !== 'struct') return true;

@@ -10,8 +10,8 @@ import type { Namespace } from '../object.ts';
 
 export const dockerNetworkLabels = {
   /**
-   * The prefix of the Namespace label that joins a network. The rest of the key is the network's name within the
-   * namespace, and the value is its cluster-wide name.
+   * The prefix of the Namespace label with which a namespace joins a Docker network. The rest of the key is the
+   * network's name within the namespace, and the value is its cluster-wide name.
    */
   memberPrefix: 'network.flotilla.dev/',
   /**

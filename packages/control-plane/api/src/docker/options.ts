@@ -45,7 +45,7 @@ export interface DockerOptions {
    */
   readonly stopSignal?: string | undefined;
   /**
-   * The resource limits of the first container. If the node can't or may not grant a limit, it lowers the limit and
+   * The ulimits of the pod's first container. If the node can't or may not grant a limit, it lowers the limit and
    * records an Event.
    */
   readonly ulimits?: readonly Ulimit[] | undefined;

@@ -18,8 +18,8 @@ import type { Field, Model, Schema } from '../schema/schema.ts';
 import { isMarked, mergeObjectLists, mergeScalarLists } from './strategic-lists.ts';
 
 /**
- * After each map with more keys than this, the merge yields so that other work can run. A patch may merge into the same
- * large map many times, which takes long.
+ * The merge yields after each map that has more than this many keys, so that other work can run. A patch may merge into
+ * the same large map many times, which takes long.
  */
 const manyKeys = 1_000;
 const patchDirective = '$patch';

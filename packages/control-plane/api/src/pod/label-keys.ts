@@ -10,7 +10,7 @@ type WithKeys = Pick<PodAffinityTerm, 'labelSelector' | 'matchLabelKeys' | 'mism
 
 /**
  * Maximum length of a label value that is copied into a selector. A longer value is invalid, so the pod is rejected
- * anyway, and copying the value for every key could make the pod huge.
+ * anyway. Copying such a value for every entry of `matchLabelKeys` could make the pod huge.
  */
 const copiedMaxLength = 253;
 

@@ -12,8 +12,8 @@ type Side = 'requests' | 'limits';
 function ofContainers({ containers, initContainers = [] }: PodSpec, side: Side): Amounts {
   const running = new Map<string, Quantity>();
   const peak = new Map<string, Quantity>();
-  // Returns the running total plus this container's amount, but only for the resources that the container names.
-  // Visiting all totals would take quadratic time if every container named a different resource.
+  // For each resource that the container names, returns the container's amount plus the total in `running`. Visiting
+  // all totals would take quadratic time if every container named a different resource.
   const sumsWith = ({ resources }: Container): readonly (readonly [string, Quantity])[] =>
     Object.entries(resources?.[side] ?? {}).map(([name, text]) => {
       const [before, amount] = [running.get(name), parseQuantity(text)];

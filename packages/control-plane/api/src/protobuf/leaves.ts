@@ -30,8 +30,8 @@ function writeNumber(writer: WireWriter, value: unknown): void {
 }
 
 /**
- * Reads a leaf that is encoded as a message. `fields` maps each field number to the function that reads the field.
- * Other fields are skipped.
+ * Reads a value, such as a timestamp, that is a scalar in JSON but a message in protobuf. `fields` maps each field
+ * number to the function that reads the field. Other fields are skipped.
  */
 function smallMessage(reader: WireReader, fields: Readonly<Record<number, () => void>>): void {
   const end = reader.end();

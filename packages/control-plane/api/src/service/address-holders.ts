@@ -78,8 +78,8 @@ export function addressHolder(
   if (nodes.some(({ status }) => status?.addresses?.some((one) => shortIpv6(one.address) === address)))
     return 'machine';
   const service = known.services.find((one) => clusterIps(one).includes(address));
-  // The cluster IP of a Service without a selector is not treated as belonging to the Service's namespace, because its
-  // endpoints can point anywhere.
+  // If a Service has no selector, its endpoints can point anywhere, so its cluster IP does not count as belonging to
+  // its namespace.
   const selectsPods = Object.keys(service?.spec.selector ?? {}).length > 0;
   if (service) return service.metadata.namespace === namespace && selectsPods ? 'namespace' : 'cluster';
   const podCidrs = nodes.flatMap(({ spec }) => spec.podCIDRs ?? spec.podCIDR ?? []);

@@ -11,8 +11,9 @@ export function internalAddressOf({ status }: Node): string | undefined {
 
 /**
  * Returns the address used to probe a node's pod network: the last address of its IPv4 pod CIDR, which is never
- * assigned to a pod. On a machine, the address belongs to a network namespace that is connected like a pod but runs no
- * process. The kernel answers every connection with a reset, which proves that the pod network works.
+ * assigned to a pod. In a cluster set up with `flotilla init`, the address belongs to a network namespace that is
+ * connected like a pod but runs no process. The kernel answers every connection with a reset, which proves that the pod
+ * network works.
  */
 export function probeAddressIn(podCidrs: readonly string[] = []): string | undefined {
   const range = podCidrs.map(parseIpRange).find((one) => one?.family === 'IPv4');

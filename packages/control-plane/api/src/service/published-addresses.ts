@@ -7,8 +7,8 @@ import { ipv4Number, isForbiddenTarget, isInRanges, parseIpv4Range } from '@flot
 import type { ConfigMap, Node } from '../object.ts';
 
 /**
- * The ConfigMap in which the administrator selects the addresses. The value of each key is `cluster`, `all`, or a list
- * of IPv4 CIDRs. `loadBalancers` may also be `none`.
+ * The ConfigMap in which the administrator selects the node addresses that serve LoadBalancer Services and node ports.
+ * The value of each key is `cluster`, `all`, or a list of IPv4 CIDRs. `loadBalancers` may also be `none`.
  */
 export const addressSettings = { namespace: 'kube-system', name: 'flotilla-addresses' } as const;
 
@@ -25,8 +25,9 @@ export const publicAddressesAnnotation = 'flotilla.dev/public-addresses';
 export const publicAddressesMax = 16;
 
 /**
- * The parsed address settings. `loadBalancers` and `nodePorts` are lists of CIDRs. Besides its cluster address, a
- * machine serves LoadBalancer Services or node ports on each of its addresses that the corresponding list covers.
+ * The parsed address settings. `loadBalancers` and `nodePorts` are lists of CIDRs. A machine serves LoadBalancer
+ * Services and node ports on its cluster address, and also on any of its other addresses that are in the corresponding
+ * list.
  */
 export interface AddressSettings {
   readonly loadBalancers: readonly string[];
@@ -38,7 +39,7 @@ export interface AddressSettings {
 }
 
 /**
- * Parses the address settings.
+ * Parses the settings that choose which of a machine's addresses serve LoadBalancers and node ports.
  * @param configMap the ConfigMap named by `addressSettings`. A missing ConfigMap or key defaults to `cluster`.
  */
 export function parseAddressSettings(configMap: Pick<ConfigMap, 'data'> | undefined): AddressSettings {

@@ -29,8 +29,8 @@ export const movedFromAnnotation = 'flotilla.dev/volume-moved-from';
  */
 export const holdAnnotation = 'flotilla.dev/volume-hold';
 /**
- * Milliseconds after which the provisioner removes a hold that has not been renewed, on the assumption that the holder
- * has died.
+ * Milliseconds after which the provisioner removes a volume hold that has not been renewed, on the assumption that the
+ * holder has died. A hold keeps pods from using the volume, for example during a backup.
  */
 export const holdTimeoutMs = 45_000;
 
@@ -40,15 +40,15 @@ export interface VolumeHold {
   /** The reason for the hold, such as "a backup". It is shown after the words "the claim is held for". */
   readonly purpose: string;
   /**
-   * A counter that the holder increments to renew the hold. It is not a timestamp, because the clocks of machines may
-   * differ.
+   * A counter that the holder increments to renew its hold (exclusive lock) on the volume. It is not a timestamp,
+   * because the clocks of machines may differ.
    */
   readonly renewals: number;
 }
 
 /**
- * Returns the hold on a volume, or undefined if there is none. A malformed annotation still counts as a hold until it
- * times out.
+ * Returns the volume's hold (an annotation that keeps pods from using it), or undefined if there is none. A malformed
+ * annotation still counts as a hold until it times out.
  */
 export function readHold({ metadata }: PersistentVolume): VolumeHold | undefined {
   const text = metadata.annotations?.[holdAnnotation];
@@ -110,8 +110,8 @@ export function placeOnNode(node: string): {
 }
 
 /**
- * Returns true if an update switches a volume of the built-in provisioner to another directory that belongs to the same
- * volume and has the same parent directory.
+ * Returns true if an update points a PersistentVolume of the built-in provisioner to a different directory. The old and
+ * the new directory must both belong to that volume and have the same parent.
  */
 export function isDirectorySwitch(volume: PersistentVolume, old: PersistentVolume): boolean {
   const [name, oldName] = [volumeDirectoryName(volume), volumeDirectoryName(old)];

@@ -51,8 +51,9 @@ export function checkManyEmptyItems(object: KubeObject, body: string, { kind, na
 }
 
 /**
- * Returns `value` without the empty list items beyond `keptOfEachType`. The first item of a list is always kept.
- * Dropping an empty item causes no new errors, because nothing can refer to it.
+ * Returns `value` with surplus empty items removed from its lists. The first `keptOfEachType` empty items of each type
+ * are kept. The first item of a list is always kept. Dropping an empty item causes no new errors, because nothing can
+ * refer to it.
  */
 function withFewEmptyItems(schema: Schema, value: unknown, counts: Counts): unknown {
   if (schema.type === 'list' && schema.items.type === 'model' && Array.isArray(value)) {

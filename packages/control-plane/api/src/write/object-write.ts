@@ -237,8 +237,8 @@ function replacement(
       if (!stored) return yield* created().propose(undefined);
       const sent = yield* desired(stored);
       yield;
-      // A UID in the request body is a precondition, except in a patch whose body has the object's own kind (unlike a
-      // Scale, for example). There, validation rejects a different UID as a change of an immutable field.
+      // A UID in the request body is a precondition, except in a patch of the object itself (as opposed to its Scale,
+      // for example). In such a patch, validation rejects a different UID as a change of an immutable field.
       if (operation !== 'patch' || part.type !== target.kind)
         checkPreconditions({ uid: sent.metadata.uid }, stored, target);
       // A server-side apply skips the resourceVersion check unless its configuration includes a resourceVersion.
@@ -270,8 +270,9 @@ function replacement(
   };
 
   /**
-   * Returns the stored object with equal quantities spelled as in the new object. A different spelling of the same
-   * quantity then neither increments the generation nor counts as a change of an immutable field.
+   * Returns the stored object, but with the new object's spelling of each quantity whose amount is unchanged. A
+   * different spelling of the same quantity then neither increments the generation nor counts as a change of an
+   * immutable field.
    */
   function comparable(stored: KubeObject, object: KubeObject): KubeObject {
     if (part.rules !== 'object' || !storage?.codec.isCompiled) return stored;

@@ -6,7 +6,10 @@ import { created, kindOf, objectOf, write } from '../support/writes.ts';
 const labels = { a: 'b' };
 const signaled = { name: 'c', image: 'i', lifecycle: { stopSignal: 'SIGHUP' } };
 
-/** Returns an object of each kind that contains a pod spec, with `container` as a container and an init container. */
+/**
+ * Returns one object for each kind that has a pod spec. Each object uses `container` both as a regular container and as
+ * an init container.
+ */
 function objectsWithContainer(container: object): readonly ReturnType<typeof objectOf>[] {
   const spec = { containers: [container], initContainers: [{ ...container, name: 'init' }] };
   const template = { metadata: { labels }, spec };

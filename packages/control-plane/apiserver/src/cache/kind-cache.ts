@@ -101,8 +101,8 @@ export class KindCache implements Subscriber {
   readonly #unpackedMax: number;
   readonly #pack = createPacker();
   /**
-   * Maps an object version to its packed form. Each version appears in two events, as `current` and as `previous`, and
-   * must be packed only once.
+   * Maps an object version to its packed (compressed) form. Each version appears in two events, as `current` and as
+   * `previous`, and must be packed only once.
    */
   readonly #packed = new WeakMap<Version, Version>();
   #keys = new SortedKeys();
@@ -250,8 +250,8 @@ export class KindCache implements Subscriber {
   }
 
   /**
-   * Registers a follower. It receives the current objects immediately if the cache is loaded, and then every later
-   * change.
+   * Registers a listener that follows the cache's contents. It receives the current objects immediately if the cache is
+   * loaded, and then every later change.
    */
   follow(follower: Follower): void {
     this.#followers.push(follower);
@@ -295,7 +295,8 @@ export class KindCache implements Subscriber {
   }
 
   onChanges(changes: readonly StoreChange[]): void {
-    // After a failed load the changes are dropped, because the next load lists the objects at a later revision.
+    // If the cache failed to load, the changes are dropped, because the next load lists the objects at a later
+    // revision.
     if (this.#pending) this.#pending.push(...changes);
     else if (this.isReady) for (const change of changes) this.#apply(change);
   }

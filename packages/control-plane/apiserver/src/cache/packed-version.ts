@@ -75,8 +75,8 @@ export function sizeOfVersion(version: Version): number {
 }
 
 /**
- * Returns a function that packs the object versions of one kind. It returns a version unchanged if packing would not
- * save enough memory.
+ * Returns a function that compresses the cached objects of one kind, by storing only their differences from a similar
+ * object. That function returns its argument unchanged if compression would not save enough memory.
  */
 export function createPacker(): (version: Version) => Version {
   const bases = createBoundedMap<number, Base>(basesMax);

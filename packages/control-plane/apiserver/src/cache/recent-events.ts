@@ -19,8 +19,8 @@ export interface RecentEventsOptions extends WindowOptions {
 }
 
 /**
- * Maximum number of store revisions before the window that are read from the store's history. Beyond that, it is
- * cheaper for the client to relist.
+ * Maximum number of revisions that are read from the store's history for a watch that starts before the oldest cached
+ * event. Beyond that, it is cheaper for the client to relist.
  */
 const historyRevisionsMax = 5_000;
 const historyTimeoutMs = 10_000;
@@ -68,8 +68,8 @@ export class RecentEvents {
   }
 
   /**
-   * Tries to extend the window back to `revision` by reading the store's history. Check `start` afterwards to see
-   * whether that succeeded. Concurrent callers share one read.
+   * Tries to extend the window of cached events back to `revision` by reading the store's history. Check `start`
+   * afterwards to see whether that succeeded. Concurrent callers share one read.
    */
   async reachBack(revision: number): Promise<void> {
     while (revision < this.start && revision >= Math.max(this.#reachable, this.start - historyRevisionsMax)) {
@@ -86,8 +86,8 @@ export class RecentEvents {
   }
 
   /**
-   * Extends the window back to the revision `#wanted`. If that is impossible, sets `#reachable` to a later revision so
-   * that callers stop retrying.
+   * Extends the window of cached events back to the revision `#wanted`. If that is impossible, sets `#reachable` to a
+   * later revision so that callers stop retrying.
    */
   async #lengthen(): Promise<void> {
     const after = this.#wanted;
@@ -98,8 +98,8 @@ export class RecentEvents {
       const longer = await this.#read(after, start);
       // The cache was reloaded during the read, so discard the result. The loop in `reachBack` retries.
       if (this.#window !== recent) return;
-      // Use the older events only if the current window dropped no events during the read. Otherwise there would be a
-      // gap between the two.
+      // Prepend the events read from the store only if the in-memory window dropped none of its own meanwhile, which
+      // would leave a gap.
       if (recent.start === start) {
         for (const event of recent.after(start)) longer.push(event);
         this.#window = longer;

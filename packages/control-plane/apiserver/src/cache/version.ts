@@ -150,7 +150,10 @@ export function answeredVersion(resource: Resource, object: KubeObject): Version
   return { key: object.metadata.name, revision: 0, ...contentOf(resource, object) };
 }
 
-/** Returns a copy of a cache version whose content is `object`, the same object converted to another API version. */
+/**
+ * Returns a copy of the cache entry `version` with its content replaced by `object`, which is the same object in
+ * another API version.
+ */
 export function translatedVersion(resource: Resource, version: Version, object: KubeObject): Version {
   return { ...version, ...contentOf(resource, object) };
 }

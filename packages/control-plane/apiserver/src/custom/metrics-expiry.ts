@@ -1,6 +1,7 @@
 /**
- * Deletes the metric series of a custom resource after its definition was deleted. Otherwise every definition that ever existed would
- * keep using memory, and would count towards the limit on the series of a metric until no new resource is measured any more.
+ * Deletes the metric series of a custom resource after its definition was deleted. Otherwise the series of every
+ * definition that ever existed would keep using memory. Each metric would also eventually reach its maximum number of
+ * series, and new resources would no longer be measured.
  */
 import type { Kind, LiveKinds } from '@flotilla/api';
 import { type Clock, type TaskGroup, sleep } from '@flotilla/base';

@@ -11,8 +11,8 @@ type Convert = (objects: readonly KubeObject[], kind: Kind) => Promise<readonly 
 type Outcomes = Map<string, PromiseSettledResult<readonly KubeObject[]>>;
 
 /**
- * Maximum number of conversions that one write needs for each API version: the objects before and after the write, and
- * four more for pruning the fields that an apply no longer owns.
+ * Maximum number of conversions that one write needs for each API version. Two convert the old and the new object.
+ * Server-side apply needs four more to prune the fields that its field manager no longer owns.
  */
 const conversionsPerVersionMax = 6;
 
@@ -33,7 +33,10 @@ export function synchronousConversions(
   convert: Convert,
   versions: readonly Kind[],
 ): Pick<Conversion, 'now' | 'during'> {
-  /** The conversion results of the function that is currently running. Undefined while no function is running. */
+  /**
+   * The webhook conversion results for the `during` callback that is currently running. Undefined while no callback is
+   * running.
+   */
   let outcomesOfRun: Outcomes | undefined;
 
   const runWith = <T>(outcomes: Outcomes, compute: () => T): T => {

@@ -10,7 +10,7 @@ export interface Provider {
   /** The prefix of the provider's values; empty for `identity`. */
   readonly prefix: string;
   /**
-   * Encrypts a value. The result does not include the prefix.
+   * Encrypts a value. The result does not include the provider's `prefix`.
    * @param etcdKey the key under which the value is stored.
    */
   encrypt(plaintext: Uint8Array, etcdKey: string): Uint8Array;

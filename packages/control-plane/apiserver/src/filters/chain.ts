@@ -155,8 +155,8 @@ export class FilteredCall {
  */
 export class FilteredRequest<Info extends RequestInfo> {
   /**
-   * The size of the response, for the metrics. For a non-streaming response, the creator sets it before calling
-   * `complete`.
+   * The size of the response, for the metrics. For a non-streaming response, the REST or gRPC handler sets it before
+   * calling `complete`.
    */
   responseBytes: number | undefined;
   readonly #call: FilteredCall;

@@ -68,8 +68,9 @@ export class TurnPacer {
 
   /**
    * Resolves at the end of the current event loop iteration, for all requests that arrived in it. These requests then
-   * advance together, one `await` at a time, so each step's code stays in the CPU caches. The whole write path is far
-   * too large for those caches.
+   * advance together, one `await` at a time, so they all run a step while its code is in the CPU caches. If they ran
+   * one after another, that code would be evicted in between, because the whole write path is far too large for those
+   * caches.
    */
   inLockstep(): Promise<void> {
     return (this.#turnEnd ??= new Promise((resolve) => {

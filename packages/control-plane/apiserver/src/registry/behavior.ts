@@ -7,8 +7,8 @@ import type { Operation } from '@flotilla/etcd-client';
 import type { Guard } from '../store/guard.ts';
 
 /**
- * An object with the values that were allocated to it, and the conditions and operations that reserve them in the
- * transaction.
+ * An object with its allocated values, such as a Service's cluster IPs. The guards and operations reserve those values
+ * in the transaction that writes the object.
  */
 export interface Plan {
   readonly object: KubeObject;

@@ -22,7 +22,8 @@ import { type StoredObject, readStored, storedObject } from '../cache/stored-obj
 
 export interface Life {
   /**
-   * Returns the transaction guard for the next attempt to create the object.
+   * Returns the condition for the next transaction that tries to create the object. It requires the object's parent
+   * (its Namespace or CustomResourceDefinition) to be unchanged.
    * @throws ApiError if the parent is missing or terminating.
    */
   guard(target: Target, signal: AbortSignal): Promise<Guard>;
@@ -41,8 +42,8 @@ export interface Holder {
 }
 
 /**
- * Returns the parent object from the cache. Its parsed form is shared, because there are few parents and every create
- * request reads one.
+ * Returns a parent object (a Namespace or a CustomResourceDefinition) from the cache. Its parsed form is shared,
+ * because there are few parents and every create request reads one.
  */
 function cachedHolder(cache: KindCache, key: string): StoredObject | undefined {
   const version = cache.get(key);
@@ -50,7 +51,9 @@ function cachedHolder(cache: KindCache, key: string): StoredObject | undefined {
 }
 
 /**
- * Creates the guard for one request. It remembers the parent's state from a failed attempt and uses it for the retry.
+ * Creates the guard for one create request. The guard requires that the object's parent (its namespace or
+ * CustomResourceDefinition) exists and is not terminating. It remembers the parent's state from a failed attempt and
+ * uses it for the retry.
  */
 export function createLifeGuard({ client, resource, cache, key, check }: Holder): Life {
   let known: StoredObject | undefined;

@@ -227,7 +227,8 @@ function decodeContinue(token: string): ContinueToken {
       Record<string, unknown>
     >;
     if (v === 'meta.k8s.io/v1' && typeof rv === 'number' && Number.isSafeInteger(rv) && typeof start === 'string') {
-      // `start` is appended to the collection's prefix, so a token cannot address keys outside of the collection.
+      // `start` is appended to the collection's key prefix, so a continue token cannot address keys outside the
+      // collection.
       if (rv !== 0 && rv >= anyRevision && start !== '') return { revision: rv, start };
     }
   } catch (error) {

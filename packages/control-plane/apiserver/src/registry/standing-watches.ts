@@ -25,8 +25,8 @@ export class StandingWatches {
    */
   async bookmark(user: string): Promise<void> {
     for (const bookmark of this.#byUser.get(user) ?? []) bookmark();
-    // Wait twice in the FIFO queue that wakes the watches with events to send. The first wait ends in the event loop
-    // iteration that wakes the last watch, and the second ends after that watch has written its bookmark.
+    // Wait twice in the FIFO queue that wakes watches when they have events to send. The first wait ends in the event
+    // loop iteration that wakes the last watch, and the second ends after that watch has written its bookmark.
     await new Promise<void>(queueWake);
     await new Promise<void>(queueWake);
   }

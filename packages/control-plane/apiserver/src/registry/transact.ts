@@ -56,7 +56,7 @@ export interface Attempt {
    */
   readonly known: StoredObject | 'nothing' | undefined;
   /**
-   * Computes the change from the stored object, which is undefined if the object does not exist.
+   * Computes the change to write, based on the stored object. `stored` is undefined if the object does not exist.
    * @throws ApiError if the write cannot be applied to that version.
    */
   compute(stored: KubeObject | undefined): Promise<Change>;

@@ -153,8 +153,7 @@ async function admitted(
   const attributesOf = (object: KubeObject): AdmissionAttributes =>
     admissionAttributes(request, { target, object, current: stored }, context);
   if (stored && request.operation === 'UPDATE') admission.screen(attributesOf(stored));
-  // With webhook conversion, the computation is aborted at each conversion and restarted once the webhook has
-  // responded.
+  // With webhook conversion, `propose` is aborted at each conversion and restarted once the webhook has responded.
   const wanted = await (target.kind.conversion?.strategy === 'Webhook'
     ? withConversions(target.kind, () => rules.propose(stored))
     : new Turn().run(rules.proposeInSteps(stored)));

@@ -298,7 +298,7 @@ async function* lines(
     }
   } catch (error) {
     if (!(error instanceof ApiError)) throw error;
-    // The headers are already sent, for example when a conversion webhook fails, so the error becomes the last event.
+    // The headers are already sent, so an error, such as a failed conversion webhook, becomes the watch's last event.
     yield [rendering.format.frame('ERROR', error.status)];
   }
 }

@@ -15,8 +15,8 @@ interface Dependencies {
 
 const freshMs = 60_000;
 /**
- * The timeout for reading these metrics from the store. It is short, because the other metrics in a scrape matter most
- * while the store is down.
+ * The timeout for reading the object counts and the database size from the store. It is short, because the other
+ * metrics in a scrape matter most while the store is down.
  */
 const timeoutMs = 2_000;
 

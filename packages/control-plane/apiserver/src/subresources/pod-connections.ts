@@ -33,7 +33,8 @@ export function podConnectionHandlers(registry: Registry, kubelets: KubeletAcces
     if (!isTakenOver(exchange.request)) throw badRequest('Upgrade request required');
     const address = await kubelets.addressOf(nodeName, exchange);
     const answer = await connect(exchange, { scheme: 'https', ...address, agent: kubelets.agent, path });
-    // An upgraded connection cannot be reused, and commands often come one after another, so prepare a new one.
+    // An upgraded connection cannot be reused, and another command often follows, so open the next kubelet connection
+    // in advance.
     if (answer.code === 101) exchange.request.socket.once('close', () => kubelets.prepare(address));
     return answer;
   };

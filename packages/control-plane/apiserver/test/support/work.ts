@@ -5,7 +5,10 @@
  */
 import { type HeapProfiler, type Profiler, Session } from 'node:inspector';
 
-/** Work counts, keyed by the type of count and the code location, such as `runs strategic-lists.js keyOf@503`. */
+/**
+ * Counts of the work that code has done, such as how often a piece of code ran. Each key has the type of count and the
+ * code location, as in `runs strategic-lists.js keyOf@503`.
+ */
 export type Work = ReadonlyMap<string, number>;
 
 const longList = 32;
@@ -49,8 +52,8 @@ function fileOf(url: string): string {
 function countBlocks(scripts: readonly Profiler.ScriptCoverage[], add: (key: string, count: number) => void): void {
   for (const { url, functions } of scripts.filter((script) => isOurs(script.url))) {
     for (const { functionName, ranges } of functions) {
-      // V8 omits a block that ran as often as its enclosing block, so only the count of the busiest block can be
-      // compared between two runs.
+      // V8's coverage data omits a block that ran as often as its enclosing block, so only a function's highest block
+      // count can be compared between two runs.
       const count = ranges.reduce((most, range) => Math.max(most, range.count), 0);
       add(`runs ${fileOf(url)} ${functionName}@${ranges[0]?.startOffset}`, count);
     }
@@ -146,8 +149,9 @@ export function grownTooMuch(less: Work, more: Work): ReadonlyMap<string, string
 const isRuns = (key: string): boolean => key.startsWith('runs ');
 
 /**
- * Returns the threshold below which a count is ignored, because small counts vary by chance. Above the threshold, for
- * an input four times as large, linear work grows 4 times, sorting slightly more, and quadratic work 16 times.
+ * Returns the threshold below which a measured amount of work is ignored, because small amounts vary by chance. Above
+ * the threshold, for an input four times as large, linear work grows 4 times, sorting slightly more, and quadratic work
+ * 16 times.
  */
 function noticed(key: string): number {
   return key === 'bytes' ? 2 ** 20 : 10_000;

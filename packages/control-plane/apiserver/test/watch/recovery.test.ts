@@ -22,9 +22,9 @@ t.teardown(async () => {
 });
 
 /**
- * Sends a GET to the API server that reaches the store through a breakable proxy (`far`), and retries on 504. That
- * server has a short request timeout so that a broken connection to the store shows quickly, and on a busy machine even
- * a healthy request can time out.
+ * Sends a GET to the API server `far`, and retries on 504. `far` reaches the store through a proxy that the test can
+ * break. That server has a short request timeout so that a broken connection to the store shows quickly, and on a busy
+ * machine even a healthy request can time out.
  */
 async function farPatiently(path: string): Promise<Response> {
   for (;;) {

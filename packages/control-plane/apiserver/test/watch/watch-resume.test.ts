@@ -78,8 +78,8 @@ t.test(
     const version = json.metadata.resourceVersion;
     const client = cluster.client(cluster.admin, unused);
     await client.get(`${configMaps}?resourceVersion=${version}`);
-    // The watch must resume from the cache alone. In a large cluster, the store's history would be too long to read.
-    // The test has the same effect by compacting that history.
+    // The watch must resume from the cache alone, because a large cluster's store history is too long to read.
+    // Compacting the history enforces that here.
     const store = createEtcdClient({ endpoints: [cluster.etcd.endpoint] });
     await store.kv.compact({ revision: Number(version) });
     store.close();

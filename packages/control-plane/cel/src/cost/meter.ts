@@ -12,8 +12,8 @@ export const callLimit = 1_000_000;
  */
 export const objectTouchesMax = 2_000_000;
 /**
- * Number of characters that count as one element toward the limit on the elements that an evaluation may read, because
- * characters are faster to read and copy than elements.
+ * An evaluation may read only a limited number of elements. This many characters of a string count as one element,
+ * because characters are faster to read and copy.
  */
 const charactersPerElement = 50;
 

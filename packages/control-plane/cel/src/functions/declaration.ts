@@ -64,8 +64,8 @@ function declare<const P extends readonly Parameter[]>(
     call(args, meter) {
       if (!areAccepted(args, takes)) return undefined;
       meter.charge(cost.actual(args));
-      // String arguments are also counted as characters read, because some functions, such as `size`, cost one unit but
-      // scan the whole string.
+      // Also meter the length of string arguments, because some functions, such as `size`, cost only one unit but scan
+      // the whole string.
       for (const value of args) if (typeof value === 'string') meter.touchText(value.length);
       const result = run(args, meter);
       if (cost.ofResult && !hasKind(result, 'failure')) meter.charge(cost.ofResult(result));

@@ -72,7 +72,10 @@ function planAlternative(isValue: boolean, [left, right]: readonly Run[]): Step 
   };
 }
 
-/** Plans `x in [1, 2]` for a constant list. The membership test is free, so only the evaluation of `x` is charged. */
+/**
+ * Plans `x in [1, 2]` for a constant list. The membership test has no CEL cost, so only the evaluation of `x` is
+ * charged.
+ */
 function planMembership(item: Run, items: readonly Value[]): Step {
   if (items.length === 0) return constantStep(false);
   return {

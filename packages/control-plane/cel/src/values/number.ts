@@ -58,8 +58,8 @@ export function doubleText(value: number): string {
 /** Formats a number with a fixed number of decimal places. Rounds half to even, as Go does. */
 export function fixedText(value: number, digits: number): string {
   const text = value.toFixed(digits);
-  // The number is exactly halfway between two rounded values if the first dropped digit is 5 and all further digits are
-  // 0. Checking thirty more digits is enough to detect that.
+  // The number is exactly halfway between two rounded values if the dropped digits are a 5 followed only by zeros.
+  // Checking thirty more digits is enough to detect that.
   const further = value
     .toFixed(Math.min(digits + 30, 100))
     .slice(text.length)

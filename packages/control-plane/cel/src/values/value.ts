@@ -21,8 +21,8 @@ export interface JsonList {
   readonly items: readonly unknown[];
   readonly read: (item: unknown) => Value;
   /**
-   * How items are identified: `order` by position, `set` by value regardless of order, or an array of the key field
-   * names of a list of type `map`.
+   * How the list's items are identified. `order` means by position, and `set` means by value. For a list of type `map`,
+   * this is an array with the names of the key fields.
    */
   readonly identity: 'order' | 'set' | readonly string[];
 }

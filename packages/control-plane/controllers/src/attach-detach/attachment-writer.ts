@@ -11,7 +11,7 @@ import { createOwnWrites } from '../ownership/own-writes.ts';
 
 export interface AttachmentWriter {
   /**
-   * Retries any create for the volume whose outcome is unknown.
+   * Retries an earlier request to create a VolumeAttachment for the volume, if the outcome of that request is unknown.
    * @returns true if the cache shows every VolumeAttachment that this controller has created for the volume in its
    *   current leader term
    */

@@ -65,7 +65,10 @@ export function resourceOfKind(
 
 const refreshMs = 30_000;
 const settleMs = 1000;
-/** Maximum time, in milliseconds, that a new leader waits for the caches of resources that may be unreadable. */
+/**
+ * Maximum time, in milliseconds, that a new leader waits for the caches of all resources to sync. The wait is limited
+ * because some resources may be unreadable.
+ */
 const timeoutMs = 5000;
 
 /** The resources that get no cache. Events need none because they expire on their own and have no owners. */

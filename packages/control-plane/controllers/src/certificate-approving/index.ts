@@ -36,8 +36,8 @@ function isPending(request: CertificateSigningRequest): boolean {
 }
 
 /**
- * Returns the permissions, any one of which allows the CertificateSigningRequest to be approved. Returns an empty list
- * if it is not a valid request for a kubelet client certificate.
+ * Returns the permissions that allow the CertificateSigningRequest to be approved. The requester needs only one of
+ * them. Returns an empty list unless the request is a valid one for a kubelet client certificate.
  */
 function rightsFor({ spec }: CertificateSigningRequest): readonly Right[] {
   const asked = requestedCertificate(spec.request);

@@ -69,8 +69,9 @@ function withLocalhost(own: LoadBalancers, cluster: ClusterView, reservedPorts: 
 }
 
 /**
- * Creates load balancers that give each Service an address of this machine from `range`, on which the Service proxies
- * listen. The status of the Services is the only persistent record of which addresses are in use.
+ * Creates load balancers that give each Service an address from `range`. These addresses belong to this machine, and
+ * the Service proxies listen on them. The status of the Services is the only persistent record of which addresses are
+ * in use.
  */
 function localLoadBalancers(range: Ipv4Range, services: () => readonly Service[]): LoadBalancers {
   /**

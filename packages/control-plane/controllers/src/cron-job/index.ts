@@ -155,8 +155,8 @@ function jobName({ metadata }: CronJob, dueMs: number): string {
 
 /**
  * Creates the Job for a scheduled time, or returns that Job if it already exists. Returns undefined if the namespace is
- * terminating, or if another Job had the same name and is either gone by now or not controlled by this CronJob. Other
- * errors are thrown.
+ * terminating. It also returns undefined after a name conflict with a Job that has since been deleted or that this
+ * CronJob does not control. Other errors are thrown.
  */
 async function createJob(
   { client, recorder, metrics, clock }: ControllerContext,

@@ -137,8 +137,8 @@ function placesOf({ context, writer, set, owned }: State): readonly NodePods[] {
       return place;
     });
   const nowhere = { shouldRun: false, mayStay: false };
-  // For a deleted node, only unbound pods are kept for removal here, because the pod garbage collector deletes the pods
-  // that are bound to it.
+  // Of the pods meant for a deleted node, remove only the unbound ones. The pod garbage collector deletes those that
+  // are bound to it.
   const waiting = [...byNode].map(([node, all]) => ({
     node,
     eligibility: nowhere,

@@ -55,7 +55,7 @@ function place(group: EndpointGroup, existing: readonly EndpointSlice[]): readon
   return placed;
 }
 
-/** Removes the endpoints that the slice already contains from `left`, and returns them in the slice's order. */
+/** Takes out of `left` the endpoints that the slice already contains, and returns them in the slice's order. */
 function takeKnown({ endpoints }: EndpointSlice, left: Map<string, Endpoint>): Endpoint[] {
   return endpoints.flatMap((old) => {
     const id = identityOf(old);

@@ -4,7 +4,10 @@
  * of its requests.
  */
 
-/** Releases the caller's slot, and resolves after all checks that were already waiting have received a slot. */
+/**
+ * Releases the concurrency slot of the calling autoscaler check. Resolves after all checks that were already waiting
+ * have received a slot.
+ */
 export type GiveWay = () => Promise<void>;
 
 export function createTurns(size: number): (check: (giveWay: GiveWay) => Promise<void>) => Promise<void> {

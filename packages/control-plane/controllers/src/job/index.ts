@@ -110,7 +110,7 @@ async function advance(state: State, signal: AbortSignal): Promise<{ readonly re
   const plan = outcome
     ? { create: [], remove: alive.filter(isActive), waitMs: Infinity }
     : planPods(job, { pods: owned, alive, count, nowMs });
-  // The namespace is checked too, because a terminating namespace rejects new pods, and the Job is deleted only after
+  // Also check whether the namespace is terminating. It then rejects new pods, but the Job itself is deleted only after
   // its pods.
   const namespace = context.caches.of(namespaces).get(job.metadata.namespace ?? '');
   const dying = (job.metadata.deletionTimestamp ?? namespace?.metadata.deletionTimestamp) !== undefined;

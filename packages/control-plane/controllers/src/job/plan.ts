@@ -123,7 +123,8 @@ function newIndexes(job: Job, { pods, occupying, count, missing, nowMs }: Indexi
     if (taken.has(index)) continue;
     const failed = ended.get(index) ?? [];
     const failures = Math.max(0, ...failed.map((pod) => failuresAfter(pod, job)));
-    // Earlier pods of the index may have been deleted already, but their failures still increase the backoff.
+    // Earlier pods of this completion index may have been deleted already, but their failures still increase the
+    // backoff.
     const indexWaitMs = perIndex ? pauseLeftMs(failed, { failures: Math.max(failures, failed.length), nowMs }) : 0;
     if (indexWaitMs > 0) waitMs = Math.min(waitMs, indexWaitMs);
     else create.push({ index, failures });

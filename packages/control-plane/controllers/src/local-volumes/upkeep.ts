@@ -61,8 +61,8 @@ export function registerUpkeep(context: ControllerContext, queueKey: (volumeName
     }),
   );
   /**
-   * For each volume name, the value of the volume's hold annotation and the time when this controller first saw that
-   * value.
+   * For each volume name, the value of the annotation that locks the volume, and the time when this controller first
+   * saw that value.
    */
   const holds = new Map<string, { readonly text: string; readonly sinceMs: number }>();
   const rescheduledAtMs = new Map<string, number>();
@@ -102,8 +102,8 @@ export function registerUpkeep(context: ControllerContext, queueKey: (volumeName
 
   return async (name, signal) => {
     const volume = caches.of(persistentVolumes).get(name);
-    // A link is a volume through which one Compose project shares another project's directory. It has no record of
-    // directories, but it can have a hold.
+    // `isLink` means that a Compose project uses this volume to share another project's directory. Such a volume
+    // records no directories, but a command can still lock it.
     const isLink = volume?.metadata.labels?.[sharedVolumeLabel] !== undefined;
     if (!volume || (volumeDirectoryName(volume) === undefined && !isLink) || isReclaimable(volume)) {
       for (const memory of [holds, rescheduledAtMs]) memory.delete(name);

@@ -95,7 +95,7 @@ async function decide(
   const verdict = judgeNodeRequest({ use, spec, asked, keyHash }, state, caches.of(nodes).list());
   if (!verdict) return undefined;
   if (state && verdict.type === 'Approved') {
-    // Besides the new key, bind the key that authenticated this request to the node again. A node keeps only its
+    // Bind the new key to the node, and also rebind the key that authenticated this request. A node keeps only its
     // `keptKeys` most recently bound keys, so repeated requests could otherwise push out the key that it is using.
     const asking = use === 'client' ? (spec.extra?.[nodeKeyExtra] ?? []) : [];
     await bindKeys(state, { use, keys: [keyHash, ...asking] }, context, signal);

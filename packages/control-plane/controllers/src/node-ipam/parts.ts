@@ -11,7 +11,7 @@ export interface Parts {
   /** Allocates the next free subnet and returns it as a CIDR. Returns undefined if all subnets are in use. */
   take(): string | undefined;
   /**
-   * Marks a subnet that a node already has as in use. A CIDR that is not one of this allocator's subnets is ignored.
+   * Records that a subnet is already assigned to a node. A CIDR that is not one of this allocator's subnets is ignored.
    */
   hold(cidr: string): void;
   free(cidr: string): void;

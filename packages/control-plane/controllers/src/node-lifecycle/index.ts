@@ -174,7 +174,7 @@ async function writeTaints(
   return waitMs ?? Infinity;
 }
 
-/** Marks the pods of a node that is not ready as not ready, so that Services stop sending traffic to them. */
+/** Sets the Ready condition to False on the pods of an unready node, so that Services stop sending traffic to them. */
 async function markPodsNotReady(
   { caches, client, clock }: ControllerContext,
   node: Node,

@@ -1,7 +1,7 @@
 /**
  * Determines which objects an owner with a selector controls: those that have a controller reference to the owner and
  * match the selector. A matching object without a controller is adopted, and a controlled object that no longer matches
- * is released. Both writes apply only to the cached version of the object.
+ * is released. Adopting or releasing an object succeeds only if the object has not changed since it was cached.
  */
 import {
   type KubeObject,

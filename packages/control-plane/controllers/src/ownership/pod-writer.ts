@@ -110,8 +110,8 @@ export function createPodWriter(
       recorder.record(owner, { type: 'Normal', reason: 'SuccessfulCreate', message: texts.created(owner, name) });
       return made;
     } catch (error) {
-      // A create request without a response may still have succeeded, so the pod stays in `open` and is retried with
-      // the same name.
+      // A create request without a response may still have succeeded, so the creation stays pending and is retried with
+      // the same pod name.
       if (isUnreachable(error)) throw error;
       close();
       // This error is ignored, because the owner will be deleted with its terminating namespace.
@@ -187,7 +187,7 @@ const earlyRefusal =
 
 /**
  * Replaces the pod's name with its `generateName` prefix in errors from mutating admission, so that the message is the
- * same as in Kubernetes. There the API server generates the name, and does so only after those plugins have run.
+ * same as in Kubernetes. In Kubernetes, the API server generates the name only after mutating admission.
  */
 function withoutRandomName(error: unknown, { metadata: { name, generateName = name } }: Pod): unknown {
   const message = errorMessageOf(error);

@@ -25,8 +25,9 @@ import type { ResourceClaim } from './claims-of-pod.ts';
 /** The annotation that records for which entry of the pod's `spec.resourceClaims` a ResourceClaim was generated. */
 const entryAnnotation = 'resource.kubernetes.io/pod-claim-name';
 /**
- * Maximum combined length of the pod name and the entry name in a generated claim name. With two hyphens and a
- * five-character suffix, the claim name then has at most 63 characters.
+ * Maximum combined length of the two names from which a claim's name is generated: the pod's name and the name of its
+ * `spec.resourceClaims` entry. With two hyphens and a five-character suffix, the claim name then has at most 63
+ * characters.
  */
 const namesMaxLength = 56;
 

@@ -95,8 +95,8 @@ export const resourceQuotaController: ControllerDefinition = {
       } catch (error) {
         if (!isNotFound(error)) throw error;
       }
-      // Check again soon, because the recount may include a short-lived object that never reaches the cache, so that
-      // its deletion would not queue the quota.
+      // Check again soon. The recount may include an object too short-lived to reach the cache, and its deletion would
+      // trigger no reconcile.
       return { requeueAfterMs: recheckMs };
     };
   },

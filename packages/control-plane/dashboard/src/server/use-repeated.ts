@@ -1,6 +1,6 @@
 /**
  * A hook for data that the dashboard fetches repeatedly while a component shows it. Components that request the same
- * path share one reader.
+ * API path share one fetch loop.
  */
 import { useLayoutEffect, useState } from 'preact/hooks';
 import { Rejection, describeRequestError } from './request.ts';

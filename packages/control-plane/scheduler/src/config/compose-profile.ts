@@ -15,8 +15,8 @@ import { pluginTable } from './plugin-table.ts';
 type MakePlugin = (context: PluginContext) => AnyPlugin;
 
 /**
- * A plugin of a profile that has not been instantiated yet: its factory, its score weight, and the extension points at
- * which it is disabled.
+ * Describes one of a profile's plugins before the plugin is instantiated: its factory, its score weight, and the
+ * extension points at which it is disabled.
  */
 interface PlannedPlugin {
   readonly make: MakePlugin;

@@ -1,7 +1,7 @@
 /**
  * Reads the scheduler's `--config` file, which is a Kubernetes KubeSchedulerConfiguration. An unsupported field that
- * would affect scheduling decisions must have its neutral value; any other value is an error whose message says what to
- * do. Fields that only tune the kube-scheduler process are validated and then ignored.
+ * would affect scheduling decisions must have the value at which it has no effect. Any other value is an error whose
+ * message says what to do. Fields that only tune the kube-scheduler process are validated and then ignored.
  */
 import { readFile } from 'node:fs/promises';
 import { dirname } from 'node:path';

@@ -73,8 +73,8 @@ function unlabeled({ pod, nodes, rejections }: Rejected): string | undefined {
 }
 
 /**
- * Returns advice about the node that lacks the fewest resources. Each node is rated by its largest shortfall, as a
- * fraction of its allocatable amount.
+ * Returns advice about the node that comes closest to having enough resources for the pod. Each node is rated by its
+ * largest shortfall, as a fraction of its allocatable amount.
  */
 function leastShort({ nodes, rejections }: Rejected): string | undefined {
   let best: { readonly row: number; readonly part: number; readonly shortfalls: readonly Shortfall[] } | undefined;

@@ -215,7 +215,8 @@ export class SchedulingCycles {
   }
 
   /**
-   * Fills `#feasibleNodes` with the nodes that pass the filters. Each node's total starts at its cached score.
+   * Fills `#feasibleNodes` with the nodes that pass the filters. Each node's total score is initialized with its cached
+   * score.
    * @returns the rows of the feasible nodes
    */
   #enterFitting({ pod, answers, stopwatch }: Question, { filters, rows }: AskedFilters): Int32Array {

@@ -19,8 +19,9 @@ const leanContainer = ({ name, image, resources, ports, restartPolicy }: Contain
 });
 
 /**
- * The volume types that scheduler plugins read. Other volumes are dropped, because their names can differ between the
- * pods of one template, which would prevent sharing the spec.
+ * The volume types that scheduler plugins read. Other volumes are dropped from the scheduler's copy of a pod. Their
+ * names can differ between the pods of one template, which would keep those pods from sharing one spec object in
+ * memory.
  */
 const volumeKinds = [
   'persistentVolumeClaim',

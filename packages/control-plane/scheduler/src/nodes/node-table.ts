@@ -189,8 +189,8 @@ export class NodeTable {
   /** Returns the topology domains for a node label. The result is valid until the table changes. @internal */
   domains(label: string): TopologyDomains {
     const known = this.#domains.get(label);
-    // Rebuild the cached domains once they far outnumber the nodes. Otherwise the domains of deleted nodes would
-    // accumulate.
+    // Rebuild the cached topology domains once they far outnumber the nodes. Otherwise the domains of deleted nodes
+    // would accumulate.
     if (known && known.size <= 2 * this.#rows.length + 64) return known;
     if (this.#domains.size >= keptTopologyLabels) this.#domains.clear();
     const made = new TopologyDomains(label);

@@ -30,7 +30,10 @@ interface Counted extends PodSelection {
   readonly byRow: RowCounts;
 }
 
-/** The maximum number of selections whose counts are cached. The least recently used selection is evicted first. */
+/**
+ * The maximum number of `PodSelection`s (a label selector plus namespaces) whose pod counts are cached. The least
+ * recently used one is evicted first.
+ */
 const keptSelections = 4096;
 
 export function selectsPod({ namespaces, selector, countsTerminating }: PodSelection, { metadata }: Pod): boolean {

@@ -197,8 +197,8 @@ async function trial(
 
 /**
  * Returns how many nodes are needed for their total allocatable resources to cover the requests of `pods` and of the
- * nodes' own daemon pods. The nodes are taken in order from `cell`, the list of the cluster's machines, which is
- * repeated if it is too short.
+ * nodes' own daemon pods. `cell` lists the cluster's machines. Nodes are taken from it in order, starting over if it
+ * runs out.
  */
 function nodesForSum(cell: readonly Machine[], pods: readonly Pod[]): number {
   const lacking = new Map<string, number>();

@@ -28,9 +28,9 @@ const shellScript = readScript(new URL('./close-and-exec.sh', import.meta.url));
 const descriptorDirectory = process.platform === 'linux' ? '/proc/self/fd' : '/dev/fd';
 
 /**
- * Returns true if a child would inherit file descriptors without the wrapper. On macOS, libuv prevents that with
- * POSIX_SPAWN_CLOEXEC_DEFAULT unless it has to change the user or group. On Windows, handles are not inherited by
- * default.
+ * Returns true if a child needs the wrapper script, which keeps it from inheriting this process's file descriptors. On
+ * macOS, libuv prevents that with POSIX_SPAWN_CLOEXEC_DEFAULT unless it has to change the user or group. On Windows,
+ * handles are not inherited by default.
  */
 export function needsWrapper({ uid, gid }: CommandOptions): boolean {
   return process.platform === 'darwin' ? (uid ?? gid) !== undefined : process.platform !== 'win32';

@@ -2,8 +2,8 @@
 import { closeSync, fsync, fsyncSync, openSync } from 'node:fs';
 
 /**
- * Returns false on Windows, which cannot fsync a directory that is opened for reading. NTFS journals directory entries
- * anyway.
+ * Returns whether directories need an fsync. The result is false on Windows, which cannot fsync a directory that is
+ * opened for reading. NTFS journals directory entries anyway.
  */
 const needsSync = (): boolean => process.platform !== 'win32';
 

@@ -18,7 +18,10 @@ import { ipFamilyOf, ipNumber, ipText, shortIpv6 } from './ip-range.ts';
 import { createLookupQueue } from './lookup-queue.ts';
 import { isForbiddenTarget, isLoopbackAddress } from './special-addresses.ts';
 
-/** Classifies what an IP address belongs to, from the point of view of the namespace that chose the target. */
+/**
+ * Classifies the owner of an IP address that an API object names as a connection target, relative to that object's
+ * namespace.
+ */
 export type AddressHolder =
   /** A pod or Service in the namespace that chose the target. */
   | 'namespace'
@@ -32,7 +35,10 @@ export type AddressHolder =
 export type TargetTrust =
   /** The namespace enforces the Pod Security level `baseline` or `restricted`. */
   | 'tenant'
-  /** The namespace enforces neither `baseline` nor `restricted`, so its pods could use the host network anyway. */
+  /**
+   * The namespace enforces neither of the Pod Security levels `baseline` and `restricted`, so its pods could use the
+   * host network anyway.
+   */
   | 'privileged'
   /**
    * The target comes from an endpoint object in a privileged namespace. It is trusted most, because the `edit` and
@@ -66,8 +72,8 @@ export interface TargetCheck {
    */
   (address: string): Promise<string | undefined>;
   /**
-   * The namespace that chose the target. DNS lookups run one at a time for each namespace, and all checks without a
-   * namespace share one lookup queue.
+   * The Kubernetes namespace of the object that specifies the host to connect to. DNS lookups run one at a time for
+   * each namespace, and all checks without a namespace share one lookup queue.
    */
   readonly namespace?: string | undefined;
 }

@@ -113,8 +113,7 @@ export const ownNetwork: NetworkAccess = {
 /** Tracks the nodes that are currently unreachable from this machine. */
 export interface Suspects {
   /**
-   * Returns the names and addresses of the unreachable nodes. A new set object is created whenever the membership
-   * changes.
+   * Returns the names and addresses of the unreachable nodes. A new set object is created whenever the contents change.
    */
   current(): ReadonlySet<string>;
   onChange(listener: () => void): void;

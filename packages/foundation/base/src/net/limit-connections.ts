@@ -28,8 +28,8 @@ export interface ConnectionLimitOptions {
    */
   readonly isProxy?: boolean;
   /**
-   * The maximum number of connections per client. Additional connections are reset. Default: no limit other than the
-   * budget.
+   * The maximum number of connections per client. Additional connections are reset. Default: only the process-wide
+   * limit on connections applies.
    */
   readonly maxPerClient?: number | undefined;
   readonly logger?: Logger | undefined;
@@ -44,7 +44,7 @@ export interface LimitedConnections {
   release(socket: Socket): void;
   /**
    * Resolves when all currently open connections have closed. It is needed because `server.close` does not wait for
-   * adopted connections.
+   * connections that another listener handed over through `adopt`.
    */
   closed(): Promise<void>;
   destroyAll(): void;
@@ -94,7 +94,8 @@ export function limitConnections(server: Server, options: ConnectionLimitOptions
     socket.on('close', forget);
   };
   server.prependListener('connection', (socket: Socket) => {
-    // The socket is already tracked if it was adopted, or if an HTTP server re-emits it after declining an upgrade.
+    // The socket is already tracked if it came through `adopt`, or if an HTTP server re-emits it after declining an
+    // upgrade.
     if (!sockets.has(socket)) admit(socket, options.maxPerClient);
   });
   return {

@@ -24,7 +24,7 @@ const earlyShare = 1 / 16;
 
 /**
  * Returns the milliseconds until the next tick that all processes share, so that their timers coalesce. Ticks are
- * `periodMs` apart, and the result is at most 17/16 of `periodMs`.
+ * `periodMs` apart. A tick that is less than 1/16 of a period away is skipped in favor of the following one.
  */
 export function untilSharedMoment(clock: Clock, periodMs: number): number {
   const phaseMs = periodMs < minSpreadPeriodMs ? 0 : machinePhaseMs;

@@ -31,9 +31,9 @@ export interface SkipOption {
 }
 
 /**
- * Test options that skip a test unless the run is at full size. Use them for an expensive variant of a scenario that CI
- * already covers, such as another user, runtime or fault. CI accepts the skip only if the title is listed in
- * `test/runner/allowed-skips.ts`.
+ * Test options that skip a test except under `make test-long` or `SIZE=full`. Use them for an expensive variant of a
+ * scenario that CI already covers, such as another user, runtime or fault. CI accepts the skip only if the title is
+ * listed in `test/runner/allowed-skips.ts`.
  */
 export const fullSizeOnly: SkipOption = { skip: !isFull && 'runs at the full size: make test-long' };
 

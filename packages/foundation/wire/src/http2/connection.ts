@@ -114,8 +114,8 @@ export class ServerConnection<Route> implements FrameTaker {
   shutDown(): void {
     if (this.#state !== 'open') return;
     this.#state = 'draining';
-    // The first GOAWAY still allows the streams that are in flight. They arrive before the acknowledgment of the ping,
-    // and only then are new streams refused.
+    // A first GOAWAY still allows new streams, because some may be in transit. A ping follows, and new streams are
+    // refused only once it is acknowledged.
     this.#sendGoAway(maxStreamId, ErrorCode.NO_ERROR, '');
     this.#inbound.keepAlive.ask(() => this.#refuseNew());
   }

@@ -76,8 +76,8 @@ export const defaultLimits: ConnectionLimits = {
 const maxPingStrikes = 2;
 const maxRememberedResets = 1024;
 /**
- * Flood detection charges more for a frame that affects many streams. Each time this many streams are visited, it
- * counts one additional frame against the rate limit.
+ * Flood detection charges more for a frame that affects many streams. A frame counts as one additional frame against
+ * the rate limit for each group of this many streams that it affects.
  */
 const streamsPerNuisance = 256;
 
@@ -87,8 +87,8 @@ export class FloodGuard {
   /** The rate limit for frames that are only acknowledged or ignored, and that do not advance any request. */
   readonly #nuisances = new RateLimit({ burst: 5000, perSecond: 500 });
   /**
-   * The rate limit for streams that are reset before a response is sent, either by the client or by the server because
-   * of a client error. Each such stream may already have started work.
+   * The rate limit for streams that are reset before a response is sent. It counts the client's resets, and the
+   * server's resets that a client error causes. Each such stream may already have started work.
    */
   readonly #resets = new RateLimit({ burst: 2000, perSecond: 200 });
   /**

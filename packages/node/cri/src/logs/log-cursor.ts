@@ -114,7 +114,10 @@ interface NewFiles {
   readonly files: OpenFile[];
   /** The total number of the log's files on disk, including those that were known before. */
   readonly filesOnDisk: number;
-  /** True if the last known file still exists on disk, which proves that rotation has not deleted any newer file. */
+  /**
+   * True if the newest log file that the reader already knew still exists on disk, which proves that rotation has not
+   * deleted any newer file.
+   */
   readonly followsOn: boolean;
 }
 

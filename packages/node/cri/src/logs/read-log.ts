@@ -102,8 +102,8 @@ async function* readParts(source: LogSource, { follow, tailLines }: LogRequest):
   let changes: Changes | undefined;
   try {
     if (tailLines !== undefined) await cursor.seekToTail(tailLines);
-    // A slow client suspends this generator. The watch keeps opening new log files in the meantime, before rotation
-    // deletes them.
+    // A slow client suspends this generator. Meanwhile, the file watcher keeps opening new log files before rotation
+    // can delete them.
     if (follow) changes = watchLog(source, () => cursor.openNewFiles());
     let mayGrow = follow;
     while (!source.signal.aborted) {

@@ -68,10 +68,10 @@ export function byAge(a: Ingress, b: Ingress): number {
 }
 
 /**
- * Returns all host claims (a claim is one namespace's use of a host), earliest first. Claims without a persisted
- * position come last, ordered by the age of their Ingresses. Among those, an edited Ingress is treated as new if its
- * namespace has an entry in `records`, because that entry would already list any host that the Ingress had before the
- * edit.
+ * Returns all host claims (a claim is one namespace's use of a host), earliest first. `records` holds the persisted
+ * order of the claims. Claims that are not in it come last, ordered by the age of their Ingresses. An edited Ingress
+ * counts as new in that ordering if its namespace has an entry in `records`, because that entry would already list any
+ * host that the Ingress had before the edit.
  */
 export function orderedClaims(ingresses: readonly Ingress[], records: HostRecords): readonly Claim[] {
   const editedRank = ({ metadata: { namespace = '', generation = 1 } }: Ingress): number =>
@@ -79,8 +79,8 @@ export function orderedClaims(ingresses: readonly Ingress[], records: HostRecord
   const claims = new Map<string, Claim>();
   for (const ingress of [...ingresses].sort((a, b) => editedRank(a) - editedRank(b) || byAge(a, b))) {
     const { namespace = '' } = ingress.metadata;
-    // Setting an existing key does not move it in the map, so a claim keeps the rank of the first Ingress that makes
-    // it.
+    // Setting an existing key does not move it in the map, so a host keeps the rank of the first Ingress in the
+    // namespace that claims it.
     for (const host of claimedHosts(ingress))
       claims.set(`${namespace} ${host}`, { namespace, host, position: records.get(namespace)?.get(host) });
   }

@@ -68,8 +68,8 @@ export function createRecordStore({ client, selectOwn, clock, logger }: RecordSt
   return {
     informer,
     /**
-     * Returns the cached host records, and a function that overwrites them only if their resourceVersions are
-     * unchanged.
+     * Returns the cached records of the Ingress hosts that each namespace has claimed, and a function that overwrites
+     * them only if their resourceVersions are unchanged.
      */
     read(): { readonly records: HostRecords; readonly replace: (wanted: HostRecords) => Promise<void> } {
       const stored = new Map(informer.list().map((one) => [one.metadata.labels?.[recordLabel] ?? '', one]));

@@ -84,8 +84,8 @@ async function untilDue(
   const { validFrom, validTo } = new X509Certificate(certificate);
   const [fromMs, toMs] = [Date.parse(validFrom), Date.parse(validTo)];
   const dueMs = fromMs + (toMs - fromMs) * (0.7 + 0.2 * randomness.next());
-  // If the signer's clock is ahead, a new certificate is not valid yet. Use the current time as the lower bound then,
-  // or the certificate would be replaced in a loop.
+  // If the signer's clock is ahead, a new certificate is not valid yet. Treat it as valid from now on, or it would be
+  // replaced in a loop.
   const earliestMs = Math.min(fromMs, clock.wallMs());
   for (let nowMs = clock.wallMs(); earliestMs <= nowMs && nowMs < dueMs && !signal.aborted; nowMs = clock.wallMs()) {
     await sleep(clock, Math.min(dueMs - nowMs, clockCheckMs), signal);

@@ -32,7 +32,8 @@ export async function readSharedImages(client: ApiClient, stop?: AbortSignal): P
  */
 export function createSharedImages(client: ApiClient, servers: SharedImages['servers']): SharedImages {
   /**
-   * The last list that was read. It is used while the API server is unavailable, so that containers can still restart.
+   * The list of shared images as it was last read. It is used while the API server is unavailable, so that containers
+   * can still restart.
    */
   let known: readonly SharedImage[] | undefined;
   return {

@@ -16,8 +16,8 @@ export interface VolumeId {
 }
 
 /**
- * Returns the directory of the volume records, which is not shared with drivers. It exists only once a pod has used a
- * CSI volume.
+ * Returns the directory in which the kubelet keeps its records of CSI volumes. The directory is not shared with
+ * drivers. It exists only once a pod has used a CSI volume.
  */
 export function csiRecordsIn(dataDirectory: string): string {
   return join(dataDirectory, 'csi-volumes');

@@ -45,8 +45,8 @@ export function createMounter({ records, attachments, plugins, runtime }: Mounte
   const staged = new Set<string>();
 
   /**
-   * Writes the record `after` and then runs the step. If the step has definitely failed, it restores the record
-   * `before`.
+   * Saves `after` as the volume's record, and then runs `step`. If the step fails with an error that leaves no doubt
+   * about its outcome, the record is reset to `before`.
    */
   const attempt = async (before: VolumeRecord, after: VolumeRecord, step: () => Promise<void>): Promise<void> => {
     records.set(after);

@@ -92,8 +92,8 @@ const terminationTimeoutMs = 30_000;
 /** The termination grace period of a pod that is evicted for a hard threshold or a storage limit. */
 const hardGraceSeconds = 1;
 /**
- * After the pods' storage has been measured, the next measurement is delayed by this multiple of the time that the
- * measurement took.
+ * After measuring the pods' storage use, the kubelet pauses before it measures again. The pause is this many times as
+ * long as the measurement took.
  */
 const measuringPauseFactor = 20;
 /**
@@ -119,8 +119,8 @@ export function createEvictions(options: EvictionsOptions): Evictions {
   const enforceStorageLimits = storageLimitEnforcer(options, evict);
 
   /**
-   * Reclaims the resource of a crossed threshold, by freeing disk space or by evicting one pod. Returns the delay in
-   * milliseconds until the next check.
+   * Reclaims the resource whose eviction threshold was crossed, by freeing disk space or by evicting one pod. Returns
+   * the delay in milliseconds until the next check.
    */
   const reclaim = async (
     threshold: Threshold,

@@ -61,7 +61,7 @@ export function createTargetChecks(options: TargetCheckOptions): TargetChecks {
     } catch {
       signal.throwIfAborted();
       // Use the last known result, so that probes do not start failing while the API server is unreachable. Without
-      // one, assume that the namespace enforces a level.
+      // one, assume that the namespace enforces a Pod Security level.
       return known?.isEnforced ?? true;
     }
   };
@@ -90,8 +90,8 @@ export function createTargetChecks(options: TargetCheckOptions): TargetChecks {
       return targetRefusal(address, { holder, trust: 'tenant' });
     };
   /**
-   * The address check for image pulls, which allows only addresses outside the cluster. It is the same for all
-   * namespaces, because pulls share their connections.
+   * Checks the addresses to which a tenant's image pulls connect, and allows only addresses outside the cluster. It is
+   * the same for all namespaces, because pulls share their connections.
    */
   const pullCheck = checkFor(undefined);
 

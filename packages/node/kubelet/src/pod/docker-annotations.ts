@@ -64,7 +64,7 @@ function volumeDirectories(image: Image | undefined): readonly string[] {
 
 /**
  * Returns the image's VOLUME directories that the pod's first container does not mount. This applies only to pods with
- * the `imageVolumes` annotation, which declares that all of them are mounted.
+ * the `imageVolumes` annotation, which declares that all VOLUME directories are mounted.
  */
 export function unmountedImageVolumes(pod: Pod, container: Container, image: Image | undefined): readonly string[] {
   if (pod.metadata.annotations?.[dockerAnnotations.imageVolumes] === undefined || !isFirst(pod, container)) return [];

@@ -11,7 +11,10 @@ import type { Container } from '@flotilla/api';
 import { OperatingError, errorCodeOf } from '@flotilla/base';
 import { referencedVariables } from './pod-spec.ts';
 
-/** Returns the message to show in place of a set-up error of this container, or undefined if such an error can't quote a Secret. */
+/**
+ * If an error in setting up this container could quote a Secret, returns the message to show instead of that error.
+ * Otherwise returns undefined.
+ */
 export function withheldErrorMessage(container: Container): string | undefined {
   const { command = [], args = [], volumeMounts = [] } = container;
   const mayBeSecret = secretVariableTest(container);

@@ -24,8 +24,8 @@ export function sizeBudget(what: string, maxMebibytes: number): SizeBudget {
 }
 
 /**
- * Creates the budget for a container's arguments or variables: 4 MiB, or 1 MiB in a pod with more than 8 containers.
- * For comparison, Linux allows a program 2 MiB for both by default.
+ * Creates the size limit for a container's arguments or environment variables: 4 MiB, or 1 MiB in a pod with more than
+ * 8 containers. For comparison, Linux allows a program 2 MiB for both by default.
  */
 export function execBudget(what: string, pod?: Pod): SizeBudget {
   const { containers = [], initContainers = [], ephemeralContainers = [] } = pod?.spec ?? {};

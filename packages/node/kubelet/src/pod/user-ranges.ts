@@ -37,8 +37,8 @@ export function claimUserRange(places: RangePlaces): UserNamespaceOption {
 }
 
 /**
- * Claims a free range and returns its number. The search starts at a random range, so that two clusters on one machine
- * are unlikely to pick the same range.
+ * Claims a free range of user IDs for a pod, and returns its number. The search starts at a random range, so that two
+ * clusters on one machine are unlikely to pick the same range.
  */
 function claimFreeRange({ claimsDirectory, podDirectory }: RangePlaces): number {
   for (const directory of [claimsDirectory, podDirectory]) mkdirSync(directory, { recursive: true });

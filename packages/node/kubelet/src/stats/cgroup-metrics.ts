@@ -50,8 +50,8 @@ export function cgroupMetrics(containers: readonly LabeledContainer[], stats: St
 }
 
 /**
- * Returns the container's cgroup in each hierarchy in which it has its own. In other hierarchies, its processes are in
- * a shared cgroup whose figures do not describe the container.
+ * Returns the cgroups that belong only to this container. Cgroup hierarchies in which it shares a cgroup with other
+ * processes are left out, because their figures do not describe the container.
  */
 function ownCgroup(id: string, stats: StatsService): Cgroup {
   const [pid] = stats.processesOf({ container_id: id });

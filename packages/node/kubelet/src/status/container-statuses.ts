@@ -15,8 +15,8 @@ export interface Waiting {
 }
 
 /**
- * The list of the pod's spec that a container is in. An `ephemeral` container is one that a user has added to a running
- * pod.
+ * Identifies which of the container lists in a pod's spec holds a container. An `ephemeral` container is one that a
+ * user has added to a running pod.
  */
 type ContainerKind = 'init' | 'main' | 'ephemeral';
 

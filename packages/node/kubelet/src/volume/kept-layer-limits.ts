@@ -7,8 +7,8 @@ import { type DirectoryUsage, addUsage, noUsage } from '@flotilla/linux';
 export interface IdleLayer {
   readonly namespace: string;
   /**
-   * The `ephemeral-storage` limit, in bytes, of the last container that used the layer. Absent or 0 if that container
-   * had no limit.
+   * The `ephemeral-storage` limit, in bytes, of the last container that used this writable layer. Absent or 0 if that
+   * container had no limit.
    */
   readonly limitBytes?: number | undefined;
   /**
@@ -27,7 +27,8 @@ export interface IdleLayer {
 const tenantMax = { layers: 100, gibibytes: 1, inodes: 100_000 };
 
 /**
- * Returns the unused layers that exceed a limit and must be removed, each with the reason.
+ * Checks the writable layers that were kept after their pods were deleted. Returns those that exceed a limit and must
+ * be removed, each with the reason.
  * @param layers the unused layers, most recently used first
  */
 export function findExcessLayers<Layer extends IdleLayer>(layers: readonly Layer[]): ReadonlyMap<Layer, string> {

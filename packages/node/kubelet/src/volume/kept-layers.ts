@@ -23,15 +23,15 @@ import { type IdleLayer, findExcessLayers } from './kept-layer-limits.ts';
 
 export interface KeptLayers {
   /**
-   * Returns the directory of the kept layer for the pod's first container, or undefined if the pod does not request
-   * one. Errors of `isTenantPod` are passed on.
+   * Returns the directory of the persistent writable layer for the pod's first container, or undefined if the pod has
+   * no annotation that requests one. Errors of `isTenantPod` are passed on.
    * @throws OperatingError `CONTAINER_CONFIG` if the annotation is invalid, or `KEPT_LAYER_IN_USE` if a pod with
    *   `visitsLayer` needs a layer that another pod is using
    */
   acquire(pod: Pod, imageId: string, signal: AbortSignal): Promise<string | undefined>;
   /**
-   * Removes the unused layers that their Service does not list, or that exceed a limit. Call it only after the kubelet
-   * has listed the node's pods.
+   * Cleans up the saved writable layers that no pod is using. Such a layer is removed if it exceeds a limit, or if the
+   * Service that it belongs to does not list it. Call it only after the kubelet has listed the node's pods.
    */
   removeUnwanted(): Promise<void>;
 }
@@ -66,7 +66,10 @@ interface Layer extends LayerUse {
 const recordName = 'use.json';
 /** The suffix that a layer's directory gets before it is deleted, so that no pod can get a partly deleted layer. */
 const removedSuffix = '.removed';
-/** An unused layer is measured again after this long, because the container of a force-deleted pod may still have been writing. */
+/**
+ * The disk usage of a container's writable layer that is no longer in use is measured again after this long. The
+ * container of a force-deleted pod may still have been writing to it during the last measurement.
+ */
 const measurementMaxAgeMs = 60_000;
 
 export function createKeptLayers(options: KeptLayersOptions): KeptLayers {
@@ -130,8 +133,8 @@ export function createKeptLayers(options: KeptLayersOptions): KeptLayers {
       const request = parseRequest(pod);
       const { namespace, name: podName, uid: podUid } = podIdentityOf(pod);
       const isOwn = (layer: Layer): boolean => layer.podUid === podUid && !layer.isReleased;
-      // If the pod already has a layer, reuse the `isTenant` value that is recorded for that layer. As with admission,
-      // a Pod Security label that is added to the namespace later does not affect the pod.
+      // If the pod already has a layer, reuse its recorded `isTenant` value (whether Pod Security applies). As with
+      // admission, a Pod Security label that is added to the namespace later does not affect the pod.
       const isTenant = request && (readLayers().find(isOwn)?.isTenant ?? (await options.isTenantPod(pod, signal)));
       const limits = { isTenant, limitBytes: storageLimitBytes(pod) };
       const use = request && { ...request, ...limits, namespace, imageId, podUid, podName, usedAtMs: clock.wallMs() };
@@ -207,7 +210,10 @@ function wantedCount({ namespace, service, key }: LayerUse, services: readonly S
   return Number(entries.find((entry) => entry.startsWith(`${key}=`))?.slice(key.length + 1) ?? 0);
 }
 
-/** Writes a layer's record with fsync, because a layer whose record is lost in a power failure would be removed. */
+/**
+ * Writes the file that records the use of a container's retained writable layer. The file is synced, because the layer
+ * would be removed if a power failure lost it.
+ */
 function writeUse(layer: string, use: LayerUse): void {
   writeFileAtomically(join(layer, recordName), JSON.stringify(use), { mode: 0o666, flush: true });
 }

@@ -69,8 +69,8 @@ export function buildContainerMounts(
 }
 
 /**
- * Returns true if a volume is always read-only, regardless of the mount's `readOnly`. That applies to projected kinds
- * of volume, and to read-only claims and CSI volumes.
+ * Returns true if a volume is always read-only, regardless of the mount's `readOnly`. That applies to ConfigMap,
+ * Secret, downward API and projected volumes, and to claims and CSI volumes that are marked read-only.
  */
 function isReadOnly({ spec }: Pod, name: string): boolean {
   const volume = spec.volumes?.find((one) => one.name === name);

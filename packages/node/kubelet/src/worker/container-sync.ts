@@ -56,8 +56,8 @@ export interface ContainerSyncOptions {
 }
 
 /**
- * The end of the Event message for each reason to restart a running container. The wording is Kubernetes', where it has
- * one.
+ * Maps each reason for restarting a running container to the end of its Event message. The wording is copied from
+ * Kubernetes, where Kubernetes has such a message.
  */
 const reasons: Readonly<Record<ContainerReplacement['why'], string>> = {
   Image: 'definition changed, will be restarted',
@@ -101,9 +101,7 @@ export function createContainerSync(steps: SyncSteps, options: ContainerSyncOpti
       .finally(wake);
   };
 
-  /**
-   * Removes the containers that use unsupported fields from the plan's starts, and marks those containers as waiting.
-   */
+  /** Removes each container that uses unsupported fields from `plan.starts`, and marks it as waiting. */
   const admit = (pod: Pod, plan: PodPlan): PodPlan => {
     const starts = plan.starts.filter(({ container }) => {
       const rejection = fieldChecks.rejectionOf(pod, container);

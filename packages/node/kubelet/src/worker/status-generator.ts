@@ -1,4 +1,7 @@
-/** Builds a pod's status from the state that its prober, container sync and resizer hold about its containers. */
+/**
+ * Builds a pod's status. The state of its containers comes from the parts of the pod worker that probe, start and
+ * resize them.
+ */
 import type { PodStatus } from '@flotilla/api';
 import type { Clock } from '@flotilla/base';
 import type { Resizer } from '../container/resizer.ts';

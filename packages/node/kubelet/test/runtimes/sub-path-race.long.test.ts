@@ -46,8 +46,8 @@ interface Race {
   /** The host directory to which the attacker's symlink points. */
   readonly outside: string;
   /**
-   * Resolves volume mounts to host paths, as the kubelet does. Retries until it happens to see the directory rather
-   * than the symlink.
+   * Resolves volume mounts to host paths, as the kubelet does. The attacker keeps swapping a directory for a symlink,
+   * so this retries until it happens to see the directory.
    */
   resolveMounts(volumeMounts: (attempt: number) => VolumeMounts): readonly Mount[];
   /** Runs a container with these mounts. Resolves to its output, or to the error that prevented it from starting. */

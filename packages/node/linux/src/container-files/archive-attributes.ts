@@ -19,8 +19,8 @@ const acl = { versionBytes: 4, entryBytes: 8, idOffset: 4, userTag: 2, groupTag:
 const namespacedCapabilities = { bytes: 24, rootOffset: 20 };
 
 /**
- * Yields a POSIX (pax) tar archive with the IDs in ACLs and file capabilities swapped back. No length in the archive
- * changes.
+ * Streams a POSIX (pax) tar archive of a volume in which the IDs of root and the host user were swapped, and swaps them
+ * back in ACLs and file capabilities. Every header and entry keeps its length.
  */
 export async function* restoreAttributeIds(archive: AsyncIterable<Buffer>, ids: ExchangedIds): AsyncGenerator<Buffer> {
   /**
@@ -58,8 +58,8 @@ export async function* restoreAttributeIds(archive: AsyncIterable<Buffer>, ids: 
 }
 
 /**
- * Swaps the IDs in the records of a pax extended header, in place. Each record is `LENGTH KEY=VALUE\n`. Returns the
- * value of the `size` record, if there is one.
+ * Swaps the IDs of root and the host user, in place, in the ACL and file capability records of a pax extended header.
+ * Each record is `LENGTH KEY=VALUE\n`. Returns the value of the `size` record, if there is one.
  */
 function restoreInRecords(records: Buffer, { user, group }: ExchangedIds): number | undefined {
   let size: number | undefined;

@@ -30,8 +30,8 @@ export interface KeptId {
   /** The user's uid or gid on the machine, which is also the user's ID in the container. */
   readonly own: number;
   /**
-   * The ID in the cluster's user namespace to which the container's root is mapped. It equals `own`, unless `own` is
-   * beyond the cluster's ID range.
+   * The ID in the cluster's user namespace to which the container's root is mapped. It equals the user's own ID on the
+   * machine (`own`), unless that is beyond the cluster's ID range.
    */
   readonly partner: number;
   /** The number of IDs that are mapped in the cluster's user namespace. */
@@ -100,8 +100,8 @@ interface ExchangeRecord extends ExchangedIds {
 }
 
 /**
- * Reads the record of which owners were swapped in a volume directory. Returns undefined if there is no record, which
- * means that none were swapped.
+ * Reads the record of which user and group IDs were swapped on the files of a volume directory. Returns undefined if
+ * there is no record, which means that none were swapped.
  */
 export function readExchangeRecord(directory: string): ExchangeRecord | undefined {
   const text = existsSync(recordOf(directory)) ? readFileSync(recordOf(directory), 'utf8') : '';
@@ -115,9 +115,9 @@ export function readExchangeRecord(directory: string): ExchangeRecord | undefine
 }
 
 /**
- * Swaps root and the user's ID as owners of all files in a directory, unless that has been done already. An interrupted
- * swap is resumed, even after a power loss. ACL entries are swapped too, and setuid bits and file capabilities are
- * preserved.
+ * Gives root's files in a directory to the user, and the user's files to root, unless this swap has been done already.
+ * An interrupted swap is resumed, even after a power loss. ACL entries are swapped too, and setuid bits and file
+ * capabilities are preserved.
  * @throws OperatingError `OWNERS_REFUSED` if a file could not be changed and all files are left as they were;
  *   `OWNERS_FAILED` for any other failure
  */
@@ -130,8 +130,8 @@ export async function exchangeOwners(directory: string, ids: ExchangedIds, signa
 }
 
 /**
- * Records that root and the host user are already swapped as file owners in a directory that does not exist yet. Only
- * one process may use the directory.
+ * Marks a directory that is about to be created as already converted, meaning that file ownership in it counts as
+ * swapped between root and the host user. Only one process may use the directory.
  */
 export function recordNewDirectory(directory: string, ids: ExchangedIds): void {
   if (readExchangeRecord(directory)) return;
@@ -148,7 +148,10 @@ export function forgetExchange(directory: string): void {
   rmSync(recordOf(directory), { force: true });
 }
 
-/** Removes a volume's directory and its record of swapped owners. File system errors are passed on unchanged. */
+/**
+ * Removes a volume's directory, and the record of whether root and the host user were swapped as its files' owners.
+ * File system errors are passed on unchanged.
+ */
 export async function removeVolumeTree(directory: string): Promise<void> {
   await removeTree(directory);
   forgetExchange(directory);

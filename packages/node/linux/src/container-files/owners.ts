@@ -1,6 +1,6 @@
 /**
- * Runs `owners.pl`, the Perl script that counts, removes or changes the owners of files that belong to a user's
- * subordinate IDs.
+ * Runs the Perl script `owners.pl` on files that belong to a user's subordinate IDs. The script counts those files,
+ * removes them, or changes their owners.
  */
 import { constants } from 'node:fs';
 import { OperatingError } from '@flotilla/base';

@@ -96,8 +96,8 @@ async function* pack(
 
 interface OwnerMaps {
   /**
-   * The uid and gid that were swapped with root's as the owners of the volume's files (see `kept-ids.ts`). Absent if
-   * its owners are not swapped.
+   * The uid and gid that have traded places with root's in the ownership of the volume's files (see `kept-ids.ts`).
+   * Absent if no owners were swapped.
    */
   readonly ids?: ExchangedIds;
   readonly flags: string;
@@ -105,11 +105,11 @@ interface OwnerMaps {
 }
 
 /**
- * Returns the `tar` flags that restore the original owners in the archive of a volume in which root and the host user
- * were swapped as file owners (see `kept-ids.ts`). `input` is the shell redirection that passes the uid and gid maps to
- * `tar`. If the user's ID is outside the cluster's ID range, files with that owner could not be unpacked. The archive
- * then stores a substitute within the range (`partner`), which becomes the user's ID again when the owners of the
- * unpacked volume are swapped.
+ * In some volumes, root and the host user have been swapped as file owners (see `kept-ids.ts`). This function returns
+ * the `tar` flags that undo the swap in the volume's archive. `input` is the shell redirection that passes the uid and
+ * gid maps to `tar`. If the user's ID is outside the cluster's ID range, files with that owner could not be unpacked.
+ * The archive then stores a substitute within the range (`partner`), which becomes the user's ID again when the owners
+ * of the unpacked volume are swapped.
  */
 async function prepareOwnerMaps(directory: string, signal: AbortSignal): Promise<OwnerMaps> {
   const record = readExchangeRecord(directory);

@@ -7,8 +7,8 @@ export const firewallMarks = {
   /** Set by the kubelet's rules on a connection that comes from outside and that the firewall has not checked yet. */
   unchecked: 0x1000_0000,
   /**
-   * Set when the proxy serves the destination but has postponed DNAT, so that the firewall sees the original
-   * destination.
+   * The mark of a connection to an address that the Service proxy serves, while the proxy postpones DNAT so that the
+   * machine's firewall sees the original destination.
    */
   held: 0x2000_0000,
   /** Set when the firewall has accepted the connection and the proxy has then applied DNAT. */

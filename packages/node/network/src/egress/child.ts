@@ -12,7 +12,7 @@ export interface ProviderChild extends RunningProvider {
 const stderrMaxLength = 500;
 
 /**
- * Starts the process of an egress provider.
+ * Starts a program that forwards the pods' outbound traffic, such as slirp4netns or pasta.
  * @param enter the `nsenter` arguments; if empty, the program is started directly
  * @param stdio must have a pipe for stderr
  */

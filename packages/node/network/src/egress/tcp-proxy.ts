@@ -10,8 +10,8 @@ import type { ProviderContext } from './provider.ts';
 import type { PacketRelay } from './transparent-sockets.ts';
 
 /**
- * How long to wait for a pod to complete the handshake after its SYN is released. A pod that has given up in the
- * meantime never completes it.
+ * How long to wait for a pod to complete the TCP handshake after the proxy has stopped holding back the pod's SYN
+ * packet. A pod that has given up in the meantime never completes it.
  */
 const acceptTimeoutMs = 10_000;
 

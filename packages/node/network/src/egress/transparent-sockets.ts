@@ -53,8 +53,8 @@ const recvmsgNumbers: Readonly<Record<string, number>> = { x64: 47, ia32: 372, a
 const genericRecvmsgNumber = 212;
 
 /**
- * Opens a transparent TCP listener in the gateway's namespace. The local address of each accepted connection is its
- * original destination.
+ * Opens a transparent TCP listener in the egress gateway's network namespace. The local address of each accepted
+ * connection is its original destination.
  */
 export async function openTransparentListener(
   context: ProviderContext,

@@ -22,9 +22,9 @@ export const admissionTable = 'ip flotilla-admission';
 
 export interface AdmissionRuleInput extends LinkRuleInput {
   /**
-   * The interface index of the link to the probe namespace, a network namespace through which the first packet of each
-   * connection from outside is routed once the firewall has accepted it. While it is undefined, no connection from
-   * outside can reach a published port.
+   * The interface index of the link to the network namespace `probeNamespace`. After the firewall has accepted the
+   * first packet of a connection from outside, that packet is routed through this namespace. While the index is
+   * undefined, no connection from outside can reach a published port.
    */
   readonly probeLinkIndex: number | undefined;
 }

@@ -64,7 +64,8 @@ export interface Correction {
 }
 
 /**
- * Reads the machine's links, routes, and the tunnel's neighbor and FDB entries.
+ * Reads the machine's network interfaces and routes, and the VXLAN tunnel's neighbor and forwarding database (FDB)
+ * entries.
  * @throws OperatingError `NETWORK_SETUP_FAILED` if a command fails, like all functions in this file
  */
 export async function readKernelNetwork(ownRanges: readonly string[]): Promise<KernelNetwork> {

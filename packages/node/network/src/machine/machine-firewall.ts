@@ -91,9 +91,9 @@ async function listChains(): Promise<readonly Chain[]> {
 }
 
 /**
- * Returns the nftables tables of other programs that filter incoming IPv4 packets, such as `inet firewalld`. Flotilla's
- * own admission table is included too: if it exists, an earlier kubelet found a firewall, and this kubelet must keep
- * maintaining the table.
+ * Returns the nftables tables of other programs that filter incoming IPv4 packets, such as `inet firewalld`. The result
+ * also includes Flotilla's own `admissionTable`, which passes connections to published ports through the firewall. If
+ * that table exists, an earlier kubelet found a firewall, and this kubelet must keep maintaining the table.
  */
 export function inputFilterTables(chains: readonly Chain[]): readonly string[] {
   return chains

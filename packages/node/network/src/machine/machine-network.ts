@@ -60,13 +60,18 @@ export interface MachineNetwork {
   guardLinks(): Promise<void>;
   /** Reconciles the whole network, including the routes to the given Nodes. */
   connect(nodes: readonly Node[]): Promise<void>;
-  /** Returns true once the routes to the other nodes have been set up, even if another part of that pass failed. */
+  /**
+   * Returns true once the routes to the other nodes have been set up, even if another step of the same reconciliation
+   * failed.
+   */
   isConnected(): boolean;
-  /** Checks and corrects only the sysctls that the last pass set. This is cheap, because it starts no program. */
+  /**
+   * Checks and corrects only the sysctls that the last reconciliation set. This is cheap, because it starts no program.
+   */
   checkSysctls(): void;
   /**
-   * Checks and corrects only the iptables rules. As long as no firewall has been detected, it runs a full pass instead,
-   * to pick up a new one.
+   * Checks and corrects only the iptables rules. As long as no firewall has been detected, it checks the whole network
+   * setup instead, so that a newly enabled firewall is noticed.
    */
   checkIptables(): Promise<void>;
 }
@@ -88,8 +93,8 @@ export function createMachineNetwork(options: MachineNetworkOptions): MachineNet
   /** The route plan that was last applied, as JSON. Undefined before the first one. */
   let plan: string | undefined;
   /**
-   * The Nodes that were given to the last reconciliation pass that set up the firewall rules and the network namespace
-   * for health probes. Undefined before the first such pass.
+   * The list of Nodes with which the firewall rules and the network namespace for health probes were last set up.
+   * Undefined before the first setup.
    */
   let managedNodes: readonly Node[] | undefined;
 
@@ -194,7 +199,7 @@ const loggedMax = 20;
 
 /**
  * Returns a function that writes the given content to an nftables table, unless the table already has that content.
- * Between calls, the table keeper repairs the table.
+ * Between calls, `keeper` restores the table if another program changes it.
  */
 function keptTable(table: string, keeper: TableKeeper): (content: string) => Promise<void> {
   let wanted = '';

@@ -22,8 +22,9 @@ export interface NodeRuleInput extends NodeRanges {
  * MTU.
  *
  * Masquerading preserves the source port if it can. A pod that sent from the VXLAN port, 4789, to every port of another
- * node would therefore receive that node's tunnel traffic as replies. So connections from such ports are mapped to high
- * ports. TCP source ports 600 to 1023 are preserved, because NFS servers require them.
+ * node would therefore receive that node's tunnel traffic as replies. To prevent that, this source port and the UDP
+ * ports in `privatePorts` are always rewritten to high ports. TCP source ports 600 to 1023 are preserved, because NFS
+ * servers require them.
  */
 export function nodeRules({ nodeAddress, ownRanges, clusterRanges, peers, privatePorts }: NodeRuleInput): string {
   const ownUdpPorts = `udp sport { ${[...new Set([tunnel.port, ...privatePorts])].join(', ')} }`;

@@ -44,8 +44,8 @@ export function findPodLinks(known: readonly PodLink[], node: NodeRanges, kernel
 }
 
 /**
- * Derives the route to a pod from the name of its link. The sandbox runtime encodes the pod IP in that name, so the
- * route can be restored even if it was lost while no kubelet was running.
+ * Derives the route to a pod from the name of its network interface on the host. The sandbox runtime encodes the pod IP
+ * in that name, so the route can be restored even if it was lost while no kubelet was running.
  */
 function routesInName({ ifname }: Link, { nodeAddress, ownRanges }: NodeRanges): PodLink['routes'] {
   if (!ifname.startsWith('pod')) return [];
@@ -54,8 +54,8 @@ function routesInName({ ifname }: Link, { nodeAddress, ownRanges }: NodeRanges):
 }
 
 /**
- * Returns the commands that restore the state, addresses and routes of the host end of an existing pod link. This is a
- * pure function.
+ * Returns the `ip` commands that repair the host end of a pod's existing veth pair: they bring it up, and restore its
+ * addresses and routes. This is a pure function.
  */
 export function podLinkCorrections(
   { name, routers, routes }: PodLink,
@@ -81,7 +81,8 @@ function addressOnLink(address: string, link: string): string {
 }
 
 /**
- * Returns the known pod links that have been deleted although their pods are still running. This is a pure function.
+ * Returns the veth interfaces in `known` that have been deleted although their pods are still running. This is a pure
+ * function.
  * @param runningAddresses the IPs of the node's pods that are running and not terminating
  */
 export function findLostLinks(

@@ -17,8 +17,8 @@ export function forwardingSysctl(link: string): Sysctl {
 
 /**
  * Returns the sysctls for the host end of a pod's link. They duplicate some of the protections in `link-rules.ts`,
- * because sysctls also apply while the nftables ruleset is flushed, and on a node without nftables. The last two do not
- * exist on a kernel without IPv6.
+ * because sysctls also apply while the nftables ruleset is flushed, and on a node without nftables. The IPv6 sysctls do
+ * not exist on a kernel without IPv6.
  */
 export function podLinkSysctls(link: string, { hasIpv6 }: { readonly hasIpv6: boolean }): readonly Sysctl[] {
   return [

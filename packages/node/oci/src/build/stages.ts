@@ -143,8 +143,8 @@ async function findOrMake(
 }
 
 /**
- * Yields to the event loop, and throws if the build was aborted. Reading the context and expanding words are
- * synchronous, so without this a signal handler could not run.
+ * Yields to the event loop, and throws if the build was aborted. Reading the build context and expanding Dockerfile
+ * variables are synchronous, so a signal handler could not run without this pause.
  */
 async function checkpoint(signal: AbortSignal): Promise<void> {
   await setImmediate();

@@ -48,8 +48,8 @@ export interface TranslationOptions {
    */
   readonly keepsDevices: boolean;
   /**
-   * The paths that a later entry of the same layer replaces, as found by an earlier pass over the layer. Entries that
-   * are replaced later in the layer are omitted, along with everything below them.
+   * The paths that a later entry of the same layer replaces, as found by an earlier pass over the layer. The earlier
+   * entries at or below these paths are omitted.
    */
   readonly skipped: Replacements;
   /**
@@ -98,7 +98,7 @@ const indexMaxBytes = 128 << 20;
 const freeDepth = 64;
 
 /**
- * Counts a path against the memory limit of the layer index.
+ * Counts a path against the memory limit for indexing an image's directories and symlinks.
  * @throws OperatingError `IMAGE_PULL_FAILED` if the limit is exceeded
  */
 type CountPath = (path: string) => void;
@@ -248,7 +248,9 @@ async function additionsTo(layer: Layer, below: readonly LayerEntries[], count: 
   };
 }
 
-/** Returns the paths of lower layers that this layer removes, except paths at which it has a directory itself. */
+/**
+ * Returns the paths of lower layers that this layer removes, except those at which this layer has its own directory.
+ */
 async function hiddenBy(
   { tree, removed, opaque }: Layer,
   below: readonly LayerEntries[],

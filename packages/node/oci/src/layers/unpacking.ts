@@ -61,9 +61,9 @@ export interface UnpackerOptions {
   readonly store: ImageStore;
   readonly users: UserNamespace;
   /**
-   * If set, a separate copy of the layers is unpacked, in which these IDs and root's are swapped as file owners. That
-   * copy is for containers in which the host user keeps the same uid (keep-id mode). Default: the copy that all other
-   * containers share.
+   * If set, a separate copy of the layers is unpacked. In it, root's files belong to this uid and gid, and vice versa.
+   * That copy is for containers in which the host user keeps the same uid (keep-id mode). Default: the copy that all
+   * other containers share.
    */
   readonly keptIds?: KeptIds;
   readonly clock: Clock;

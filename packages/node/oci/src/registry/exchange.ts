@@ -40,7 +40,10 @@ export interface Exchanger {
   readonly settings: RegistrySettings;
   /** Sends a request and follows its redirects, without responding to an authentication challenge. */
   follow(url: string, message: Message, route: Route): Promise<Response>;
-  /** Like `follow`, but for a path within the repository. After a 401 challenge, it authenticates and retries once. */
+  /**
+   * Requests a path within the image repository, and follows redirects. After a 401 challenge, it authenticates and
+   * retries once.
+   */
   askOne(what: Ask, exchange: Exchange): Promise<Response>;
 }
 

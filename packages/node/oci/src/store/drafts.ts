@@ -20,8 +20,8 @@ export function draftPath(place: string): string {
 }
 
 /**
- * Renames a complete draft to its final path, with the fsyncs needed to survive a power loss. If the draft is a
- * directory, the caller must have synced the files in it.
+ * Renames a completed temporary file or directory (a draft) to its final path, with the fsyncs needed to survive a
+ * power loss. If the draft is a directory, the caller must have synced the files in it.
  */
 export async function commitDraft(draft: string, place: string): Promise<void> {
   await sync(draft);
@@ -30,7 +30,8 @@ export async function commitDraft(draft: string, place: string): Promise<void> {
 }
 
 /**
- * Replaces a small file durably. The temporary file is named as a draft, so that garbage collection does not remove it.
+ * Replaces a small file durably. The temporary file is named by `draftPath`, so that garbage collection sees that it is
+ * still being written and does not remove it.
  */
 export function writeDurably(place: string, content: string | Uint8Array): Promise<void> {
   return writeFileDurably(place, content, { temporary: draftPath(place) });
@@ -46,8 +47,8 @@ async function sync(path: string): Promise<void> {
 }
 
 /**
- * Takes over an abandoned draft for the path `place`, and returns the draft's new path. Returns undefined if there is
- * none.
+ * Takes over an unfinished temporary version (a draft) of `place` whose writer has exited, and returns the draft's new
+ * path. Returns undefined if there is none.
  */
 export function takeOverDraft(place: string): string | undefined {
   const own = draftPath(place);
@@ -69,17 +70,17 @@ export function releaseDraft(place: string, draft: string): void {
 }
 
 /**
- * Returns true if a running process is writing a draft for the path `place`. A waiting caller checks again every
- * `draftPollMs`, and must create its own draft in the same event loop turn as its last check, so that two callers in
- * one process never both start.
+ * Returns true if a running process is writing a temporary version (a draft) of the path `place`. A waiting caller
+ * checks again every `draftPollMs`, and must create its own draft in the same event loop turn as its last check, so
+ * that two callers in one process never both start.
  */
 export function isBeingMade(place: string): boolean {
   return draftsOf(place).some(hasWriter);
 }
 
 /**
- * Returns true if the path is a draft that must be kept, because its writer is still running or another process may
- * still take it over.
+ * Returns true if the path is a draft (an unfinished temporary file or directory) that must be kept, because its writer
+ * is still running or another process may still take it over.
  */
 export function isLivingDraft(path: string): boolean {
   if (!draftPattern.test(path)) return false;

@@ -87,8 +87,8 @@ export interface ImageStore {
   readonly directory: string;
   list(): readonly ImageRecord[];
   /**
-   * Records a name for an image; an image may have any number of names. If the name belonged to another image before,
-   * garbage collection runs once the store has too much garbage.
+   * Records a name for an image; an image may have any number of names. If this moves the name from another image, and
+   * the store's unused data exceeds its limit, garbage collection runs.
    */
   name(record: ImageRecord): Promise<void>;
   forget(name: string): void;
@@ -195,8 +195,8 @@ interface Roots extends Pick<ImageStore, 'list' | 'read'> {
 }
 
 /**
- * Creates the store's garbage collector, which measures the store and removes the blobs and layers that no named image
- * and no hold needs.
+ * Creates the store's garbage collector, which measures the store and removes the blobs and layers that are not needed
+ * by any named image, container or running operation.
  */
 function createCollector(directory: string, { list, read, readHolds }: Roots) {
   const [blobs, layers] = [join(directory, 'blobs/sha256'), join(directory, 'layers')];
@@ -251,8 +251,8 @@ function createCollector(directory: string, { list, read, readHolds }: Roots) {
 }
 
 /**
- * Returns true if a name is a tag that was built, loaded, tagged or pushed on this machine, and so could not be
- * restored by a pull.
+ * Returns true if a name is a tag that a build, load, tag or push command created on this machine. A pull could not
+ * restore such a tag.
  * @param records the records of all names of the same image
  */
 export function isLocalTag(record: ImageRecord, records: readonly ImageRecord[]): boolean {

@@ -263,7 +263,7 @@ t.test(
 
 t.test("translateLayer limits the index of an image's directories, symlinks and whiteouts to 128 MiB", async (t) => {
   const metadata = { mode: 0, uid: 0, gid: 0, mtime: 0 };
-  // Against the index limit of 128 MiB, a path counts as (length + 64) * depth / 16 bytes. This path uses all but 1 KiB
+  // Each path counts (length + 64) * depth / 16 bytes toward the index's limit of 128 MiB. This path uses all but 1 KiB
   // of the limit.
   const path = `${'d/'.repeat(16 * 1024 - 1)}`.padEnd((128 << 10) - 65, 'x');
   const below: LayerEntries[] = [{ directories: new Map([[path, metadata]]), files: Readable.from([]) }];

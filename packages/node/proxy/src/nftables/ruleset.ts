@@ -31,7 +31,10 @@ export const familySyntax: Readonly<Record<IpFamily, FamilySyntax>> = {
  * element if they define it identically.
  */
 export interface Part {
-  /** The sets that this part adds to the table's skeleton: set name → definition (the text between the braces). */
+  /**
+   * The nftables sets that this part of the ruleset adds to the table's fixed content. Each set's name maps to its
+   * definition (the text between the braces).
+   */
   readonly sets: ReadonlyMap<string, string>;
   readonly chains: ReadonlyMap<string, readonly string[]>;
   /** The elements that this part adds. `collection` is the name of a set or map. For a set, `value` is empty. */

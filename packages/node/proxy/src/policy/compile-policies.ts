@@ -105,8 +105,8 @@ interface Shared {
   readonly previous: CompiledPolicies | undefined;
   readonly parts: Map<string, Part>;
   /**
-   * Maps a namespace and a set of selected pods to the text of the first selectors that produced that set. Rules of the
-   * namespace that select the same pods then share one nftables set.
+   * The key is a namespace plus a set of selected pods. The value is the text of the first selectors that selected that
+   * set. Rules of the namespace that select the same pods then share one nftables set.
    */
   readonly identities: Map<string, string>;
   peers: Selection;
@@ -212,8 +212,8 @@ function createDirectionCompiler({ policy, direction, builder, shared }: Directi
     }
     if (selection === 0n) return undefined;
     shared.peers |= selection;
-    // The selection is converted to a string key because a Map hashes a bigint by its lowest bits only, which would
-    // cause many collisions.
+    // The bit set of selected pods is converted to a string key because a Map hashes a bigint by its lowest bits only,
+    // which would cause many collisions.
     const key = `${namespace} ${selection.toString(32)}`;
     const known = podLists.get(key);
     if (known) return known;

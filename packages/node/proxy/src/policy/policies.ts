@@ -42,8 +42,8 @@ export interface PoliciesOptions {
   /** The reason why this node cannot enforce NetworkPolicies, or undefined if it can. */
   readonly problem: string | undefined;
   /**
-   * Called once: when the initial list shows that there is no NetworkPolicy, or else after the first attempt to write
-   * the rules with the node's pod CIDRs known.
+   * Called once, after the first attempt to write the nftables rules that is made while the node's pod CIDRs are known.
+   * If the initial list shows that there is no NetworkPolicy, it is called at that point instead.
    */
   readonly onLoaded: (() => void) | undefined;
   readonly clock: Clock;
@@ -251,8 +251,8 @@ function createRuleLoader(
   });
   const compiled = new Map<IpFamily, CompiledPolicies>();
   /**
-   * Compiles and loads the policies. Resolves to a predicate that is true if the conntrack entries of a released pod
-   * address must be deleted.
+   * Compiles and loads the policies. Resolves to a predicate that tells, for an address that a pod has released,
+   * whether its conntrack entries must be deleted.
    */
   const load = async (
     input: Omit<Parameters<typeof compilePolicies>[0], 'family'>,

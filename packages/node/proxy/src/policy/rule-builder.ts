@@ -72,8 +72,8 @@ interface Destination {
 }
 
 /**
- * A callback that receives each chain or set that the built rules refer to. It need not call `make` if it already has a
- * part with the same key.
+ * A callback that is invoked for each nftables chain or set that the generated rules refer to. `make` builds that chain
+ * or set, and need not be called if one with the same key already exists.
  */
 export type PartSink = (key: string, make: () => Part) => void;
 

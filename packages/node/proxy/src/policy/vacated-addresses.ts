@@ -39,8 +39,9 @@ export interface VacatedOptions {
 }
 
 /**
- * Delay before a released address is blocked if the rules have not been rewritten yet. No container of a new pod starts
- * this soon after the old pod has ended.
+ * How long after a pod releases its IP address the address is blocked, if the NetworkPolicy rules have not been
+ * rewritten by then. The delay is safe, because a new pod that reuses the address cannot start a container this
+ * quickly.
  */
 const closeAfterMs = 200;
 

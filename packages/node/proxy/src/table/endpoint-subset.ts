@@ -10,14 +10,17 @@ import type { Endpoint, EndpointSlice, Service } from '@flotilla/api';
 /** Maximum number of (port, endpoint) pairs, and of (port, external IP) pairs, for one Service. */
 const pairsMax = 20_000;
 /**
- * A Service always uses all its endpoints if its number of ports times its number of addresses (one for the cluster IP,
- * plus its external IPs) is at most this value.
+ * A Service with at most this many (address, port) pairs always uses all its endpoints, never a subset. Its addresses
+ * are its cluster IP and its external IPs.
  */
 const fewPorts = 16;
 
 export interface SubsetOptions {
   readonly nodeName: string | undefined;
-  /** The names of nodes and the addresses of endpoints that do not answer probes. Their endpoints are ranked lower. */
+  /**
+   * The nodes (by name) and endpoints (by address) that do not answer probes. These endpoints, and those on these
+   * nodes, rank lower when a subset of a Service's endpoints is chosen.
+   */
   readonly suspects: ReadonlySet<string> | undefined;
 }
 

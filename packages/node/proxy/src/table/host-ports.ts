@@ -17,9 +17,9 @@ export function hostPortRoutes(pods: readonly Pod[], addresses: readonly string[
 }
 
 /**
- * Returns the routes by which a proxy on the host, outside the cluster network, reaches `hostNetwork` pods, for their
- * ports with `hostIP: 127.0.0.1`. A Service could not publish such a port, because the node's own proxy would bind it
- * and the pod could then not listen on it.
+ * Returns a route for each port with `hostIP: 127.0.0.1` in a `hostNetwork` pod. The routes are for a proxy that runs
+ * on the host, outside the cluster network. A Service could not publish such a port, because the node's own proxy would
+ * bind it and the pod could then not listen on it.
  */
 export function nodeNetworkRoutes(pods: readonly Pod[]): readonly Route[] {
   const asking = pods.flatMap((pod) => {

@@ -37,7 +37,7 @@ export interface Route {
   readonly isOnNode?: boolean;
   /**
    * True if the address is one of the machine's additional addresses, not a node address. In a port conflict, such a
-   * route loses even to an external IP, because an administrator has allowed that IP.
+   * route loses even to a Service's external IP, because an administrator has allowed that IP.
    */
   readonly isAtFurtherAddress?: boolean;
   /** The endpoints for new connections. */

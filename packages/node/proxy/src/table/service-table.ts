@@ -290,7 +290,8 @@ function healthiest(all: readonly PortEndpoint[]): readonly PortEndpoint[] {
 
 /**
  * Returns true if the built-in load balancer has assigned this port to the Service. The node serves the port even if
- * the status does not list the node's address, because the control plane may wrongly consider the node unavailable.
+ * the Service's status does not list the node's address, because the control plane may wrongly consider the node
+ * unavailable.
  */
 function hasNodeLoadBalancer({ spec, status }: Service, { port, protocol = 'TCP' }: ServicePort): boolean {
   const [first] = status?.loadBalancer?.ingress ?? [];

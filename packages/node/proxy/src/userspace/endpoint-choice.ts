@@ -70,8 +70,8 @@ export function createRouteChoice(clock: Clock, clusterRanges: readonly string[]
   let route: Route | undefined;
   const choiceOf = (client: string): EndpointChoice => {
     if (!route?.insideEndpoints) return outside;
-    // A connection from the node itself counts as in-cluster. It is recognized by its source address, which equals the
-    // route's address.
+    // A connection from the node itself counts as in-cluster. It is recognized by its source address, which equals its
+    // destination address.
     return client === route.host || isInRanges(client, clusterRanges) ? inside : outside;
   };
   return {

@@ -18,8 +18,8 @@ export interface PortGuard {
 }
 
 /**
- * Opens the guard socket for a port that this proxy holds. The standby proxies that connect to it are disconnected when
- * it is closed or when this process exits.
+ * Opens a guard socket: a Unix socket that tells standby proxies when this proxy releases a port. The standby proxies
+ * that connect to it are disconnected when it is closed or when this process exits.
  */
 export function guardPort(portName: string): PortGuard {
   const server = createServer((standby) => {
@@ -28,7 +28,7 @@ export function guardPort(portName: string): PortGuard {
     standby.write(portName);
   });
   const standbys = limitConnections(server, { name: 'port guard' });
-  // A failure to open the guard socket is ignored, because the standby proxies then fall back to polling the port.
+  // This socket only tells standby proxies when the port is released. If it fails to open, they poll the port instead.
   server.on('error', () => server.close());
   server.listen(pathOf(portName));
   return {
@@ -41,15 +41,16 @@ export function guardPort(portName: string): PortGuard {
 
 export interface GuardEvents {
   /**
-   * Called when the port's guard socket has answered. From then on, `gone` is called when the holder releases the port.
+   * Called when the proxy that holds the port has answered on its Unix socket (the guard socket). From then on, `gone`
+   * is called when that proxy releases the port.
    */
   guarded(): void;
   gone(): void;
 }
 
 /**
- * Connects to the guard socket of a port that another proxy holds, and reports when the guard closes. If the port has
- * no guard, neither callback is called.
+ * Connects to a port's guard, a Unix socket that another proxy keeps open while it holds the port. Reports when the
+ * guard closes. If the port has no guard, neither callback is called.
  */
 export function watchGuard(portName: string, { guarded, gone }: GuardEvents): PortGuard {
   const socket = connect(pathOf(portName));

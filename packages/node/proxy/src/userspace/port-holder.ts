@@ -25,7 +25,10 @@ export interface PortHolder {
   close(): Promise<void>;
 }
 
-/** Interval between attempts to bind a busy port whose holder has no guard socket that would signal its release. */
+/**
+ * Interval between attempts to bind a busy port, if the process that holds the port has no guard socket (a Unix socket
+ * that closes when the port is released).
+ */
 const standbyMs = 100;
 /**
  * Interval between attempts to bind a busy port whose holder has a guard socket: a Unix socket that closes when the
@@ -40,8 +43,8 @@ const deniedRetryMs = { first: 250, max: 10_000 } as const;
 
 export function holdPort({ clock, portName, bind, denied, taken }: PortHolderOptions): PortHolder {
   /**
-   * While this proxy holds the port, its guard socket: a Unix socket whose closing tells standby proxies that the port
-   * is free. While it is a standby, its connection to the holder's guard socket.
+   * The proxy that holds the port also listens on a Unix socket, whose closing tells standby proxies that the port is
+   * free. This is that socket or, in a standby proxy, the connection to it.
    */
   let guard: PortGuard | undefined;
   let timer: Timer | undefined;

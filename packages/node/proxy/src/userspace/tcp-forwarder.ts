@@ -38,8 +38,8 @@ export function createTcpForwarder(initial: Route, context: ForwarderContext): F
   });
   limitConnections(server, { name: `TCP ${placeText(initial)}`, isProxy: true, logger });
   server.on('error', (error) => {
-    // Errors before the server listens are handled by the port holder. A later error is a failed accept, for example
-    // when file descriptors run out. It affects only one connection, so it is only logged.
+    // Errors before the server listens are handled by `holdPort`. A later error is a failed accept, for example when
+    // file descriptors run out. It affects only one connection, so it is only logged.
     if (server.listening) logger.warn('TCP listener error', { port: route.port, err: error });
   });
 

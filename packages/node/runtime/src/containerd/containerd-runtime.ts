@@ -48,9 +48,9 @@ export interface ContainerdRuntimeOptions {
   /** Maximum number of processes and threads in a pod, or `Infinity` for no limit. Default: 4096. */
   readonly podMaxPids?: number | undefined;
   /**
-   * Registry settings that determine which local registries are allowed, and that apply when the kubelet downloads an
-   * image itself. containerd's pulls use containerd's settings. Default: only `localhost` is allowed as a local
-   * registry.
+   * The registry settings. They determine which registries on loopback or link-local addresses ("local" registries) are
+   * allowed. They also apply when the kubelet downloads an image itself, whereas containerd pulls with its own
+   * settings. Default: only `localhost` is allowed as a local registry.
    */
   readonly registries?: RegistrySettings | undefined;
   /** The kubelet's metrics registry, in which the runtime registers its metrics. Default: no metrics are recorded. */

@@ -69,8 +69,8 @@ export function toRuntimeError(error: unknown, code: string): OperatingError {
 }
 
 /**
- * Awaits a containerd call and converts a failure to an OperatingError. The error code is `absence` if containerd
- * reports "not found", and otherwise as in `toRuntimeError`.
+ * Awaits a containerd call and converts a failure to an OperatingError. If containerd reports "not found", the error
+ * code is the value of the parameter `absence`. Otherwise `toRuntimeError` chooses it.
  */
 export function withRuntimeErrors<T>(answer: Promise<T>, code: string, absence = code): Promise<T> {
   return answer.catch((error: unknown) => {

@@ -79,8 +79,8 @@ async function checkRegistry(host: string, registries: RegistrySettings): Promis
   if (registries.allowsLoopback(host)) return;
   const name = host.replace(/:\d+$/, '').replace(/^\[|\]$/g, '');
   await resolveRemoteAddresses(name).catch((error: unknown) => {
-    // Other errors are ignored, because containerd may reach a name that does not resolve here through a mirror or a
-    // proxy.
+    // Other errors are ignored: even if the name does not resolve here, containerd may reach the registry through a
+    // mirror or a proxy.
     if (errorCodeOf(error) !== 'ADDRESS_FORBIDDEN') return;
     const message = `the registry ${host} is not allowed: ${errorMessageOf(error)}; ${loopbackRemedy}`;
     throw new OperatingError('REGISTRY_UNAVAILABLE', message, { cause: error });

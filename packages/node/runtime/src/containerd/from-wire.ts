@@ -1,6 +1,6 @@
 /**
- * Converts CRI messages to the types of `cri.ts`: enums by name, nanoseconds as `bigint`, and zero values for missing
- * fields.
+ * Converts CRI messages to the types of `cri.ts`. Enum numbers become names, nanoseconds become `bigint`s, and missing
+ * fields get zero values.
  */
 import { assert } from '@flotilla/base';
 import type {

@@ -1,7 +1,7 @@
 /**
- * Imports the images that the cluster's servers share into containerd. CRI can pull only from registries that
- * containerd's settings trust. So the kubelet downloads and verifies the image in a temporary image store, passes it to
- * `ctr images import`, and then removes it from that store.
+ * Imports shared images, which the cluster's servers offer to all nodes, into containerd. CRI can pull only from
+ * registries that containerd's settings trust. So the kubelet downloads and verifies the image in a temporary image
+ * store, passes it to `ctr images import`, and then removes it from that store.
  */
 import { once } from 'node:events';
 import { pipeline } from 'node:stream/promises';
@@ -43,7 +43,7 @@ export function withImageImport(images: ImageService, options: ImageImportOption
     try {
       const id = await library.pull(name, { shared, signal });
       // The image is also imported under its digest, which marks it as pulled. The kubelet may then garbage-collect it
-      // once the cluster no longer shares it.
+      // once it is off the cluster's list of shared images.
       const byDigest = formatImageName({ ...parseImageName(name), version: { digest: shared.digest } });
       const names = [...new Set([name, byDigest])].map((one) => ({ name: one, digest: shared.digest }));
       await importArchive(writeArchive(library.store, names), { ...options, images, name, id });

@@ -15,8 +15,8 @@ const firstFixedPatch = new Map([
 ]);
 
 /**
- * Returns a warning if the output of `runc --version` shows a version with the known vulnerabilities, and undefined
- * otherwise.
+ * Returns a warning if the output of `runc --version` shows a version that lets a hostile pod reach the host's files.
+ * Returns undefined otherwise.
  */
 export function runcVersionWarning(output: string): string | undefined {
   const [, version, minor, patch] = /^runc version (1\.(\d+)\.(\d+)\S*)/.exec(output) ?? [];

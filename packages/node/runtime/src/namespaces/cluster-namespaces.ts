@@ -72,8 +72,8 @@ export interface OwnedNamespaces extends ClusterNamespaces {
    */
   readonly lifelines: readonly Writable[];
   /**
-   * Kills all processes in the namespaces, unless the namespaces have been handed to a keeper process. It is safe to
-   * call more than once.
+   * Kills all processes in the Linux namespaces, unless `keepNamespaces` has arranged for the namespaces to outlive
+   * this process. It is safe to call more than once.
    */
   close(): Promise<void>;
 }

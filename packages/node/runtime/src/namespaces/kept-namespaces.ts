@@ -1,7 +1,7 @@
 /**
- * Keeps the cluster namespaces, with all their pods, alive after the process that owns them exits. A *keeper* process
- * holds the pipes that keep the namespaces alive, and a file records the keeper and the namespaces' process for the
- * next owner. The keeper exits when that file is deleted, because the namespaces could no longer be found.
+ * Keeps the cluster namespaces, with all their pods, alive after the process that owns them exits. A separate *keeper*
+ * process holds open the pipes that keep the namespaces alive. A file tells the next owner how to find the keeper and
+ * the namespaces. The keeper exits when that file is deleted, because the namespaces could no longer be found.
  */
 import { once } from 'node:events';
 import { rmSync } from 'node:fs';

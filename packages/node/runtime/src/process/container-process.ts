@@ -55,7 +55,8 @@ export interface ContainerDependencies extends ServiceOptions {
   readonly cgroup: ContainerCgroup | undefined;
   readonly pod: SandboxRecord;
   /**
-   * Returns the waiter process of another container, which leads that container's process group.
+   * Returns the leader of another container's process group, which is the shell that waits for that container's main
+   * process.
    * @throws OperatingError `CONTAINER_NOT_RUNNING` if that container is not running
    */
   leaderOf(containerId: string): ProcessIdentity;
@@ -135,8 +136,8 @@ export class ContainerProcess {
   }
 
   /**
-   * Spawns a command in the running container. The command gets the container's marker variable, so it is killed when
-   * the container exits.
+   * Spawns a command in the running container. The command gets the environment variable that identifies the
+   * container's processes, so it is killed when the container exits.
    * @throws OperatingError `CONTAINER_NOT_RUNNING`, `INVALID_CONTAINER` or `PIPE_FAILED` if the command cannot be
    *   started
    */
@@ -161,7 +162,8 @@ export class ContainerProcess {
   }
 
   /**
-   * The container's waiter process, which is the parent of its main process and leads its process group.
+   * The parent of the container's main process. It waits for that process to exit, and leads the container's process
+   * group.
    * @throws OperatingError `CONTAINER_NOT_RUNNING` if the container is not running
    */
   get leader(): ProcessIdentity {
@@ -196,8 +198,8 @@ export class ContainerProcess {
   }
 
   /**
-   * Takes over a container that an earlier kubelet started. If `leader` is undefined, the container exited while no
-   * kubelet was running, and its exit is recorded now.
+   * Takes over a container that an earlier kubelet started. `leader` is the leader of its process group. If it is
+   * undefined, the container exited while no kubelet was running, and its exit is recorded now.
    */
   adopt(leader: ProcessIdentity | undefined): void {
     const { phase } = this.#record;
@@ -356,8 +358,8 @@ export class ContainerProcess {
     // The container's setup reports its success or its error on descriptor 3. Start reading that report right away,
     // because Node.js discards unread output when a child exits.
     await allEnded([started, pid !== undefined && programStarted(child.stdio[3])]);
-    // Call `isolation.spawned` again, now that the container's program has started. The call right after the spawn
-    // misses that program if its parent shell was just forking it.
+    // Call `isolation.spawned` again, now that the container's program has started. The first call may have missed the
+    // program's process while its parent shell was still forking it.
     if (pid !== undefined && child.exitCode === null) isolation.spawned?.(pid, this.#record.config);
     void exited.then((exit) => this.#leaderEnded(exit));
     this.#dependencies.changed(this, 'started');
@@ -436,8 +438,8 @@ function exitOf(code: number | null, signal: NodeJS.Signals | null): ContainerEx
 const reportMaxBytes = 64 << 10;
 
 /**
- * Reads the start report that a container's setup writes to descriptor 3 (see `Isolation.firstProgram`), and resolves
- * when the container's program starts.
+ * Waits until a container's program starts, by reading the pipe (descriptor 3) on which the container's setup reports
+ * success or an error (see `Isolation.firstProgram`).
  * @throws OperatingError `INVALID_CONTAINER` with the reported message if the setup fails
  */
 export async function programStarted(report: Readable | Writable | null | undefined): Promise<void> {

@@ -9,8 +9,8 @@ import { listDescendants, sendSignal } from '@flotilla/linux';
 import type { PipedCommand } from '../stdio/piped-command.ts';
 
 /**
- * Maximum output that is kept from each of stdout and stderr; the rest is dropped. The kubelet shows only 10 KiB, and a
- * pod can have many probes that never finish.
+ * Maximum output that is kept from each of stdout and stderr; the rest is dropped. The limit is low because the kubelet
+ * shows only 10 KiB anyway, and a pod can have many exec probes that buffer output and never finish.
  */
 const outputMaxBytes = 64 << 10;
 const drainMs = 1000;

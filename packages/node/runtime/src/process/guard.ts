@@ -15,9 +15,9 @@ export interface Guard {
 }
 
 /**
- * The guard's shell script. Its argument is the prefix of the marker variable that every container process has in its
- * environment. Only the output of `grep` is used, not its exit code, because `grep` fails when a process exits during
- * the search.
+ * The shell script that kills all containers if the runtime's process dies. Every container process has a marker
+ * variable in its environment, and the script's argument is the prefix of that variable. Only the output of `grep` is
+ * used, not its exit code, because `grep` fails when a process exits during the search.
  */
 const program = `read -r line && exit
 while files=$(grep -lzs "^$1" /proc/[0-9]*/environ); [ -n "$files" ]; do

@@ -31,9 +31,9 @@ export interface Isolation {
    */
   prepare(container: Omit<ContainerContext, 'marker'>): Promise<ContainerConfig>;
   /**
-   * Returns the program to spawn in order to start the container. It becomes the container's waiter process
-   * (`waiter.ts`). The waiter's child sets up the container and reports on descriptor 3: a NUL byte when the
-   * container's program starts, or else an error message.
+   * Returns the program to spawn in order to start the container. It becomes the parent shell that waits for the
+   * container's main process (`waiter.ts`). That shell's child sets up the container and reports on descriptor 3: a NUL
+   * byte when the container's program starts, or else an error message.
    * @throws OperatingError `INVALID_CONTAINER` if the container cannot be run with this config
    */
   firstProgram(context: ContainerContext, cgroup: ContainerCgroup | undefined): Program;
@@ -43,7 +43,8 @@ export interface Isolation {
    */
   spawned?(pid: number, config: ContainerConfig): void;
   /**
-   * Returns the program to spawn in order to run a command in the running container whose waiter process is `leader`.
+   * Returns the program to spawn in order to run a command in a running container. `leader` is the parent of the
+   * container's main process.
    * @throws OperatingError `INVALID_CONTAINER` if the command cannot be run
    */
   programForExec(context: ContainerContext, command: Command, leader: ProcessIdentity): Program;

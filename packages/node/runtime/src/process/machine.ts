@@ -87,8 +87,8 @@ export function signalUnsandboxed(leader: ProcessIdentity, signal: NodeJS.Signal
 }
 
 /**
- * Wraps a program so that it runs as the child of a waiter shell. Its environment and arguments are passed in the
- * variables `V0`, `V1` and so on, so that the shell neither changes nor interprets them.
+ * Wraps a program so that it runs as the child of a shell that records its exit code. The program's environment and
+ * arguments are passed in the variables `V0`, `V1` and so on, so that the shell neither changes nor interprets them.
  * @throws OperatingError `INVALID_CONTAINER` if the executable is not found or may not be executed
  */
 function belowWaiter({ file, args, launch }: Program): Program {

@@ -191,9 +191,9 @@ interface ContainerProcesses {
 }
 
 /**
- * Measures a container's shared memory that may not be mapped: in-memory files and System V segments. Memory that the
- * whole pod shares cannot be attributed to one container, so only the part that exceeds the other containers' limits is
- * counted.
+ * Measures the shared memory that a container can hold without mapping it into a process: in-memory files and System V
+ * segments. Memory that the whole pod shares cannot be attributed to one container, so only the part that exceeds the
+ * other containers' limits is counted.
  */
 async function unmappedBytesOf(one: Watched, { pids, init, pod }: ContainerProcesses): Promise<number> {
   const { mounts } = one.container.record.config;

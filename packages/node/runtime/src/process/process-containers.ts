@@ -134,8 +134,8 @@ export class ProcessContainers implements RuntimeService {
       throw new OperatingError('RUNTIME_HANDLER_UNKNOWN', message);
     }
     const id = drawId();
-    // The directory is created before the record, so that the next runtime can detect and clean up a sandbox whose
-    // creation was interrupted.
+    // The directory is created before the sandbox's record is saved, so that the next runtime can detect and clean up a
+    // sandbox whose creation was interrupted.
     const directory = this.#sandboxStore.directoryOf(id);
     mkdirSync(directory);
     const place = await isolation
@@ -323,7 +323,7 @@ export class ProcessContainers implements RuntimeService {
     return processFinder(this.#options.isolation)(container.leader, container.pod);
   }
 
-  /** Returns the running containers, indexed by the value of the marker variable in their processes' environment. */
+  /** Returns the running containers, keyed by the value of `FLOTILLA_CONTAINER` in their processes' environment. */
   running(): ReadonlyMap<string, RunningContainer> {
     const running = new Map<string, RunningContainer>();
     for (const { record } of this.#containers.values()) {
@@ -377,8 +377,8 @@ export class ProcessContainers implements RuntimeService {
   }
 
   /**
-   * Restores the containers from their records and adopts those that still run. A process with this runtime's marker
-   * that belongs to no running or starting container is killed.
+   * Restores the containers from their records and adopts those that still run. Kills stray processes, which have this
+   * runtime's marker variable in their environment but belong to no running or starting container.
    */
   #restoreContainers(): void {
     const marked = this.#findMarked();

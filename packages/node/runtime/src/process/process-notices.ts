@@ -41,7 +41,10 @@ export async function* processNotices(
   }
 }
 
-/** Notices, each with a key that stays the same from one poll to the next, so that it is reported only once. */
+/**
+ * Pairs of a key and a notice. The key stays the same from one poll to the next, so that each notice is reported only
+ * once.
+ */
 type Findings = Iterable<readonly [string, RuntimeNotice]>;
 
 /**

@@ -1,6 +1,7 @@
 /**
- * Reads the resource usage of containers from /proc, on Linux only. A container's processes are those with its marker
- * variable in their environment. The CPU time of an exited process is counted once its parent has reaped it.
+ * Reads the resource usage of containers from /proc, on Linux only. A container's processes are recognized by their
+ * environment variable `FLOTILLA_CONTAINER`. The CPU time of an exited process is counted once its parent has reaped
+ * it.
  */
 import type { Clock } from '@flotilla/base';
 import type { ContainerFilter, ContainerStats, StatsService } from '@flotilla/cri';

@@ -19,8 +19,8 @@ export const waiter = [
 ] as const;
 
 /**
- * Spawns a program that becomes a container's waiter process. Its descriptor 3 is a pipe for the start report (see
- * `Isolation.firstProgram`).
+ * Spawns the parent of a container's main process, which waits for that process and records its exit code. Descriptor 3
+ * is a pipe on which the container's setup reports success or an error (see `Isolation.firstProgram`).
  * @param directory the container's state directory, in which the exit code is recorded
  */
 export function spawnWaiter({ file, args, launch }: Program, { stdio, readers }: ChildDescriptors, directory: string) {
@@ -34,8 +34,8 @@ export function spawnWaiter({ file, args, launch }: Program, { stdio, readers }:
 }
 
 /**
- * Returns the exit code that the container's waiter process has recorded. Returns undefined while the container runs,
- * or if the waiter was killed.
+ * Returns the exit code of a container's main process, as recorded by its parent shell. Returns undefined while the
+ * container runs, or if that shell was killed.
  */
 export function recordedExitCode(directory: string): number | undefined {
   return readJson(exitCodePath(directory), (value): value is number => Number.isInteger(value));

@@ -267,8 +267,8 @@ export function signalSandboxed(leader: ProcessIdentity, signal: NodeJS.Signals 
 }
 
 /**
- * Returns the PID of the container's first process. With `hostPID` there is no PID namespace to identify it by, but it
- * is the only child of the waiter process `leader`.
+ * Returns the PID of the container's first process. With `hostPID`, the container has no PID namespace of its own to
+ * search. The process is then found as the only child of `leader`, the wrapper process that waits for it to exit.
  */
 function initOf(leader: ProcessIdentity, pod: SandboxRecord): number | undefined {
   return hasHostPid(pod.config) ? listChildProcesses(leader.pid)[0] : initOfNamespace(leader);

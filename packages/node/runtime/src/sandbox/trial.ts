@@ -84,8 +84,8 @@ async function openTestedNamespaces(): Promise<OwnedNamespaces> {
 }
 
 /**
- * A shell script that removes the trial's directory. It retries because the pod's processes may keep writing for a
- * moment after the owner of the namespaces has died.
+ * A shell script that removes the directory of the trial pod, which checks that the sandbox runtime works. It retries
+ * because the pod may keep writing for a moment after the process that owns its namespaces has died.
  */
 const removal = 'for attempt in 1 2 3 4 5; do rm -rf "$1" && break; sleep 1; done';
 

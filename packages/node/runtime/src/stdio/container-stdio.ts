@@ -34,8 +34,8 @@ export interface StdioOptions extends NodeStdio {
 }
 
 /**
- * The file descriptor numbers at which a container's waiter (the parent shell of its main process) holds each pipe. A
- * restarted runtime reopens the pipes through them.
+ * The file descriptors on which the parent shell of a container's main process keeps the container's stdio pipes open.
+ * A restarted runtime reopens the pipes through them.
  */
 const waiterDescriptors = { stdin: 0, stdout: 8, stderr: 9 } as const;
 
@@ -116,8 +116,8 @@ export class ContainerStdio {
 
   /**
    * Closes the container's stdin. The container reads EOF once all attached clients have closed their streams too.
-   * Rejects if the closing cannot be recorded on disk; stdin is then closed only until the next runtime adopts the
-   * container.
+   * Rejects if the closing cannot be recorded on disk. In that case, stdin stays closed only until a restarted runtime
+   * adopts the container.
    */
   async closeStdin(): Promise<void> {
     if (!this.#held.has('stdin')) return;

@@ -94,7 +94,7 @@ const ipv4Only: NodeNetworksOptions = {
 const dualStack = { ...ipv4Only, ipv6: { gateway: 'fd00:243::1/64', serviceCidr: 'fd00:96::/112' } };
 
 /**
- * Lists the routes that have a gateway or a subnet as destination, without loopback and link-local ones. It reads the
+ * Lists the routes that use a gateway or lead to a subnet, except for loopback and link-local ones. It reads the
  * network of the node `name`, or the cluster's network if no name is given.
  */
 function routesIn({ identity, network: own }: OwnedNamespaces, name?: string): readonly string[] {

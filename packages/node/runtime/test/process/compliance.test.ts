@@ -1,6 +1,6 @@
 /**
- * Runs the shared runtime compliance suite against the process runtime. When run as root at full test size, it repeats
- * the suite as an unprivileged user.
+ * Runs the shared runtime compliance suite against the process runtime. If the tests run as root in `make test-long`,
+ * it repeats the suite as an unprivileged user.
  */
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
@@ -11,7 +11,8 @@ import { openBench } from '../support/runtime-bench.ts';
 
 /**
  * Returns the source of a server that answers `hello` and holds 256 MiB of memory. A killed process frees its memory
- * before it closes its sockets, so this ballast exposes a stop that returns too early.
+ * before it closes its sockets, so the large allocation keeps the port open for longer. That lets a test detect a call
+ * to stop the container that returns too early.
  */
 const greeter = (port: number): string =>
   `globalThis.ballast = Buffer.alloc(256 << 20, 1); require('net').createServer((socket) => socket.end('hello')).listen(${port})`;

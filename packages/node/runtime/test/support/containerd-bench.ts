@@ -94,8 +94,8 @@ exit`;
 
 /**
  * A Perl script that resets all real-time signals to their default action, as systemd does for containerd, and then
- * executes its arguments. `make` ignores one such signal, and containerd would pass that on to its containers. Only the
- * raw rt_sigaction system call can reset it.
+ * executes its arguments. `make` sets one such signal to be ignored, and containerd and its containers would inherit
+ * that setting. Only the raw rt_sigaction system call can reset that signal.
  */
 const resetSignals = `my $default = "\\0" x 32; syscall(${process.arch === 'arm64' ? 134 : 13}, $_, $default, 0, 8) for 32 .. 64; exec @ARGV`;
 

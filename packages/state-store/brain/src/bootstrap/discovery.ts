@@ -19,7 +19,8 @@ export interface DiscoveringOptions {
 }
 
 /**
- * Returns the settings with the discovered members, or unchanged if the flags list the members.
+ * Discovers the cluster's members, and returns the settings with those members filled in. If the command-line flags
+ * already list the members, the settings are returned unchanged.
  * @throws OperatingError `DISCOVERY_FAILED`
  */
 export async function discoverMembers(

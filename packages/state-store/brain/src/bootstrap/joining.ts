@@ -116,7 +116,10 @@ function agree(agreements: Map<string, Agreement>, membership: Membership, answe
   agreements.set(text, { membership, answers: [...answers, answer] });
 }
 
-/** Returns the reason why the responses are not yet sufficient to trust a membership, or undefined if they are. */
+/**
+ * Checks whether the other members' responses confirm the member list with which this member wants to join. Returns
+ * undefined if they do, and otherwise the reason why it cannot join yet.
+ */
 function problemOf(
   { membership: { members, self }, answers }: Agreement,
   heard: readonly KnownCluster[],
@@ -154,8 +157,8 @@ function joinFailed(why: string): OperatingError {
 }
 
 /**
- * Matches the members in a response to the members in the flags by peer URL. Returns the membership with the cluster's
- * ids, or a string that describes the mismatch.
+ * Uses peer URLs to pair each member in `--initial-cluster` with a member that the running cluster has reported.
+ * Returns the membership with the cluster's ids, or a string that describes the mismatch.
  */
 function match(flags: Membership, { clusterId, members }: KnownCluster): Membership | string {
   if (members.length === 0) return 'it has not learned the member list yet';

@@ -46,7 +46,10 @@ function periodicStep(options: AutoCompactionOptions, periodMs: number): () => P
   const samples = [revision()];
   let compactedMs = clock.monotonicMs();
   let compactedTo = 0;
-  /** Minimum time between compactions: the whole retention period before the first compaction, then at most an hour. */
+  /**
+   * How long to wait before the next compaction. The first compaction waits for the whole retention period. Later ones
+   * wait for that period or one hour, whichever is shorter.
+   */
   let waitMs = periodMs;
   return async () => {
     const [oldest = 0] = samples;

@@ -28,8 +28,8 @@ const maxSpreadMs = 400;
 const electionMs = 100;
 const termsUntilBackoff = 3;
 /**
- * The assumed duration of another member's disk sync during backoff, in milliseconds. It doubles with each further term
- * without a leader, from `first` up to `longest`.
+ * The backoff between elections assumes that another member's disk sync takes this many milliseconds. The value doubles
+ * with each further term without a leader, from `first` up to `longest`.
  */
 const assumedSyncMs = { first: 50, longest: 500 };
 /**

@@ -69,8 +69,8 @@ export class Driver {
   }
 
   /**
-   * Starts the driver; nothing runs before this call. The parts are passed here and not to the constructor, because
-   * they need the driver's `schedule` when they are created.
+   * Starts the driver; nothing runs before this call. The components that it drives (`parts`) are passed here and not
+   * to the constructor, because they need the driver's `schedule` when they are created.
    */
   start(parts: DriverParts): void {
     this.#parts = parts;
@@ -212,8 +212,8 @@ function isOfEntries({ type }: Message): boolean {
 
 /**
  * Returns true if queued proposals and reads can be passed to Raft now. A follower forwards a proposal only once, so
- * proposals wait while the connection to the leader is down. They also wait for an incoming snapshot, which could hide
- * a proposal's outcome.
+ * proposals wait while the connection to the leader is down. They also wait until an incoming snapshot is installed,
+ * because this member would not learn the outcome of a proposal that the snapshot covers.
  */
 function canAsk({ raft, transport, applier, snapshotReceiver }: DriverParts): boolean {
   if (raft.role === 'leader') return true;

@@ -26,8 +26,8 @@ export type HandoverResult = 'done' | 'notLeader' | 'badTransferee' | 'unreachab
 /** Milliseconds between checks, during a leadership transfer, that the transferee is still connected. */
 const lookMs = 20;
 /**
- * Write latency in milliseconds from which a disk counts as slow. On such a disk, a write that needs several syncs can
- * take an election timeout without being stalled.
+ * A disk counts as slow if a write takes at least this many milliseconds. On such a disk, a write that needs several
+ * syncs can take an election timeout without being stalled.
  */
 const slowWriteMs = 250;
 

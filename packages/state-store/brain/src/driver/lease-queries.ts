@@ -15,7 +15,10 @@ export interface LeaseQuery {
   readonly id: bigint;
 }
 
-/** The leader's response to a lease query. For an unknown lease, `ttlSeconds` is 0 (renew) or -1 (time to live). */
+/**
+ * The leader's response to a lease query. For an unknown lease, `ttlSeconds` is 0 in the response to a renewal, and -1
+ * in the response to a time-to-live query.
+ */
 export interface LeaseAnswer {
   readonly ttlSeconds: number;
   readonly grantedTtlSeconds: number;

@@ -16,8 +16,8 @@ import type { Leadership } from './leadership.ts';
 import type { StateMachine } from './state-machine.ts';
 
 /**
- * Maximum number of peers that are kept although the applied state does not list them. This member does not dial back
- * any further unknown peers.
+ * Maximum number of unknown peers, which have connected to this member but are not in its applied membership. Beyond
+ * this number, the member does not connect back to them.
  */
 const maxStrangers = 16;
 
@@ -156,8 +156,8 @@ export class PeerList {
     const { membership, machine, raft } = this.#options;
     if (!this.#isRemoved(id) || !isVoter(raft.config, membership.self.id) || isVoter(raft.config, id)) return false;
     if (machine.state.durable.index >= this.#reconfiguredAt) return true;
-    // Start a flush, so that the removal is durable when the removed member asks again. A flush error is ignored here
-    // because it is handled elsewhere and stops this member.
+    // Start a flush, so that the removal is durable by the time the removed member next contacts this one. A flush
+    // error is ignored here because it is handled elsewhere and stops this member.
     machine.state.flush().catch(() => undefined);
     return false;
   }

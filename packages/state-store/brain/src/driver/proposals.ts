@@ -64,8 +64,8 @@ interface Pending {
 export class Proposals {
   readonly #options: ProposalsOptions;
   /**
-   * Identifies this member and this process start in each proposed entry, so that an entry proposed before a restart
-   * never completes a current call.
+   * An ID of this member and of its current process, which is included in each proposed entry. It ensures that an entry
+   * proposed before a restart is never taken for the result of a current call.
    */
   readonly #source: EntrySource;
   #counter = 0;

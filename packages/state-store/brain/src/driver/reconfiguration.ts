@@ -86,8 +86,8 @@ type Acceptance = 'accepted' | 'later' | StoreErrorCode;
 export class Reconfiguration {
   readonly #options: ReconfigurationOptions;
   /**
-   * Identifies this member and this process start in each proposed change, so that a change proposed before a restart
-   * never completes a current call.
+   * Tags each proposed membership change with this member's ID and a random ID of this process. A change that was
+   * proposed before a restart is then never mistaken for one that a caller is waiting for now.
    */
   readonly #source: EntrySource;
   #counter = 0;

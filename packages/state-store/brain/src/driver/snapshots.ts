@@ -39,7 +39,7 @@ export class SnapshotSender {
 
   /**
    * Returns true while a member is receiving a snapshot or the entries after it. The log must not be compacted then, or
-   * the member would need another snapshot, endlessly so under constant load.
+   * the member would need another snapshot. Under constant load, that could repeat forever.
    */
   needsLog(): boolean {
     for (const [id, lagMax] of this.#following) if (!this.#follows(id, lagMax)) this.#following.delete(id);

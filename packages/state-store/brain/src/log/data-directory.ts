@@ -155,8 +155,9 @@ function isPopulated(names: readonly string[]): boolean {
 }
 
 /**
- * Calls `read`, but treats a corrupt witness file as absent if the directory has neither log nor state. Such a file was
- * torn during the very first start, and no data depends on it.
+ * Calls `read` to load the witness file, which records the member that owns the data directory. A corrupt file is
+ * treated as absent if the directory has neither log nor state. Such a file was torn during the very first start, and
+ * no data depends on it.
  */
 async function unlessOnlyBegun<T>(
   names: readonly string[],

@@ -3,9 +3,7 @@ import { statfs } from 'node:fs/promises';
 
 /** A check of a disk's free space. */
 export interface DiskSpace {
-  /**
-   * Returns true if the disk has less free space than the database of the applied state may need to finish its work.
-   */
+  /** Returns true if the disk has less free space than the state machine's database may need to finish its writes. */
   isLow(): boolean | Promise<boolean>;
 }
 

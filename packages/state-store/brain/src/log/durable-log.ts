@@ -349,8 +349,8 @@ class SegmentedLog implements DurableLog {
   }
 
   /**
-   * Starts a new segment. Each segment begins with the hard state, so that older segments can be removed. The witness
-   * file records the segment's number before it is used, so that recovery detects a missing segment.
+   * Starts a new segment. Each segment begins with the hard state, so that older segments can be removed. Before the
+   * segment is used, its number is recorded in a separate file, `witness`, so that recovery detects a missing segment.
    */
   async #beginSegment({ restart }: { readonly restart: boolean }): Promise<void> {
     const { files, directory, identity } = this.#options;
@@ -399,8 +399,9 @@ class SegmentedLog implements DurableLog {
   }
 
   /**
-   * Lowers the synced index in the witness file before entries from `firstIndex` on are truncated. Otherwise, after a
-   * crash, the witness could claim entries that the log no longer has.
+   * Lowers the synced index in the `witness` file, which records how far the log is durable. This must happen before
+   * the entries from `firstIndex` on are truncated. Otherwise, after a crash, that file could claim entries that the
+   * log no longer has.
    */
   async #lowerMark(firstIndex: number): Promise<void> {
     const term = this.#terms.list[firstIndex - 1 - this.#terms.first];
@@ -410,7 +411,8 @@ class SegmentedLog implements DurableLog {
   }
 
   /**
-   * Schedules an update of the synced index in the witness file, for when the log is idle or `lagMs` has passed.
+   * Schedules an update of the witness file, a small file that records how far the log is synced. The update runs when
+   * the log is idle, or after `lagMs` at the latest.
    * @param lagMs milliseconds for which the update may still be postponed
    */
   #startMarkTimer(lagMs = this.#witnessLagMs): void {

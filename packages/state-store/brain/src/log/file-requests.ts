@@ -15,8 +15,8 @@ import { Mailbox, mailboxBytes } from './mailbox.ts';
 import type { FlatWrites, SyncOptions } from './sync-write.ts';
 
 /**
- * Number of file requests after which the file thread is started. It is more than the startup of a few members needs,
- * and is reached within a second under load.
+ * Number of file requests after which a dedicated thread for file operations is started. Starting a few members takes
+ * fewer requests than this, but a member under load reaches the number within a second.
  */
 const requestsBeforeThread = 100;
 
@@ -77,7 +77,8 @@ export class FileRequests {
   }
 
   /**
-   * Executes a file request, in the file thread or, before that has started, in the pool.
+   * Executes a file request in the dedicated file I/O thread. Until that thread has started, syncs run in Node's thread
+   * pool and other requests run synchronously.
    * @throws the operating system's error, or OperatingError `FILE_THREAD` if the thread has exited.
    */
   send(request: FileRequest): Promise<number> {
@@ -108,8 +109,8 @@ export class FileRequests {
   }
 
   /**
-   * Routes a request to the file thread or the pool. The thread is used once it has started and the pool has finished
-   * all earlier requests for this file.
+   * Routes a request to the dedicated file I/O thread or to its fallback, the pool in `file-pool.ts`. The thread is
+   * used once it has started and the pool has finished all earlier requests for this file.
    */
   #ask(file: number | string, { request, pass }: Asking): Promise<number> {
     if (this.#failure) return Promise.reject(this.#failure);

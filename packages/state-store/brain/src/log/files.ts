@@ -1,7 +1,7 @@
 /**
- * The file system interface that the log and the witness file use. A write that has returned is durable; a crash may
- * persist any part of a write that has not. `system-files.ts` implements it on the real disk, and the simulator's
- * implementation can tear a write at any byte.
+ * The file system interface that is used for the Raft log and for the witness file, which records the log's synced
+ * index. A write that has returned is durable; a crash may persist any part of a write that has not. `system-files.ts`
+ * implements it on the real disk, and the simulator's implementation can tear a write at any byte.
  */
 
 /** Bytes to write at a position in a file. The caller must not modify the bytes until the write has returned. */

@@ -58,7 +58,7 @@ export class Mailbox {
 
   /**
    * Remembers the shared buffer of a write that is sent to the file thread with `postMessage`. Both threads call this,
-   * so later writes from that buffer can use the mailbox.
+   * so later writes from that buffer can be passed through this shared-memory mailbox instead.
    */
   learn(writes: FlatWrites): void {
     const [, bytes] = writes;

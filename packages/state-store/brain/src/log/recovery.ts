@@ -41,8 +41,8 @@ export interface RecoveredLog {
   readonly base: EntryId;
   readonly entries: readonly Entry[];
   /**
-   * Set if the log's last record announces a snapshot install. It identifies the snapshot's last entry. The applied
-   * state may then be ahead of the log, but only if it ends exactly at that entry.
+   * If the log's last record announces the installation of a snapshot, this is the snapshot's last entry. The applied
+   * state may then be ahead of the log, but only if that state ends exactly at this entry.
    */
   readonly installing: EntryId | undefined;
   readonly segments: readonly SegmentExtent[];

@@ -44,8 +44,8 @@ export interface SegmentReserveOptions {
 const allocationFactor = 1.25;
 const maxDiskShare = 1 / 16;
 /**
- * Number of bytes that the database of the applied state may write when it is opened. Preallocation for the log always
- * leaves at least this much disk space free.
+ * The disk space, in bytes, that is left free when Raft log segments are preallocated. The database that holds the
+ * applied state may need to write this much when it is opened.
  */
 const workingBytes = 32 * 1024 * 1024;
 const refillEveryMs = 10_000;
@@ -110,8 +110,8 @@ function takeSpare(segment: string, options: SegmentReserveOptions): boolean {
       renameSync(spare, segment);
       return true;
     }
-    // This file is not an empty spare: a power loss during an earlier rename left a real segment linked under its old
-    // name too. Remove that name.
+    // This is not an unused spare file. It has become a log segment, but a power loss during the rename left it linked
+    // under its old name too. Remove that name.
     rmSync(spare);
   }
   return false;

@@ -15,14 +15,14 @@ import { type MarkSlot, markBytes, markOffset, otherSlot, recordsOffset, writeMa
 /** The step in bytes by which a segment is zero-filled ahead of its records, counted from `recordsOffset`. */
 const zeroStepBytes = 512 * 1024;
 /**
- * A segment file is zero-filled ahead of its records, because a sync is faster if the file does not grow. That area
- * must have room for this many more batches of the current size. Otherwise nearly every large batch would grow the
- * file.
+ * A segment file is zero-filled ahead of its records, because a sync is faster if the file does not grow. The
+ * zero-filled area must have room for this many more batches of the current size. Otherwise nearly every large batch
+ * would grow the file.
  */
 const batchesAhead = 32;
 /**
- * Size of the largest batch that causes the segment file to be extended with zeros for later batches to overwrite. For
- * larger batches, writing every byte twice costs more than syncing a new file size.
+ * The segment file is extended in advance with zeros, which later batches overwrite, but only while batches are at most
+ * this large. For larger batches, writing every byte twice costs more than syncing a new file size.
  */
 const zerosBatchMaxBytes = 64 * 1024;
 

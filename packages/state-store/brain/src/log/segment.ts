@@ -143,7 +143,8 @@ export interface FoundMarks {
 }
 
 /**
- * Reads both sync marks of a segment, and returns the higher offset.
+ * Reads a segment's two sync marks, which record the offset up to which the segment is synced, and returns the higher
+ * offset.
  * @throws OperatingError if both marks are corrupt, since a torn write can damage only one.
  */
 export function readMarks(bytes: Buffer, path: string, headerCrc: number): FoundMarks {
@@ -155,7 +156,10 @@ export function readMarks(bytes: Buffer, path: string, headerCrc: number): Found
   return { offset: Math.max(first ?? 0, second ?? 0), nextSlot: otherSlot(newest) };
 }
 
-/** Returns the offset in a sync mark: 0 if the mark is all zeros (never written), or undefined if it is corrupt. */
+/**
+ * Reads a sync mark, which records the offset up to which the segment is synced, and returns that offset. Returns 0 if
+ * the mark is all zeros (never written), and undefined if it is corrupt.
+ */
 function readMark(bytes: Buffer, at: number, headerCrc: number): number | undefined {
   const mark = bytes.subarray(at, at + markBytes);
   if (isZero(mark)) return 0;

@@ -172,7 +172,8 @@ async function fitTogether(directory: string, { data, opened }: Omit<OpenedData,
     );
   }
   if (appliedIndex <= log.synced.index) return { base, entries, hardState };
-  // The state can be ahead of the log only after an interrupted snapshot install, which the log must have announced.
+  // The applied state can be ahead of the log only after an interrupted snapshot install, whose start the log must have
+  // recorded.
   if (recovered.installing?.index !== appliedIndex) {
     throw rejection(`the state holds entry ${appliedIndex}, but the log ends with ${log.synced.index}`);
   }

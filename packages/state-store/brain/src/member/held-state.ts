@@ -47,7 +47,8 @@ export class HeldState {
   }
 
   /**
-   * Stops holding back writes: from now on, a write that runs out of disk space fails. Call this when the member stops.
+   * Makes writes of the applied state fail on a full disk from now on, instead of waiting for free space. Call this
+   * when the member stops.
    */
   release(): void {
     this.#isOver = true;

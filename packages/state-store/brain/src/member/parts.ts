@@ -82,8 +82,8 @@ export function createParts(core: MemberCore): MemberParts {
   const { schedule, hurry } = driver;
   const leadership = new Leadership({ clock, self });
   const snapshotReceiver = new SnapshotReceiver({ machine, logger, receive: (messages) => driver.receive(messages) });
-  // The transport and the parts depend on each other, so the transport gets `parts` lazily. That is safe because no
-  // message arrives before this synchronous function has created them all.
+  // The transport and the member's other parts depend on each other, so the transport gets `parts` lazily. That is safe
+  // because no message arrives before this synchronous function has created them all.
   const transport = environment.startTransport(receiverOf(core, () => parts));
   const connected = (id: NodeId): boolean => transport.connected(id);
   const lastWriteMs = (): number => parts.writer.lastWriteMs;

@@ -11,7 +11,8 @@ import { Packr, Unpackr } from 'msgpackr';
 import { assert } from '@flotilla/base';
 import type { Entry, EntryId, Message, NodeId, SnapshotMeta } from '@flotilla/raft';
 
-// Record structures are disabled so that each frame is self-contained and can be decoded without earlier frames.
+// msgpackr's record structures are disabled so that each frame is self-contained and can be decoded without earlier
+// frames.
 const packr = new Packr({ useRecords: false, variableMapSize: true });
 const unpackr = new Unpackr({ useRecords: false });
 

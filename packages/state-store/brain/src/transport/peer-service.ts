@@ -19,8 +19,8 @@ const ask: BytesUnary = { kind: 'unary', path: '/flotilla.v1.Peer/Ask', request:
 
 export const peerService = {
   /**
-   * Streams frames of raft messages from the caller; a single reply accepts the caller and reports the receiver's log
-   * length.
+   * The caller streams frames of Raft messages. The receiver replies once, to accept the caller and to report the
+   * length of its own log.
    */
   Exchange: exchange,
   /**

@@ -74,8 +74,8 @@ export interface PeerReceiver {
   /** Called when another member reports that this one was removed from the cluster. */
   removed(): void;
   /**
-   * Returns the member list for a joining member. It is empty until the applied state has a membership, because the
-   * flags may be out of date.
+   * Returns the member list for a joining member. The list is empty until the applied state has a membership, because
+   * the members named in the command-line flags may be out of date.
    */
   members(): readonly KnownMember[];
   /** Whether the log has an unapplied membership change. */

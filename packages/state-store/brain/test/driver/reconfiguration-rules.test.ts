@@ -15,8 +15,8 @@ interface Voters {
 const self = 1n;
 
 /**
- * Returns the rules as member 1 sees the described cluster. The unreachable and unstarted voters are those with the
- * highest ids.
+ * Creates member 1's `ReconfigurationRules` for a cluster with the given numbers of voters and learners. The
+ * unreachable and unstarted voters are those with the highest ids.
  */
 function rulesOf({ voters, down = 0, unstarted = 0, learners = 0 }: Voters): ReconfigurationRules {
   const ids = Array.from({ length: voters + learners }, (_, i) => BigInt(i + 1));

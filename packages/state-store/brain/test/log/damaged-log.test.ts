@@ -229,8 +229,8 @@ t.test("recovery refuses a data directory that lacks a Raft log segment or the m
   const paths = [...image.keys()];
   t.ok(paths.length > 4);
   for (const path of paths) {
-    // Skip the first segment: the log alone cannot tell its loss from a compaction. Only a comparison with the state
-    // can.
+    // Skip the first segment, because its loss looks like a log compaction. Only a comparison with the applied state
+    // would reveal it.
     if (path === firstSegment) continue;
     const without = new Map(image);
     without.delete(path);

@@ -234,7 +234,8 @@ t.test(
         raise: fc.boolean(),
       }),
       fc.record({ kind: fc.constant('truncate' as const), back: fc.integer({ min: 0, max: 6 }) }),
-      // A negative `ahead` models a snapshot that ends before the log's last entry, which then was never committed.
+      // A negative `ahead` models a snapshot that ends before the log does. The log's last entry was then never
+      // committed.
       fc.record({ kind: fc.constant('restart' as const), ahead: fc.integer({ min: -3, max: 5 }) }),
       fc.record({
         kind: fc.constant('crash' as const),

@@ -21,8 +21,8 @@ function directoryOf(t: Test): string {
 }
 
 /**
- * Returns a patched copy of the file thread's entry point, which runs `statement` before each write and `before` before
- * it starts serving.
+ * Returns a patched copy of the file thread's entry point. The copy runs the code in `before` at startup, and the code
+ * in `statement` before each write.
  */
 function threadThat(directory: string, statement: string, before = ''): URL {
   const dist = new URL('../../dist/log/', import.meta.url);

@@ -1,6 +1,6 @@
 /**
- * A small program that runs one member as a process, for tests that need small log segments, or a copy of all synced
- * writes with which to simulate a power loss. The real command is `flotilla brain` in the cli package.
+ * A small program that runs one store member as a process. Tests can make it use small log segments, or keep a copy of
+ * all synced writes in order to simulate a power loss. The real command is `flotilla brain` in the cli package.
  */
 import { createLogger, errorMessageOf } from '@flotilla/base';
 import { type Brain, startBrain } from '@flotilla/brain';

@@ -1,7 +1,7 @@
 /**
- * Wraps the real files and copies every completed write to a mirror directory. After a kill, the mirror holds what a
- * power loss would have left of the log and the witness file. With `syncs: false`, no data is copied, as if syncs had
- * no effect.
+ * Wraps the real files and copies every completed write to a mirror directory. After the store member is killed, the
+ * mirror holds what a power loss would have left of these files. With `syncs: false`, no data is copied, as if syncs
+ * had no effect.
  */
 import fs from 'node:fs';
 import path from 'node:path';

@@ -147,8 +147,8 @@ export class Ledger {
   }
 
   /**
-   * Records the entries that a member has seen committed, and checks them against the ledger. Returns the entries that
-   * no member had reported before.
+   * Records the entries that a member has seen committed, and checks that they match the entries reported earlier for
+   * the same indexes. Returns the entries that no member had reported before.
    */
   commit(who: string, inTerm: number, entries: readonly Entry[]): readonly Entry[] {
     const news: Entry[] = [];

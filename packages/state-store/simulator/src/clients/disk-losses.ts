@@ -1,7 +1,7 @@
 /**
- * Damages disks or rolls them back in runs with membership changes. Only one disk is lost at a time, and only if the
- * quorum does not need its member until that member is replaced. No other membership change is requested in the
- * meantime.
+ * In simulation runs with membership changes, damages a member's disk or rolls it back to an earlier state. Only one
+ * disk is lost at a time, and only if the other members can keep a quorum until the affected member is replaced. No
+ * other membership change is requested in the meantime.
  */
 import { isJoint } from '@flotilla/raft';
 import type { Machine } from '../machines/machine.ts';

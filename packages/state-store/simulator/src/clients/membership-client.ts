@@ -231,7 +231,8 @@ export class MembershipClient {
   }
 
   /**
-   * Retires the machines of removed members. About half of the machines are first started once more on their old disks.
+   * Takes the machines of removed members out of the simulation. About half of them are first restarted with their old
+   * data, to exercise a removed member's refusal to start.
    */
   async #clearAway(chance: Chance): Promise<void> {
     const { scheduler, machines } = this.#shared;
@@ -248,7 +249,8 @@ export class MembershipClient {
         }
         this.#fleet.retire(machine);
       }
-      // A removed member that knows no running member never learns of its removal, so the operator turns it off.
+      // If none of a removed member's known peers is running, it never learns of its removal, so this client turns it
+      // off.
       for (const machine of this.#shared.isOver ? machines.filter(({ isStaying }) => isStaying) : []) {
         if (machine.member && machine.isStranded) this.#fleet.retire(machine);
       }

@@ -225,8 +225,8 @@ class Search<Input, Output, State> {
   }
 
   /**
-   * Returns the memoization key for the current search state. The key consists of the first completed operation that is
-   * not linearized yet, the later-numbered operations that are, and the model's state.
+   * Returns the memoization key for the current search state. The key combines the first completed operation that is
+   * not linearized yet, the later operations that are already linearized, and the model's state.
    */
   #key(state: State): string {
     const first = this.#nextOf(this.#completed);

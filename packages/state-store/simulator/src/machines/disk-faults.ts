@@ -81,8 +81,8 @@ export class DiskFaults {
   }
 
   /**
-   * Rolls the disk back to the saved copy, but only if the cluster can tolerate that. The other members must have every
-   * entry that this member loses, and no vote or membership change may be lost.
+   * Rolls a member's disk back to a copy that was saved earlier, but only if the cluster can tolerate that. The other
+   * members must have every entry that this member loses, and no vote or membership change may be lost.
    * @param note called if the disk is rolled back
    */
   rollBack(id: NodeId, { others, note }: { readonly others: readonly NodeId[]; readonly note: () => void }): void {

@@ -321,8 +321,8 @@ export class Machine {
 
   /**
    * Shuts the member down cleanly and then corrupts its durable data. The shutdown must be clean, because only then
-   * does the member's witness file record the log's last index as synced. The member needs that record to detect a lost
-   * log tail.
+   * does the member record, in a separate file, that its log is synced up to the last index. The member needs that
+   * record to detect a lost log tail.
    */
   damage(isAllowed: () => boolean = () => true): void {
     this.stop(() => {

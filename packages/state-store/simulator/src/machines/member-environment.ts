@@ -1,6 +1,6 @@
 /**
  * Builds the environment for one simulated member process: a virtual clock, files, database and transport, and a Raft
- * instance that reports to the checks.
+ * instance that reports to the simulator's invariant checks.
  */
 import { type LogFields, type Logger, errorMessageOf } from '@flotilla/base';
 import type { MemberEnvironment } from '@flotilla/brain';

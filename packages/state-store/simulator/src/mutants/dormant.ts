@@ -21,7 +21,8 @@ export function activateMutant(name: string | undefined): void {
 }
 
 /**
- * Returns `source` with a dormant copy of each mutant inserted.
+ * Returns `source` with the mutants (deliberate bugs) inserted. Each mutant's code runs only while that mutant is
+ * activated.
  * @param mutants the mutants for this source file. A mutant whose code is not found in the source is skipped.
  */
 export function withDormant(source: string, mutants: readonly Mutant[]): string {

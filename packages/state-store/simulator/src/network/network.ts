@@ -136,7 +136,8 @@ export class Lane {
 
   /**
    * Sends one message, and calls `deliver` when it arrives.
-   * @param how `reliably` delivers the message exactly once and in order, even in `parcels` mode.
+   * @param how `reliably` delivers the message exactly once and in order, even if the network is set to lose, duplicate
+   *   and reorder messages.
    * @param broken called if the connection breaks because the link stays cut for too long.
    */
   send(options: { readonly how: SendManner; readonly deliver: () => void; readonly broken: () => void }): void {

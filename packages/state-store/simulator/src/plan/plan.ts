@@ -111,8 +111,8 @@ export function drawPlan(seed: number, chance: Chance): Plan {
 }
 
 /**
- * Adapts a plan for lease renewals at deposed leaders. Leaders are paused for a long time, and faults are infrequent,
- * because every leader change would extend the leases.
+ * Adapts a simulation plan so that lease renewals are likely to reach a leader that has been deposed. Leaders are
+ * paused for a long time, and faults are infrequent, because every leader change would extend the leases.
  */
 function seeking(plan: Plan): Plan {
   const faults: Plan['faults'] = [

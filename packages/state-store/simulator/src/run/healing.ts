@@ -31,7 +31,9 @@ const recoveryMs = 10_000;
 const elections = 20;
 
 /**
- * The worst-case number of consecutive syncs before a member applies an entry that it has never applied before:
+ * The worst-case number of consecutive disk syncs that a member needs before it can apply a new entry. In the breakdown
+ * below, each number is a count of syncs. The witness is a small file next to the log, and its mark records how far the
+ * log is synced.
  *
  *     16  initializing a new data directory: witness 3, log 3, state 6, opening log and directory 4; or stopping (log,
  *         witness and state, 4) and restarting (at most 12: witness 1, state 1, repairing the log 2, opening it 2, and
@@ -45,8 +47,9 @@ const elections = 20;
 const syncsOfAStep = 40;
 
 /**
- * The number of catch-up steps allowed before a cluster with membership changes must serve. Its majority may need a new
- * member, which must initialize its data directory, install a snapshot, and then follow the log.
+ * The number of catch-up steps that a cluster with membership changes may take, after all faults have healed, before it
+ * must serve requests. Its majority may need a new member, which must initialize its data directory, install a
+ * snapshot, and then follow the log.
  */
 const stepsOfNewcomers = 3;
 

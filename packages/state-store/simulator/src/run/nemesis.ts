@@ -202,8 +202,9 @@ export class Nemesis {
   }
 
   /**
-   * Calls `act` immediately or, more often, during or just after a fault point on the target, where a crash can do the
-   * most harm. If the fault point is not reached in time, `act` is called anyway.
+   * Calls `act` immediately or, more often, during or just after a fault point on the target machine. A fault point is
+   * a moment at which a crash can do the most harm, such as a log write. If the fault point is not reached in time,
+   * `act` is called anyway.
    */
   #atItsWorst(target: Machine, act: () => void): void {
     if (this.#chance.happens(0.3)) return act();

@@ -44,8 +44,8 @@ export function applyAuth(auth: AuthState, type: AuthEntryType, body: Uint8Array
 }
 
 /**
- * Issues a token to a user whose password the gRPC handler has already verified. The token contains the entry's index,
- * so that each member can check whether it has applied that entry.
+ * Issues a token to a user whose password the gRPC handler has already verified. The token contains the index of the
+ * Raft entry that issues it, so that each member can check whether it has applied that entry.
  * @returns the token, or an error code if authentication is rejected
  */
 export function authenticate(

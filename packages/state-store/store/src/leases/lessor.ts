@@ -51,8 +51,8 @@ export interface Lessor {
    */
   renew(id: bigint): Renewal;
   /**
-   * Returns the whole seconds until a lease expires, at least 0. Returns undefined if the lease is unknown or this
-   * lessor is not primary.
+   * Returns the whole seconds until a lease expires, at least 0. Returns undefined if the lease is unknown, or if this
+   * lessor (lease manager) is not the primary one, which runs on the leader.
    */
   remainingSeconds(id: bigint): number | undefined;
   /** Returns the IDs of all leases, sorted by expiry time, or by ID if this lessor is not primary. */
@@ -69,13 +69,13 @@ export interface Lessor {
   /** Like {@link fallen}, but returns every lease that has less time left than its last checkpoint says. */
   allFallen(nowMs: number): readonly LeaseRemainder[];
   /**
-   * Returns a number that identifies the latest lowering of a lease (a checkpoint of less than its full TTL). Returns
-   * undefined if the full TTL is in the log.
+   * Returns a number that identifies the lease's latest checkpoint of a remaining time below its full TTL. Returns
+   * undefined if the Raft log records the full TTL.
    */
   lowering(id: bigint): number | undefined;
   /**
-   * Records that the lease's full TTL is in the log again. Does nothing if a shorter remaining time has been
-   * checkpointed since the caller obtained `lowering` from the method of that name.
+   * Records that the lease's full TTL is in the log again. Pass the number that the method `lowering` returned. If a
+   * shorter remaining time has been checkpointed since that call, this method does nothing.
    */
   restored(id: bigint, lowering: number): void;
   /** Resolves when the lease is revoked, this lessor is demoted, or `signal` is aborted. */
@@ -92,9 +92,10 @@ const expiriesPerSecond = 750;
 const retryMs = 3000;
 
 /**
- * Returns the checkpoint interval of a lease, in milliseconds. The remaining time is checkpointed whenever it has
- * dropped by this step, so a leader change extends the lease by at most one step. Clients renew a lease every third of
- * its TTL, so a smaller step would add two log entries to every renewal.
+ * Returns the checkpoint interval of a lease in milliseconds: 40 % of its TTL, and at least a second. The remaining
+ * time is checkpointed whenever it has dropped by this interval, so a leader change extends the lease by at most that
+ * much. Clients renew a lease every third of its TTL, so an interval shorter than that would add two log entries to
+ * every renewal.
  */
 export function checkpointStepMs({ ttlSeconds }: Pick<Lease, 'ttlSeconds'>): number {
   return Math.max(1000, ttlSeconds * 400);
@@ -123,8 +124,8 @@ export function createLessor(store: Store, { clock, onGranted, onRevoked }: Less
   const checkpointAtMs = (lease: Lease): number =>
     (expiriesMs.get(lease.id) ?? 0) - lease.remainingMs + checkpointStepMs(lease);
   /**
-   * Records that a lease's remaining time is about to be checkpointed, so the log may now hold less than the lease's
-   * full TTL. Returns the remaining time to checkpoint.
+   * Records that a lease's remaining time is about to be checkpointed to the Raft log. From then on, the time in the
+   * log may be less than the lease's full TTL. Returns the remaining time to checkpoint.
    */
   const lower = (id: bigint, nowMs: number): LeaseRemainder => {
     lowerings.set(id, ++lastLowering);

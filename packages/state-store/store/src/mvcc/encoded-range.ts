@@ -1,7 +1,7 @@
 /**
- * Serves a Range request directly as an encoded `RangeResponse`. Versions are stored as `mvccpb.KeyValue` bytes, so
- * they are copied without decoding. A request with a non-default sort order, with filters, or without values is served
- * from decoded messages instead.
+ * Serves a Range request directly as an encoded `RangeResponse`. Each version of a key is stored as `mvccpb.KeyValue`
+ * bytes, so it is copied without decoding. A request that has a non-default sort order, has filters, or does not ask
+ * for values is served from decoded messages instead.
  */
 import { clampInteger, etcdserverpb } from '@flotilla/wire';
 import { framedLength, withHeader, writeFramed } from '../encoding/framing.ts';

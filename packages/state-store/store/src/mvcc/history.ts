@@ -259,9 +259,10 @@ export class History {
   }
 
   /**
-   * Returns the closed pages up to a main revision in which at least half of the records are dead, oldest first. A
-   * page's dead tombstones may be removed only if no older page will still contain dead versions. In the example below,
-   * brackets are pages and † is a tombstone. Only a third of the first page is dead, so it is not rewritten:
+   * Returns the closed pages in which at least half of the records are dead, oldest first. Only pages up to the
+   * revision `upToMain` are considered. A page's dead tombstones may be removed only if no older page will still
+   * contain dead versions. In the example below, brackets are pages and † is a tombstone. Only a third of the first
+   * page is dead, so it is not rewritten:
    *
    *     [a=1 b=1 c=1]  [d=1 a† d=2 d†]   compacted: a=1 is one of three, and stays; a† must stay with it
    */
@@ -279,8 +280,9 @@ export class History {
   }
 
   /**
-   * Returns the page changes up to a main revision that have not been written to the archive. The caller must call
-   * `settle` once they are all written, after which the closed pages may be evicted from memory.
+   * Returns the changes to the history's pages, up to revision `upToMain`, that are not in the database yet. The caller
+   * must call `settle` once it has written them all. Pages that receive no more appends may then be evicted from
+   * memory.
    */
   takeChanges(upToMain: number): { readonly changes: readonly PageChange[]; settle(): void } {
     const changes: PageChange[] = this.#deleted.map((name) => ({ name, records: undefined }));

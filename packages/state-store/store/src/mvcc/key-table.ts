@@ -143,8 +143,8 @@ export class KeyTable {
   }
 
   /**
-   * Returns the number of the newest version's bytes in memory that follow the key. This is 0 only for an evicted row,
-   * because every version encodes at least a revision.
+   * Returns how many bytes follow the key in the in-memory encoding of the key's newest version. This is 0 only if the
+   * version has been evicted from memory, because every version encodes at least a revision.
    */
   valueLength(id: KeyId): number {
     const keyLength = this.keyLength(id);

@@ -50,8 +50,8 @@ export class KeyWords {
   }
 
   /**
-   * Replaces the word (a key's four bytes after the list's common prefix) at `position` with that of `key`. `accepts`
-   * must return true for the key.
+   * Overwrites the entry at `position` with the four bytes of `key` that follow the prefix common to all keys in the
+   * list. `accepts` must return true for the key.
    */
   replace(position: number, key: Uint8Array): void {
     this.#words[position] = readKeyWord(key, this.#prefixLength, key.length);
@@ -70,9 +70,9 @@ export class KeyWords {
   }
 
   /**
-   * Initializes this index for the part of another key list that starts at `first`, by copying that list's words (each
-   * key's four bytes after the common prefix). The words are recomputed only if the part has a much longer common
-   * prefix.
+   * Initializes this index by copying `count` words from the index `from`, starting at `first`. A word is the four
+   * bytes of a key that follow the keys' common prefix. The words are recomputed only if the keys in `list` have a much
+   * longer common prefix.
    */
   takePart(from: KeyWords, first: number, list: KeyList, count: number): void {
     const sample = list.keyAt(0).slice();
@@ -113,8 +113,9 @@ export class KeyWords {
 }
 
 /**
- * When a key list is split, a part's common prefix may be longer than the whole list's. If it grows by this many bytes,
- * `takePart` recomputes the part's search words (each key's four bytes after the prefix) instead of copying them.
+ * Keys are searched by the four bytes that follow their common prefix. When a key list is split, a part may have a
+ * longer common prefix than the whole list. If it is longer by at least this many bytes, `takePart` recomputes each
+ * key's four bytes instead of copying them.
  */
 const worthwhileBytes = 2;
 

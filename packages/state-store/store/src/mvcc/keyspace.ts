@@ -1,7 +1,7 @@
 /**
  * The MVCC keyspace: all keys with all their versions that have not been compacted. The newest version of each key is
- * in the key table, unless it was evicted, and older versions are in the history. There is a single writer, and the
- * caller assigns the revision of every change.
+ * in the key table, unless it was evicted from memory, and older versions are in the history. There is a single writer,
+ * and the caller assigns the revision of every change.
  */
 import { assert } from '@flotilla/base';
 import type { LeaseTable } from './lease-table.ts';

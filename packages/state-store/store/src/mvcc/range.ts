@@ -175,8 +175,8 @@ function orderBy(target: etcdserverpb.RangeRequest.SortTarget): Order {
 }
 
 /**
- * Returns the function that strips a version for a keys_only request. Since etcd 3.7, such a response has no lease
- * either, because it is served from the index, unless the request sorts by value.
+ * Returns the function that removes the value from each result of a `keys_only` request. It also removes the lease,
+ * unless the request sorts by value. This matches etcd 3.7 and later, which serve such requests from the index.
  */
 function hideValue(request: RangeRequest): (version: KeyVersion) => KeyVersion {
   if (request.sort_target === SortTarget.VALUE) return (version) => ({ ...version, value: noBytes });

@@ -33,8 +33,8 @@ export interface SliceLimits {
 }
 
 /**
- * The number of keys that one read from a history page counts as, because the page may have to be loaded from disk and
- * verified.
+ * One read from a history page counts as this many keys toward a slice's key limit, because the page may have to be
+ * loaded from disk and verified.
  */
 const pageReadKeys = 32;
 
@@ -47,7 +47,10 @@ export const usualSlice: SliceLimits = { keys: 4096, bytes: 1024 * 1024 };
  */
 export type SlicedRange = Generator<void, Outcome<readonly Uint8Array[]>>;
 
-/** The number of times that compactions may interrupt a sliced range. After that, the range is served in one step. */
+/**
+ * How many times compactions may interrupt a range request that is read in several steps. After that, the whole range
+ * is read in one step.
+ */
 const attemptsMax = 3;
 const tags = { header: 0x0a, kvs: 0x12, more: 0x18, count: 0x20 } as const;
 const { SortOrder, SortTarget } = etcdserverpb.RangeRequest;
@@ -78,8 +81,8 @@ function isSliceable(request: RangeRequest, { keys }: SliceLimits): boolean {
   if ((request.sort_target ?? SortTarget.KEY) !== SortTarget.KEY || request.sort_order === SortOrder.DESCEND)
     return false;
   if (clampInteger(request.revision) > 0) return true;
-  // At the newest revision, a count or a range with a small limit needs no slicing, because the sorted index counts
-  // whole blocks of keys without reading them.
+  // At the newest revision, a count or a range with a small limit need not be read in slices, because the sorted index
+  // counts whole blocks of keys without reading them.
   const limit = clampInteger(request.limit);
   return request.count_only !== true && (limit <= 0 || limit > keys);
 }

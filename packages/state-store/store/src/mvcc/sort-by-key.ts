@@ -7,9 +7,9 @@ import type { KeyId, KeyTable } from './key-table.ts';
 
 const bytesPerRound = 3;
 /**
- * The number of array positions that fit in a sort key, which packs three key bytes and an ID's position into one
- * number. It exceeds the number of IDs that fit in memory. With 257 values per key byte (0 means that the key has
- * ended), the packed numbers stay safe integers.
+ * For sorting, three bytes of a key and the array position of the key's ID are packed into one number. This constant is
+ * the number of positions that can be encoded. It exceeds the number of IDs that fit in memory. With 257 values per key
+ * byte (0 means that the key has ended), the packed numbers stay safe integers.
  */
 const placeCount = 2 ** 28;
 const fewIds = 12;

@@ -31,7 +31,8 @@ export class ValueEvictor {
     const keptBytes = Math.min(smallValueBytes, this.#maxBytes);
     for (let steps = stride + writtenBytes / stride; steps > 0 && table.valueBytes > this.#maxBytes; steps--) {
       const id = (this.#hand = (this.#hand + 1) % table.rowCount);
-      // The liveness check also skips free rows, because a row's last version before it is freed is always a tombstone.
+      // `isLive` is also false for unused rows of the table, because a row's last version before it is freed is always
+      // a tombstone.
       if (table.isLive(id) && table.valueLength(id) > keptBytes) table.evict(id);
     }
   }

@@ -18,10 +18,10 @@ export function generationName(number: number): string {
 }
 
 /**
- * Returns the number of the current generation, and removes all other generations. Returns undefined on the first
- * start.
- * @throws OperatingError `STATE_DAMAGED` if the record is unreadable, or is missing although generations exist, or
- *   `STATE_FORMAT` if a newer version wrote the record
+ * Returns the number of the current generation (a numbered database directory), and removes all other generations.
+ * Returns undefined on the first start.
+ * @throws OperatingError `STATE_DAMAGED` if the file `current` is unreadable, or is missing although generations exist;
+ *   `STATE_FORMAT` if a newer version wrote that file
  */
 export async function findGeneration(directory: StateDirectory): Promise<number | undefined> {
   const record = await directory.readCurrent();

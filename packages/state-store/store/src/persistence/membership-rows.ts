@@ -10,8 +10,8 @@ export function membershipRowChanges(ledger: RowLedger, batches: readonly Applie
 }
 
 /**
- * Returns the rows for the initial members of a new state. They must be stored, because the flags of a later start may
- * no longer list those members.
+ * Returns the database rows that record the cluster's initial members in a newly created state database. They must be
+ * stored, because this member may later be restarted with flags that no longer list those members.
  */
 export function initialMembershipRows(ledger: RowLedger, initial: InitialMembership | undefined): RowChange[] {
   const members = new MemberTable();

@@ -72,8 +72,8 @@ export class RetryingDatabase implements StateDatabase {
   #isSpent = false;
   #renewing: Promise<void> | undefined;
   /**
-   * The copy that will replace a database that accepts no more writes after a full disk. The copy is already opened and
-   * verified, but may not be recorded as the current database yet.
+   * After the disk has been full, a database accepts no more writes. This is the copy that will replace it. The copy is
+   * already opened and verified, but may not be recorded as the current database yet.
    */
   #successor: NumberedDatabase | undefined;
   #isSuperseded = false;
@@ -128,8 +128,8 @@ export class RetryingDatabase implements StateDatabase {
   }
 
   /**
-   * Prevents any copy of this database from becoming current, and waits until a switch that is in progress has
-   * finished. Call it before another generation becomes current.
+   * Prevents this database from switching to a copy of its files, as it may after a full disk. Waits until any switch
+   * in progress has finished. Call it before another database replaces this one.
    */
   async supersede(): Promise<void> {
     this.#isSuperseded = true;
@@ -214,7 +214,7 @@ export class RetryingDatabase implements StateDatabase {
   /**
    * Verifies that a copied database contains exactly the rows that were written.
    * @throws OperatingError `STATE_WRITE_FAILED` if the copy has lost batches, or `STATE_DAMAGED` if its rows do not
-   *   match its head
+   *   match the totals that it records for them
    */
   async #check(database: StateDatabase): Promise<void> {
     const found = database.get(headKey);

@@ -24,8 +24,8 @@ export interface SizeMeter {
 }
 
 /**
- * Creates a meter for the disk size of the state.
- * @param number returns the number of the current generation
+ * Creates a meter for the size of the store's state database on disk.
+ * @param number returns the generation number that identifies the database's current directory
  */
 export function createSizeMeter({ directory, clock, onFailure }: SizeMeterOptions, number: () => number): SizeMeter {
   let sizeBytes = 0;

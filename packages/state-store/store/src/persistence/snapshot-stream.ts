@@ -4,8 +4,8 @@
  *   "FLOTSNAP"  u8 format version   u64 cluster ID   the head row's stored value, with its checksum
  *   then for each row: u32 length of key, u32 length of value, key, stored value with its checksum
  *
- * The head gives the number of rows and their totals, so the stream needs no end marker. The sender's member ID is not
- * included, because the receiver writes its own.
+ * The head row gives the number of rows and their totals, so the stream needs no end marker. The sender's member ID is
+ * not included, because the receiver writes its own.
  */
 import { OperatingError } from '@flotilla/base';
 import { readUint32, writeUint32 } from '../encoding/bytes.ts';
@@ -20,7 +20,7 @@ const rowHeaderBytes = 8;
 const chunkBytes = 256 * 1024;
 /**
  * The maximum size of a row in a snapshot, in bytes. It is far above any valid row: by default a value has at most 1.5
- * MiB, and a page exceeds its target size by at most one value.
+ * MiB, and a row that holds a page of history exceeds its target size by at most one value.
  */
 const rowBytesMax = 256 * 1024 * 1024;
 
@@ -41,8 +41,8 @@ export async function* streamSnapshot(
   let parts: Uint8Array[] = [prelude];
   let size = prelude.length;
   for await (const { key, value } of snapshot.rows()) {
-    // The head row and the format row, which are the only rows with one-byte keys, are skipped. The head has already
-    // been sent, and the receiver writes its own format row.
+    // Only the two metadata rows have one-byte keys. Skip them: `head` was already sent in the prelude, and the
+    // receiver writes its own format version.
     if (key.length === 1) continue;
     const header = new Uint8Array(rowHeaderBytes);
     writeUint32(header, 0, key.length);
@@ -110,7 +110,8 @@ export class SnapshotReader {
   }
 
   /**
-   * Checks that the whole snapshot has been read, and returns its head.
+   * Checks that the whole snapshot has been read, and returns its `Head`, which has the log position and revisions of
+   * the stored state.
    * @throws OperatingError `SNAPSHOT_DAMAGED` if the stream is incomplete
    */
   finish(): Head {

@@ -22,16 +22,16 @@ export interface StateDirectory {
   /** Reads the record that names the current generation. Returns undefined if there is no record. */
   readCurrent(): Promise<Uint8Array | undefined>;
   /**
-   * Atomically replaces the record that names the current generation. A crash leaves the old or the new record, and
-   * always the new one once the promise has resolved.
+   * Atomically replaces the record that names the database subdirectory currently in use. A crash leaves the old or the
+   * new record, and always the new one once the promise has resolved.
    */
   writeCurrent(record: Uint8Array): Promise<void>;
   /** Returns the directory names of all generations. */
   generations(): Promise<readonly string[]>;
   removeGeneration(name: string): Promise<void>;
   /**
-   * Copies a generation that accepts no more writes to an unused name, while the original is still open. Returns false,
-   * and makes no copy, if the files kept changing.
+   * Copies a generation (a subdirectory that holds one database) to the unused name `copy`. The original is still open,
+   * but must accept no more writes. Returns false, and makes no copy, if the files kept changing.
    */
   copyGeneration(name: string, copy: string): Promise<boolean>;
   /** Returns the total size of a generation's files, in bytes. */

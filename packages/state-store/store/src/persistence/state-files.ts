@@ -106,8 +106,7 @@ export interface IncomingSnapshot {
    */
   write(chunk: Uint8Array): Promise<void>;
   /**
-   * Verifies and syncs the snapshot, makes it the current generation and opens it. Then closes and removes the old
-   * state.
+   * Verifies and syncs the snapshot, makes it the current database and opens it. Then closes and removes the old state.
    * @param replace called with the new state. It must switch over immediately, because the old state is readable only
    *   until it returns.
    * @throws OperatingError `SNAPSHOT_DAMAGED` if the snapshot is invalid. The snapshot is then aborted, and the old

@@ -55,7 +55,10 @@ export interface StateWriterOptions {
   readonly ledger: RowLedger;
   readonly head: Head;
   readonly clock: Clock;
-  /** Maximum delay before a change is written, in milliseconds, counted from when the Raft log has synced its entry. */
+  /**
+   * Maximum time in milliseconds between the sync of an entry in the Raft log and the write of its changes to the state
+   * database.
+   */
   readonly lagMs: number;
   /**
    * Schedules the next slice of a compaction, which sets the compaction's pace. `tookMs` is the duration of the
@@ -146,7 +149,8 @@ export class StateWriter {
   }
 
   /**
-   * Resolves when the database durably stores a state whose head satisfies `condition`, or when the writer is closed.
+   * Resolves when the durably stored head (the state's log position and revisions) satisfies `condition`, or when the
+   * writer is closed.
    */
   async holds(condition: (head: Head) => boolean): Promise<void> {
     await this.flush();
@@ -308,7 +312,8 @@ export class StateWriter {
       this.#compactedTo = to;
       this.#hasCleanedPages = true;
       this.#compactionEnded();
-      // The rewritten pages are stored by the next batch. Start one now, because an idle store would not write another.
+      // The next batch stores the history pages that the compaction rewrote. Start one now, because an idle store would
+      // not write another.
       this.#start({ sync: false });
     };
     defer(slice, 0);

@@ -39,8 +39,8 @@ interface HashOptions extends HashRange {
 }
 
 /**
- * Hashes the rows on disk. If a compaction happens in the meantime, it starts over, because that changes which versions
- * are skipped.
+ * Hashes the rows on disk, skipping compacted versions of keys. If another compaction happens in the meantime, the
+ * hashing starts over, because more versions must then be skipped.
  */
 export async function hashStored(options: HashOptions): Promise<Outcome<StoredHash>> {
   const { machine, database, settled, upTo } = options;

@@ -55,7 +55,7 @@ export class EventBatch {
 
   /**
    * Returns one encoded response for each item of `fields`, each with all the events.
-   * @param fields see {@link response}
+   * @param fields for each response, the encoded fields that go between the header and the events, such as the watch ID
    */
   responses(header: WatchHeader, fields: readonly Uint8Array[]): EncodedRun {
     return { ...this.#frameOf(header), middles: fields };

@@ -1,6 +1,6 @@
 /**
- * Tests a state whose disk fills up during a batch. The write must wait, reads must continue, and nothing may be lost
- * once there is space again.
+ * Tests the store's state database when the disk fills up while a batch is being written. The write must wait, reads
+ * must continue, and nothing may be lost once there is space again.
  */
 import { appendFileSync, closeSync, mkdirSync, openSync, readdirSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';

@@ -51,8 +51,8 @@ export function ourAnswer(asked: Operation, outcome: AnyOutcome): unknown {
 
 /**
  * Returns a function that predicts the response of the given etcd release from the store's response. It must be called
- * for every request, in order. For a txn with two problems, releases before 3.7 report a different error, so the
- * prediction then comes from a model that checks in their order.
+ * for every request, in order. If a txn has two problems, releases before 3.7 report a different one than the store
+ * does. The prediction then comes from a model that runs its checks in the same order as those releases.
  */
 export function expectedAnswers(level: string): (asked: Operation, ours: unknown) => unknown {
   if (level >= '3.7') return (_, ours) => ours;
@@ -96,9 +96,10 @@ function rangesOf(asked: Operation): etcdserverpb.RangeRequest.$Properties[] {
 }
 
 /**
- * Modifies a request so that it has only one correct response. A sorted range loses its limit, because ties could be
- * cut differently. For etcd before 3.7, keys_only is turned off because it shows the lease there, and invalid sort
- * options are reset because they are not rejected there.
+ * Modifies a request so that it has only one correct response. A sorted range loses its limit, because each
+ * implementation could keep different keys among those that tie. For etcd before 3.7, `keys_only` is turned off and
+ * invalid sort options are reset: those versions include the lease in a keys-only response, and do not reject invalid
+ * sort options.
  */
 export function withOneAnswer(asked: Operation, level: string): Operation {
   for (const range of rangesOf(asked)) {

@@ -1,6 +1,6 @@
 /**
- * Helpers for watch tests: a watch hub in which lagging watchers catch up only when the test triggers it, one slice of
- * work at a time, and streams that are read one response at a time.
+ * Helpers for watch tests. They let a test decide when lagging watchers catch up, one slice of work at a time, and read
+ * a watch stream one response at a time.
  */
 import { seededRandomness } from '@flotilla/base';
 import { Encoded, type EncodedRun, etcdserverpb } from '@flotilla/wire';

@@ -15,7 +15,8 @@ import type { StackService } from '../../stack-service/stack-service.ts';
 import type { ServiceState, Site } from './project-state.ts';
 
 /**
- * The label that marks a temporary file access pod. Its value is the name of the StackService whose files the pod has.
+ * The label that marks a temporary pod through which a service's files are accessed. Its value is the name of that
+ * StackService.
  */
 const filesOfLabel = 'compose.flotilla.dev/files-of';
 /** The annotation on a stopped StackService that records the ID of the image that its replicas last ran. */

@@ -118,8 +118,9 @@ export function stoppedSpec(present: ServiceState): StackServiceSpec {
 }
 
 /**
- * Returns the task with the nodes of the current pods recorded, so that new pods prefer the nodes that hold their
- * writable layers. It also adds `retention` to a service from an earlier Flotilla version that lacks it.
+ * Returns a copy of the task whose `retention` lists the nodes of the service's current pods. New pods prefer those
+ * nodes, which hold the containers' writable layers. If the task comes from an earlier Flotilla version and has no
+ * `retention`, the field is created.
  */
 function withLastNodes(task: Task, { pods }: ServiceState): Task {
   const { retention = { containerId: newId(), volumesId: newId() } } = task;

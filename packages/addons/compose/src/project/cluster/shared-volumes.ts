@@ -121,8 +121,8 @@ function unshared({ name }: SharedVolume, { metadata }: PersistentVolumeClaim, p
 }
 
 /**
- * Moves an unbound claim that `flotilla volume create` made into this project's namespace. Such a claim gets its
- * directory only when a pod first uses it, so there is no directory yet that a second claim could share.
+ * Takes an unbound claim that was made by `flotilla volume create`, and moves it to this project's namespace. Such a
+ * claim gets its directory only when a pod first uses it, so there is no directory yet that a second claim could share.
  */
 async function adopt({ api, namespace, create }: Sharing, volume: SharedVolume, origin: PersistentVolumeClaim) {
   const { labels = {}, annotations = {}, uid = '', resourceVersion = '' } = origin.metadata;

@@ -8,8 +8,8 @@ import type { Service } from './schema.ts';
 import { isZero } from './shapes.ts';
 
 /**
- * A validation error: the path of the offending key, relative to its service or starting at its top-level section, and
- * the error message.
+ * A validation error: the path of the offending key, and the error message. For a key in a service, the path is
+ * relative to that service. Any other path starts with the top-level section.
  */
 type Problem = readonly [path: readonly string[], message: string];
 

@@ -68,8 +68,8 @@ export function findNearestNode(node: Node, [key, ...rest]: Path): Node {
 export type Spend = (position: Position, values: number) => void;
 
 /**
- * Loading a project may process only a limited number of YAML values. Long text counts as one additional value for
- * every this many characters.
+ * Loading a project may process only a limited number of YAML values. A long string counts as one additional value per
+ * `valueLength` characters.
  */
 export const valueLength = 100;
 

@@ -41,8 +41,8 @@ export interface Loading extends Reading {
 const fileMaxBytes = 4 << 20;
 const maxServices = 1000;
 /**
- * Loading a project may process only a limited number of YAML values. Each document adds this fixed number to the
- * count.
+ * Loading a project may process only a limited number of YAML values. Each YAML document counts as this many additional
+ * values.
  */
 const documentCost = 200;
 

@@ -54,7 +54,7 @@ export const deviceCount = scalar('all or an integer', (value) =>
   value === 'all' ? -1 : /^-?\d+$/.test(value) ? Number(value) : undefined,
 );
 
-/** A shape for file permissions. A quoted value is parsed as octal digits, and a YAML number is used as it is. */
+/** The schema for file permissions. A quoted value is parsed as octal digits, and a YAML number is used as it is. */
 export const fileMode: Shape<number> = {
   ...scalar('a file mode such as 0440', (value, node) => {
     if (node.type === 'number') return /^\d+$/.test(value) ? Number(value) : undefined;

@@ -62,7 +62,10 @@ export const alwaysPrinted = <T>(shape: Shape<T>, absent: unknown): Shape<T> => 
   absent,
 });
 
-/** Extends a shape with a short syntax: a string or number is parsed by `parse`, and any other value by `shape`. */
+/**
+ * Extends the schema `shape` with a short syntax: a string or number is parsed by `parse`, and any other value by
+ * `shape`.
+ */
 export function orShort<T>(
   shape: Shape<T>,
   parse: (text: string, node: Node, reading: Reading) => NoInfer<T>,
@@ -126,7 +129,7 @@ export function orOne<T>(shape: Shape<readonly T[]>): typeof shape {
 }
 
 /**
- * Returns the shape of a mapping with user-defined keys. If `parseItem` is given, the mapping may also be written as a
+ * Returns the schema of a mapping with user-defined keys. If `parseItem` is given, the mapping may also be written as a
  * list of strings, such as `KEY=value`.
  */
 export function dictionary<T>(

@@ -186,7 +186,7 @@ export function toOneOff({ metadata, spec, ...type }: StackService, options: One
         // Disable the health check. Nothing waits for a one-off container to be healthy, and it may run a different
         // program than the one the check is meant for.
         healthcheck: { test: ['NONE'] },
-        // For an attached container, the client runs the postStart hook instead of the kubelet. The kubelet would run
+        // For an attached container, the postStart hook is run by the client, not by the kubelet. The kubelet would run
         // the hook before the client lets the program start, which would deadlock if the hook waits for the program.
         postStart: isDetached ? task.postStart : undefined,
       },

@@ -23,8 +23,8 @@ export function pinnedServices(project: Project): ReadonlySet<string> {
     ([, service]) => !isGlobalService(service) && !service.deploy?.placement?.constraints?.length,
   );
   const pinned = new Map(candidates.filter(([, service]) => needsMachine(service, project)));
-  // Iterating over a Map also visits entries added during the loop, so this pins services that share volumes indirectly
-  // too.
+  // Iterating over a Map also visits entries added during the loop, so pinning spreads transitively between services
+  // that share volumes.
   for (const service of pinned.values()) {
     const volumes = namedVolumesOf(service);
     for (const [name, other] of candidates)

@@ -15,8 +15,8 @@ const plainTask = {
 const allAtOnce = { parallelism: 0, monitorSeconds: 0, failureAction: 'continue' };
 
 /**
- * One test case: the service's keys, the fields in which the resulting task differs from `plainTask`, and the expected
- * warnings.
+ * One test case: the service's settings in the Compose file, the fields in which the resulting task differs from
+ * `plainTask`, and the expected warnings.
  */
 type TaskCase = readonly [keys: string, fields: object, ...warnings: readonly string[]];
 

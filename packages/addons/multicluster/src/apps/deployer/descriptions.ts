@@ -99,8 +99,8 @@ export function descriptionDriver(context: DeployerContext): Driver<Description>
 
   const resourceOf = async (feed: Feed) => {
     const type = await findType(feed);
-    // The object reference (`feed`) must have a namespace exactly if its kind is namespaced. Otherwise it could name a
-    // tenant's namespace and still cause a cluster-scoped object to be written.
+    // The object reference (`feed`) must have a namespace if and only if its kind is namespaced. Otherwise it could
+    // name a tenant's namespace and still cause a cluster-scoped object to be written.
     return type?.namespaced === Boolean(feed.namespace) ? child.resource(type) : undefined;
   };
 

@@ -85,8 +85,7 @@ export function helmDriver(context: DeployerContext, access: HelmAccess): Driver
     if (latest && status.startsWith('pending-')) {
       if (!digest?.endsWith(`-${version}`))
         throw new Error(`a Helm operation that the agent did not start is in progress on ${targetOf(release)}`);
-      // The pending release record is deleted, because a killed `helm` process leaves the release pending, which blocks
-      // every later upgrade.
+      // Delete the release record that a killed `helm` process left pending, because it blocks every later upgrade.
       await child.resource(secrets).delete(latest, {}, { signal });
       return install(release, signal);
     }

@@ -13,8 +13,9 @@ import { type Caches, releaseBytes } from './caches.ts';
 const namespaceMaxMiB = 256;
 
 /**
- * Returns a problem if the planned updates would make the namespace's releases exceed the size limit, and otherwise
- * undefined. Releases that are still being withdrawn count toward the limit.
+ * Returns a problem if the planned updates would make the total size of a namespace's releases (its Descriptions and
+ * HelmReleases) exceed `namespaceMaxMiB`, and otherwise undefined. Releases that are still being withdrawn count toward
+ * the limit.
  */
 export function overBudget(
   caches: Caches,

@@ -89,14 +89,14 @@ function onePerNamespace(
   { clock, priorityOf }: { readonly clock: Clock; readonly priorityOf: (key: string) => number },
 ): Reconcile {
   /**
-   * The queue of waiting passes for each namespace. A namespace has an entry, possibly empty, for as long as one of its
-   * passes is running or about to start.
+   * The queue of waiting reconcile passes for each namespace. A namespace has an entry, possibly empty, for as long as
+   * one of its passes is running or about to start.
    */
   const lines = new Map<string | undefined, { readonly priority: number; readonly start: () => void }[]>();
   const startNext = async (namespace: string | undefined, signal: AbortSignal): Promise<void> => {
     if (lines.get(namespace)?.length === 0) return void lines.delete(namespace);
-    // This sleep lets all passes that became due at the same time enter the queue before one is chosen. It also yields
-    // to the event loop, which a pass without writes would never do.
+    // This sleep lets all reconcile passes that became due together enter the queue before one is chosen. It also
+    // yields to the event loop, which a pass without writes would never do.
     await sleep(clock, 0, signal);
     lines.get(namespace)?.shift()?.start();
   };

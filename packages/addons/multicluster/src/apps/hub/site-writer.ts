@@ -1,6 +1,7 @@
 /**
- * This file builds the API writes that make a cluster's namespace in the parent match the cluster's plan. Releases are
- * patched without a resourceVersion, so that the agent's status updates do not cause conflicts.
+ * Each child cluster has a namespace in the parent cluster. This file builds the API writes that make that namespace
+ * match what is planned for the child. Releases are patched without a resourceVersion, so that the agent's status
+ * updates do not cause conflicts.
  */
 import { type KubeObject, applyPatchType, deepEqual, secrets } from '@flotilla/api';
 import { type ApiClient, type EventRecorder, unlessNotFound } from '@flotilla/api-client';

@@ -51,8 +51,8 @@ export function byWeight(total: number, weights: readonly number[], { present, r
   const tied = claims.filter(({ cost }) => cost === highestCost);
   const running = tied.filter(({ isRunning }) => isRunning);
   const cheaper = claims.filter(({ cost }) => cost < highestCost);
-  // When clusters tie for a replica, those that already run it win. Sort by rank only if that does not settle the tie,
-  // because ranks are expensive to compute.
+  // When clusters tie for a replica, those that already run it win. Sort by the tie-breaker `rankOf` only if a tie
+  // remains, because it is expensive.
   const byRank = (some: typeof claims) =>
     cheaper.length + running.length === rest ? some : some.toSorted((a, b) => rankOf(a.cluster) - rankOf(b.cluster));
   const placed = [...cheaper, ...byRank(running), ...byRank(tied.filter(({ isRunning }) => !isRunning))];

@@ -1,7 +1,7 @@
 /**
  * When replicas of a stateless workload move between clusters, the old cluster keeps each replica until its replacement
- * is ready. The functions in this file are pure: the progress of a move is stored in the shares. For example, four
- * replicas move from 4:0 to 1:3 between clusters a and b like this:
+ * is ready. The functions in this file are pure: the progress of a move is stored in each cluster's `Share`, the record
+ * of how many replicas it runs. For example, four replicas move from 4:0 to 1:3 between clusters a and b like this:
  *
  *     ready in b   a                b
  *     0            1, retained 3    3, awaited 3
@@ -24,7 +24,8 @@ export interface Holding {
 }
 
 /**
- * Returns each cluster's wanted share, with `retained` and `awaited` set while replicas are moving.
+ * Returns each cluster's desired share of the replicas. While replicas move between clusters, `retained` counts the old
+ * replicas that keep running, and `awaited` counts their replacements that are not ready yet.
  * @param unplaced the number of replicas for which no cluster has capacity yet
  */
 export function growFirst(holdings: readonly Holding[], unplaced: number): readonly Share[] {

@@ -37,7 +37,7 @@ export function remainderTurns<T extends { readonly base: BaseSpec | undefined }
   return {
     ranksFor(feed) {
       // For each workload, the tie-breaking order of the clusters starts at an offset that is chosen by a hash.
-      // Otherwise Subscriptions that are scheduled at the same time would see the same counts and all pick the same
+      // Otherwise Subscriptions that are scheduled at the same time would see the same ties and all pick the same
       // cluster.
       const offset = parseInt(shortDigest(feedId(feed)).slice(0, 8), 16);
       return (i) => {

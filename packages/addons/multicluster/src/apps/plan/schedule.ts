@@ -78,7 +78,7 @@ export const predictionTimeoutMs = 5000;
 
 /**
  * A stand-in cluster takes over stateless workloads while all chosen clusters are unavailable. This pattern matches the
- * other kinds that it receives. None of these kinds runs any pods.
+ * kinds of supporting objects that the stand-in receives along with those workloads. None of these kinds runs any pods.
  */
 const passiveKinds =
   /^(\/(Namespace|Service|ServiceAccount|ConfigMap|Secret)$|(rbac\.authorization|networking|scheduling)\.k8s\.io\/)/;

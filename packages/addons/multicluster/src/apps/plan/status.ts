@@ -1,6 +1,6 @@
 /**
- * This file has pure functions that aggregate the statuses of a Subscription's releases into the Subscription's status.
- * The last report of a lost cluster is ignored.
+ * Pure functions that compute a Subscription's status from the statuses of what it has deployed to each child cluster.
+ * If a cluster is marked as lost, its last report is ignored.
  */
 import { type Condition, timestamp } from '@flotilla/api';
 import { nameKey } from '@flotilla/api-client';

@@ -55,8 +55,9 @@ interface Body {
 }
 
 /**
- * Returns the HTTP handler of the shadow API. The handler assumes that each request is already authenticated and
- * authorized for its path, so pass it only requests that come from the API server.
+ * Returns the HTTP handler of the shadow API, through which users read and write templates. The handler assumes that
+ * each request is already authenticated and authorized for its path, so pass it only requests that come from the API
+ * server.
  */
 export function createShadowApi({ client, clock }: { readonly client: ApiClient; readonly clock: Clock }) {
   const store = createTemplateStore(client, clock);

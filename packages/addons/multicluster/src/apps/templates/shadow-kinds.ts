@@ -1,6 +1,6 @@
 /**
- * This file determines which kinds the shadow API serves: the built-in kinds, and the kinds of the parent's
- * CustomResourceDefinitions except Clusternet's own.
+ * This file determines which kinds can be stored as templates through the shadow API. These are the built-in kinds and
+ * the parent cluster's custom kinds, except those of the multicluster (Clusternet) API itself.
  */
 import {
   type Kind,

@@ -1,6 +1,6 @@
 /**
- * This file implements the verbs of the shadow API on top of Manifests. Each caller is authorized for one resource and
- * namespace, and never sees templates outside them.
+ * This file implements the verbs of the shadow API, which stores each submitted object as a template in a Manifest.
+ * Each caller is authorized for one resource and namespace, and never sees templates outside them.
  */
 import {
   type DeleteOptions,

@@ -172,7 +172,7 @@ function start(t: Test, ...objects: readonly unknown[]) {
     record,
     /**
      * Writes the HelmRelease and waits for the agent. Returns the reported status and the `helm` invocations, in which
-     * the digest is replaced by `DIGEST`.
+     * the hash after `digest=` is replaced by `DIGEST`.
      */
     async deploy(spec: object = {}, name = 'web') {
       const { metadata } = await deployer.write({ ...chart, ...spec }, name);

@@ -50,8 +50,8 @@ const run = (spec: SubscriptionSpec, sites: readonly Site[], total: number | 'un
   });
 
 /**
- * Runs the scheduler, and formats each binding as `NAME[:ROLE][=REPLICAS[+FAILOVER][?]]`, where `?` marks a pending
- * share.
+ * Runs the scheduler, and formats each binding as `NAME[:ROLE][=REPLICAS[+FAILOVER][?]]`. A `?` means that the clusters
+ * have not yet reported how many replicas they have room for.
  */
 function outline(...inputs: Parameters<typeof run>): string {
   const id = feedId(inputs[0].feeds[0] as Feed);

@@ -54,8 +54,8 @@ export const capacity: Component<CapacityOptions> = {
 };
 
 /**
- * Withdraws the batch resources offered on nodes if the add-on has been disabled. Without the controller, nothing else
- * would reclaim them.
+ * If the capacity add-on has been disabled, withdraws the spare CPU and memory that it has advertised on Nodes for
+ * batch pods. Nothing else would do so once the add-on's controller has stopped.
  */
 async function withdrawIfDisabled(admin: ApiClient): Promise<void> {
   if (await isAddonOff(admin, 'capacity')) await addon.withdrawOffers(admin);

@@ -28,7 +28,8 @@ const retryMs = 1_000;
 
 /**
  * Starts a reporter that publishes a node's network problem in an annotation on its Node object. The annotation holds
- * the text that was last passed to the reporter's `set`. It first removes any annotation left by an earlier process.
+ * the text that was last passed to the reporter's `set`. At startup, the reporter removes any annotation left by an
+ * earlier process.
  */
 export function startNetworkReport(options: NetworkReportOptions): NetworkReport {
   const { client, nodeName: name, annotation, clock, logger } = options;

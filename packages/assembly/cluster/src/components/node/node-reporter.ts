@@ -94,8 +94,8 @@ const runtimeTimeoutMs = 2_000;
 
 /**
  * Returns a function that resolves to the path of the network namespace from which the pod network is probed, or to
- * undefined if Flotilla does not manage the node's pod network. On a machine this namespace always exists. For a node
- * of a local cluster it is created on demand.
+ * undefined if Flotilla does not manage the node's pod network. In a cluster set up with `init` or `join`, this
+ * namespace always exists. For a node of a local cluster it is created on demand.
  */
 function createNamespacePreparer({ choice, network }: NodeReporterOptions): () => Promise<string | undefined> {
   const { namespacesPid, nodeName, nodeAddress, podCidr = '' } = choice;
@@ -124,8 +124,8 @@ async function probe(
   const dns =
     clusterDns === undefined ? undefined : { server: clusterDns, name: `kubernetes.default.svc.${clusterDomain}` };
   const failures = await probePodNetwork({ ...request, namespace, dns, clock, signal });
-  // Check for missing nftables tables only on a real machine. In a local cluster's namespaces, no other program can
-  // change the rules.
+  // Check for missing nftables tables only on a machine set up with `init` or `join`. In a local cluster's namespaces,
+  // no other program can change the rules.
   const missingTables = network.routes?.isManaged === true ? await findMissingTables(request) : [];
   return { type: 'probed', failures, missingTables };
 }

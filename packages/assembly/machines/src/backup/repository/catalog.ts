@@ -62,8 +62,8 @@ export interface Catalog {
   /** The complete backups in the repository, oldest first. */
   readonly backups: readonly Backup[];
   /**
-   * The restic snapshots that are not part of a complete backup: data snapshots without a confirming receipt, and
-   * receipts whose data snapshot is missing.
+   * The restic snapshots that are not part of a complete backup. A complete backup has a snapshot with the data and a
+   * second snapshot that confirms it. Each snapshot listed here lacks its counterpart.
    */
   readonly leftovers: readonly Pick<Backup, 'id' | 'clusterId' | 'run'>[];
 }

@@ -83,7 +83,7 @@ function backupArguments(clusterId: string, file: string, tags: readonly string[
 }
 
 /**
- * Stores a tar stream in the repository as a restic snapshot that is not yet confirmed.
+ * Stores a tar stream in the repository as a restic snapshot that is not yet marked as a complete backup.
  * @param open returns the stream, which must throw if it is incomplete. It is called again if the repository was
  *   locked.
  */
@@ -115,7 +115,10 @@ function parseSummary(output: string): { readonly total_bytes_processed?: number
   return JSON.parse(/\{"message_type":"summary".*\}/.exec(output)?.[0] ?? '{}') as object;
 }
 
-/** Marks a stored stream as a complete backup by storing a receipt, which is a second, tiny restic snapshot. */
+/**
+ * Marks data that was streamed into the repository as a complete backup. The mark is a second, tiny restic snapshot,
+ * called a receipt.
+ */
 export async function confirmStream(
   restic: Restic,
   stored: StoredStream,

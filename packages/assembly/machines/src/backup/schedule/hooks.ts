@@ -17,8 +17,8 @@ export interface PodHook {
 export interface ClaimBackupOptions {
   readonly stopsPods: boolean;
   /**
-   * A top-level directory of the volume that a pre-backup hook fills. If set, only this directory is backed up instead
-   * of the whole volume.
+   * A directory at the volume's top level, into which a pre-backup hook writes its output. If set, only this directory
+   * is backed up instead of the whole volume.
    */
   readonly directory: string | undefined;
 }

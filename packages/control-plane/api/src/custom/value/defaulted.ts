@@ -71,8 +71,9 @@ function filled(value: unknown, schema: JsonSchema | undefined, budget: Budget):
 }
 
 /**
- * Returns a schema's default value, and charges its size to the budget. Unknown metadata fields are pruned from
- * embedded resources in the default, just as they are from objects that a client sends.
+ * Returns a schema's default value. Its size is subtracted from `budget`, which limits how much defaults may enlarge an
+ * object. Unknown metadata fields are pruned from embedded resources in the default, just as they are from objects that
+ * a client sends.
  */
 function defaultOf(schema: JsonSchema, budget: Budget): unknown {
   budget.left -= JSON.stringify(schema.default).length;

@@ -28,8 +28,8 @@ export function earlierField({ before, now, schema }: EarlierValue, key: string)
 const keyText = (item: unknown, schema: JsonSchema): string => JSON.stringify(inOrder(listItemKeyFields(item, schema)));
 
 /**
- * Caches of each list's old items by key, and of whether a value is unchanged. Without them, both would be recomputed
- * for every item of a long list.
+ * Two caches for comparing an updated value with its old version: one indexes each old list's items by key, and the
+ * other records whether a value is unchanged. Without them, both would be recomputed for every item of a long list.
  */
 const itemsByKeys = new WeakMap<EarlierValue, ReadonlyMap<string, unknown>>();
 const unchanged = new WeakMap<EarlierValue, boolean>();

@@ -28,8 +28,8 @@ const words: Readonly<Record<Bound, string>> = {
   maxLimitRequestRatio: 'ratio',
 };
 /**
- * The ordering constraints between the bounds of a resource: `low` must not exceed `high`. If it does, the error has
- * the field path of the bound in the column `named`, and quotes the value of the bound in the column `shown`.
+ * The ordering constraints between the bounds of a resource: `low` must not exceed `high`. If it does, the error is
+ * reported for the field `named`, and its message quotes the value of the field `shown`.
  */
 const ascending: readonly (readonly [low: Bound, high: Bound, named: Bound, shown: Bound])[] = [
   ['min', 'max', 'min', 'min'],

@@ -127,8 +127,8 @@ function linesOf(sent: Json, answer: Answer): readonly string[] {
 }
 
 /**
- * Runs all steps against an answerer and returns the answer lines of each step. An update starts from the object that
- * the same answerer created.
+ * Runs all steps against one implementation (this package or Kubernetes), and returns the response lines of each step.
+ * An update starts from the object that the same implementation created.
  */
 export async function answersTo(steps: readonly Step[], answerer: Answerer): Promise<readonly (readonly string[])[]> {
   const answers: (readonly string[])[] = [];

@@ -93,8 +93,8 @@ export async function prepareEvaluation(
 
   let touchesLeft = objectTouchesMax;
   const evaluate = (program: Program, budget: Budget): Value => {
-    // The limit on the number of elements that expressions may read is also checked before evaluation, because the
-    // remaining match conditions are still evaluated after one has failed.
+    // An earlier match condition may have exceeded the limit on the number of elements read. The remaining conditions
+    // are still evaluated after such a failure, so check the limit first.
     if (touchesLeft < 0) throw new OutOfBudget();
     const { value, cost, touched } = program.evaluate((name) => valueOf(name, budget));
     budget.left -= cost;

@@ -43,7 +43,7 @@ export function nodeRestriction(allows: Allows): AdmissionPlugin {
     ],
     seesOrders: true,
     seesBoundPods: true,
-    // `screen` runs before the request body is read, so the resource's rule sees an update that changes nothing. It
+    // `screen` runs before the request body is read, so the check for this resource sees the object as unchanged. It
     // therefore rejects the request only if the object belongs to another node.
     screen(attributes) {
       const node = nodeNameOf(attributes.user);

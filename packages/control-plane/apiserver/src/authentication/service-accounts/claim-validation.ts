@@ -63,8 +63,8 @@ export function invalidClaim(claims: AccountClaims, find: FindObject, nowMs: num
 
 /**
  * Returns the reason why a legacy token is no longer valid, or undefined if it is valid. The token's Secret must still
- * contain the token. `noteUse` is called even if the Secret is labeled as invalid, because a token that is still in use
- * must not be cleaned up.
+ * contain the token. `noteUse` records the token's use even if the Secret is labeled as invalid, because a token that
+ * is still in use must not be cleaned up.
  */
 export function fallenLegacyClaim(
   claims: LegacyClaims,

@@ -42,8 +42,8 @@ export interface Reservations {
 }
 
 /**
- * The number of random candidates that are tried before all reservations are listed. A random candidate is usually
- * free.
+ * The number of random IP addresses or ports that are tried before all reservations are listed to find a free one. A
+ * random candidate is usually free.
  */
 const blindDraws = 4;
 

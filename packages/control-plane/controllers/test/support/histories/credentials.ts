@@ -204,7 +204,10 @@ const certificates: Subject = {
   },
 };
 
-/** The certificate requests of two machines that have different keys and both claim the node name `n1`, by machine. */
+/**
+ * Each machine's certificate request, in a scenario where two machines with different keys both claim the node name
+ * `n1`.
+ */
 const rivals = new Map<string, Promise<SigningRequest>>();
 
 async function askForName(environment: Environment, machine: string): Promise<void> {

@@ -14,7 +14,9 @@ export interface DisturbedOptions {
   readonly disturbances: Disturbances;
   /** Kills the controller manager that uses this transport. */
   readonly kill: () => void;
-  /** The transport adds the `group/resource` of every collection that the controller manager lists to this set. */
+  /**
+   * A set in which the transport records the `group/resource` of every collection that the controller manager lists.
+   */
   readonly listed: Set<string>;
 }
 

@@ -1,6 +1,6 @@
 /**
- * A transport that answers requests locally if no invariant depends on them, to speed up the thousands of randomized
- * histories.
+ * A transport that speeds up the thousands of randomized history tests. If none of the tests' invariants depends on a
+ * request, the transport answers it without calling the API server.
  */
 import { type KubeObject, configMaps, groupDiscoveryList, pods, replicaSets } from '@flotilla/api';
 import type { Transport } from '@flotilla/api-client';
@@ -11,7 +11,10 @@ import type { Transport } from '@flotilla/api-client';
  */
 const discovery = (['core', 'named'] as const).map((part) => groupDiscoveryList([configMaps, pods, replicaSets], part));
 
-/** Wraps a transport so that discovery is reduced, Events are discarded, and every SubjectAccessReview is allowed. */
+/**
+ * Wraps a transport so that API discovery lists only three resources, Events are discarded, and every
+ * SubjectAccessReview is allowed.
+ */
 export function leanTransport(transport: Transport): Transport {
   return {
     ...transport,

@@ -1,6 +1,7 @@
 /**
- * Defines one test for each subject of the randomized history tests. The histories run in worker threads, because tap
- * tracks every promise in its own thread, which makes promises slower there.
+ * Defines one test for each entry of `subjects`. Each test runs histories, which are random scenarios for the
+ * controllers. The histories run in worker threads, because tap tracks every promise in its own thread, which makes
+ * promises slower there.
  */
 import { once } from 'node:events';
 import { Worker } from 'node:worker_threads';

@@ -1,6 +1,6 @@
 /**
- * The worker thread that runs the randomized histories. For each subject name that it receives, it checks that subject
- * and replies with the failure message, if there is one.
+ * The worker thread that runs randomized sequences of operations against the controllers. It receives the name of an
+ * entry in `subjects`, tests that entry, and replies with the failure message, if there is one.
  */
 import { parentPort, workerData } from 'node:worker_threads';
 import { assert, errorMessageOf } from '@flotilla/base';

@@ -14,7 +14,10 @@ const mebibyte = 1024 * 1024;
  * of nodes that have the image.
  */
 const least = 23 * mebibyte;
-/** A node reaches the maximum score when the weighted size of the pod's images is this many bytes per container. */
+/**
+ * A node gets the maximum score if it has this many bytes of the pod's images per container. Each image's size is
+ * weighted by the fraction of nodes that have the image.
+ */
 const mostPerContainer = 1000 * mebibyte;
 
 /** One of the pod's images that is present on at least one node. */

@@ -78,10 +78,10 @@ export async function findOtherNetwork(pod: Pod, context: DockerOptionsContext):
 }
 
 /**
- * Returns true if `owner` has the labels and `pod` may join its network namespace. The owner must be in the same
- * Kubernetes namespace, and must not use the host's network. It must not have `hostUsers: false` either: the node's
- * root has created such a pod's user namespace, so the kernel would give a root container every capability in that
- * network.
+ * Returns true if the pod `owner` matches `labels`, and `pod` may join the owner's network namespace. The owner must be
+ * in the same Kubernetes namespace, and must not use the host's network. It must not have `hostUsers: false` either:
+ * the node's root has created such a pod's user namespace, so the kernel would give a root container every capability
+ * in that network.
  */
 export function mayShareNetwork(owner: Pod, pod: Pod, labels: StringMap): boolean {
   const options = parseDockerOptions(owner);

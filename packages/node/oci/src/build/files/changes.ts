@@ -73,8 +73,8 @@ async function* translateChanges(chunks: AsyncIterator<Buffer>, options: ChangeO
   const { lower, mountPoints } = options;
   const whiteouts = new Set<string>();
   /**
-   * New parent directories of mount points. They are written to the layer only if they turn out to have other content
-   * too.
+   * The directories that were newly created as parents of mount points. They are written to the layer only if they turn
+   * out to have other content too.
    */
   let heldBack: TarHeader[] = [];
   let isEmpty = true;

@@ -15,7 +15,10 @@ import { type Build, type Scope, parseBoolean, parseCount, parseMode } from './s
 import type { StepMount } from './step-runner.ts';
 
 export interface PlannedMount {
-  /** The mount's part of the step's cache key, besides the text of the flag. A secret's value is never included. */
+  /**
+   * The text that this mount adds to the build step's cache key, in addition to the `--mount` flag itself. A secret's
+   * value is never included.
+   */
   readonly input?: string;
   readonly environment?: readonly (readonly [string, string])[];
   /** A directory that the step must lock for exclusive use while it runs. */

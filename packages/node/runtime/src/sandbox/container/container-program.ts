@@ -137,8 +137,8 @@ export interface ExecOptions extends Users {
 export function programForExec(context: ContainerContext, { argv, tty }: Command, options: ExecOptions): Program {
   const { config } = context;
   const { cluster, first } = options;
-  // The namespaces of the container's init process that the command joins. The mount namespace is opened first: once
-  // init is in the container's mount namespace, it is in all the container's other namespaces too.
+  // The command joins these namespaces of the container's init process. The mount namespace is opened first: once init
+  // is in the container's mount namespace, it is in all the container's other namespaces too.
   const kinds = [
     'mnt',
     'uts',
@@ -169,7 +169,7 @@ export function programForExec(context: ContainerContext, { argv, tty }: Command
 
 /**
  * Returns true if the container needs a nested user namespace. That is the case if it runs as a non-root user or group
- * while only one uid is mapped in the cluster.
+ * while the cluster's user namespace maps only one uid.
  */
 function hasOwnUserNamespace(config: ContainerConfig, { hasOtherUsers }: Users): boolean {
   const { uid, gid } = containerUserOf(config);

@@ -27,8 +27,8 @@ export interface RootOptions extends Users {
   readonly joinsPids: boolean;
   /**
    * True if the container runs a step of an image build. Its root must then be an overlay, whose upper directory
-   * becomes an image layer. If only one uid is mapped, its calls to change file owners or the user succeed without
-   * effect. Default: false.
+   * becomes an image layer. If the user namespace maps only one uid, system calls such as `chown` and `setuid` succeed
+   * without effect in the container. Default: false.
    */
   readonly isBuildStep?: boolean;
 }
@@ -37,8 +37,8 @@ export interface RootSteps {
   /** The steps that mount the root file system and its /dev at `./root`. */
   readonly begin: readonly Step[];
   /**
-   * The steps that mount everything else and pivot into the root. They must run in the container's PID namespace,
-   * unless `joinsPids` is set.
+   * The steps that run after `begin`: they create the remaining mounts and pivot into the container's root. They must
+   * run in the container's PID namespace, unless `joinsPids` is set.
    */
   readonly finish: readonly Step[];
 }

@@ -31,8 +31,9 @@ export interface KeepId {
    */
   readonly users: UserNamespaceOption;
   /**
-   * Decides whether the container keeps the host user's uid (keep-id). If so, converts the file owners in its volumes
-   * and returns the config with the keep-id user namespace. Otherwise returns undefined.
+   * Decides whether the container should use keep-id, a uid mapping in which the host user has the same uid inside the
+   * container. If so, converts the file owners in the container's volumes, and returns the config with that mapping.
+   * Otherwise returns undefined.
    * @param config the container's config, already completed from its image
    * @throws OperatingError `INVALID_CONTAINER` if converting a volume fails
    */
@@ -42,8 +43,8 @@ export interface KeepId {
 interface KeepIdOptions {
   readonly cluster: ProcessIdentity;
   /**
-   * A file whose modification time records when a container first used the keep-id mapping, which gives the host user
-   * the same uid inside the container. Like the user's files, it should outlive the cluster.
+   * The modification time of this file records when a container first ran in keep-id mode. In that mode, the host user
+   * has the same uid inside the container as on the host. Like the user's files, it should outlive the cluster.
    */
   readonly firstUseFile: string;
   readonly clock: Clock;
@@ -57,8 +58,9 @@ interface KeepIdOptions {
 const userVariable = /(?:^|_)(?:P?UID|USER_?ID)$/i;
 
 /**
- * Maximum wait for another container to stop using a volume in which root and the host user must be swapped as file
- * owners. Compose replaces all services that share a volume at the same time, so an old pod may still be stopping.
+ * Maximum time to wait for another container to stop using a volume, before the ownership of the volume's files is
+ * swapped between root and the host user. Compose replaces all services that share a volume at the same time, so an old
+ * pod may still be stopping.
  */
 const busyTimeoutMs = 30_000;
 const busyPollMs = 500;
@@ -71,13 +73,14 @@ export function runsAsUser(config: ContainerConfig, uid: number): boolean {
 
 interface KeepIdSituation {
   /**
-   * True if the container runs under the host user's uid and mounts a hostPath that the user can write to, or if its
-   * pod requests keep-id with an annotation.
+   * True if the host user should have the same uid inside the container. That is the case if the pod has the keep-id
+   * annotation, or if the container runs under that uid and mounts a hostPath that the user can write to.
    */
   readonly isWanted: boolean;
   /**
-   * True if root and the host user have already been swapped as file owners in one of the container's volumes. Those
-   * owners look right only in keep-id mode, in which the host user has the same uid inside the container.
+   * True if file ownership in one of the container's volumes has already been swapped between root and the host user.
+   * The container then sees the correct owners only in keep-id mode, in which the host user has the same uid inside the
+   * container as on the host.
    */
   readonly hasExchangedVolume: boolean;
   /**
@@ -102,8 +105,8 @@ export function openKeepId({ cluster, firstUseFile, clock, tell }: KeepIdOptions
   const users = { uids: toMappings(ids.user), gids: toMappings(ids.group) };
   const { own: uid, partner } = ids.user;
   /**
-   * The subordinate host uid to which an ordinary container (one without the keep-id mapping) maps the user's uid, such
-   * as 1000. It is undefined if the cluster does not map that uid, because no process or file can then have it.
+   * The host uid of a process that runs as `uid`, such as 1000, in a container with the ordinary ID mapping. It is
+   * undefined if the cluster's user namespace does not map `uid`, because no process or file can then have it.
    */
   const formerUid = uid === partner ? toVisibleUid(cluster, uid) : undefined;
 
@@ -137,9 +140,9 @@ export function openKeepId({ cluster, firstUseFile, clock, tell }: KeepIdOptions
       const isFormer = (path: string) => formerUid !== undefined && hasFormerFiles(path, { uid: formerUid, beforeMs });
       const former = isUser ? hostPaths.filter(isFormer) : [];
       const unexchanged = volumes.filter((path) => !isExchanged(path));
-      // If keep-id was requested, wait for other containers to stop using the volumes whose file owners must be
-      // swapped. A one-off container (one with `guarded` volumes) does not wait, because the Compose service that uses
-      // such a volume is not expected to stop.
+      // If the pod asked to keep the host user's uid, wait for other containers to stop using the volumes whose file
+      // owners must be swapped. A one-off container (one with `guarded` volumes) does not wait, because the Compose
+      // service that uses such a volume is not expected to stop.
       const busy = await findBusy(unexchanged, isRequested && guarded.length === 0 ? busyTimeoutMs : 0);
       const spared = unexchanged.filter(
         (path) =>
@@ -163,13 +166,13 @@ export function openKeepId({ cluster, firstUseFile, clock, tell }: KeepIdOptions
         tell({ pod, type: 'Warning', reason: 'OwnersDiffer', message });
       if (!keeps) return undefined;
 
-      // Do not copy the image's files into a volume in which root and the host user were not swapped as file owners,
+      // If a volume's file owners were not changed to match the container's ID mapping, do not fill it from the image,
       // because the copied files would get the wrong owners.
       const mounts = config.mounts.map((mount) =>
         spared.includes(mount.host_path) ? { ...mount, fills_from_image: false } : mount,
       );
-      // The kubelet has made the pod's Secrets readable for `fsGroup`. If keep-id maps that group to 0 in the
-      // container, group 0 is added so that the Secrets stay readable.
+      // The kubelet has made the pod's Secrets readable for `fsGroup`. If the container's user namespace maps that
+      // group to 0, group 0 is added so that the Secrets stay readable.
       const groups = [...containerUserOf(config).groups, ...(fsGroup === ids.group.partner ? [0] : [])];
       return withUserNamespace({ ...config, mounts }, users, { supplemental_groups: groups });
     },
@@ -249,7 +252,9 @@ interface Obstacles {
    * them in `protected_volumes`.
    */
   readonly spared: readonly string[];
-  /** Maps each directory to the reason why root and the host user could not be swapped as the owners of its files. */
+  /**
+   * The directories in which swapping file ownership between root and the host user has failed, each with the reason.
+   */
   readonly refusals: ReadonlyMap<string, string>;
 }
 

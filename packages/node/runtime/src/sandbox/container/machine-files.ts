@@ -8,8 +8,8 @@ import { isBelow } from '@flotilla/linux';
 import { defaultPath, isSeenByContainers } from './machine-root.ts';
 
 export function hasProgram(program: string): boolean {
-  // `node` is always available, because the Node.js binary that runs this process is mounted into containers wherever
-  // it is installed.
+  // `node` is always available, because this process's Node.js binary, regardless of its path, is mounted into
+  // containers.
   if (program === 'node') return true;
   if (program.includes('/')) return isAbsolute(program) && isSeenByContainers(program) && isProgram(program);
   return defaultPath.split(':').some((directory) => isProgram(join(directory, program)));

@@ -102,8 +102,8 @@ function isInDev(source: string): boolean {
 
 /**
  * Returns the mount options of a volume. Volumes are `nodev` unless the container is privileged, because nothing else
- * protects the host's disks. In a cluster without root, a path below /dev that the pod mounts explicitly is also
- * usable, because the container has no more access to it than the host user.
+ * protects the host's disks. In a rootless cluster, `nodev` is also omitted for a writable mount of a path below /dev,
+ * because the container has no more access to that path than the host user has.
  */
 function volumeOptions(
   source: string,

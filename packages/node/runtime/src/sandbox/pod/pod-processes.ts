@@ -38,8 +38,8 @@ export function hasHostPid({ linux }: PodSandboxConfig): boolean {
 
 /**
  * Returns the `nsenter` argument that enters the PID namespace of a `hostPID` pod. That is the host's PID namespace if
- * the node uses the host network and has a cgroup, which is needed to kill such containers when the cluster stops. On
- * any other node it is the cluster's PID namespace.
+ * the node uses the host network and has a cgroup. The cgroup is needed to kill containers in that namespace when the
+ * cluster stops. On any other node it is the cluster's PID namespace.
  */
 export function enterNodeProcesses({ identity, hasMachineNetwork, cgroup }: ClusterNamespaces): string {
   const isMachine = hasMachineNetwork && cgroup.length > 0;

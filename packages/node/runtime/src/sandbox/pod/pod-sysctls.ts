@@ -54,7 +54,7 @@ export async function setPodSysctls(
 
 /**
  * Clamps a value of `net.ipv4.ping_group_range` to the groups that the user namespace maps. The kernel rejects a range
- * with an unmapped end, such as the common `0 2147483647` without root, and no process can have an unmapped group
+ * with an unmapped end, as the common `0 2147483647` has in a rootless cluster. No process can have an unmapped group
  * anyway. Returns undefined for an empty range, which is already the default in a new namespace.
  * @param offset the node's gid for group 0 of a pod with `hostUsers: false`
  */

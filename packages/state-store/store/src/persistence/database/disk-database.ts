@@ -39,8 +39,8 @@ const leastValueBytes = 2 * 1024;
  */
 const leastAppendBytes = 64 * 1024;
 /**
- * A value file's live values are moved to a new file when less than this fraction of it is live. `mostInUseCompacted`
- * is the threshold during `compact`.
+ * Large values are stored in separate files. When less than this fraction of such a file is still in use, its remaining
+ * values are moved to a new file. During `compact`, the threshold is `mostInUseCompacted` instead.
  */
 const mostInUse = 1 / 2;
 const mostInUseCompacted = 7 / 8;
@@ -125,8 +125,8 @@ class DiskDatabase {
   get(key: Uint8Array): Uint8Array | undefined {
     this.#mustBeOpen();
     const place = this.#live.placeOf(bytesToText(key));
-    // A value that is in neither a known value file nor LevelDB is looked up once more, through the file location
-    // stored in LevelDB. A batch in progress may have moved the value to a file without updating `#live` yet.
+    // If both lookups miss, check whether LevelDB records a file location for the value. A write batch in progress may
+    // have moved the value to a file without updating `#live` yet.
     return place ? this.#files.read(place) : (this.#level.get(key) ?? this.#placed(this.#level.get(placeKey(key))));
   }
 
@@ -190,7 +190,8 @@ class DiskDatabase {
   }
 
   /**
-   * Reads the next values to move out of a mostly dead file. It skips the rows that `changes` overwrites or deletes.
+   * Reads the next live values to move out of a value file that is mostly garbage. It skips the rows that `changes`
+   * overwrites or deletes.
    */
   async #take(share: number, changes: readonly RowChange[]): Promise<readonly LargeValue[]> {
     const part = this.#moves.take(share);
@@ -244,7 +245,10 @@ class DiskDatabase {
 /** A row change whose value is written to a value file. */
 type LargeValue = RowChange & { readonly value: Uint8Array };
 
-/** Returns the large values of a batch, or an empty list if together they are too small to justify a sync. */
+/**
+ * Returns the values of a batch that are large enough to be stored in a file outside LevelDB. Returns an empty list if
+ * together they are too small to justify syncing that file.
+ */
 function largeValues(changes: readonly RowChange[]): readonly LargeValue[] {
   const large = changes.filter((change): change is LargeValue => (change.value?.length ?? 0) >= leastValueBytes);
   const bytes = large.reduce((sum, { value }) => sum + value.length, 0);
@@ -259,8 +263,8 @@ class PlacedChanges {
   readonly ofLevel: RowChange[] = [];
   readonly #live: LiveValues;
   /**
-   * The file location of each changed row's value after the changes so far, by row key. Undefined means that the value
-   * is not in a file.
+   * Maps the key of each row that this batch has changed so far to the location of the row's value in a value file.
+   * Undefined means that the value is not in such a file.
    */
   readonly #places = new Map<string, ValuePlace | undefined>();
 

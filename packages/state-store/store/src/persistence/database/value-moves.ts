@@ -1,6 +1,6 @@
 /**
- * Selects the live values in mostly dead value files, a part at a time, so that they can be moved and the files
- * deleted.
+ * Large values are stored in separate value files. When most of a file is obsolete, this module selects its live
+ * values, about 1 MiB at a time, so that they can be moved and the file deleted.
  */
 import { bytesToText } from '../../encoding/bytes.ts';
 import type { LiveValues } from './live-values.ts';
@@ -8,8 +8,8 @@ import type { ValueFiles } from './value-files.ts';
 import type { PlacedRow } from './value-place.ts';
 
 /**
- * Maximum number of bytes to move with one batch, unless a single value is longer. It is about the size of a typical
- * batch, so that dead values do not outgrow the live ones.
+ * Maximum number of bytes that one write batch moves out of files that hold mostly obsolete values. A single longer
+ * value may exceed it. It is about the size of a typical batch, so that obsolete values do not outgrow the live ones.
  */
 const partBytes = 1024 * 1024;
 
@@ -26,7 +26,8 @@ export class ValueMoves {
   }
 
   /**
-   * Returns the next rows whose values should be moved, or an empty list if no file is sparse enough.
+   * Returns the next rows whose values should be moved out of a value file that holds little live data. Returns an
+   * empty list if there is no such file.
    * @param mostInUse the live fraction below which a file is emptied. See {@link LiveValues.sparsest}.
    */
   take(mostInUse: number): readonly PlacedRow[] {
