@@ -36,7 +36,7 @@ function resume(entries: readonly JournalEntry[], commit: string, variables: Res
 }
 
 t.test(
-  'a resumed long test run repeats the files that RERUN names, and after a new commit also repeats failed and changed files',
+  'a resumed long test run decides which files to repeat from RERUN, their earlier results and the changes since then',
   async (t) => {
     const cases = [
       ['old', {}, '', 'raft store swap#1/2'],

@@ -45,7 +45,7 @@ import {
   together,
 } from './steps.ts';
 
-/** The namespace and host port that one run of a history uses exclusively. */
+/** The namespace and host port that are reserved for one run of a test scenario (a `History`). */
 export interface Place {
   readonly namespace: string;
   readonly hostPort: number;

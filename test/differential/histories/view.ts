@@ -1,5 +1,5 @@
 /**
- * Normalizes the objects of a history (a random test scenario) for comparison. It removes everything that would also
+ * Normalizes the objects of a history (a sequence of steps) for comparison. It removes everything that would also
  * differ between two runs of Kubernetes: UIDs, timestamps, addresses, generated names, template hashes, the choice
  * among equivalent nodes, and the order of sets.
  */

@@ -122,8 +122,7 @@ export async function runUp(options: UpCommandOptions): Promise<void> {
         const how =
           cluster.unready === undefined ? `after ${seconds()} s` : 'but not ready; `status` shows what is missing';
         const greeting = `Cluster ${config.name} is up ${how}. ${where}`;
-        // If the API server rejects the cluster's initial objects, only print a warning, so that a user's webhook can't
-        // keep the cluster from starting.
+        // A rejected initial object causes only a warning, so that a user's webhook can't block the cluster's start.
         await applyTo(cluster, initial, { tell: screen.print, onlyCreates: true }).catch((error: unknown) =>
           screen.print(`Warning: ${config.initialObjects}: ${errorMessageOf(error)}`),
         );

@@ -2,8 +2,8 @@
  * Builds the workload objects of a service. A service that always restarts becomes a Deployment or a DaemonSet. A
  * service whose replicas can exit permanently gets one Job per replica, so that scaling does not affect the other
  * replicas. Jobs are immutable, so a Job's name contains a hash of what it runs. Replicas with anonymous volumes each
- * mount different claims, so if they always restart, each gets a separate Deployment, which is named and replaced like
- * a Job.
+ * mount different claims, so they can't share a Deployment. If they always restart, each gets its own Deployment, whose
+ * name also contains that hash.
  */
 import { type DaemonSet, type Deployment, type Job, type Node, isTerminating, termMatcher } from '@flotilla/api';
 import { revisionLabel, shortHash, slotLabel } from '../stack-service/names.ts';

@@ -21,8 +21,8 @@ interface Silence {
   readonly ticks: number;
   /**
    * The number of consecutive timer ticks, up to now, in which this child cluster was disconnected while another child
-   * was connected. Ticks with no connected child do not count, because the parent's own network is then more likely at
-   * fault.
+   * was connected. A tick with no connected child resets the count, because the parent's own network is then more
+   * likely at fault.
    */
   readonly ticksAlone: number;
 }

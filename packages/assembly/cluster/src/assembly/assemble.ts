@@ -129,8 +129,7 @@ export function assembleCluster<Spec extends ClusterSpec>(
     get processes() {
       return manager.components.flatMap(({ plan: { name, kind, isDaemon, runsOnDemand }, instance }) => {
         if (!isDaemon || !instance) return [];
-        // Omit an on-demand daemon while it starts for the first time, so that it does not make the cluster look
-        // unhealthy.
+        // Omit an on-demand daemon during its first start, so that it does not make the cluster look unhealthy.
         if (runsOnDemand && instance.state === 'starting' && instance.restarts === 0) return [];
         return { name, component: kind, pid: instance.pid, state: instance.state, restarts: instance.restarts };
       });

@@ -122,8 +122,7 @@ export function workloadFindings(
 }
 
 /**
- * Returns the finding subject (`KIND/NAMESPACE/NAME`) of the workload that owns a pod, or of the pod itself if it has
- * no controller.
+ * Returns `KIND/NAMESPACE/NAME` for the workload that owns a pod, or for the pod itself if it has no controller.
  */
 function ownerSubject({ metadata }: Pod): string {
   const { kind = 'Pod', name = metadata.name } = metadata.ownerReferences?.find(({ controller }) => controller) ?? {};

@@ -52,8 +52,8 @@ export interface Hold {
    */
   confirm(): Promise<void>;
   /**
-   * Releases the exclusive lock (the hold) on the volume, and changes the volume in the same write. @throws
-   * OperatingError `VOLUME_HELD` if the hold was lost
+   * Releases the exclusive lock (the hold) on the volume, and changes the volume in the same write.
+   * @throws OperatingError `VOLUME_HELD` if the hold was lost
    */
   commit(changed: Change): Promise<void>;
   /**

@@ -64,8 +64,8 @@ function configuredRanges({ network }: ClusterConfig): Partial<Ranges> {
 export interface ClaimedRanges {
   readonly ranges: Ranges;
   /**
-   * A message for each address range that had a conflict, saying whether the range was replaced or is used anyway. Each
-   * is a sentence without a final period.
+   * A message for each address range that was changed or is used despite a conflict. Each is a sentence
+   * without a final period.
    */
   readonly notices: readonly string[];
   readonly release: () => void;

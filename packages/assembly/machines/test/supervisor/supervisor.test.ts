@@ -348,7 +348,7 @@ t.test('refreshConfig warns on a worker that the manifests folder has no effect'
 });
 
 t.test(
-  'in the foreground, the supervisor waits for the machine to get an IP address, and reports the reason if it fails to start',
+  'in the foreground, the supervisor waits for the machine to get an IP address, and reports the reason for a failed start',
   onOwnSystem,
   async (t) => {
     const context = machineWith(t, { ...serverRecord, address: '10.0.0.1', interface: 'lo' });

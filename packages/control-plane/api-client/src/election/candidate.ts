@@ -88,9 +88,8 @@ export function createFencedCandidate(elections: ElectionService, options: Elect
   };
 
   /**
-   * Revokes the current leader's lease if it is an earlier lease of this same replica, and then repeats that for the
-   * next leader. This is safe even if the holder is still alive, because revoking the lease also invalidates the
-   * holder's fencing token.
+   * Revokes the current leader's lease if it is an earlier lease of this replica, and repeats that for the next leader.
+   * This is safe even if the holder is still alive, because revoking a lease also invalidates its fencing token.
    */
   const revokeStaleLeases = async (own: bigint, signal: AbortSignal): Promise<void> => {
     try {

@@ -30,7 +30,7 @@ function writeNumber(writer: WireWriter, value: unknown): void {
 }
 
 /**
- * Reads a value, such as a timestamp, that is a scalar in JSON but a message in protobuf. `fields` maps each field
+ * Reads a value, such as a timestamp, that has its own JSON form but is a protobuf message. `fields` maps each field
  * number to the function that reads the field. Other fields are skipped.
  */
 function smallMessage(reader: WireReader, fields: Readonly<Record<number, () => void>>): void {

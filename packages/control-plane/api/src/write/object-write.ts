@@ -271,8 +271,7 @@ function replacement(
 
   /**
    * Returns the stored object, but with the new object's spelling of each quantity whose amount is unchanged. A
-   * different spelling of the same quantity then neither increments the generation nor counts as a change of an
-   * immutable field.
+   * different spelling then neither increments the generation nor counts as a change of an immutable field.
    */
   function comparable(stored: KubeObject, object: KubeObject): KubeObject {
     if (part.rules !== 'object' || !storage?.codec.isCompiled) return stored;

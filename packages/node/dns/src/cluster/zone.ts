@@ -7,8 +7,7 @@
  *     _http._tcp.web.shop.svc.cluster.local    the Service's port with the name `http`
  *     a-0.web.shop.svc.cluster.local           one endpoint of a headless Service
  *     10-244-0-3.shop.pod.cluster.local        a pod, by its IP address
- *     my_db.a.b.2.shop.net.cluster.local our extension: the alias `my_db` on the first of the 2 networks a and b that
- *     has it
+ *     my_db.a.b.2.shop.net.cluster.local       our extension: the alias `my_db` on 2 Compose networks, a and then b
  *     3.0.244.10.in-addr.arpa                  a reverse lookup
  */
 import { isIP } from 'node:net';

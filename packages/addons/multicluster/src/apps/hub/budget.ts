@@ -13,9 +13,8 @@ import { type Caches, releaseBytes } from './caches.ts';
 const namespaceMaxMiB = 256;
 
 /**
- * Returns a problem if the planned updates would make the total size of a namespace's releases (its Descriptions and
- * HelmReleases) exceed `namespaceMaxMiB`, and otherwise undefined. Releases that are still being withdrawn count toward
- * the limit.
+ * Returns a problem if the planned updates would make the total size of a namespace's releases exceed
+ * `namespaceMaxMiB`, and otherwise undefined. Releases that are still being withdrawn count toward the limit.
  */
 export function overBudget(
   caches: Caches,

@@ -53,10 +53,7 @@ export function subscriptionReconciler(dependencies: HubDependencies) {
    * versions. With stale caches it would divide replicas twice, or advance a rollout too early.
    */
   const unseen = new Map<string, Map<string, number>>();
-  /**
-   * The keys of deleted Subscriptions that had `preserveResourcesOnDeletion` set. They are remembered because the flag
-   * may not have been copied to their per-cluster Base objects yet.
-   */
+  /** The keys of deleted Subscriptions whose `preserveResourcesOnDeletion` may not be copied to their Bases yet. */
   const preserved = new Set<string>();
   caches.subscriptions.onChange({
     added: ({ metadata }) => preserved.delete(nameKey(metadata)),

@@ -1,7 +1,7 @@
 /**
  * This file has the CustomResourceDefinitions of `apps.clusternet.io`. Their schemas contain only the fields and values
- * that Flotilla supports, so that the API server reports all others. Every field that a child cluster may write has a
- * maximum size.
+ * that Flotilla supports, so that the API server reports any other as unknown or invalid. Every field that a child
+ * cluster may write has a maximum size.
  */
 import type { ResourceType } from '@flotilla/api-client';
 import {

@@ -134,10 +134,7 @@ export function createTemplateStore(client: ApiClient, clock: Clock) {
         items: items.filter(isNamed).filter(isLabeled).map(templateIn),
       };
     },
-    /**
-     * Watches templates. Every modification of a template that does not match the label selector is sent as DELETED,
-     * because the template's previous labels are unknown and may have matched.
-     */
+    /** A modified template that doesn't match the label selector is sent as DELETED, as it may have matched before. */
     async *watch(target: Target, options: WatchOptions): AsyncIterable<WatchEvent> {
       const { isNamed, isLabeled } = filtersOf(target, options);
       for await (const { type, object } of stored.watch({ ...options, ...scopeOf(target) })) {

@@ -1,7 +1,7 @@
 /**
  * Spreads the ingress controller's connections over several processes. The controller's main process listens on the
  * ports. While it is busy, it starts worker processes one at a time, and distributes new connections among them
- * round-robin. A worker reads the routes from the API server itself.
+ * and itself round-robin. A worker reads the routes from the API server itself.
  */
 import type { Socket } from 'node:net';
 import { type Clock, type Logger, type Timer, allEnded, errorMessageOf } from '@flotilla/base';
