@@ -332,7 +332,7 @@ conformance('Range', ({ rule }) => {
 
   rule(
     'RangeStream with a sort target and no sort order sorts across all chunks, not only within the first',
-    { since: '3.7', divergence: 'RangeStream with a target to sort by and no order' },
+    { since: '3.7', divergence: 'RangeStream with a sort target but no sort order' },
     async ({ t, client, key, end }) => {
       const names = Array.from({ length: 45 }, (_, i) => String((7 * i) % 45));
       for (const name of names) await client.kv.Put({ key: key(name) });
