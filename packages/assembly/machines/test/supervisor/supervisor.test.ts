@@ -421,8 +421,8 @@ t.test(
       placement: 'in-process',
     });
     const start = async (...plans: readonly object[]) => {
-      const surroundings = { env: {}, clock: systemClock, logger: () => silentLogger, shared: {} };
-      const group = await processGroup('agent').start({ plans: JSON.stringify(plans) }, surroundings as never);
+      const dependencies = { env: {}, clock: systemClock, logger: () => silentLogger, shared: {} };
+      const group = await processGroup('agent').start({ plans: JSON.stringify(plans) }, dependencies as never);
       t.teardown(() => group.close());
       return describeFailure(Promise.race([group.stopped, group.ready?.catch(() => group.stopped)]));
     };

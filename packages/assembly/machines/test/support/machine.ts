@@ -99,8 +99,8 @@ async function runMachine(context: TestContext) {
   supervisors.set(pid, stop);
   const launch = async (plan: ComponentPlan, options: object | undefined): Promise<void> => {
     const input = { ...plan, options: { ...plan.options, ...options } };
-    const surroundings = { env: {}, clock: systemClock, logger: () => silentLogger, shared };
-    const started = await startComponent(await loadComponent(machineCatalog, plan.kind), input, surroundings);
+    const dependencies = { env: {}, clock: systemClock, logger: () => silentLogger, shared };
+    const started = await startComponent(await loadComponent(machineCatalog, plan.kind), input, dependencies);
     closers.unshift(() => started.close?.());
     started.stopped?.catch(() => undefined);
     shared = { ...shared, ...started.shared };
