@@ -2,7 +2,7 @@
  * Chooses a free port for every port that a config does not specify. The chosen ports are saved in the cluster's state
  * directory and reused as long as they are free, so that kubeconfigs stay valid.
  *
- * A component listens on its port only seconds after the port was chosen, and not at all while it restarts. A cluster
+ * A chosen port stays unbound for some seconds until its component starts, and again during a restart. A cluster
  * therefore holds a lock on each chosen port until it stops, so that no other cluster chooses the same port.
  */
 import { existsSync, readFileSync } from 'node:fs';

@@ -102,8 +102,8 @@ export const nodeLifecycleController: ControllerDefinition = {
       if (liveness === 'deleted') return { requeueAfterMs: recheckMs };
       const silent = liveness === 'silent';
       const node = silent ? await asUnknown(context, cached, signal) : cached;
-      // Ready=Unknown alone does not count as a failure. If such a node is not `silent` (without a heartbeat for its
-      // whole grace period), it has just resumed its heartbeats or has been given a new grace period.
+      // Ready=Unknown alone does not count as a failure. If such a node is still within its grace period, it has just
+      // resumed its heartbeats or has been given a new grace period.
       const hasFailed = silent || findCondition(node, 'Ready')?.status === 'False';
       const waitMs = await writeTaints(context, { node, hasFailed, zones }, signal);
       if (findCondition(node, 'Ready') && !isReady(node)) await markPodsNotReady(context, node, signal);
