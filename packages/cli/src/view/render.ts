@@ -70,7 +70,8 @@ export function renderChanges(before: ClusterView, after: ClusterView): readonly
   };
   for (const { endpoint, status, term } of after.members) {
     const was = before.members.find((member) => member.endpoint === endpoint)?.status;
-    note(was, status, `member ${endpoint} is ${status}${status === 'leader' ? ` of term ${term}` : ''}`);
+    const verb = status === 'no leader' ? 'has' : 'is';
+    note(was, status, `member ${endpoint} ${verb} ${status}${status === 'leader' ? ` of term ${term}` : ''}`);
   }
   note(
     String(before.apiAnswers),

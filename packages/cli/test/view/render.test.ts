@@ -97,6 +97,11 @@ void t.test('renderChanges reports only what changed between two views of the cl
   t.end();
 });
 
+t.test('renderChanges reports that a store member has no leader', async (t) => {
+  const member = { endpoint: '127.0.0.1:2', status: 'no leader', term: 3, revision: 11 } as const;
+  t.same(renderChanges(view, { ...view, members: [member] }), ['member 127.0.0.1:2 has no leader']);
+});
+
 void t.test('the cluster view shows how many pods are unscheduled, and how many are scheduled per second', (t) => {
   const waiting = { ...pod, status: 'Pending', ready: false, node: '', address: '' };
   const named = (one: typeof pod, ...names: readonly string[]) => names.map((name) => ({ ...one, name }));
