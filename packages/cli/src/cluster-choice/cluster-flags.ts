@@ -14,10 +14,10 @@ export interface KubeFlags extends ClusterChoice {
 export function withState(command: Command): Command {
   const option = new Option(
     '--state-dir <directory>',
-    "directory that holds the clusters' state; give PROJECT/.flotilla to use that project's clusters",
+    "directory with one subdirectory of state for each cluster, or a project's .flotilla directory to use that project's clusters",
   );
   return command.addOption(
-    option.default(nearestStateBase, "the nearest project's directory in $XDG_STATE_HOME/flotilla"),
+    option.default(nearestStateBase, 'the current project, whose state is in $XDG_STATE_HOME/flotilla'),
   );
 }
 
