@@ -123,6 +123,7 @@ const rules: readonly (readonly [string, string])[] = [
     range('podRange', cidr, `must be an IPv4 range such as 10.50.0.0/16, not "${cidr}"`),
   ),
   ...['10.0.0.0/7', '300.0.0.0/8'].map((cidr) => range('podRange', cidr, `"${cidr}" is not an address range`)),
+  range('loadBalancerRange', 'x', 'must be an IPv4 range such as 127.12.0.0/16, not "x"'),
   range('podRange', '10.0.0.0/8', ok),
   range('podRange', '10.0.0.1/16', 'begins inside the range: write 10.0.0.0/16'),
   ...['0.0.0.0/8', '127.0.0.0/24', '169.254.0.0/16'].map((cidr) =>

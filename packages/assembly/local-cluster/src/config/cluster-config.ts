@@ -20,7 +20,9 @@ import { forwardZonesSchema, hostsSchema } from './dns-names.ts';
 
 /** The schema of a port field. 0, the default, means that a free port is chosen at the first start. */
 const port = withDefault(integer(0, 65_535), 0);
-const range = optional(text(/^[\d.]+\/\d+$/, 'an IPv4 range such as 10.50.0.0/16'), undefined);
+const rangePattern = /^[\d.]+\/\d+$/;
+const range = optional(text(rangePattern, 'an IPv4 range such as 10.50.0.0/16'), undefined);
+const loopbackRange = optional(text(rangePattern, 'an IPv4 range such as 127.12.0.0/16'), undefined);
 export const namePattern = /^[a-z0-9]([a-z0-9-]{0,40}[a-z0-9])?$/;
 const name = text(namePattern, 'a name of lower case letters, digits and dashes');
 
@@ -170,7 +172,7 @@ export const clusterConfigSchema = mapping({
       serviceRange: range,
       nodeRange: range,
       /** The range of loopback addresses for Services of type LoadBalancer. */
-      loadBalancerRange: range,
+      loadBalancerRange: loopbackRange,
       /**
        * The ports on 127.0.0.1 at which Ingresses are served as `NAME.localhost`. Default: ports chosen for this
        * cluster.
