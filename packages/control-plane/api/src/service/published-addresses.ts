@@ -26,8 +26,8 @@ export const publicAddressesMax = 16;
 
 /**
  * The parsed address settings. `loadBalancers` and `nodePorts` are lists of CIDRs. A machine serves LoadBalancer
- * Services and node ports on its cluster address, and also on any of its other addresses that are in the corresponding
- * list.
+ * Services (unless `areLoadBalancersOff` is set) and node ports on its cluster address, and also on any of its other
+ * addresses that are in the corresponding list.
  */
 export interface AddressSettings {
   readonly loadBalancers: readonly string[];

@@ -2,9 +2,9 @@
  * Prepares hostPath volumes. If the path does not exist, some hostPath types create it, and with the other types the
  * pod waits for it.
  *
- * Tutorials use paths such as /mnt/data, which a non-root user cannot create. A node of a local cluster then
- * substitutes a directory inside its own state directory, much like a node of kind or minikube. If the path exists on
- * the machine, that path is always used.
+ * Tutorials use paths such as /mnt/data, which a non-root user cannot create. A node that is not a whole machine, such
+ * as a node of a local cluster, then substitutes a directory inside its own state directory, much like a node of kind
+ * or minikube. If the path exists on the machine, that path is always used.
  */
 import { chmodSync, existsSync, mkdirSync, readdirSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';

@@ -112,9 +112,9 @@ async function dialWithin(reach: Reach, target: DialTarget, options?: DialOption
 }
 
 /**
- * Checks that the URL's host resolves to addresses that `reach` allows, before a request goes through an HTTP proxy.
- * The check is needed because the proxy resolves the name itself and may be able to connect to the cluster. The check
- * is skipped in a local cluster, where `gatewaySocket` is set, because its kubelets cannot resolve names.
+ * If `reach` is a check function, applies it to the addresses of the URL's host before a request goes through an HTTP
+ * proxy. The check is needed because the proxy resolves the name itself and may be able to connect to the cluster. The
+ * check is skipped in a local cluster, where `gatewaySocket` is set, because its kubelets cannot resolve names.
  */
 async function checkProxied(url: URL, reach: Reach, gatewaySocket: string | undefined): Promise<void> {
   if (typeof reach !== 'string' && gatewaySocket === undefined) await checkName(bareHostname(url), reach);

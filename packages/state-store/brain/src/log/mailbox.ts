@@ -66,8 +66,8 @@ export class Mailbox {
   }
 
   /**
-   * Stores a write in the mailbox, after which the caller must wake the file thread with `ring`. Returns false if the
-   * write cannot be stored and must be sent with `postMessage` instead.
+   * Stores a write in the mailbox. Returns false if the write cannot be stored and must be sent with `postMessage`
+   * instead. In both cases, the caller must then wake the file thread with `ring`.
    */
   put(fd: number, writes: FlatWrites): boolean {
     const parts = writes.length / 3;

@@ -74,8 +74,8 @@ export interface Lessor {
    */
   lowering(id: bigint): number | undefined;
   /**
-   * Records that the lease's full TTL is in the log again. Pass the number that the method `lowering` returned. If a
-   * shorter remaining time has been checkpointed since that call, this method does nothing.
+   * Records that the lease's full TTL is in the log again. Pass the number that the method `lowering` returned. If
+   * `fallen` or `allFallen` has returned the lease for another checkpoint since that call, this method does nothing.
    */
   restored(id: bigint, lowering: number): void;
   /** Resolves when the lease is revoked, this lessor is demoted, or `signal` is aborted. */

@@ -19,9 +19,9 @@ import { subscriptionReconciler } from './reconcile.ts';
 const changeDelayMs = 20;
 const reportDelayMs = 250;
 /**
- * After a child cluster reports a status, the Subscription's next reconcile is delayed by this much for each of its
- * releases (Descriptions and HelmReleases). The cost of a reconcile is proportional to the number of releases, so large
- * Subscriptions process reports less often.
+ * After a child cluster reports a status, the Subscription's next reconcile is delayed by `reportDelayMs`, plus this
+ * much for each of its releases (Descriptions and HelmReleases). The cost of a reconcile is proportional to the number
+ * of releases, so large Subscriptions process reports less often.
  */
 const reportDelayPerReleaseMs = 0.2;
 
