@@ -89,7 +89,7 @@ void t.test('every command and flag that the help shows has a description', asyn
     ]);
   t.strictSame(unexplained, []);
   const parts = {
-    up: /default:\s+the\s+nearest\s+project's[^]*A cluster remembers --nodes/,
+    up: /default:\s+the\s+current\s+project,[^]*A cluster remembers --nodes/,
     down: /\[name\][^]*name +name of the cluster; the same as --cluster/,
     get: /default:\s+the\s+namespace\s+of\s+the\s+kubeconfig's\s+context/,
     chaos: /components +whose leader[^]*Examples:\n {2}flotilla chaos/,
