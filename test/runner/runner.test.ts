@@ -12,6 +12,7 @@ import { findStaleEntries, findUnlistedSkips, pathEndsWith } from './check-skips
 import { type Job, nextJob, runQueue } from './queue.ts';
 import { type Outcome, runFile } from './run-file.ts';
 import { allTestFiles, root, selectFiles, sizeAndSeed } from './suites.ts';
+import { testEnvironment } from './test-environment.ts';
 import { Slowdown, usualTimes } from './times.ts';
 
 const job = (file: string, wallSeconds: number, cpuSeconds = wallSeconds): Job => ({
@@ -278,4 +279,12 @@ t.test('sizeAndSeed picks a random seed only for the full suite, and SEED overri
   t.same(sizeAndSeed('full', { SEED: '42' }), { SIZE: 'full', SEED: '42' });
   t.ok(new Set([1, 2, 3, 4].map(() => sizeAndSeed('full', {}).SEED)).size > 1);
   t.throws(() => sizeAndSeed('all', { SEED: 'abc' }), /whole number/);
+});
+
+t.test("tests don't inherit the shell variables that point to the contributor's own cluster", async (t) => {
+  const dropped = { KUBECONFIG: 'a', ETCDCTL_ENDPOINTS: 'b', FLOTILLA_API_CERT: 'c', FLOTILLA_STORE_ENDPOINT: 'd' };
+  t.intercept(process, 'env', { value: { ...process.env, ...dropped, ETCDCTL_PATH: '/opt/etcdctl' } });
+  const env = testEnvironment({ SIZE: 'small', SEED: '1' });
+  for (const name of Object.keys(dropped)) t.equal(env[name], undefined, name);
+  t.equal(env['ETCDCTL_PATH'], '/opt/etcdctl');
 });

@@ -4,12 +4,19 @@ import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { programPath } from '../tools/programs.ts';
 
+/**
+ * Matches the variables that point a client to a cluster. The README and the tutorials export them, and tests must not
+ * inherit them. `ETCDCTL_PATH` is exempt, because it only tells the tests which etcdctl binary to run.
+ */
+const clusterVariable = /^(KUBECONFIG$|ETCDCTL_(?!PATH$)|FLOTILLA_(API|STORE)_)/;
+
 /** Returns the environment variables that are the same for all files of a run. */
 export function testEnvironment({ SIZE, SEED }: { readonly SIZE: string; readonly SEED: string }): NodeJS.ProcessEnv {
   // Append the directory of `make tools` to the PATH, so that tests find its kubectl if the machine has none.
   const PATH = [process.env['PATH'], join(programPath('kubernetes'), 'bin')].join(delimiter);
+  const inherited = Object.entries(process.env).filter(([name]) => !clusterVariable.test(name));
   // Without GOGC, kubectl spends a third of its CPU time collecting garbage while it starts.
-  return { ...process.env, SIZE, SEED, PATH, GOGC: '800' };
+  return { ...Object.fromEntries(inherited), SIZE, SEED, PATH, GOGC: '800' };
 }
 
 /**
