@@ -248,7 +248,7 @@ export function enterNetwork({ identity: { pid }, network }: Place): string[] {
 /**
  * Returns the `nsenter` arguments that enter the cluster's user namespace, or none if this process need not enter it.
  */
-function enterUser(pid: number): string[] {
+export function enterUser(pid: number): string[] {
   return userNamespaceToEnter(pid).flatMap((path) => [`--user=${path}`, '--preserve-credentials']);
 }
 

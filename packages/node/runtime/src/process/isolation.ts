@@ -57,6 +57,11 @@ export interface Isolation {
    * namespaces.
    */
   initOf?(leader: ProcessIdentity, pod: SandboxRecord): number | undefined;
+  /**
+   * The `nsenter` arguments that enter the cluster's user namespace. A process that is not root needs them to enter any
+   * namespace of a container. Default: none.
+   */
+  readonly enterUser?: readonly string[];
   /** Sends a stop or kill signal to the container. */
   signal(leader: ProcessIdentity, signal: NodeJS.Signals | number, pod: SandboxRecord): void;
 }

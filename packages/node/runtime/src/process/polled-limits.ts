@@ -82,8 +82,7 @@ export function pollLimits({ isolation, podMaxPids, clock, logger }: PolledLimit
     const machineBytes = limited.length > 0 ? machineSharedMemoryBytes() : 0;
     for (const one of limited) {
       const pids = processesOf(one.leader, one.container.pod);
-      const measure = () =>
-        unmappedBytesOf(one, { pids, init: isolation.initOf?.(one.leader, one.container.pod), pod: podOf(one) });
+      const measure = () => unmappedBytesOf(one, { pids, pod: podOf(one) }, isolation);
       await limitMemory(one, { pids, machineBytes, measure });
     }
   };
@@ -183,10 +182,6 @@ function usedBytesOf(mapped: readonly UnreclaimableMemory[], unmappedBytes: numb
 
 interface ContainerProcesses {
   readonly pids: readonly number[];
-  /**
-   * The PID of the container's first process inside its namespaces, or undefined if the container has no namespaces.
-   */
-  readonly init: number | undefined;
   readonly pod: readonly Watched[];
 }
 
@@ -195,7 +190,8 @@ interface ContainerProcesses {
  * segments. Memory that the whole pod shares cannot be attributed to one container, so only the part that exceeds the
  * other containers' limits is counted.
  */
-async function unmappedBytesOf(one: Watched, { pids, init, pod }: ContainerProcesses): Promise<number> {
+async function unmappedBytesOf(one: Watched, { pids, pod }: ContainerProcesses, isolation: Isolation): Promise<number> {
+  const init = isolation.initOf?.(one.leader, one.container.pod);
   const { mounts } = one.container.record.config;
   const volumes = mounts.filter(({ host_path: path, readonly }) => !readonly && isInMemoryDirectory(path));
   const directories = new Set(volumes.map(({ host_path: path }) => path));
@@ -205,7 +201,7 @@ async function unmappedBytesOf(one: Watched, { pids, init, pod }: ContainerProce
     directories.add(`/proc/${init}/root/dev/shm`);
   }
   const usages = await Promise.all([...directories].map((path) => measureDirectoryUsage(path)));
-  const ofPod = sum(usages, ({ bytes }) => bytes) + (hasOwnIpc ? await segmentBytesOf(init) : 0);
+  const ofPod = sum(usages, ({ bytes }) => bytes) + (hasOwnIpc ? await segmentBytesOf(init, isolation) : 0);
   const ofOthers = sum(pod, (other) => (other === one ? 0 : memoryLimitOf(other)));
   // An attached System V segment also appears as an unlinked file, so it is skipped if segments have already been
   // counted above.
@@ -219,8 +215,8 @@ async function unmappedBytesOf(one: Watched, { pids, init, pod }: ContainerProce
  * Returns the resident plus swapped bytes of all System V segments in a process's IPC namespace, from the last two
  * columns of /proc/sysvipc/shm.
  */
-async function segmentBytesOf(pid: number): Promise<number> {
-  const argv = ['nsenter', `--ipc=/proc/${pid}/ns/ipc`, 'cat', '/proc/sysvipc/shm'];
+async function segmentBytesOf(pid: number, { enterUser = [] }: Isolation): Promise<number> {
+  const argv = ['nsenter', ...enterUser, `--ipc=/proc/${pid}/ns/ipc`, 'cat', '/proc/sysvipc/shm'];
   const { stdout } = await runProgram(argv, { env: toolEnvironment() });
   return sum([...stdout.matchAll(/(\d+) +(\d+)$/gm)], ([, resident, swapped]) => Number(resident) + Number(swapped));
 }

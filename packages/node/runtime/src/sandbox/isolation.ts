@@ -17,7 +17,7 @@ import {
   signalGroup,
 } from '@flotilla/linux';
 import type { Images } from '@flotilla/oci';
-import { type ClusterNamespaces, enterNamespaces, podNetwork } from '../namespaces/cluster-namespaces.ts';
+import { type ClusterNamespaces, enterNamespaces, enterUser, podNetwork } from '../namespaces/cluster-namespaces.ts';
 import { type CgroupTimer, podLimits, writeLimits } from '../pod-cgroup.ts';
 import { containerCgroup } from '../process/container-cgroup.ts';
 import type { SandboxRecord } from '../process/container-record.ts';
@@ -253,6 +253,7 @@ function isolateContainers(options: IsolationOptions): Omit<Isolation, keyof Pod
         ? containerCgroup(childCgroup(namespaces.cgroup, sandboxId), id, pod?.config)
         : undefined,
     initOf,
+    enterUser: enterUser(namespaces.identity.pid),
     signal: signalSandboxed,
   };
 }
