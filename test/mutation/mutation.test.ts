@@ -44,7 +44,10 @@ t.test(
   (t) => {
     const outside = join(root, 'dist-test/written-by-a-mutant');
     const script = `touch "$0/inside"; touch "$1" || echo read-only; kill -0 ${process.pid} || echo alone`;
-    const { stdout } = spawnSync(isolate, [directory, 'sh', '-c', script, directory, outside], { encoding: 'utf8' });
+    const { stdout } = spawnSync(isolate, [directory, 'sh', '-c', script, directory, outside], {
+      cwd: directory,
+      encoding: 'utf8',
+    });
     t.equal(stdout, 'read-only\nalone\n');
     t.strictSame([existsSync(join(directory, 'inside')), existsSync(outside)], [true, false]);
     t.end();

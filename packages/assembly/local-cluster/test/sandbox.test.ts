@@ -23,6 +23,9 @@ import { localSpec } from '../dist/plan/local-spec.js';
 import { openBuildSandbox } from '../dist/sandbox/build-sandbox.js';
 
 const withPrograms = onOwnMachine('nft', 'slirp4netns', 'nsenter', 'bash');
+const withTun = {
+  skip: withPrograms.skip || sh('[ -w /dev/net/tun ] || echo needs access to /dev/net/tun') || false,
+};
 async function listen(t: Test, port: number): Promise<void> {
   const server = createServer({ allowHalfOpen: true }, (socket) => socket.on('error', () => undefined).end('hello'));
   t.teardown(() => server.close());
@@ -35,7 +38,7 @@ function plan(text: string, stateDirectory: string): NamespacesOptions {
 
 void t.test(
   'the cluster namespaces give nodes access to the API server, DNS and the configured host ports',
-  withPrograms,
+  withTun,
   async (t) => {
     const state = stateDirectoryAt(sh('mktemp -d /run/state-XXXX'));
     coverFile(t, '/etc/resolv.conf', 'nameserver 192.0.2.1\nsearch corp.test\n');
@@ -166,7 +169,7 @@ const noImages =
 
 void t.test(
   'diagnoseMachine reports no problems on a fully equipped machine, and reports installed programs that fail',
-  withPrograms,
+  withTun,
   async (t) => {
     const {
       runsImages,
