@@ -1,5 +1,12 @@
 /** Tests the cluster's Linux namespaces and the checks of `flotilla doctor`, using the real system programs. */
-import { coverFile, hideProgram, onOwnMachine, sh, standIn } from '@flotilla/linux/test/support/own-machine';
+import {
+  coverFile,
+  hideProgram,
+  onOwnMachine,
+  sh,
+  standIn,
+  withTunDevice,
+} from '@flotilla/linux/test/support/own-machine';
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, readFileSync } from 'node:fs';
@@ -22,10 +29,9 @@ import { localCatalog } from '../dist/plan/catalog.js';
 import { localSpec } from '../dist/plan/local-spec.js';
 import { openBuildSandbox } from '../dist/sandbox/build-sandbox.js';
 
-const withPrograms = onOwnMachine('nft', 'slirp4netns', 'nsenter', 'bash');
-const withTun = {
-  skip: withPrograms.skip || sh('[ -w /dev/net/tun ] || echo needs access to /dev/net/tun') || false,
-};
+const programs = ['nft', 'slirp4netns', 'nsenter', 'bash'];
+const withPrograms = onOwnMachine(...programs);
+const withTun = withTunDevice(...programs);
 async function listen(t: Test, port: number): Promise<void> {
   const server = createServer({ allowHalfOpen: true }, (socket) => socket.on('error', () => undefined).end('hello'));
   t.teardown(() => server.close());

@@ -5,7 +5,7 @@
  * out empty. Import this module first, so that the outer process does not initialize the other modules.
  */
 import { execFileSync, spawnSync } from 'node:child_process';
-import { existsSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
+import { accessSync, constants, existsSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Test } from 'tap';
 import { type FileTable, createFiles } from './bench.ts';
@@ -43,6 +43,17 @@ export function onOwnMachine(...programs: readonly string[]): { readonly skip: s
   const missing = programs.filter((name) => findProgram(name) === undefined);
   if (!isInside) return { skip: 'needs namespaces and iproute2' };
   return { skip: missing.length > 0 && `needs ${missing.join(', ')}` };
+}
+
+/** Like {@link onOwnMachine}, but also skips the test if this user cannot open /dev/net/tun. */
+export function withTunDevice(...programs: readonly string[]): { readonly skip: string | false } {
+  try {
+    accessSync('/dev/net/tun', constants.R_OK | constants.W_OK);
+    return onOwnMachine(...programs);
+  } catch {
+    // The device is missing, or belongs to root.
+    return { skip: 'needs access to /dev/net/tun' };
+  }
 }
 
 /**

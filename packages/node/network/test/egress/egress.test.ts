@@ -2,11 +2,11 @@
  * Tests egress from a pod through a gateway namespace to the test's isolated machine, and how the egress provider is
  * chosen and restarted.
  */
-import { hideProgram, onOwnMachine, sh, standIn } from '@flotilla/linux/test/support/own-machine';
+import { hideProgram, onOwnMachine, sh, standIn, withTunDevice } from '@flotilla/linux/test/support/own-machine';
 import { execFile } from 'node:child_process';
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
-import { accessSync, constants, readFileSync, readdirSync } from 'node:fs';
+import { readFileSync, readdirSync } from 'node:fs';
 import { text } from 'node:stream/consumers';
 import { promisify } from 'node:util';
 import t, { type Test } from 'tap';
@@ -309,19 +309,8 @@ t.test(
   },
 );
 
-function mayOpenTapDevices(): boolean {
-  try {
-    accessSync('/dev/net/tun', constants.R_OK | constants.W_OK);
-    return true;
-  } catch {
-    // The device is missing, or belongs to root.
-    return false;
-  }
-}
-
 for (const provider of ['slirp4netns', 'pasta'] as const) {
-  const skip = onOwnMachine('nft', provider).skip || (!mayOpenTapDevices() && 'needs /dev/net/tun');
-  t.test(`egress through the real ${provider} forwards TCP and UDP`, { skip }, async (t) => {
+  t.test(`egress through the real ${provider} forwards TCP and UDP`, withTunDevice('nft', provider), async (t) => {
     connectMachine(t);
     const pod = await createPodBehindGateway(t);
     const egress = await startEgress({ ...createIdleGateway(), gateway: pod.gateway, candidates: [provider] });
