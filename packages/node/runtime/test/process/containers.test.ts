@@ -236,7 +236,7 @@ t.test(
     const bench = await openContainers(t, { cgroupOf: () => cgroup, resized });
     t.hasStrict(await bench.ended(await bench.start('exit 0')), { exit_code: 0, reason: 'Completed', message: '' });
     t.strictSame([calls.splice(0), removals], [[{}, 'enter'], 3]);
-    await t.rejects(bench.start('', { command: ['missing'] }), {
+    await t.rejects(bench.start('', { command: ['/missing'] }), {
       code: 'CONTAINER_START_FAILED',
       message: 'not found',
       cause: Error,

@@ -59,7 +59,7 @@ t.test('execSync kills a command and its children when it times out or is aborte
   stop.abort();
   await running;
   await t.rejects(probe('sleep 3600', 0, stop.signal), aborted);
-  await t.rejects(containers.execSync({ container_id: id, cmd: ['missing'], timeout: 0 }), {
+  await t.rejects(containers.execSync({ container_id: id, cmd: ['/missing'], timeout: 0 }), {
     code: 'EXEC_FAILED',
     message: 'ENOENT',
     cause: Error,
