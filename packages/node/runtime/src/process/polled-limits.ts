@@ -58,6 +58,8 @@ interface Watched {
    * processes free as much as the container allocates.
    */
   age: number;
+  /** True once a failure to measure the container's System V segments has been logged. */
+  hasWarnedOfSegments?: boolean;
 }
 
 const pollMs = 1000;
@@ -82,7 +84,7 @@ export function pollLimits({ isolation, podMaxPids, clock, logger }: PolledLimit
     const machineBytes = limited.length > 0 ? machineSharedMemoryBytes() : 0;
     for (const one of limited) {
       const pids = processesOf(one.leader, one.container.pod);
-      const measure = () => unmappedBytesOf(one, { pids, pod: podOf(one) }, isolation);
+      const measure = () => unmappedBytesOf(one, { pids, pod: podOf(one) }, { isolation, logger });
       await limitMemory(one, { pids, machineBytes, measure });
     }
   };
@@ -180,6 +182,8 @@ function usedBytesOf(mapped: readonly UnreclaimableMemory[], unmappedBytes: numb
   return sum(mapped, ({ totalBytes }) => totalBytes) + Math.max(0, unmappedBytes - mappedSharedBytes);
 }
 
+type MeasureOptions = Pick<PolledLimitsOptions, 'isolation' | 'logger'>;
+
 interface ContainerProcesses {
   readonly pids: readonly number[];
   readonly pod: readonly Watched[];
@@ -190,8 +194,12 @@ interface ContainerProcesses {
  * segments. Memory that the whole pod shares cannot be attributed to one container, so only the part that exceeds the
  * other containers' limits is counted.
  */
-async function unmappedBytesOf(one: Watched, { pids, pod }: ContainerProcesses, isolation: Isolation): Promise<number> {
-  const init = isolation.initOf?.(one.leader, one.container.pod);
+async function unmappedBytesOf(
+  one: Watched,
+  { pids, pod }: ContainerProcesses,
+  options: MeasureOptions,
+): Promise<number> {
+  const init = options.isolation.initOf?.(one.leader, one.container.pod);
   const { mounts } = one.container.record.config;
   const volumes = mounts.filter(({ host_path: path, readonly }) => !readonly && isInMemoryDirectory(path));
   const directories = new Set(volumes.map(({ host_path: path }) => path));
@@ -201,7 +209,7 @@ async function unmappedBytesOf(one: Watched, { pids, pod }: ContainerProcesses, 
     directories.add(`/proc/${init}/root/dev/shm`);
   }
   const usages = await Promise.all([...directories].map((path) => measureDirectoryUsage(path)));
-  const ofPod = sum(usages, ({ bytes }) => bytes) + (hasOwnIpc ? await segmentBytesOf(init, isolation) : 0);
+  const ofPod = sum(usages, ({ bytes }) => bytes) + (hasOwnIpc ? await measureSegments(one, init, options) : 0);
   const ofOthers = sum(pod, (other) => (other === one ? 0 : memoryLimitOf(other)));
   // An attached System V segment also appears as an unlinked file, so it is skipped if segments have already been
   // counted above.
@@ -212,12 +220,34 @@ async function unmappedBytesOf(one: Watched, { pids, pod }: ContainerProcesses, 
 }
 
 /**
+ * Returns the bytes of a container's System V segments, or 0 if they cannot be measured. A failure is logged once
+ * for each container instead of being thrown, so that the limit is still enforced on all other kinds of memory.
+ */
+async function measureSegments(one: Watched, init: number, { isolation, logger }: MeasureOptions): Promise<number> {
+  try {
+    return await segmentBytesOf(init, isolation);
+  } catch (error) {
+    const hasExited = isolation.initOf?.(one.leader, one.container.pod) !== init;
+    if (hasExited || one.hasWarnedOfSegments) return 0;
+    one.hasWarnedOfSegments = true;
+    const { namespace, name } = one.container.pod.config.metadata;
+    logger.warn('failed to measure System V segments, so only their mapped pages count toward the memory limit', {
+      pod: `${namespace}/${name}`,
+      container: one.container.record.config.metadata.name,
+      reason: errorMessageOf(error),
+    });
+    return 0;
+  }
+}
+
+/**
  * Returns the resident plus swapped bytes of all System V segments in a process's IPC namespace, from the last two
- * columns of /proc/sysvipc/shm.
+ * columns of /proc/sysvipc/shm. Rejects if that file cannot be read in the namespace.
  */
 async function segmentBytesOf(pid: number, { enterUser = [] }: Isolation): Promise<number> {
   const argv = ['nsenter', ...enterUser, `--ipc=/proc/${pid}/ns/ipc`, 'cat', '/proc/sysvipc/shm'];
-  const { stdout } = await runProgram(argv, { env: toolEnvironment() });
+  const { code, stdout, stderr } = await runProgram(argv, { env: toolEnvironment() });
+  if (code !== 0) throw new Error(stderr.trim() || 'nsenter failed without a message');
   return sum([...stdout.matchAll(/(\d+) +(\d+)$/gm)], ([, resident, swapped]) => Number(resident) + Number(swapped));
 }
 

@@ -20,6 +20,7 @@ import { processStats } from '../../dist/process/process-stats.js';
 import { machine, openContainers } from '../support/containers-bench.ts';
 import { collect, directoryWith, onLinux, podConfig, podRecord, recordingLogger } from '../support/fixtures.ts';
 import { containerConfig, createContainer, openBench, until } from '../support/runtime-bench.ts';
+import { whereAllowed } from '../support/sandbox-bench.ts';
 
 const mebibyte = 1 << 20;
 const limited = (mebibytes: number) => ({ linux: { resources: { memory_limit_in_bytes: mebibytes * mebibyte } } });
@@ -186,6 +187,25 @@ t.test(
     let killed: readonly string[] = [];
     for (let polls = 0; polls < 60 && killed.length === 0; polls++) killed = await poll();
     t.strictSame(killed, ['writer']);
+  },
+);
+
+t.test(
+  "pollLimits warns once about a container whose System V segments it cannot measure, and still limits the container's other memory",
+  whereAllowed,
+  async (t) => {
+    const isolation: Isolation = { ...machine, initOf: ({ pid }) => pid, enterUser: ['--user=/no-such-namespace'] };
+    const { watch, poll, lines } = openLimits(t, Infinity, isolation);
+    // The container needs its own mount namespace, because pollLimits finds the container's processes by it.
+    const hog = `exec unshare --map-root-user --mount perl -e '$| = 1; $x = "x" x ${8 * mebibyte}; print "\\n"; sleep'`;
+    const record = await watch('hog', hog, limited(4));
+    t.strictSame(await poll(), ['hog']);
+    // Mark the container as running again, so that the next poll measures it a second time.
+    record.phase.state = 'running';
+    await poll();
+    t.equal(record.phase.state, 'exited');
+    t.equal(lines.length, 1);
+    t.match(lines[0], ['warn', /System V segments/, { container: 'main', reason: /no-such-namespace/ }]);
   },
 );
 
