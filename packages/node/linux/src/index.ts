@@ -42,6 +42,7 @@ export {
 export {
   listChildProcesses,
   listDescendants,
+  liveThreadOf,
   findMarked,
   identifyProcess,
   identifyChild,

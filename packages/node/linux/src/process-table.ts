@@ -124,6 +124,14 @@ export function listThreadIds(pid: number): readonly number[] {
   }
 }
 
+/**
+ * Returns the ID under which /proc shows a process's memory, root directory and namespaces. This is the PID, unless the
+ * main thread has exited, as with `pthread_exit`. In that case it is the ID of a remaining thread, if there is one.
+ */
+export function liveThreadOf(pid: number): number {
+  return readStat(pid)?.state === 'Z' ? (listThreadIds(pid)[1] ?? pid) : pid;
+}
+
 /** Returns the PIDs of the children of a process's main thread, including zombies. */
 export function listChildProcesses(pid: number): readonly number[] {
   return (readProcFile(`/proc/${pid}/task/${pid}/children`) ?? '').trim().split(' ').filter(Boolean).map(Number);
@@ -211,7 +219,7 @@ interface ProcessUsage {
 /** Returns the current resource usage of a process, or undefined if it has exited. */
 export function processUsage(pid: number): ProcessUsage | undefined {
   const fields = readStatFields(pid);
-  const resident = /^VmRSS:\s+(\d+) kB$/m.exec(readProcFile(`/proc/${pid}/status`) ?? '')?.[1];
+  const resident = /^VmRSS:\s+(\d+) kB$/m.exec(readProcFile(`/proc/${liveThreadOf(pid)}/status`) ?? '')?.[1];
   if (!fields || resident === undefined) return undefined;
   const ticks = fields.slice(11, 15).reduce((sum, text) => sum + BigInt(text), 0n);
   return { cpuNs: ticks * tickNs, residentBytes: Number(resident) * 1024, threads: Number(fields[17]) };

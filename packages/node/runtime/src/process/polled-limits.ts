@@ -15,6 +15,7 @@ import {
   type UnreclaimableMemory,
   distinctAddressSpaces,
   listChildProcesses,
+  liveThreadOf,
   measureDirectoryUsage,
   isBelow,
   isInMemoryDirectory,
@@ -83,7 +84,7 @@ export function pollLimits({ isolation, podMaxPids, clock, logger }: PolledLimit
     const limited = watched.filter((one) => memoryLimitOf(one) < Infinity && !isEnforced(one, 'memory'));
     const machineBytes = limited.length > 0 ? machineSharedMemoryBytes() : 0;
     for (const one of limited) {
-      const pids = processesOf(one.leader, one.container.pod);
+      const pids = processesOf(one.leader, one.container.pod).map(liveThreadOf);
       const measure = () => unmappedBytesOf(one, { pids, pod: podOf(one) }, { isolation, logger });
       await limitMemory(one, { pids, machineBytes, measure });
     }
@@ -206,7 +207,7 @@ async function unmappedBytesOf(
   const hasOwnIpc =
     init !== undefined && one.container.pod.config.linux?.security_context?.namespace_options?.ipc !== 'NODE';
   if (hasOwnIpc && !mounts.some(({ container_path: path }) => isBelow('/dev/shm', path))) {
-    directories.add(`/proc/${init}/root/dev/shm`);
+    directories.add(`/proc/${liveThreadOf(init)}/root/dev/shm`);
   }
   const usages = await Promise.all([...directories].map((path) => measureDirectoryUsage(path)));
   const ofPod = sum(usages, ({ bytes }) => bytes) + (hasOwnIpc ? await measureSegments(one, init, options) : 0);
@@ -245,7 +246,7 @@ async function measureSegments(one: Watched, init: number, { isolation, logger }
  * columns of /proc/sysvipc/shm. Rejects if that file cannot be read in the namespace.
  */
 async function segmentBytesOf(pid: number, { enterUser = [] }: Isolation): Promise<number> {
-  const argv = ['nsenter', ...enterUser, `--ipc=/proc/${pid}/ns/ipc`, 'cat', '/proc/sysvipc/shm'];
+  const argv = ['nsenter', ...enterUser, `--ipc=/proc/${liveThreadOf(pid)}/ns/ipc`, 'cat', '/proc/sysvipc/shm'];
   const { code, stdout, stderr } = await runProgram(argv, { env: toolEnvironment() });
   if (code !== 0) throw new Error(stderr.trim() || 'nsenter failed without a message');
   return sum([...stdout.matchAll(/(\d+) +(\d+)$/gm)], ([, resident, swapped]) => Number(resident) + Number(swapped));

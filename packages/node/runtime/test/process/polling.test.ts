@@ -18,7 +18,15 @@ import { pollLimits } from '../../dist/process/polled-limits.js';
 import { processNotices } from '../../dist/process/process-notices.js';
 import { processStats } from '../../dist/process/process-stats.js';
 import { machine, openContainers } from '../support/containers-bench.ts';
-import { collect, directoryWith, onLinux, podConfig, podRecord, recordingLogger } from '../support/fixtures.ts';
+import {
+  afterMainThreadExits,
+  collect,
+  directoryWith,
+  onLinux,
+  podConfig,
+  podRecord,
+  recordingLogger,
+} from '../support/fixtures.ts';
 import { containerConfig, createContainer, openBench, until } from '../support/runtime-bench.ts';
 import { whereAllowed } from '../support/sandbox-bench.ts';
 
@@ -131,6 +139,15 @@ t.test(
     });
   },
 );
+
+t.test('pollLimits counts the memory and the threads of a process whose main thread has exited', onLinux, async (t) => {
+  const { watch, poll } = openLimits(t);
+  const script = afterMainThreadExits(`$x = "x"; $x x= ${16 * mebibyte}; syswrite STDOUT, "\\n"`);
+  await watch('too many threads', script, { max_pids: 1 });
+  await watch('too much memory', script, limited(8));
+  await watch('within its limits', script, { ...limited(28), max_pids: 2 });
+  t.strictSame(await poll(), ['too many threads', 'too much memory']);
+});
 
 /** The system call numbers of mmap(2), madvise(2) and clone(2) on this architecture. */
 const [mmap, madvise, clone] = process.arch === 'arm64' ? [222, 233, 220] : [9, 28, 56];

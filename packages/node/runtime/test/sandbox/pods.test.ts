@@ -26,6 +26,7 @@ import {
   trySandbox,
 } from '@flotilla/runtime';
 import {
+  afterMainThreadExits,
   collect,
   directoryWith,
   keepAlive,
@@ -247,7 +248,7 @@ t.test(
 );
 
 t.test(
-  "without a cgroup, files in /dev/shm and System V segments count toward a container's memory limit",
+  "without a cgroup, files in /dev/shm and System V segments count toward a container's memory limit, even after its main thread has exited",
   whereAllowed,
   async (t) => {
     keepAlive(t);
@@ -257,17 +258,24 @@ t.test(
     const clock: Clock = { ...systemClock, after: (ms, ...rest) => systemClock.after(ms === 1000 ? 50 : ms, ...rest) };
     const node = await openSandboxRuntime({ ...options, namespaces, clock });
     t.teardown(() => node.close());
-    const segment =
-      'perl -e \'$id = shmget 0, 12 << 20, 0600; shmwrite $id, "x" x 4096, $_ << 12, 4096 for 0 .. 3071\'';
-    const script = `head -c ${12 << 20} /dev/zero > /dev/shm/file; ${segment}; exec sleep 3600`;
-    const container = await (
-      await startPod(node)
-    ).start(script, { linux: { resources: { memory_limit_in_bytes: 22 << 20 } } });
-    const ended = await until(async () => {
-      const { status } = await node.containers.containerStatus(container);
-      return status.state === 'CONTAINER_EXITED' && status;
-    });
-    t.match(ended, { reason: 'OOMKilled', message: /^The container used [23]\d MiB of memory; its limit is 22 MiB$/ });
+    const file = `system "head -c ${12 << 20} /dev/zero > /dev/shm/file"`;
+    const segment = '$id = shmget 0, 12 << 20, 0600; shmwrite $id, "x" x 4096, $_ << 12, 4096 for 0 .. 3071';
+    for (const script of [
+      `perl -e '${file}; ${segment}'; exec sleep 3600`,
+      afterMainThreadExits(`${file}; ${segment}`),
+    ]) {
+      const { pod, start } = await startPod(node);
+      const container = await start(script, { linux: { resources: { memory_limit_in_bytes: 22 << 20 } } });
+      const ended = await until(async () => {
+        const { status } = await node.containers.containerStatus(container);
+        return status.state === 'CONTAINER_EXITED' && status;
+      });
+      t.match(ended, {
+        reason: 'OOMKilled',
+        message: /^The container used [23]\d MiB of memory; its limit is 22 MiB$/,
+      });
+      await node.containers.removePodSandbox(pod);
+    }
   },
 );
 

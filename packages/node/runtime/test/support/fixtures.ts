@@ -128,3 +128,13 @@ export function podRecord(config: Partial<PodSandboxConfig> = {}, more: Partial<
   const record = { id: 'p1', createdAtMs: 1000, address: '10.244.1.2', ownAddress: true, epoch: 'epoch' };
   return { ...record, state: 'ready', config: podConfig(config), ...more };
 }
+
+/**
+ * Returns a shell command that runs a Perl program in a second thread, after the process's main thread has exited. The
+ * second thread then sleeps forever. The program must not contain single quotes.
+ */
+export function afterMainThreadExits(program: string): string {
+  const exitThread = `syscall ${process.arch === 'arm64' ? 93 : 60}, 0`;
+  const waitForMainThread = 'select undef, undef, undef, 0.01 until `cat /proc/$$/stat` =~ /\\) Z /';
+  return `exec perl -Mthreads -e 'threads->create(sub { ${waitForMainThread}; ${program}; sleep }); ${exitThread}'`;
+}
