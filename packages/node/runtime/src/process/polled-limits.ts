@@ -8,7 +8,8 @@
  * memory-backed volumes, and System V segments. Measuring shared memory is expensive, so it is done only when the
  * machine's shared memory has grown by more than the container's remaining headroom, and otherwise once a minute.
  */
-import { type Clock, type Logger, type Timer, errorMessageOf } from '@flotilla/base';
+import { stat } from 'node:fs/promises';
+import { type Clock, type Logger, type Timer, errorCodeOf, errorMessageOf } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
 import {
   type ProcessIdentity,
@@ -225,11 +226,12 @@ async function unmappedBytesOf(
  * for each container instead of being thrown, so that the limit is still enforced on all other kinds of memory.
  */
 async function measureSegments(one: Watched, init: number, { isolation, logger }: MeasureOptions): Promise<number> {
+  const ipcNamespace = `/proc/${liveThreadOf(init)}/ns/ipc`;
   try {
-    return await segmentBytesOf(init, isolation);
+    return await segmentBytesOf(ipcNamespace, isolation);
   } catch (error) {
-    const hasExited = isolation.initOf?.(one.leader, one.container.pod) !== init;
-    if (hasExited || one.hasWarnedOfSegments) return 0;
+    const isExiting = (await stat(ipcNamespace).catch(errorCodeOf)) === 'ENOENT';
+    if (isExiting || one.hasWarnedOfSegments) return 0;
     one.hasWarnedOfSegments = true;
     const { namespace, name } = one.container.pod.config.metadata;
     logger.warn('failed to measure System V segments, so only their mapped pages count toward the memory limit', {
@@ -242,11 +244,11 @@ async function measureSegments(one: Watched, init: number, { isolation, logger }
 }
 
 /**
- * Returns the resident plus swapped bytes of all System V segments in a process's IPC namespace, from the last two
+ * Returns the resident plus swapped bytes of all System V segments in the IPC namespace at a path, from the last two
  * columns of /proc/sysvipc/shm. Rejects if that file cannot be read in the namespace.
  */
-async function segmentBytesOf(pid: number, { enterUser = [] }: Isolation): Promise<number> {
-  const argv = ['nsenter', ...enterUser, `--ipc=/proc/${liveThreadOf(pid)}/ns/ipc`, 'cat', '/proc/sysvipc/shm'];
+async function segmentBytesOf(ipcNamespace: string, { enterUser = [] }: Isolation): Promise<number> {
+  const argv = ['nsenter', ...enterUser, `--ipc=${ipcNamespace}`, 'cat', '/proc/sysvipc/shm'];
   const { code, stdout, stderr } = await runProgram(argv, { env: toolEnvironment() });
   if (code !== 0) throw new Error(stderr.trim() || 'nsenter failed without a message');
   return sum([...stdout.matchAll(/(\d+) +(\d+)$/gm)], ([, resident, swapped]) => Number(resident) + Number(swapped));

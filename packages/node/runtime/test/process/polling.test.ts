@@ -207,15 +207,16 @@ t.test(
   },
 );
 
+/** Allocates memory in a new mount namespace. pollLimits finds a sandboxed container's processes by that namespace. */
+const sandboxedHog = `exec unshare --map-root-user --mount perl -e '$| = 1; $x = "x" x ${8 * mebibyte}; print "\\n"; sleep'`;
+
 t.test(
   "pollLimits warns once about a container whose System V segments it cannot measure, and still limits the container's other memory",
   whereAllowed,
   async (t) => {
     const isolation: Isolation = { ...machine, initOf: ({ pid }) => pid, enterUser: ['--user=/no-such-namespace'] };
     const { watch, poll, lines } = openLimits(t, Infinity, isolation);
-    // The container needs its own mount namespace, because pollLimits finds the container's processes by it.
-    const hog = `exec unshare --map-root-user --mount perl -e '$| = 1; $x = "x" x ${8 * mebibyte}; print "\\n"; sleep'`;
-    const record = await watch('hog', hog, limited(4));
+    const record = await watch('hog', sandboxedHog, limited(4));
     t.strictSame(await poll(), ['hog']);
     // Mark the container as running again, so that the next poll measures it a second time.
     record.phase.state = 'running';
@@ -225,6 +226,16 @@ t.test(
     t.match(lines[0], ['warn', /System V segments/, { container: 'main', reason: /no-such-namespace/ }]);
   },
 );
+
+t.test('pollLimits does not warn if a container loses its namespaces during a measurement', whereAllowed, async (t) => {
+  // After the container's processes have been listed, its init process gets a PID that Linux never assigns.
+  let lookups = 0;
+  const isolation: Isolation = { ...machine, initOf: ({ pid }) => (lookups++ === 0 ? pid : 2 ** 22) };
+  const { watch, poll, lines } = openLimits(t, Infinity, isolation);
+  await watch('hog', sandboxedHog, limited(4));
+  t.strictSame(await poll(), ['hog']);
+  t.strictSame(lines, []);
+});
 
 t.test(
   'pollLimits runs a single timer only while containers run, and keeps polling after a failure',
