@@ -92,8 +92,8 @@ async function startIngress(t: Test): Promise<Listener> {
   const page = Buffer.alloc(1 << 20);
   const pod = createServer((_request, response) => response.end(page)).listen(0, '127.0.0.1');
   await once(pod, 'listening');
-  const find = () => [{ host: '127.0.0.1', port: (pod.address() as AddressInfo).port, dial: dialTcp, pool: '' }];
-  const proxy = createHttpProxy({ find, clock: systemClock, logger: silentLogger });
+  const targets = () => [{ host: '127.0.0.1', port: (pod.address() as AddressInfo).port, dial: dialTcp, pool: '' }];
+  const proxy = createHttpProxy({ find: () => targets, clock: systemClock, logger: silentLogger });
   const ports = { address: '127.0.0.1', httpPort: 0, httpsPort: 0 };
   const servers = await createServers({ proxy, clock: systemClock, certificateFor: () => undefined });
   const ingress = await listen(ports, servers.accept);

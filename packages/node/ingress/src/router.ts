@@ -36,7 +36,7 @@ export function createRouter(
   const proxy = createHttpProxy({
     find(destination) {
       const backend = table.find(destination);
-      return backend && backends.targetsOf(backend);
+      return backend && (() => backends.targetsOf(backend));
     },
     clock,
     logger,

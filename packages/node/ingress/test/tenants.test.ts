@@ -45,8 +45,9 @@ async function until(isTrue: () => Promise<boolean>): Promise<void> {
  * Creates a cluster with three namespaces, each with one pod behind the Service `web`. `admin` enforces no Pod Security
  * level. A request to a pod's address returns the pod's namespace, and a request to any other address returns that
  * address.
+ * @param beforeDial runs before each connection to a pod, and makes the connection fail if it rejects
  */
-async function openCluster(t: Test) {
+async function openCluster(t: Test, beforeDial?: () => Promise<void>) {
   const clock = createManualClock();
   const client = createMemoryServer({ clock }).client();
   const answers = new Map<number | undefined, string>();
@@ -54,6 +55,7 @@ async function openCluster(t: Test) {
   await once(server.listen(0, '127.0.0.1'), 'listening');
   t.teardown(() => server.close().closeAllConnections());
   const dial: Dial = async ({ host }) => {
+    await beforeDial?.();
     const socket = await dialTcp({ host: '127.0.0.1', port: (server.address() as AddressInfo).port });
     answers.set(socket.localPort, Object.entries(podAddresses).find(([, ip]) => ip === host)?.[0] ?? host);
     return socket;
@@ -200,6 +202,23 @@ t.test(
       'to namespace shop. To share, an administrator can add shop.example=shop,evil',
     );
     t.match(await told('HostConflict', /a\.apps/u), 'to namespace shop through the wildcard *.apps.example');
+  },
+);
+
+t.test(
+  'a retried request stays with its Service, even if another namespace has taken over the host since the first attempt',
+  async (t) => {
+    let dials = 0;
+    const { client, create, start } = await openCluster(t, async () => {
+      if (++dials > 1) return;
+      await client.resource(ingresses).delete({ namespace: 'shop', name: 'shop' });
+      await until(async () => (await ask('shop.example/')) === 'evil');
+      throw new Error('the connection timed out');
+    });
+    await create('shop', 'shop', { rules: [rule('shop.example')] });
+    await create('evil', 'evil', { rules: [rule('shop.example')] });
+    const { ask } = await start();
+    t.equal(await ask('shop.example/'), 'shop');
   },
 );
 

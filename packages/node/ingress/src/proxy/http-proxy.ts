@@ -41,12 +41,15 @@ export interface HttpProxy {
   close(): void;
 }
 
+/** Returns the current endpoints of one backend, in the order in which to try them. */
+type ListTargets = () => readonly ProxyTarget[];
+
 export interface HttpProxyOptions {
   /**
-   * Returns the endpoints that can serve a request, in the order in which to try them. Returns undefined if no Ingress
-   * matches the request.
+   * Routes a request to a backend, or returns undefined if no Ingress matches. Each request is routed only once, so
+   * that a retry cannot reach another namespace that has taken over the host in the meantime.
    */
-  find(destination: Destination): readonly ProxyTarget[] | undefined;
+  find(destination: Destination): ListTargets | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -100,8 +103,9 @@ export function createHttpProxy({ find, clock, logger }: HttpProxyOptions): Http
   const serve = async (request: Request, response: Response): Promise<void> => {
     if (isLooping(request.headers)) return reject(response, 508, 'the Service leads back to the ingress controller');
     const forwarded = prepare(request);
-    const targets = find(forwarded.destination);
-    if (!targets) return reject(response, 404, 'default backend - 404');
+    const listTargets = find(forwarded.destination);
+    if (!listTargets) return reject(response, 404, 'default backend - 404');
+    const targets = listTargets();
     if (targets.length === 0) return reject(response, 503, 'the Service has no ready endpoints');
     let upstream: ClientRequest | undefined;
     let hasClientLeft = false;
@@ -109,7 +113,7 @@ export function createHttpProxy({ find, clock, logger }: HttpProxyOptions): Http
       hasClientLeft = true;
       upstream?.destroy();
     });
-    for (const target of twice(targets)) {
+    for (const target of inTwoRounds(targets, listTargets)) {
       upstream = open(agents.requests, target, forwarded);
       const outcome = await attempt(upstream, target, request);
       if (hasClientLeft) return;
@@ -135,7 +139,7 @@ export function createHttpProxy({ find, clock, logger }: HttpProxyOptions): Http
       if (!mayUpgrade(request)) return false;
       socket.on('error', () => socket.destroy());
       const forwarded = prepare(request, ['connection', 'Upgrade', 'upgrade', request.headers.upgrade ?? '']);
-      const targets = find(forwarded.destination);
+      const targets = find(forwarded.destination)?.();
       const openUpgrade: OpenRequest = (target) => open(agents.upgrades, target, forwarded);
       try {
         if (isLooping(request.headers)) endWith(socket, '508 Loop Detected');
@@ -163,11 +167,13 @@ interface Upgrade {
 }
 
 /**
- * Returns the list of targets twice, because the first attempt at each endpoint may fail on a keep-alive connection
- * that the pod has closed.
+ * Yields the targets to try for a request, in two rounds, because the first attempt at each endpoint may fail on a
+ * keep-alive connection that the pod has closed. The targets are looked up again for the second round, because pods may
+ * have been replaced during the first round, and a connection to a removed pod fails only after a timeout.
  */
-function twice(targets: readonly ProxyTarget[]): readonly ProxyTarget[] {
-  return targets.concat(targets);
+function* inTwoRounds(targets: readonly ProxyTarget[], listTargets: ListTargets): Generator<ProxyTarget> {
+  yield* targets;
+  yield* listTargets();
 }
 
 function endWith(socket: Duplex, status: string): void {

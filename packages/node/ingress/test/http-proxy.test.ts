@@ -1,0 +1,42 @@
+/** Tests which endpoints the HTTP proxy tries when the endpoints of a Service change during a request. */
+import { once } from 'node:events';
+import { type RequestListener, createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import t, { type Test } from 'tap';
+import { ownNetwork, silentLogger, systemClock } from '@flotilla/base';
+import { createHttpProxy } from '../dist/proxy/http-proxy.js';
+import type { ProxyTarget } from '../dist/proxy/pod-connections.js';
+
+async function listen(t: Test, listener: RequestListener): Promise<number> {
+  const server = createServer(listener).listen(0, '127.0.0.1');
+  t.teardown(() => server.close().closeAllConnections());
+  await once(server, 'listening');
+  return (server.address() as AddressInfo).port;
+}
+
+t.test(
+  'if a pod is removed while the proxy connects to it, the proxy tries its replacement instead of retrying it',
+  async (t) => {
+    const port = await listen(t, (request, response) => request.pipe(response));
+    const replacement: ProxyTarget = { host: '127.0.0.1', port, pool: 'shop', dial: ownNetwork.dial };
+    const cases = [
+      [[replacement], 200, 'hello'],
+      [[], 502, 'the Service did not respond\n'],
+    ] as const;
+    for (const [laterTargets, status, body] of cases) {
+      let failedDials = 0;
+      const dial = async (): Promise<never> => {
+        failedDials++;
+        throw new Error('the connection timed out');
+      };
+      const targets = () => (failedDials === 0 ? [{ ...replacement, host: '10.244.0.9', dial }] : laterTargets);
+      const proxy = createHttpProxy({ find: () => targets, clock: systemClock, logger: silentLogger });
+      t.teardown(() => proxy.close());
+      const response = await fetch(`http://127.0.0.1:${await listen(t, proxy.serve)}`, {
+        method: 'POST',
+        body: 'hello',
+      });
+      t.strictSame([response.status, await response.text(), failedDials], [status, body, 1]);
+    }
+  },
+);
