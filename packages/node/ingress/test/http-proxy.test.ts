@@ -15,7 +15,7 @@ async function listen(t: Test, listener: RequestListener): Promise<number> {
 }
 
 t.test(
-  'if a pod is removed while the proxy connects to it, the proxy tries its replacement instead of retrying it',
+  'after a failed connection to a removed pod, the proxy tries only the current endpoints of the Service',
   async (t) => {
     const port = await listen(t, (request, response) => request.pipe(response));
     const replacement: ProxyTarget = { host: '127.0.0.1', port, pool: 'shop', dial: ownNetwork.dial };
