@@ -99,14 +99,19 @@ void t.test('a write whose connection breaks after it was sent fails with ETCD_U
   t.teardown(relay.close);
   const client = createEtcdClient({ endpoints: [relay.endpoint] });
   t.teardown(client.close);
+  const observer = createEtcdClient({ endpoints: [member.endpoint] });
+  t.teardown(observer.close);
   await client.kv.put({ key: 'k', value: '1' });
   relay.holdAnswers();
-  const put = client.kv.put({ key: 'k', value: '2' });
-  await relay.heldAnswer;
+  const put = client.kv.put({ key: 'k', value: '2' }, { timeoutMs: callMs });
+  // Wait until a second client sees the write. Bytes that etcd sends to the relay would not prove that it has applied
+  // the write, because they can be HTTP/2 control frames.
+  await until(async () => (await observer.kv.range({ key: 'k' })).kvs[0]?.version !== 1);
   relay.cut();
   await t.rejects(put, { code: 'ETCD_UNKNOWN_OUTCOME' });
   const { kvs } = await client.kv.range({ key: 'k' });
-  t.equal(Buffer.from(kvs[0]?.value ?? []).toString(), '2', 'this one happened');
+  t.equal(Buffer.from(kvs[0]?.value ?? []).toString(), '2', 'the write was applied although the call failed');
+  t.equal(kvs[0]?.version, 2, 'the client did not repeat the write');
 });
 
 void t.test('the etcd client fails over between the members of a three-member cluster', async (t) => {

@@ -33,10 +33,6 @@ export async function listenRelay(target: string) {
   const [host = '', port = ''] = target.split(':');
   const sockets = new Set<Socket>();
   let holding = false;
-  let held = (): void => undefined;
-  const heldAnswer = new Promise<void>((resolve) => {
-    held = resolve;
-  });
   const server = createServer((near) => {
     const far = createConnection({ host, port: Number(port) });
     for (const socket of [near, far]) {
@@ -50,8 +46,7 @@ export async function listenRelay(target: string) {
     }
     near.pipe(far);
     far.on('data', (bytes) => {
-      if (holding) held();
-      else near.write(bytes);
+      if (!holding) near.write(bytes);
     });
   });
   const endpoint = await listenOn(server);
@@ -61,7 +56,6 @@ export async function listenRelay(target: string) {
   };
   return {
     endpoint,
-    heldAnswer,
     holdAnswers() {
       holding = true;
     },
