@@ -1,16 +1,18 @@
 /** Tests the test runner: how it schedules files, applies timeouts, counts results and checks skips. */
 import { spawnSync } from 'node:child_process';
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync, readFileSync, readlinkSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { timeoutSignal } from '@flotilla/base';
 import { until } from '@flotilla/brain/test/support/cluster';
 import t from 'tap';
+import { needsMount } from '../chaos/testbed/small-disk.ts';
 import { skipsWithoutBuild, toolsNeededBy } from '../tools/programs.ts';
 import { allowedSkips, sampledFiles } from './allowed-skips.ts';
 import { findStaleEntries, findUnlistedSkips, pathEndsWith } from './check-skips.ts';
 import { type Job, nextJob, runQueue } from './queue.ts';
 import { type Outcome, runFile } from './run-file.ts';
+import { needsMachineSharedMemory, prepareCommands } from './spawn-tests.ts';
 import { allTestFiles, root, selectFiles, sizeAndSeed } from './suites.ts';
 import { testEnvironment } from './test-environment.ts';
 import { Slowdown, usualTimes } from './times.ts';
@@ -195,6 +197,20 @@ t.test(
       status: 1,
       stdout: /size 200, seed 7\n[^]*"no sandbox" is not in .*: outer > inner\n.*SEED=7\n1 passed, 1 failed\n$/,
     });
+  },
+);
+
+t.test(
+  'as root, the test runner gives a test file its own mount namespace and its own /dev/shm',
+  { skip: needsMount() },
+  async (t) => {
+    const source = 'test/runner/fixtures/mount-namespace.ts';
+    const commandOf = await prepareCommands([source]);
+    const { stdout } = await runFile(commandOf(source), { env: process.env, timeoutSeconds: () => Infinity });
+    const [, namespace, device] = /namespace (\S+), device (\d+)/.exec(stdout) ?? [];
+    t.type(namespace, 'string');
+    t.not(namespace, readlinkSync('/proc/self/ns/mnt'));
+    if (!needsMachineSharedMemory) t.not(Number(device), statSync('/dev/shm').dev);
   },
 );
 

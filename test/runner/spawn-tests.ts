@@ -5,7 +5,9 @@
  * A single file runs as compiled, with source maps, so that a failure names the source line. When several files run,
  * they are bundled (see `joined-tests.ts`) and run without source maps, which saves about a second for each.
  */
-import { existsSync, readFileSync } from 'node:fs';
+import { spawnSync } from 'node:child_process';
+import { existsSync, readFileSync, realpathSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join, relative, resolve } from 'node:path';
 import type { Test } from 'tap';
 import { joinTests } from './joined-tests.ts';
@@ -68,29 +70,39 @@ function preloads(source: string): readonly string[] {
   return modules.flatMap((name) => ['--import', new URL(name, import.meta.url).href]);
 }
 
+/** True if the runner may create mount namespaces. That needs root, and even root may lack the right in a container. */
+const mayCreateMountNamespace = spawnSync('unshare', ['--mount', 'true']).status === 0;
+
+/** True if the checkout or the directory for temporary files is in /dev/shm, where a new mount would hide it. */
+export const needsMachineSharedMemory = [root, tmpdir()].some((path) => realpathSync(path).startsWith('/dev/shm'));
+
+/** A shell command that mounts an empty /dev/shm, so that a test's files there vanish when the test ends. */
+const coverSharedMemory = needsMachineSharedMemory ? 'true' : 'mount -t tmpfs none /dev/shm';
+
 /**
- * Returns a command prefix that runs a test in its own network or mount namespace, if the test runs as root and would
- * otherwise change the machine.
+ * Returns a command prefix that isolates a test file when the tests run as root.
+ *
+ * Every file gets its own mount namespace, so that no test adds a mount to the machine's namespace. Other tests would
+ * inherit such a mount in the namespaces that they create, and would lose it when its mount point is deleted. That
+ * would break the tests that compare the list of mounts before and after a step.
  */
 function isolation(source: string): readonly string[] {
   if (process.getuid?.() !== 0) return [];
   const text = readFileSync(resolve(root, source), 'utf8');
+  const shell = (script: string): readonly string[] => ['sh', '-ec', `${coverSharedMemory}; ${script}`, 'sh'];
   // These tests need their own network namespace. containerd's CNI plugins add links and routes, turn on forwarding,
   // and cache their results in /var/lib/cni. Booting a virtual machine adds a link and routes too.
   if (/containerd-(bench|cluster)|bootGuest/.test(text)) {
     const script = 'PATH=$PATH:/usr/sbin ip link set lo up; mount --mkdir -t tmpfs none /var/lib/cni; exec "$@"';
-    return ['unshare', '--net', '--mount', 'sh', '-ec', script, 'sh'];
+    return ['unshare', '--net', '--mount', ...shell(script)];
   }
   // Give these tests a private /var/lib/flotilla. Otherwise the images that they load or pull as root would stay in the
   // machine's image store.
   if (text.includes('keepsRoot: true') && /loadImages\(|pushAttackerImage\(/.test(text)) {
     const script = 'own=$(mktemp -d); trap \'rm -rf "$own"\' EXIT; mount --mkdir --bind "$own" /var/lib/flotilla; "$@"';
-    return ['unshare', '--mount', 'sh', '-ec', script, 'sh'];
+    return ['unshare', '--mount', ...shell(script)];
   }
-  // Tests that mount file systems get their own mount namespace. Other tests compare the list of mounts before and
-  // after a step, and would see these mounts through the machine's namespace.
-  if (text.includes("execFileSync('mount'") && !text.includes("'unshare'")) return ['unshare', '--mount'];
-  return [];
+  return mayCreateMountNamespace ? ['unshare', '--mount', ...shell('exec "$@"')] : [];
 }
 
 /** The environment variables and the final Node.js arguments that are needed to run one test file's code. */
