@@ -41,7 +41,13 @@ export function openBench(podCidr = podCidrOfTest()): RuntimeBench {
       clock: systemClock,
       logger: silentLogger,
     });
-  let current = open();
+  let current: NodeRuntime;
+  try {
+    current = open();
+  } catch (error) {
+    rmSync(directory, { recursive: true });
+    throw error;
+  }
   return {
     directory,
     logDirectory: join(directory, 'logs'),
