@@ -105,6 +105,11 @@ export function findUplink({ links }: Pick<KernelNetwork, 'links'>, nodeAddress:
   throw new OperatingError('NETWORK_SETUP_FAILED', `no link of this machine has the address ${nodeAddress}`);
 }
 
+/** Returns a correction as a shell command, for the log. */
+export function describeCorrection({ tool, command }: Correction): string {
+  return `${tool} ${command}`;
+}
+
 /** Runs the corrections in order. A command that fails does not prevent the remaining ones from running. */
 export async function applyCorrections(corrections: readonly Correction[]): Promise<void> {
   const [first] = corrections;

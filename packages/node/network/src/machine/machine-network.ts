@@ -12,11 +12,11 @@ import { createMachineFirewall } from './machine-firewall.ts';
 import { ensureProbeNamespace } from './managed-network.ts';
 import { planRoutes } from './route-plan.ts';
 import {
-  type Correction,
   type KernelNetwork,
   type Link,
   type NodeRanges,
   applyCorrections,
+  describeCorrection,
   findUplink,
   probeNamespace,
   readKernelNetwork,
@@ -24,7 +24,8 @@ import {
 } from './kernel-network.ts';
 import { type LinkMaker, arpRules, arpTable, linkRules, linkTable } from './link-rules.ts';
 import { nodeRules, nodeTable } from './node-rules.ts';
-import { type PodLink, findLostLinks, findPodLinks, podLinkCorrections, reconnectPod } from './pod-links.ts';
+import { createPodLinkKeeper } from './pod-link-keeper.ts';
+import type { PodLink } from './pod-links.ts';
 import { routeCorrections } from './route-corrections.ts';
 import { type Sysctl, correctSysctl, forwardingSysctl, podLinkSysctls } from './sysctls.ts';
 
@@ -85,9 +86,6 @@ export function createMachineNetwork(options: MachineNetworkOptions): MachineNet
     nodes: keptTable(nodeTable, keeper),
   };
   const firewall = createMachineFirewall({ ...options, writeTable: keptTable(admissionTable, keeper) });
-  let podLinks: readonly PodLink[] = [];
-  /** The deleted links of running pods that could not be recreated yet. */
-  let lostLinks: readonly PodLink[] = [];
   /** The desired sysctls, by interface index. Index 0 holds the machine-wide sysctls. */
   let sysctls: ReadonlyMap<number, readonly Sysctl[]> = new Map();
   /** The route plan that was last applied, as JSON. Undefined before the first one. */
@@ -102,10 +100,7 @@ export function createMachineNetwork(options: MachineNetworkOptions): MachineNet
     if (changes.length === 0) return;
     logger.warn('repaired the pod network', { count: changes.length, changes: changes.slice(0, loggedMax).join('; ') });
   };
-  const correct = async (corrections: readonly Correction[], repairs: readonly Correction[]): Promise<void> => {
-    await applyCorrections(corrections);
-    logRepairs(repairs.map(({ tool, command }) => `${tool} ${command}`));
-  };
+  const podLinks = createPodLinkKeeper({ ...options, hasIpv6, logRepairs });
   const setSysctls = (next: typeof sysctls): void => {
     const known = sysctls;
     sysctls = next;
@@ -115,21 +110,6 @@ export function createMachineNetwork(options: MachineNetworkOptions): MachineNet
     });
     logRepairs(changed.map(({ path, value }) => `sysctl net/${path}=${value}`));
   };
-  const keepPodLinks = async (kernel: KernelNetwork): Promise<void> => {
-    if (linkMaker === 'plugins') return;
-    const known = new Set(podLinks.map(({ index }) => index));
-    lostLinks = findLostLinks([...podLinks, ...lostLinks], options.runningAddresses(), kernel);
-    podLinks = findPodLinks(podLinks, options, kernel);
-    const corrections = (links: readonly PodLink[]) => links.flatMap((link) => podLinkCorrections(link, kernel));
-    await endAll([
-      () => correct(corrections(podLinks), corrections(podLinks.filter(({ index }) => known.has(index)))),
-      ...lostLinks.map((link) => async () => {
-        await reconnectPod(link, nodeAddress);
-        for (const sysctl of podLinkSysctls(link.name, { hasIpv6 })) correctSysctl(sysctl);
-        logRepairs([`link ${link.name}`]);
-      }),
-    ]);
-  };
   const keepRoutes = async (nodes: readonly Node[], kernel: KernelNetwork, uplink: Link): Promise<void> => {
     const peers = nodes.flatMap((node) => internalAddressOf(node) ?? []);
     // Write the filter rules before creating the tunnel. Without them, any host could inject packets into it.
@@ -138,7 +118,8 @@ export function createMachineNetwork(options: MachineNetworkOptions): MachineNet
     const routes = planRoutes({ ...options, nodes, directSubnets: options.mode === 'direct' ? subnets : [] });
     const corrections = routeCorrections(routes, options, kernel);
     const next = JSON.stringify(routes);
-    await correct(corrections, next === plan ? corrections : []);
+    await applyCorrections(corrections);
+    if (next === plan) logRepairs(corrections.map(describeCorrection));
     plan = next;
   };
   const keepManagedParts = async (nodes: readonly Node[], uplink: Link): Promise<void> => {
@@ -156,8 +137,8 @@ export function createMachineNetwork(options: MachineNetworkOptions): MachineNet
       () => tables.links(linkRules(input)),
       () => tables.arp(arpRules(input)),
       () => (isManaged ? firewall.guard(kernel, uplink) : undefined),
-      () => keepPodLinks(kernel),
-      () => setSysctls(wantedSysctls(kernel, { uplink, podLinks, hasIpv6 })),
+      () => (linkMaker === 'plugins' ? undefined : podLinks.reconcile(kernel)),
+      () => setSysctls(wantedSysctls(kernel, { uplink, podLinks: podLinks.list(), hasIpv6 })),
       () => nodes && keepRoutes(nodes, kernel, uplink),
       () => (nodes && isManaged ? keepManagedParts(nodes, uplink) : undefined),
     ]);

@@ -1,10 +1,10 @@
 /**
- * Tracks and repairs the host ends of the pods' veth pairs. The runtime or the `ptp` CNI plugin creates each pair. The
- * kubelet records a link's configuration when it first sees the link, and later restores any part that is missing.
+ * Decides which of the pods' veth pairs need a repair, and computes the commands for it. The runtime or the `ptp` CNI
+ * plugin creates each pair. The kubelet records a link's configuration when it first sees the link, and later restores
+ * any part that is missing. All functions here are pure; `pod-link-keeper.ts` runs the commands.
  */
-import { OperatingError, ipFamilyOf, ipv4Text } from '@flotilla/base';
+import { ipFamilyOf, ipv4Text } from '@flotilla/base';
 import { isWithin } from './route-plan.ts';
-import { runTool } from './run-tool.ts';
 import type { Correction, KernelNetwork, KernelRoute, Link, NodeRanges } from './kernel-network.ts';
 
 export interface PodLink {
@@ -21,7 +21,7 @@ export interface PodLink {
 
 /**
  * Returns the pod links that currently exist, each with the addresses and routes that it has now or had in an earlier
- * pass. This is a pure function.
+ * pass.
  */
 export function findPodLinks(known: readonly PodLink[], node: NodeRanges, kernel: KernelNetwork): readonly PodLink[] {
   const knownByIndex = new Map(known.map((link) => [link.index, link]));
@@ -29,18 +29,30 @@ export function findPodLinks(known: readonly PodLink[], node: NodeRanges, kernel
     if (!/^(pod|veth)[\da-f]{8}$/.test(link.ifname)) return [];
     const before = knownByIndex.get(link.ifindex);
     const found = kernel.podRoutes.filter(({ dev, dst }) => dev === link.ifname && !dst.includes('/'));
-    const routers = link.addr_info.filter(({ scope }) => scope === 'global').map(({ local }) => local);
+    const addresses = link.addr_info.filter(({ scope }) => scope === 'global').map(({ local }) => local);
+    const routers = mergeRouters(
+      before?.routers ?? [],
+      addresses.filter((address) => isWithin(address, node.ownRanges)),
+    );
     const all = [
-      ...found.filter(({ dst }) => !routers.includes(dst)),
+      ...found.filter(({ dst }) => !addresses.includes(dst) && !routers.includes(dst)),
       ...routesInName(link, node),
       ...(before?.routes ?? []),
     ];
     const routes = [...new Map(all.map((route) => [route.dst, route])).values()];
     if (routes.length === 0) return [];
     const { ifname: name, ifindex: index, mtu, link_netnsid: namespaceId } = link;
-    const ownRouters = routers.filter((address) => isWithin(address, node.ownRanges));
-    return [{ name, index, mtu, namespaceId, routes, routers: before?.routers.length ? before.routers : ownRouters }];
+    return [{ name, index, mtu, namespaceId, routes, routers }];
   });
+}
+
+/**
+ * Returns a link's recorded gateways, plus its current ones of any IP family that has no recorded gateway. A dual-stack
+ * link gets its two gateways one after the other, and the kubelet may first see the link in between.
+ */
+function mergeRouters(recorded: readonly string[], current: readonly string[]): readonly string[] {
+  const recordedFamilies = new Set(recorded.map(ipFamilyOf));
+  return [...recorded, ...current.filter((address) => !recordedFamilies.has(ipFamilyOf(address)))];
 }
 
 /**
@@ -55,7 +67,7 @@ function routesInName({ ifname }: Link, { nodeAddress, ownRanges }: NodeRanges):
 
 /**
  * Returns the `ip` commands that repair the host end of a pod's existing veth pair: they bring it up, and restore its
- * addresses and routes. This is a pure function.
+ * addresses and routes.
  */
 export function podLinkCorrections(
   { name, routers, routes }: PodLink,
@@ -81,8 +93,7 @@ function addressOnLink(address: string, link: string): string {
 }
 
 /**
- * Returns the veth interfaces in `known` that have been deleted although their pods are still running. This is a pure
- * function.
+ * Returns the veth interfaces in `known` that have been deleted although their pods are still running.
  * @param runningAddresses the IPs of the node's pods that are running and not terminating
  */
 export function findLostLinks(
@@ -93,7 +104,10 @@ export function findLostLinks(
   // Skip a link whose namespace ID or pod IP is in use again: a new namespace may have reused the ID, and a new pod may
   // have been given the address.
   const connected = new Set(links.map(({ link_netnsid: id }) => id));
-  const routed = new Set(podRoutes.map(({ dst }) => dst));
+  // The routes are read before the links, so they can include those of a link that was deleted in between. Such a route
+  // does not show that the pod IP is in use again.
+  const linkNames = new Set(links.map(({ ifname }) => ifname));
+  const routed = new Set(podRoutes.filter(({ dev = '' }) => linkNames.has(dev)).map(({ dst }) => dst));
   return known.filter(
     ({ namespaceId, routes }) =>
       !connected.has(namespaceId) && routes.some(({ dst }) => runningAddresses.has(dst) && !routed.has(dst)),
@@ -101,30 +115,17 @@ export function findLostLinks(
 }
 
 /**
- * Reconnects a pod's network namespace with a new veth pair, without restarting the pod.
- * @throws OperatingError `NETWORK_SETUP_FAILED` if a command fails, or no process runs in the namespace
+ * Returns the `ip` commands that configure the pod's end of a recreated veth pair. They can be repeated after an attempt
+ * that failed halfway.
  */
-export async function reconnectPod(link: PodLink, nodeAddress: string): Promise<void> {
-  const { name, mtu, namespaceId, routers, routes } = link;
-  const listing = await runTool(['lsns', '--type=net', '--noheadings', '--raw', '--output=NETNSID,PID']);
-  const pid = new RegExp(`^${namespaceId} ([1-9]\\d*)$`, 'm').exec(listing)?.[1];
-  if (pid === undefined) {
-    const message = `the pod at ${routes[0]?.dst} has lost its link ${name}, which can't be recreated because no process runs in the pod: delete the pod`;
-    throw new OperatingError('NETWORK_SETUP_FAILED', message);
-  }
-  const onMachine = [
-    `link add ${name} mtu ${mtu} type veth peer name eth0 mtu ${mtu} netns ${pid}`,
-    ...podLinkCorrections(link, { links: [], podRoutes: [] }).map(({ command }) => command),
-  ];
-  const inPod = routes.flatMap(({ dst }) => {
+export function podEndCommands({ routers, routes }: PodLink, nodeAddress: string): readonly string[] {
+  const perAddress = routes.flatMap(({ dst }) => {
     const router = routers.find((address) => ipFamilyOf(address) === ipFamilyOf(dst)) ?? nodeAddress;
     return [
-      `address add ${addressOnLink(dst, 'eth0')}`,
-      `route add ${router} dev eth0`,
-      `route add default via ${router}`,
+      `address replace ${addressOnLink(dst, 'eth0')}`,
+      `route replace ${router} dev eth0`,
+      `route replace default via ${router}`,
     ];
   });
-  await runTool(['ip', '-batch', '-'], { input: `${onMachine.join('\n')}\n` });
-  const input = `link set eth0 up\n${inPod.join('\n')}\n`;
-  await runTool(['nsenter', `--target=${pid}`, '--net', 'ip', '-batch', '-'], { input });
+  return ['link set eth0 up', ...perAddress];
 }

@@ -143,7 +143,16 @@ t.test(
       findLostLinks(known, running, { ...whole, links: [link(9, 'veth99999999', undefined, { link_netnsid: 4 })] }),
       [],
     );
-    t.same(findLostLinks(known, running, { ...whole, podRoutes: [{ dst: '10.244.1.5', dev: 'veth99999999' }] }), []);
+    const newPod = {
+      links: [link(9, 'veth99999999', undefined, { link_netnsid: 5 })],
+      podRoutes: [{ dst: '10.244.1.5', dev: 'veth99999999' }],
+    };
+    t.same(findLostLinks(known, running, { ...whole, ...newPod }), []);
+    t.same(
+      findLostLinks(known, running, { ...withPod, links: [uplink] }),
+      known,
+      'a route that was read just before its link was deleted does not count',
+    );
     t.end();
   },
 );
@@ -172,6 +181,18 @@ t.test(
     const found = findPodLinks([], dualStack, kernel);
     const routers = ['10.244.1.1', 'fd00:244:1::1'];
     t.strictSame(found, [{ name: ptp.ifname, index: 7, mtu: 1500, namespaceId: 4, routes, routers }]);
+    const withoutIpv6Gateway = { ...kernel, links: [ptp] };
+    const halfCreated = findPodLinks([], dualStack, { ...withoutIpv6Gateway, podRoutes: routes.slice(0, 1) });
+    t.strictSame(
+      findPodLinks(halfCreated, dualStack, kernel),
+      found,
+      'an IPv6 gateway that is added later is recorded',
+    );
+    t.strictSame(
+      findPodLinks(found, dualStack, withoutIpv6Gateway),
+      found,
+      'the route of a gateway that was just deleted is not mistaken for a route to the pod',
+    );
     const damaged = { links: [uplink, ptp], podRoutes: [{ dst: '10.244.1.5', dev: 'eth0' }, ...routes.slice(1)] };
     t.strictSame(
       found.flatMap((one) => podLinkCorrections(one, damaged)),

@@ -58,6 +58,14 @@ function openNetwork(t: Test, changed: Partial<MachineNetworkSettings> = {}) {
   return { network, logger, running, writes, rewrites };
 }
 
+/** Simulates a pod at 10.244.1.5 that the CNI plugin `ptp` has attached through the link `veth00000001`. */
+async function startPtpPod(t: Test) {
+  const pod = await startPod(t);
+  sh(`ip link set pod0af40105 down; ip link set pod0af40105 name veth00000001 up
+    ip address add 10.244.1.1 dev veth00000001; ip route replace 10.244.1.5 dev veth00000001 scope host`);
+  return pod;
+}
+
 t.test(
   'a node routes pod traffic directly to nodes on its subnet and through the VXLAN tunnel to others, and repairs both kinds of route',
   options,
@@ -184,9 +192,7 @@ t.test(
   options,
   async (t) => {
     const { network, running } = openNetwork(t, { linkMaker: 'ptp' });
-    const pod = await startPod(t);
-    sh(`ip link set pod0af40105 down; ip link set pod0af40105 name veth00000001 up
-    ip address add 10.244.1.1 dev veth00000001; ip route replace 10.244.1.5 dev veth00000001 scope host`);
+    const pod = await startPtpPod(t);
     running.add('10.244.1.5');
     const keeper = { add: () => ({ write: () => Promise.resolve() }), close: () => Promise.resolve() };
     const common = { keeper, logger: createRecordingLogger(), runningAddresses: () => running };
@@ -201,6 +207,52 @@ t.test(
     ]);
   },
 );
+
+/** Ways to delete a pod's link at an awkward moment. `reconcile` runs one reconciliation pass. */
+const awkwardDeletions: Record<string, (t: Test, reconcile: () => Promise<void>) => Promise<void>> = {
+  async "it is deleted between the kubelet's query of the routes and its query of the links"(t, reconcile) {
+    const removeStandIn = standIn(
+      t,
+      'ip',
+      `[ "$2" = -details ] || exec ip "$@"
+      while read -r query; do
+        if [ "$query" = 'address show' ]; then ip link delete veth00000001; fi
+        echo "$query" | ip "$@"
+      done`,
+    );
+    await reconcile();
+    removeStandIn();
+  },
+  async 'its replacement loses its address and route right after being created'(_t, reconcile) {
+    sh('ip link delete veth00000001');
+    await reconcile();
+    sh('ip address flush veth00000001; ip link set veth00000001 down');
+  },
+  async "the first attempts to configure the pod's end of its replacement fail"(t, reconcile) {
+    sh('ip link delete veth00000001');
+    const removeStandIn = standIn(t, 'nsenter', 'head -n 3 | nsenter "$@"; echo interrupted; exit 1');
+    for (const pass of ['first', 'second']) {
+      await t.rejects(reconcile(), { message: 'nsenter: interrupted' }, `the ${pass} pass reports the failure`);
+    }
+    removeStandIn();
+  },
+};
+
+for (const [circumstance, deleteLink] of Object.entries(awkwardDeletions)) {
+  t.test(`a pod's deleted network interface is restored even if ${circumstance}`, options, async (t) => {
+    const { network, logger, running } = openNetwork(t, { linkMaker: 'ptp' });
+    const pod = await startPtpPod(t);
+    running.add('10.244.1.5');
+    await network.guardLinks();
+    await deleteLink(t, () => network.guardLinks());
+    await network.guardLinks();
+    t.match(sh('ip route; ip -oneline address'), /^10.244.1.5 dev veth00000001 .*veth00000001 +inet 10.244.1.1\//ms);
+    t.match(pod.run('ip route; ip address'), /^default via 10.244.1.1 dev eth0.* inet 10.244.1.5\//s);
+    await network.guardLinks();
+    const recreations = logger.lines.filter(([, , fields]) => fields?.['changes'] === 'link veth00000001');
+    t.equal(recreations.length, 1, 'the new link is logged once');
+  });
+}
 
 t.test(
   'pod network setup continues with its other steps after one fails, but creates no VXLAN tunnel if the nftables rules cannot be written',
