@@ -110,6 +110,15 @@ function describeNetwork(host: Host): Promise<string> {
   } | sort`);
 }
 
+/** Returns the lines that appear in only one of two listings, for a failure message. */
+function listDifferences(expected: string, actual: string): string {
+  const [wanted, found] = [expected.split('\n'), actual.split('\n')];
+  return [
+    ...wanted.filter((line) => !found.includes(line)).map((line) => `missing: ${line}`),
+    ...found.filter((line) => !wanted.includes(line)).map((line) => `unexpected: ${line}`),
+  ].join('\n');
+}
+
 /**
  * Shell scripts that each break a part of a machine's pod network, which Flotilla must then repair. `$1` is the name of
  * the link of the machine's first pod.
@@ -225,8 +234,14 @@ void t.test('the pod network of two machines blocks attacks by pods and repairs 
           await host.sh(damage, link);
           const startMs = performance.now();
           await until(`the repair of ${damage}`, () => actor.output().slice(logged).includes('repaired'));
+          const restored = until('the network is restored', async () => (await describeNetwork(host)) === whole);
           await t.resolves(
-            until('all is back', async () => (await describeNetwork(host)) === whole),
+            restored.catch(async (cause: unknown) => {
+              const differences = listDifferences(whole, await describeNetwork(host));
+              throw new Error(`${host.name} was not repaired:\n${differences}\n${actor.output().slice(logged)}`, {
+                cause,
+              });
+            }),
             `${host.name}: ${damage.slice(0, 60)}`,
           );
           t.comment(`back after ${Math.round(performance.now() - startMs)} ms`);
