@@ -19,7 +19,7 @@ interface PodLinkKeeperOptions extends NodeRanges {
   readonly hasIpv6: boolean;
   /** Returns the IPs of the node's pods that are running and not terminating. */
   runningAddresses(): ReadonlySet<string>;
-  /** Receives a description of each repair that has been completed. The list may be empty. */
+  /** Logs the descriptions of completed repairs, or nothing if `changes` is empty. */
   logRepairs(changes: readonly string[]): void;
 }
 
@@ -27,7 +27,8 @@ interface PodLinkKeeper {
   /** Returns the pod links that the last call of `reconcile` found or created. */
   list(): readonly PodLink[];
   /**
-   * Restores whatever the pods' links have lost, without restarting a pod. Calls must not overlap.
+   * Restores the state, addresses and routes of the pods' links, and recreates the deleted links of running pods. No
+   * pod is restarted. Calls must not overlap.
    * @throws OperatingError `NETWORK_SETUP_FAILED` if a repair fails, after attempting all other repairs
    */
   reconcile(kernel: KernelNetwork): Promise<void>;
@@ -36,7 +37,10 @@ interface PodLinkKeeper {
 /** Creates a keeper that knows no links yet. It can recreate only the links that it has seen in an earlier pass. */
 export function createPodLinkKeeper(options: PodLinkKeeperOptions): PodLinkKeeper {
   let links: readonly PodLink[] = [];
-  /** The deleted links of running pods that could not be recreated yet. */
+  /**
+   * The deleted links that have not been recreated. Each is remembered until its namespace ID or pod IP is reused,
+   * because a pod that is still starting needs its link back once it runs.
+   */
   let lostLinks: readonly PodLink[] = [];
   /** The recreated links whose end inside the pod has not been configured yet. */
   let unfinishedLinks: readonly PodLink[] = [];
@@ -44,7 +48,7 @@ export function createPodLinkKeeper(options: PodLinkKeeperOptions): PodLinkKeepe
   const repairHostEnds = async (kernel: KernelNetwork, previous: readonly PodLink[]): Promise<void> => {
     const correctionsOf = (link: PodLink) => podLinkCorrections(link, kernel);
     await applyCorrections(links.flatMap(correctionsOf));
-    // Completing the setup of a link that is seen for the first time does not count as a repair.
+    // The runtime may still be setting up a new link, so only corrections to known links are logged as repairs.
     const repairs = links.filter((link) => isAmong(link, previous)).flatMap(correctionsOf);
     options.logRepairs(repairs.map(describeCorrection));
   };
@@ -72,12 +76,16 @@ export function createPodLinkKeeper(options: PodLinkKeeperOptions): PodLinkKeepe
     async reconcile(kernel) {
       const previous = links;
       links = findPodLinks(previous, options, kernel);
-      lostLinks = findLostLinks([...previous, ...lostLinks], options.runningAddresses(), kernel);
+      lostLinks = findLostLinks([...previous, ...lostLinks], kernel);
       unfinishedLinks = unfinishedLinks.filter((link) => isAmong(link, links));
+      const running = options.runningAddresses();
+      const isRunning = ({ routes }: PodLink): boolean => routes.some(({ dst }) => running.has(dst));
       await endAll([
         () => repairHostEnds(kernel, previous),
-        ...unfinishedLinks.map((link) => async () => configurePodEnd(link, await findPodProcess(link))),
-        ...lostLinks.map((link) => () => recreate(link)),
+        ...unfinishedLinks
+          .filter(isRunning)
+          .map((link) => async () => configurePodEnd(link, await findPodProcess(link))),
+        ...lostLinks.filter(isRunning).map((link) => () => recreate(link)),
       ]);
     },
   };

@@ -20,8 +20,8 @@ export interface PodLink {
 }
 
 /**
- * Returns the pod links that currently exist, each with the addresses and routes that it has now or had in an earlier
- * pass.
+ * Returns the pod links that currently exist, each with the addresses and routes that it had when they were first seen.
+ * @param known the pod links of the previous reconciliation pass
  */
 export function findPodLinks(known: readonly PodLink[], node: NodeRanges, kernel: KernelNetwork): readonly PodLink[] {
   const knownByIndex = new Map(known.map((link) => [link.index, link]));
@@ -30,16 +30,10 @@ export function findPodLinks(known: readonly PodLink[], node: NodeRanges, kernel
     const before = knownByIndex.get(link.ifindex);
     const found = kernel.podRoutes.filter(({ dev, dst }) => dev === link.ifname && !dst.includes('/'));
     const addresses = link.addr_info.filter(({ scope }) => scope === 'global').map(({ local }) => local);
-    const routers = mergeRouters(
-      before?.routers ?? [],
-      addresses.filter((address) => isWithin(address, node.ownRanges)),
-    );
-    const all = [
-      ...found.filter(({ dst }) => !addresses.includes(dst) && !routers.includes(dst)),
-      ...routesInName(link, node),
-      ...(before?.routes ?? []),
-    ];
-    const routes = [...new Map(all.map((route) => [route.dst, route])).values()];
+    const ownAddresses = addresses.filter((address) => isWithin(address, node.ownRanges));
+    const routers = addMissingFamilies(before?.routers ?? [], ownAddresses, (address) => address);
+    const routesToPod = found.filter(({ dst }) => !addresses.includes(dst) && !routers.includes(dst));
+    const routes = addMissingFamilies(before?.routes ?? routesInName(link, node), routesToPod, ({ dst }) => dst);
     if (routes.length === 0) return [];
     const { ifname: name, ifindex: index, mtu, link_netnsid: namespaceId } = link;
     return [{ name, index, mtu, namespaceId, routes, routers }];
@@ -47,12 +41,17 @@ export function findPodLinks(known: readonly PodLink[], node: NodeRanges, kernel
 }
 
 /**
- * Returns a link's recorded gateways, plus its current ones of any IP family that has no recorded gateway. A dual-stack
- * link gets its two gateways one after the other, and the kubelet may first see the link in between.
+ * Extends the recorded addresses or routes of a link. A current entry is added only if no entry of its IP family has
+ * been recorded yet, which happens when the kubelet first sees a dual-stack link before its IPv6 part is set up. Any
+ * other new entry comes from another program, and is ignored.
  */
-function mergeRouters(recorded: readonly string[], current: readonly string[]): readonly string[] {
-  const recordedFamilies = new Set(recorded.map(ipFamilyOf));
-  return [...recorded, ...current.filter((address) => !recordedFamilies.has(ipFamilyOf(address)))];
+function addMissingFamilies<Entry>(
+  recorded: readonly Entry[],
+  current: readonly Entry[],
+  addressOf: (entry: Entry) => string,
+): readonly Entry[] {
+  const recordedFamilies = new Set(recorded.map(addressOf).map(ipFamilyOf));
+  return [...recorded, ...current.filter((entry) => !recordedFamilies.has(ipFamilyOf(addressOf(entry))))];
 }
 
 /**
@@ -92,25 +91,17 @@ function addressOnLink(address: string, link: string): string {
   return `${address} dev ${link}${ipFamilyOf(address) === 'IPv6' ? ' nodad' : ''}`;
 }
 
-/**
- * Returns the veth interfaces in `known` that have been deleted although their pods are still running.
- * @param runningAddresses the IPs of the node's pods that are running and not terminating
- */
-export function findLostLinks(
-  known: readonly PodLink[],
-  runningAddresses: ReadonlySet<string>,
-  { links, podRoutes }: KernelNetwork,
-): readonly PodLink[] {
+/** Returns the links in `known` that have been deleted, and that no other link has replaced. */
+export function findLostLinks(known: readonly PodLink[], { links, podRoutes }: KernelNetwork): readonly PodLink[] {
   // Skip a link whose namespace ID or pod IP is in use again: a new namespace may have reused the ID, and a new pod may
   // have been given the address.
   const connected = new Set(links.map(({ link_netnsid: id }) => id));
-  // The routes are read before the links, so they can include those of a link that was deleted in between. Such a route
-  // does not show that the pod IP is in use again.
+  // A route to the pod IP normally means that a new pod has that address. But the routes are read before the links, so
+  // the route may belong to a link that was deleted between the two queries. Only routes of existing links are used.
   const linkNames = new Set(links.map(({ ifname }) => ifname));
   const routed = new Set(podRoutes.filter(({ dev = '' }) => linkNames.has(dev)).map(({ dst }) => dst));
   return known.filter(
-    ({ namespaceId, routes }) =>
-      !connected.has(namespaceId) && routes.some(({ dst }) => runningAddresses.has(dst) && !routed.has(dst)),
+    ({ namespaceId, routes }) => !connected.has(namespaceId) && !routes.some(({ dst }) => routed.has(dst)),
   );
 }
 

@@ -133,25 +133,20 @@ t.test(
 );
 
 t.test(
-  "findLostLinks reports a pod's deleted network interface only if the pod still runs and no other interface has its network namespace or IP",
+  "findLostLinks reports a pod's deleted network interface only if no other interface has its network namespace or IP",
   (t) => {
-    const running = new Set(['10.244.1.5']);
-    t.same(findLostLinks(known, running, whole), known);
-    t.same(findLostLinks(known, running, withPod), []);
-    t.same(findLostLinks(known, new Set(), whole), []);
-    t.same(
-      findLostLinks(known, running, { ...whole, links: [link(9, 'veth99999999', undefined, { link_netnsid: 4 })] }),
-      [],
-    );
+    t.same(findLostLinks(known, whole), known);
+    t.same(findLostLinks(known, withPod), []);
+    t.same(findLostLinks(known, { ...whole, links: [link(9, 'veth99999999', undefined, { link_netnsid: 4 })] }), []);
     const newPod = {
       links: [link(9, 'veth99999999', undefined, { link_netnsid: 5 })],
       podRoutes: [{ dst: '10.244.1.5', dev: 'veth99999999' }],
     };
-    t.same(findLostLinks(known, running, { ...whole, ...newPod }), []);
+    t.same(findLostLinks(known, { ...whole, ...newPod }), []);
     t.same(
-      findLostLinks(known, running, { ...withPod, links: [uplink] }),
+      findLostLinks(known, { ...withPod, links: [uplink] }),
       known,
-      'a route that was read just before its link was deleted does not count',
+      'a deleted link is reported even if its route was read before the deletion',
     );
     t.end();
   },
@@ -191,8 +186,10 @@ t.test(
     t.strictSame(
       findPodLinks(found, dualStack, withoutIpv6Gateway),
       found,
-      'the route of a gateway that was just deleted is not mistaken for a route to the pod',
+      'after the gateway address is deleted, a stale route to that address is not recorded as a route to the pod',
     );
+    const withStrayRoute = { ...kernel, podRoutes: [...routes, { dst: '10.244.1.9', dev: ptp.ifname }] };
+    t.strictSame(findPodLinks(found, dualStack, withStrayRoute), found, "another program's route is not recorded");
     const damaged = { links: [uplink, ptp], podRoutes: [{ dst: '10.244.1.5', dev: 'eth0' }, ...routes.slice(1)] };
     t.strictSame(
       found.flatMap((one) => podLinkCorrections(one, damaged)),
@@ -201,7 +198,6 @@ t.test(
         { tool: 'ip', command: 'route replace 10.244.1.5 dev veth0123abcd scope link' },
       ],
     );
-    const running = new Set(['10.244.1.5']);
-    t.strictSame(findLostLinks(found, running, whole), found, 'one running address is enough');
+    t.strictSame(findLostLinks(found, whole), found, 'a deleted dual-stack link is reported as lost');
   },
 );

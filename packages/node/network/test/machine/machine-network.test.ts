@@ -208,9 +208,10 @@ t.test(
   },
 );
 
-/** Ways to delete a pod's link at an awkward moment. `reconcile` runs one reconciliation pass. */
+/** Scenarios that delete a pod's link and hinder its detection or repair. `reconcile` runs one reconciliation pass. */
 const awkwardDeletions: Record<string, (t: Test, reconcile: () => Promise<void>) => Promise<void>> = {
-  async "it is deleted between the kubelet's query of the routes and its query of the links"(t, reconcile) {
+  async "the deletion happens between the kubelet's query of the routes and its query of the links"(t, reconcile) {
+    // Only the batch of queries has the option `-details`. Run its lines one by one, and delete the link before the last.
     const removeStandIn = standIn(
       t,
       'ip',
@@ -230,6 +231,7 @@ const awkwardDeletions: Record<string, (t: Test, reconcile: () => Promise<void>)
   },
   async "the first attempts to configure the pod's end of its replacement fail"(t, reconcile) {
     sh('ip link delete veth00000001');
+    // Run only the first three commands, which leaves the pod without its default route.
     const removeStandIn = standIn(t, 'nsenter', 'head -n 3 | nsenter "$@"; echo interrupted; exit 1');
     for (const pass of ['first', 'second']) {
       await t.rejects(reconcile(), { message: 'nsenter: interrupted' }, `the ${pass} pass reports the failure`);
@@ -253,6 +255,25 @@ for (const [circumstance, deleteLink] of Object.entries(awkwardDeletions)) {
     t.equal(recreations.length, 1, 'the new link is logged once');
   });
 }
+
+t.test(
+  "a pod's deleted network interface is recreated and configured only while the pod is running",
+  options,
+  async (t) => {
+    const { network, running } = openNetwork(t, { linkMaker: 'ptp' });
+    await startPtpPod(t);
+    await network.guardLinks();
+    sh('ip link delete veth00000001');
+    await network.guardLinks();
+    t.notMatch(sh('ip link'), 'veth00000001', 'the link of a pod that is not running stays deleted');
+
+    running.add('10.244.1.5');
+    standIn(t, 'nsenter', 'echo interrupted; exit 1');
+    await t.rejects(network.guardLinks(), { message: 'nsenter: interrupted' }, 'the repair begins once the pod runs');
+    running.clear();
+    await t.resolves(network.guardLinks(), 'the repair is not retried after the pod has ended');
+  },
+);
 
 t.test(
   'pod network setup continues with its other steps after one fails, but creates no VXLAN tunnel if the nftables rules cannot be written',
