@@ -124,7 +124,10 @@ function listDifferences(expected: string, actual: string): string {
  * the link of the machine's first pod.
  */
 const damages = [
-  'nft flush ruleset; iptables -P FORWARD DROP',
+  // The FORWARD chain is recreated, empty but with its DROP policy, in the same transaction as the flush. If the chain
+  // were missing for a moment, an iptables command of the kubelet could create it with the policy ACCEPT. `grep`
+  // removes the chain's rules, each of which has a counter.
+  'nft "flush ruleset; $(nft list chain ip filter FORWARD | grep -v counter)"',
   'nft flush table ip flotilla-services; nft flush chain ip flotilla-policies check-ingress; nft delete table arp flotilla-links',
   `nft delete rule inet flotilla-links arriving handle $(nft -a list chain inet flotilla-links arriving | awk '/goto/ { print $NF }')
    nft delete element ip flotilla-services services '{ 10.96.0.9 . udp . 9 }'
@@ -262,26 +265,24 @@ void t.test('the pod network of two machines blocks attacks by pods and repairs 
 
   await t.test('a failing repair of the pod network is reported as a problem until it succeeds', async (t) => {
     const { actor } = first;
-    const endProblem = async (heal: () => Promise<unknown>, count: number): Promise<void> => {
-      const logged = actor.output().length;
-      await heal();
-      const ended = (): number =>
-        actor
-          .output()
-          .slice(logged)
-          .match(/^problem null/gm)?.length ?? 0;
-      await t.resolves(until('the problems end', () => ended() === count));
+    const hasProblem = (component: string): boolean => {
+      const lastReport = actor
+        .output()
+        .split('\n')
+        .findLast((line) => line.startsWith(`${component} problem `));
+      return lastReport !== `${component} problem null`;
     };
     const heal = await flushAndBreakNft(a);
-    await actor.printed(/^problem "the nftables table ip6? flotilla-\S+ can't be written/m);
-    await actor.printed(/^problem "the nftables table (inet|arp) flotilla-\S+ can't be written/m);
-    await endProblem(heal, 2);
+    await actor.printed(/^proxy problem "the nftables table ip6? flotilla-\S+ can't be written/m);
+    await actor.printed(/^kubelet problem "the nftables table (inet|arp) flotilla-\S+ can't be written/m);
+    await heal();
+    await t.resolves(until('both problems end', () => !hasProblem('proxy') && !hasProblem('kubelet')));
 
-    await a.sh(
-      'printf "link delete flotilla-vxlan\\nlink add rival type vxlan id 244 dstport 4789 noudpcsum" | ip -batch -',
-    );
-    await actor.printed(/^problem "ip: .*VNI/m);
-    await endProblem(() => a.sh('ip link delete rival'), 1);
+    // The renamed tunnel still occupies its VXLAN ID, so the kubelet cannot create a new tunnel.
+    await a.sh('printf "link set flotilla-vxlan down\\nlink set flotilla-vxlan name rival" | ip -batch -');
+    await actor.printed(/^kubelet problem "ip: .*VNI/m);
+    await a.sh('ip link delete rival');
+    await t.resolves(until("the tunnel's problem ends", () => !hasProblem('kubelet')));
   });
 
   await t.test(

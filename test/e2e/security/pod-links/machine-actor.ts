@@ -61,7 +61,6 @@ await client.resource(networkPolicies).create({
   spec: { podSelector: { matchLabels: { app: 'none' } }, policyTypes: ['Ingress'] },
 });
 
-const onProblem = (problem: string | undefined): void => print('problem', problem);
 let lastProblem: string | undefined;
 const routes = createPodRoutes({
   ...settings,
@@ -69,7 +68,7 @@ const routes = createPodRoutes({
   pods: { list: () => running },
   changed: () => print(routes.problem() ?? 'connected'),
   onRepairProblem(problem) {
-    if (problem !== lastProblem) onProblem((lastProblem = problem));
+    if (problem !== lastProblem) print('kubelet problem', (lastProblem = problem));
   },
   clock: systemClock,
   logger,
@@ -80,7 +79,7 @@ const proxy = await startProxy({
   mode: 'nftables',
   nodePortAddresses: [settings.nodeAddress],
   clusterRanges: settings.clusterRanges,
-  onRulesProblem: onProblem,
+  onRulesProblem: (problem) => print('proxy problem', problem),
   logger,
 });
 await proxy.synced;
