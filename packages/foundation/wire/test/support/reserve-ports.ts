@@ -5,8 +5,11 @@
  */
 import net from 'node:net';
 
-const lowest = 10_240;
-const highest = 32_767;
+/**
+ * The range from which ports are reserved. It must end below 20000, where local clusters begin to choose their ports,
+ * because clusters and tests do not see each other's locks. It begins above the default ports of Kubernetes components.
+ */
+const [firstPort, portCount] = [10_300, 9_700];
 const given = new Set<number>();
 
 export async function reservePorts(count: number): Promise<readonly number[]> {
@@ -16,12 +19,13 @@ export async function reservePorts(count: number): Promise<readonly number[]> {
 }
 
 export async function reservePort(): Promise<number> {
-  for (;;) {
-    const port = lowest + Math.floor(Math.random() * (highest - lowest));
+  while (given.size < portCount) {
+    const port = firstPort + Math.floor(Math.random() * portCount);
     if (given.has(port)) continue;
     given.add(port);
     if ((await claim(port)) && (await isFree(port))) return port;
   }
+  throw new Error(`this process has already tried all ${portCount} ports that tests can reserve`);
 }
 
 /**
