@@ -20,7 +20,7 @@ export interface PodLink {
 }
 
 /**
- * Returns the pod links that currently exist, each with the addresses and routes that it had when they were first seen.
+ * Returns the pod links that currently exist, each with the addresses and routes that it should have.
  * @param known the pod links of the previous reconciliation pass
  */
 export function findPodLinks(known: readonly PodLink[], node: NodeRanges, kernel: KernelNetwork): readonly PodLink[] {
