@@ -1,12 +1,19 @@
 /** Tests the embedded store, which the npm package exports as `flotilla/brain`. */
-import { existsSync } from 'node:fs';
+import { existsSync, rmSync } from 'node:fs';
 import { createServer } from 'node:net';
-import t from 'tap';
+import t, { type Test } from 'tap';
+import { makeRamDirectory } from '@flotilla/base/test/support/ram-disk';
 import { type Brain, startBrain } from '@flotilla/brain/embedded';
 import { StatusCode } from '@flotilla/wire';
 import { type TestClient, connect, until } from './support/cluster.ts';
 
 const bytes = (text: string): Uint8Array => Buffer.from(text);
+
+function ramDirectory(t: Test): string {
+  const directory = makeRamDirectory('flotilla-embedded-');
+  t.teardown(() => rmSync(directory, { recursive: true }));
+  return directory;
+}
 
 async function withClient<T>(endpoint: string | undefined, act: (client: TestClient) => Promise<T>): Promise<T> {
   const client = connect(endpoint ?? '');
@@ -45,7 +52,7 @@ for (const members of [1, 3]) {
   t.test(
     `an embedded store of ${members} member(s) with a dataDir keeps its data across a close and a new start`,
     async (t) => {
-      const dataDir = t.testdir();
+      const dataDir = ramDirectory(t);
       const first = await startBrain({ members, dataDir });
       await write(first, 0, 'a', '1');
       await first.close();
@@ -136,7 +143,7 @@ for (const place of ['in memory', 'on a directory']) {
   t.test(
     `in an embedded store ${place}, a killed leader is replaced, and restarts with the same address and all data`,
     async (t) => {
-      const brain = await startBrain({ members: 3, ...(place === 'on a directory' && { dataDir: t.testdir() }) });
+      const brain = await startBrain({ members: 3, ...(place === 'on a directory' && { dataDir: ramDirectory(t) }) });
       t.teardown(() => brain.close());
       const first = await brain.leader();
       const index = brain.members.indexOf(first);

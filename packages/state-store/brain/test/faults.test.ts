@@ -20,13 +20,19 @@ async function closeAll(brains: readonly (Brain | undefined)[]): Promise<void> {
 
 t.test('a leader whose disk stalls transfers leadership, and writes continue', async (t) => {
   const plan = await planCluster(3);
+  t.teardown(() => plan.clean());
   const files = plan.members.map(() => stallingFiles());
   const brains = await Promise.all(
     plan.members.map((member, i) => startMember(member, files[i] ? { files: files[i] } : {})),
   );
+  t.teardown(async () => {
+    for (const disk of files) disk.release();
+    await closeAll(brains);
+  });
   await Promise.all(brains.map((brain) => brain.ready));
   const sick = brains.findIndex((brain) => brain.status().isLeader);
   const client = connect(plan.endpoints[(sick + 1) % 3] ?? '');
+  t.teardown(() => client.close());
   files[sick]?.stall();
   // This write commits through the two healthy members, and gives the stalled leader a write to hang on.
   await client.kv.Put({ key: key('a') });
@@ -34,11 +40,8 @@ t.test('a leader whose disk stalls transfers leadership, and writes continue', a
   await client.kv.Put({ key: key('b') });
   files[sick]?.release();
   const healed = connect(plan.endpoints[sick] ?? '');
+  t.teardown(() => healed.close());
   t.equal((await healed.kv.Range({ key: key('b') })).kvs.length, 1);
-  client.close();
-  healed.close();
-  await closeAll(brains);
-  await plan.clean();
 });
 
 t.test('followers may write their log synchronously, but the leader never does', async (t) => {

@@ -6,9 +6,9 @@
  */
 import { execFileSync, spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { makeRamDirectory } from '@flotilla/base/test/support/ram-disk';
 import { type Brain, type BrainOptionValues, brainSettings, startBrain } from '@flotilla/brain';
 import { type ChannelTls, connectService, kvService, maintenanceService, openChannel } from '@flotilla/wire';
 import { reservePorts } from '@flotilla/wire/test/support/reserve-ports';
@@ -151,7 +151,7 @@ async function placesOf(
   readonly initialCluster: string;
   readonly places: readonly Place[];
 }> {
-  const directory = await mkdtemp(join(tmpdir(), 'flotilla-conformance-'));
+  const directory = makeRamDirectory('flotilla-conformance-');
   const ports = await reservePorts(2 * size);
   const places = Array.from({ length: size }, (_, i) =>
     placeAt(flags, { directory, name: `m${i}`, clientPort: ports[2 * i] ?? 0, peerPort: ports[2 * i + 1] ?? 0 }),

@@ -104,7 +104,7 @@ async function missingFrom(client: TestClient, acknowledged: ReadonlyMap<string,
 }
 
 t.test('after kill -9 of the leader under write load, writes resume and no acknowledged write is lost', async (t) => {
-  const plan = await planCluster(3);
+  const plan = await planCluster(3, {}, { onRamDisk: false });
   const { members, clients } = await openProcesses(t, plan);
   const leader = await leaderOf(clients);
   const survivors = clients.filter((_, i) => i !== leader);
@@ -126,7 +126,7 @@ t.test('after kill -9 of the leader under write load, writes resume and no ackno
 });
 
 t.test('after kill -9 of all members at once, the restarted cluster has every acknowledged write', async (t) => {
-  const plan = await planCluster(3);
+  const plan = await planCluster(3, {}, { onRamDisk: false });
   const { members, clients } = await openProcesses(t, plan);
   const stream = writeStream(t, clients, 'all/');
   await until(() => stream.acknowledged.size > 60);

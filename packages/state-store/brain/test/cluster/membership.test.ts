@@ -9,7 +9,7 @@ const key = (text: string): Buffer => Buffer.from(text);
 t.test(
   'a member added to a single-member cluster joins, gets the data, and is still a member after a restart',
   async (t) => {
-    const plan = await planCluster(1);
+    const plan = await planCluster(1, {}, { onRamDisk: true });
     t.teardown(() => plan.clean());
     const [one] = plan.members;
     if (!one) throw new Error('no member');
@@ -44,7 +44,7 @@ t.test(
 t.test(
   'a single-member cluster drops old log entries from memory, so a joining member receives a snapshot',
   async (t) => {
-    const plan = await planCluster(1);
+    const plan = await planCluster(1, {}, { onRamDisk: true });
     t.teardown(() => plan.clean());
     const [one] = plan.members;
     if (!one) throw new Error('no member');

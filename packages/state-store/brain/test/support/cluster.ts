@@ -10,6 +10,7 @@ import path from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { markHandled, errorMessageOf } from '@flotilla/base';
+import { makeRamDirectory } from '@flotilla/base/test/support/ram-disk';
 import { type Brain, type BrainOptionValues, type BrainOptions, brainSettings, startBrain } from '@flotilla/brain';
 import {
   type Channel,
@@ -46,8 +47,22 @@ export interface ClusterPlan {
   clean(): Promise<void>;
 }
 
-export async function planCluster(size: number, extra: Partial<BrainOptionValues> = {}): Promise<ClusterPlan> {
-  const directory = await fs.mkdtemp(path.join(os.tmpdir(), 'flotilla-brain-'));
+interface PlanOptions {
+  /**
+   * Whether the data directories are on a RAM disk, so that a stall of the machine's disk cannot change the leader.
+   * Default: true if the cluster starts with several members.
+   */
+  readonly onRamDisk?: boolean;
+}
+
+/** Chooses the ports, directories and flags of `size` members. Every member also gets the flags in `extra`. */
+export async function planCluster(
+  size: number,
+  extra: Partial<BrainOptionValues> = {},
+  { onRamDisk = size > 1 }: PlanOptions = {},
+): Promise<ClusterPlan> {
+  const prefix = 'flotilla-brain-';
+  const directory = onRamDisk ? makeRamDirectory(prefix) : await fs.mkdtemp(path.join(os.tmpdir(), prefix));
   const ports = await reservePorts(2 * size);
   const names = Array.from({ length: size }, (_, i) => `m${i + 1}`);
   const peerUrl = (i: number): string => `http://127.0.0.1:${ports[2 * i + 1] ?? 0}`;

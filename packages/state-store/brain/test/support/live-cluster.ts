@@ -138,7 +138,7 @@ export class LiveCluster {
 }
 
 export async function openLive(t: Test, size: number, options: Partial<BrainOptionValues> = {}): Promise<LiveCluster> {
-  const live = new LiveCluster(await planCluster(size, options));
+  const live = new LiveCluster(await planCluster(size, options, { onRamDisk: true }));
   t.teardown(() => live.end());
   for (const member of live.plan.members) live.start(member);
   await Promise.all([...live.members.values()].map(({ process }) => process.ready));

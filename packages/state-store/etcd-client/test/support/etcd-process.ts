@@ -3,10 +3,10 @@
  * the etcd binary.
  */
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import { makeRamDirectory } from '@flotilla/base/test/support/ram-disk';
 import { reservePorts } from '@flotilla/wire/test/support/reserve-ports';
 
 const binary = process.env['ETCD_PATH'] ?? 'etcd';
@@ -40,7 +40,7 @@ export function etcdLevel(): string {
 
 /** Starts `size` members and waits until each answers `/health`. */
 export async function startEtcd(size: number, extraFlags: readonly string[] = []): Promise<EtcdCluster> {
-  const directory = mkdtempSync(join(tmpdir(), 'etcd-client-test-'));
+  const directory = makeRamDirectory('etcd-client-test-');
   const ports = await reservePorts(size * 2);
   const places = Array.from({ length: size }, (_, i) => ({
     name: `m${i}`,
