@@ -8,7 +8,16 @@ import { markHandled } from '@flotilla/base';
 import t from 'tap';
 import { type Brain, type Files, type OpenFile, createSystemFiles } from '@flotilla/brain';
 import type { etcdserverpb } from '@flotilla/wire';
-import { connect, planCluster, spawnMember, startAll, startMember, stopProcess, until } from './support/cluster.ts';
+import {
+  agreeOnNewLeader,
+  connect,
+  planCluster,
+  spawnMember,
+  startAll,
+  startMember,
+  stopProcess,
+  until,
+} from './support/cluster.ts';
 import { stallingFiles } from './support/stalling-files.ts';
 
 const key = (text: string): Uint8Array => Buffer.from(text);
@@ -36,7 +45,7 @@ t.test('a leader whose disk stalls transfers leadership, and writes continue', a
   files[sick]?.stall();
   // This write commits through the two healthy members, and gives the stalled leader a write to hang on.
   await client.kv.Put({ key: key('a') });
-  await until(() => brains.some((brain, i) => i !== sick && brain.status().isLeader));
+  await until(() => agreeOnNewLeader(brains, sick));
   await client.kv.Put({ key: key('b') });
   files[sick]?.release();
   const healed = connect(plan.endpoints[sick] ?? '');

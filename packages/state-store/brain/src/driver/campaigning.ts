@@ -10,6 +10,9 @@
  * begin before the votes of the previous one arrive, and no election would ever finish. So after three terms without a
  * leader, a member backs off: it allows each election the time of several syncs, and suspends Raft's own election
  * timeout meanwhile.
+ *
+ * During an election, a member does not campaign while it is writing to its log. That write holds its vote, which may be
+ * about to elect a leader. A new term would depose that leader, and fail the client writes that it has accepted.
  */
 import type { Clock, Randomness, Timer } from '@flotilla/base';
 import { type NodeId, type Raft, isVoter, noNode, voteResult } from '@flotilla/raft';
@@ -45,6 +48,8 @@ export interface CampaigningOptions {
   readonly connected: (id: NodeId) => boolean;
   /** Returns how long this member's last write to its log took. */
   readonly lastWriteMs: () => number;
+  /** Returns true while a write to this member's log is in progress. */
+  readonly isWriting: () => boolean;
   /** Schedules an iteration of the Raft driver's loop. */
   readonly schedule: () => void;
 }
@@ -89,7 +94,7 @@ export class Campaigning {
    * member connects, and on every tick.
    */
   consider(): void {
-    const { raft, clock, randomness } = this.#options;
+    const { raft, randomness } = this.#options;
     if (raft.leader !== noNode) {
       this.#attempts = 0;
       this.#leaderlessTerms = 0;
@@ -105,21 +110,28 @@ export class Campaigning {
     this.#term = raft.term;
     // A single voter has no rival, so it needs no delay.
     const delayMs = this.#voters().length === 1 ? 0 : least + this.#delayMs(randomness.next());
-    this.#timer = clock.after(delayMs, () => {
-      this.#timer = undefined;
-      if (raft.leader !== noNode) return;
-      if (raft.term === this.#term) {
-        this.#attempts++;
-        raft.campaign();
-        this.#options.schedule();
-      }
-      this.consider();
-    });
+    this.#campaignAfter(delayMs);
   }
 
   stop(): void {
     this.#stopped = true;
     this.#timer?.cancel();
+  }
+
+  /** Campaigns after `delayMs`, unless a leader is known or a new term has begun by then. */
+  #campaignAfter(delayMs: number): void {
+    const { raft, clock, isWriting, schedule } = this.#options;
+    this.#timer = clock.after(delayMs, () => {
+      this.#timer = undefined;
+      if (raft.leader !== noNode) return;
+      if (raft.term === this.#term) {
+        if (this.#leaderlessTerms > 0 && isWriting()) return this.#campaignAfter(electionMs);
+        this.#attempts++;
+        raft.campaign();
+        schedule();
+      }
+      this.consider();
+    });
   }
 
   /**

@@ -87,7 +87,8 @@ export function createParts(core: MemberCore): MemberParts {
   const transport = environment.startTransport(receiverOf(core, () => parts));
   const connected = (id: NodeId): boolean => transport.connected(id);
   const lastWriteMs = (): number => parts.writer.lastWriteMs;
-  const campaigning = new Campaigning({ raft, clock, randomness, connected, lastWriteMs, schedule });
+  const isWriting = (): boolean => parts.writer.busy;
+  const campaigning = new Campaigning({ raft, clock, randomness, connected, lastWriteMs, isWriting, schedule });
   const reasonOf = (startedMs: number) => timeoutReason({ startedMs, leadership, electionTimeoutMs, self, connected });
   const waits = { schedule, requestTimeoutMs, timeoutReason: reasonOf };
   const { proposals, reads } = createRequests(core, { ...waits, hurry });

@@ -13,18 +13,21 @@ function start(id: NodeId, reachable: readonly NodeId[]) {
   const config = { voters, votersOutgoing: [], learners: [] };
   const raft = createRaft({ id, config, electionTimeoutTicks: 10, random: () => randomness.next() });
   const connected = (other: NodeId): boolean => reachable.includes(other);
+  const disk = { isWriting: false };
   const campaigning = new Campaigning({
     raft,
     clock,
     randomness,
     connected,
     lastWriteMs: () => 0,
+    isWriting: () => disk.isWriting,
     schedule: () => undefined,
   });
   campaigning.consider();
   return {
     raft,
     campaigning,
+    disk,
     /** Advances the clock by `ms`, and returns whether the voter has requested pre-votes since the previous call. */
     async asksAfter(ms: number): Promise<boolean> {
       await clock.advance(ms);
@@ -63,6 +66,21 @@ t.test("a voter cancels its scheduled campaign when it receives a leader's heart
   t.equal(await member.asksAfter(10_000), false);
 });
 
+t.test('a voter does not campaign until its vote for another member has been written to disk', async (t) => {
+  const voter = start(2n, [1n, 3n]);
+  voter.raft.step({ type: 'vote', from: 1n, to: 2n, term: 1, lastIndex: 0, lastTerm: 0, transfer: false });
+  voter.disk.isWriting = true;
+  t.equal(await voter.asksAfter(10_000), false);
+  voter.disk.isWriting = false;
+  t.equal(await voter.asksAfter(100), true, 'the voter campaigns if the other member has not won');
+});
+
+t.test('a write in progress does not delay a campaign if no other election has begun', async (t) => {
+  const voter = start(1n, [2n, 3n]);
+  voter.disk.isWriting = true;
+  t.equal(await voter.asksAfter(8), true);
+});
+
 /**
  * Simulates three voters whose disk syncs take the given times, driven as in a real member.
  * @returns the seconds until all know a leader, or Infinity after a minute
@@ -81,12 +99,15 @@ async function secondsToElect(syncMs: readonly number[], seed: number): Promise<
       random: () => randomness.next(),
     });
     const lastWriteMs = (): number => syncMs[i] ?? 0;
+    let isWriting = false;
     const turn = (): void => {
       for (let ready = raft.ready(); ready; ready = raft.ready()) {
         const written = ready;
         send(ready.messages);
         if (!ready.mustSync) continue;
+        isWriting = true;
         clock.after(lastWriteMs(), () => {
+          isWriting = false;
           raft.synced(written);
           send(written.messagesAfterSync);
           turn();
@@ -100,6 +121,7 @@ async function secondsToElect(syncMs: readonly number[], seed: number): Promise<
       randomness,
       connected: () => true,
       lastWriteMs,
+      isWriting: () => isWriting,
       schedule: turn,
     });
     clock.every(200, () => {

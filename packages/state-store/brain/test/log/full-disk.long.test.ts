@@ -7,7 +7,7 @@ import { type Brain, type Files, createSystemFiles } from '@flotilla/brain';
 import { type OpenDatabase, openDiskDatabase, stateSpentError } from '@flotilla/store';
 import { toId } from '@flotilla/wire';
 import t from 'tap';
-import { connect, ignoreTransient, planCluster, startMember, until } from '../support/cluster.ts';
+import { agreeOnNewLeader, connect, ignoreTransient, planCluster, startMember, until } from '../support/cluster.ts';
 import { comparableLogContent, buildEntries, openLog } from '../support/log-harness.ts';
 import { type MemoryFiles, createMemoryFiles } from '../support/memory-files.ts';
 
@@ -294,7 +294,7 @@ t.test('a leader with a full disk transfers leadership, and catches up once spac
   const [client] = others;
   if (!client) throw new Error('there are others');
   // Keep writing, because a leader notices a full disk only when it has something to write.
-  while (!brains.some((brain, i) => i !== at && brain.status().isLeader))
+  while (!agreeOnNewLeader(brains, at))
     await client.kv.Put({ key: Buffer.from('first') }, { timeoutMs: 1000 }).catch(ignoreTransient());
   for (let i = 0; i < 50; i++) await client.kv.Put({ key: Buffer.from(`k${i}`) });
   const { revision } = brains.find((_, i) => i !== at)?.status() ?? { revision: 0 };

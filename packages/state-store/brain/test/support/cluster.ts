@@ -109,6 +109,16 @@ export async function until(condition: () => boolean | Promise<boolean>): Promis
   while (!(await condition())) await new Promise((resolve) => setTimeout(resolve, 5));
 }
 
+/**
+ * Returns true if all members follow one leader in one term, and that leader is not the member at `oldIndex`. Until they
+ * all do, a member that is still campaigning can depose the new leader, which fails the writes in flight.
+ */
+export function agreeOnNewLeader(brains: readonly Brain[], oldIndex: number): boolean {
+  const statuses = brains.map((brain) => brain.status());
+  const leader = statuses.find(({ isLeader }, i) => isLeader && i !== oldIndex);
+  return statuses.every(({ leaderId, term }) => leaderId === leader?.memberId && term === leader.term);
+}
+
 /** The etcd services of one endpoint. */
 export interface TestClient {
   readonly channel: Channel;
