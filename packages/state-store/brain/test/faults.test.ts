@@ -55,6 +55,7 @@ t.test('a leader whose disk stalls transfers leadership, and writes continue', a
 
 t.test('followers may write their log synchronously, but the leader never does', async (t) => {
   const plan = await planCluster(3);
+  t.teardown(() => plan.clean());
   let heldUp = [0, 0, 0];
   const recording = (i: number): Files => {
     const files = createSystemFiles();
@@ -71,8 +72,10 @@ t.test('followers may write their log synchronously, but the leader never does',
     };
   };
   const brains = await Promise.all(plan.members.map((member, i) => startMember(member, { files: recording(i) })));
+  t.teardown(() => closeAll(brains));
   await Promise.all(brains.map((brain) => brain.ready));
   const client = connect(plan.endpoints[0] ?? '');
+  t.teardown(() => client.close());
   const leaderIndex = (): number => brains.findIndex((brain) => brain.status().isLeader);
   // Repeats `act` until the leader is the same before and after it, and returns the leader's index.
   const whileOneLeads = async (act: () => Promise<unknown>): Promise<number> => {
@@ -87,9 +90,6 @@ t.test('followers may write their log synchronously, but the leader never does',
     for (let i = 0; i < 20; i++) await client.kv.Put({ key: key('a') });
   });
   for (const [i, writes] of heldUp.entries()) t.equal(writes > 0, i !== leader, `member ${i}`);
-  client.close();
-  await closeAll(brains);
-  await plan.clean();
 });
 
 t.test('a leader that was paused during an election serves no stale read when it resumes', async (t) => {
@@ -125,8 +125,11 @@ t.test(
   async (t) => {
     // Short timeouts, because this test waits for them.
     const plan = await planCluster(3, { 'heartbeat-interval': 20, 'election-timeout': 200 });
+    t.teardown(() => plan.clean());
     const brains = await startAll(plan);
+    t.teardown(() => closeAll(brains));
     const client = connect(plan.endpoints[0] ?? '');
+    t.teardown(() => client.close());
     const ended = (async (): Promise<unknown> => {
       async function* requests(): AsyncGenerator<etcdserverpb.WatchRequest.$Properties, void> {
         yield { create_request: { key: key('a') } };
@@ -145,9 +148,6 @@ t.test(
     const health = await fetch(`http://${plan.endpoints[0]}/health`, { headers: { connection: 'close' } });
     t.equal(health.status, 503);
     t.equal(await health.text(), '{"health":"false","reason":"RAFT NO LEADER"}\n');
-    client.close();
-    await closeAll(brains);
-    await plan.clean();
   },
 );
 
@@ -155,7 +155,9 @@ t.test(
   'a member whose data directory was rolled back to an older copy stops with DISK_ROLLED_BACK and a remedy',
   async (t) => {
     const plan = await planCluster(3);
+    t.teardown(() => plan.clean());
     const brains: (Brain | undefined)[] = [...(await startAll(plan))];
+    t.teardown(() => closeAll(brains));
     const leader = brains.findIndex((brain) => brain?.status().isLeader);
     const victim = (leader + 1) % 3;
     const planned = plan.members[victim];
@@ -167,6 +169,7 @@ t.test(
     brains[victim] = restarted;
     await restarted.ready;
     const client = connect(plan.endpoints[leader] ?? '');
+    t.teardown(() => client.close());
     for (let i = 0; i < 20; i++) await client.kv.Put({ key: key(`k${i}`) });
     await until(() => new Set(brains.map((brain) => brain?.status().revision)).size === 1);
     await restarted.close();
@@ -178,9 +181,6 @@ t.test(
       message: /its disk was rolled back\. Remove it from the cluster/,
     });
     brains[victim] = undefined;
-    client.close();
-    await closeAll(brains);
-    await plan.clean();
   },
 );
 
