@@ -1,15 +1,15 @@
 /**
  * Creates temporary directories on a RAM disk, for tests that must not depend on the speed of the machine's disk.
  *
- * Test files run concurrently and share that disk, so one file's large writes can delay another file's syncs by seconds.
- * A Raft cluster rightly reacts to such a stall by changing its leader, which fails the writes in flight.
+ * Test files run concurrently and share that disk, so one file's large writes can delay another file's syncs.
+ * A Raft cluster rightly reacts to a long delay by changing its leader, which fails the writes in flight.
  */
 import { existsSync, mkdtempSync, statfsSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
 const ramDisk = '/dev/shm';
-/** The free space that the RAM disk must have. Store members preallocate their logs, and several clusters run at once. */
+/** The free space that the RAM disk must have. Each real etcd member preallocates its log, and several clusters run at once. */
 const minFreeBytes = 2 * 1024 ** 3;
 
 /**

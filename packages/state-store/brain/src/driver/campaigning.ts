@@ -11,8 +11,8 @@
  * leader, a member backs off: it allows each election the time of several syncs, and suspends Raft's own election
  * timeout meanwhile.
  *
- * During an election, a member does not campaign while it is writing to its log. That write holds its vote, which may be
- * about to elect a leader. A new term would depose that leader, and fail the client writes that it has accepted.
+ * Once an election has begun, this module starts no campaign while the member is writing to its log. The write may hold
+ * a vote that is about to elect a leader. A new term would depose that leader, and fail its clients' writes.
  */
 import type { Clock, Randomness, Timer } from '@flotilla/base';
 import { type NodeId, type Raft, isVoter, noNode, voteResult } from '@flotilla/raft';
@@ -118,14 +118,18 @@ export class Campaigning {
     this.#timer?.cancel();
   }
 
-  /** Campaigns after `delayMs`, unless a leader is known or a new term has begun by then. */
+  /**
+   * Campaigns after `delayMs`, unless a leader is known or a new term has begun by then. During an election, a log write
+   * in progress postpones the campaign.
+   */
   #campaignAfter(delayMs: number): void {
     const { raft, clock, isWriting, schedule } = this.#options;
     this.#timer = clock.after(delayMs, () => {
       this.#timer = undefined;
       if (raft.leader !== noNode) return;
       if (raft.term === this.#term) {
-        if (this.#leaderlessTerms > 0 && isWriting()) return this.#campaignAfter(electionMs);
+        const hasElectionBegun = this.#leaderlessTerms > 0;
+        if (hasElectionBegun && isWriting()) return this.#campaignAfter(electionMs);
         this.#attempts++;
         raft.campaign();
         schedule();

@@ -103,6 +103,7 @@ async function missingFrom(client: TestClient, acknowledged: ReadonlyMap<string,
   return [...acknowledged.keys()].filter((name) => !there.has(name));
 }
 
+// The next two tests tolerate extra leader changes, so they use the real disk, where a kill often arrives during a sync.
 t.test('after kill -9 of the leader under write load, writes resume and no acknowledged write is lost', async (t) => {
   const plan = await planCluster(3, {}, { onRamDisk: false });
   const { members, clients } = await openProcesses(t, plan);
