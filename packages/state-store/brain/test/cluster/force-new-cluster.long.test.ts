@@ -160,7 +160,8 @@ for (const [options, sample] of sampledTests([{}, { 'snapshot-count': 5, 'snapsh
 t.test(
   '--force-new-cluster keeps log entries that are not known to be committed, since they may have been acknowledged',
   async (t) => {
-    const plan = await planCluster(3);
+    // A long election timeout keeps the leader from stepping down between the loss of its followers and the last put.
+    const plan = await planCluster(3, { 'election-timeout': 5000 });
     t.teardown(plan.clean);
     const cluster = await started(t, ...plan.members);
     const statuses = await Promise.all(cluster.map(({ client }) => client.maintenance.Status({})));
