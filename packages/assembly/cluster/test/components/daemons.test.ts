@@ -213,7 +213,8 @@ async function checkNode(t: Test, { start, state, admin, logger }: Cluster): Pro
       other: 1,
     }),
   });
-  const flags = `kubelet --hostname-override=n --root-dir=${state.node('n')} --client-ca-file=${state.pki}/ca.crt --config=${directory}/config --runtime=process --node-ip=127.0.0.1 --pod-cidr=127.40.0.0/24`;
+  const flags = `kubelet --hostname-override=n --root-dir=${state.node('n')} --client-ca-file=${state.pki}/ca.crt --config=${directory}/config --runtime=process --node-ip=127.0.0.1 --pod-cidr=127.40.0.0/24
+    --node-log-dir=${state.root}/log --device-plugin-dir=${state.root}/device-plugins`;
   t.match(await describeFailure(start(`${flags} --resolv-conf=/none`)), 'INVALID_OPTIONS: --resolv-conf: ENOENT');
   logger.take();
   const kubelet = await start(
