@@ -4,6 +4,7 @@
  */
 import { spawnSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
+import { needs } from '@flotilla/base/test/support/machine-abilities';
 import t from 'tap';
 
 const command = fileURLToPath(new URL('../bin/flotilla.js', import.meta.url));
@@ -24,7 +25,7 @@ function bash(script: string): string {
     .stdout;
 }
 
-void t.test("bash completion completes flotilla's commands, flags and flag values", (t) => {
+void t.test("bash completion completes flotilla's commands, flags and flag values", needs('bash'), (t) => {
   const cases = {
     'image bu': 'build',
     'get pods --all': '--all-namespaces',
@@ -39,16 +40,21 @@ void t.test("bash completion completes flotilla's commands, flags and flag value
   t.end();
 });
 
-void t.test('flotilla destroy does not search for a cluster above the root of the current project', (t) => {
-  const script = `home=$(mktemp -d); cd "$home"; export XDG_STATE_HOME=$home; cluster mine
+void t.test(
+  'flotilla destroy does not search for a cluster above the root of the current project',
+  needs('bash'),
+  (t) => {
+    const script = `home=$(mktemp -d); cd "$home"; export XDG_STATE_HOME=$home; cluster mine
     mkdir -p plain/src clone/{.git,src} destroyed/{.flotilla,src}
     for project in plain clone destroyed; do (cd $project/src; flotilla destroy 2>&1 | head -1); done; rm -r "$home"`;
-  t.match(bash(script), /would remove cluster mine.*\n.*no local cluster.*\n.*no local cluster/);
-  t.end();
-});
+    t.match(bash(script), /would remove cluster mine.*\n.*no local cluster.*\n.*no local cluster/);
+    t.end();
+  },
+);
 
 void t.test(
   'flotilla finds its project from a subdirectory, and suggests commands with the executable path that the user invoked',
+  needs('bash'),
   (t) => {
     const script = `home=$(mktemp -d); cd "$home"; export XDG_STATE_HOME=$home; cluster mine
     mkdir -p src/deep src/.bin; ln -s "${command}" src/.bin/flotilla; cd src
@@ -63,6 +69,7 @@ void t.test(
 
 void t.test(
   "the flotilla executable runs daemons such as dns and the store's snapshot commands, but rejects the internal command `agent`",
+  needs('bash'),
   (t) => {
     const script = `flotilla dns -h | head -1; flotilla brain snapshot --help | head -1; flotilla brain restore; echo "exit $?"; flotilla agent`;
     t.match(
@@ -73,19 +80,23 @@ void t.test(
   },
 );
 
-void t.test('`flotilla help brain` prints the flags of that daemon', (t) => {
+void t.test('`flotilla help brain` prints the flags of that daemon', needs('bash'), (t) => {
   t.match(bash('flotilla help brain'), /^flotilla brain: .*--data-dir/s);
   t.end();
 });
 
-void t.test('flotilla flushes all of its output before it exits, even if the reader of its pipe is slow', (t) => {
-  // The pipe is full before the command writes, and the pipe's reader starts reading only two seconds later.
-  const script = `{ head -c 65536 /dev/zero; flotilla version; } | { sleep 2; tail -c +65537; }`;
-  t.equal(bash(script), bash('flotilla version'));
-  t.end();
-});
+void t.test(
+  'flotilla flushes all of its output before it exits, even if the reader of its pipe is slow',
+  needs('bash'),
+  (t) => {
+    // The pipe is full before the command writes, and the pipe's reader starts reading only two seconds later.
+    const script = `{ head -c 65536 /dev/zero; flotilla version; } | { sleep 2; tail -c +65537; }`;
+    t.equal(bash(script), bash('flotilla version'));
+    t.end();
+  },
+);
 
-void t.test('flotilla exits with 0 if the reader of its output closes the pipe early', (t) => {
+void t.test('flotilla exits with 0 if the reader of its output closes the pipe early', needs('bash'), (t) => {
   t.equal(bash('flotilla example | true; echo "exit ${PIPESTATUS[0]}"'), 'exit 0\n');
   t.end();
 });

@@ -7,8 +7,8 @@ import { chownSync, existsSync, readdirSync, renameSync, statSync, utimesSync } 
 import { join } from 'node:path';
 import { systemClock } from '@flotilla/base';
 import { stateDirectory } from '@flotilla/cluster';
-import { isRootOfMachine } from '@flotilla/linux';
 import { createDirectory, describeFailure } from '@flotilla/linux/test/support/bench';
+import { needs } from '@flotilla/base/test/support/machine-abilities';
 import t from 'tap';
 import { clusterEnvironment, isClusterEnvironment, settlePathVariables } from '../dist/machine/environment.js';
 import { checkFileSystem, requireUsableFileSystem } from '../dist/machine/file-system.js';
@@ -98,7 +98,7 @@ void t.test(
 
 void t.test(
   'requireUsableFileSystem does not create probe files in a directory that another user owns',
-  { skip: !isRootOfMachine() && 'needs root' },
+  needs('other users'),
   async (t) => {
     const base = createDirectory(t, {});
     chownSync(base, 1234, 1234);

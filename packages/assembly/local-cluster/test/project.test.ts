@@ -18,6 +18,7 @@ import {
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { prepareStateDirectory, stateDirectory } from '@flotilla/cluster';
+import { needs } from '@flotilla/base/test/support/machine-abilities';
 import t, { type Test } from 'tap';
 import { claimProject } from '../dist/project/claim-project.js';
 import { type KnownProject, type ProjectFacts, matchProject } from '../dist/project/match-project.js';
@@ -183,6 +184,7 @@ await t.test(
 
 await t.test(
   'Git ignores .flotilla/project-id, and a project is still recognized after `git clean` removes that file and the directory is renamed',
+  needs('git'),
   async (t) => {
     const { path, state, roots } = await setUp(t);
     const git = (...args: string[]): string => execFileSync('git', args, { cwd: path, encoding: 'utf8' });

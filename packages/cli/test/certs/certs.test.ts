@@ -3,6 +3,7 @@ import { X509Certificate } from 'node:crypto';
 import { chownSync, mkdtempSync, readFileSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { needs } from '@flotilla/base/test/support/machine-abilities';
 import t from 'tap';
 import { type CertsCommandOptions, runCerts } from '../../dist/certs/certs.js';
 
@@ -90,9 +91,7 @@ void t.test(
   },
 );
 
-const needsRoot = process.getuid?.() === 0 ? false : 'only root can make files of another user';
-
-void t.test('certs refuses to use a CA key that belongs to another user', { skip: needsRoot }, async (t) => {
+void t.test('certs refuses to use a CA key that belongs to another user', needs('other users'), async (t) => {
   const { directory, make } = setting(t);
   await make({ members: ['a'] });
   chownSync(join(directory, 'ca.key'), 65_534, 65_534);

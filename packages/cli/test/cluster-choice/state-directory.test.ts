@@ -19,12 +19,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { systemClock } from '@flotilla/base';
 import { etcdctlEnvironment, prepareStateDirectory, processIdentity, stateDirectory } from '@flotilla/cluster';
+import { needs } from '@flotilla/base/test/support/machine-abilities';
 import t, { type Test } from 'tap';
 import { chooseRunning, kubeconfigOfEnvironment } from '../../dist/cluster-choice/choose-cluster.js';
 import { runDown } from '../../dist/local-cluster/down.js';
 
 const somebodyElse = 65_534;
-const needsRoot = process.getuid?.() === 0 ? false : 'only root can make files of another user';
 
 /**
  * Creates a temporary base directory that contains one cluster's state directory, prepared as `up` would prepare it.
@@ -78,7 +78,7 @@ t.test("prepareStateDirectory accepts a state directory that is reached through 
 
 t.test(
   'prepareStateDirectory rejects a state directory if it, its parent or a key in it belongs to another user',
-  { skip: needsRoot },
+  needs('other users'),
   (t) => {
     const { base, state } = prepared(t);
     const key = join(state.pki, 'ca.key');
@@ -97,7 +97,7 @@ t.test(
 
 t.test(
   'prepareStateDirectory rejects a symlinked base directory if another user owns the link or its target',
-  { skip: needsRoot },
+  needs('other users'),
   (t) => {
     const { base } = prepared(t);
     const link = join(prepared(t).base, 'link');
@@ -113,7 +113,7 @@ t.test(
 
 t.test(
   "chooseRunning rejects a running.json that names a process of a different user than the file's owner",
-  { skip: needsRoot },
+  needs('other users'),
   async (t) => {
     const { base, state } = prepared(t);
     const running = (pid: number): string => JSON.stringify({ cluster: 'mine', pid, identity: processIdentity(pid) });
@@ -129,7 +129,7 @@ t.test(
   },
 );
 
-t.test("git ignores the files in a cluster's state directory", (t) => {
+t.test("git ignores the files in a cluster's state directory", needs('git'), (t) => {
   const { base, state } = prepared(t);
   writeFileSync(join(state.pki, 'ca.key'), 'secret');
   const git = (...args: string[]): string => execFileSync('git', args, { cwd: base, encoding: 'utf8' });

@@ -5,6 +5,7 @@
 import { spawnSync } from 'node:child_process';
 import { closeSync, openSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
+import { machineHas, needs } from './support/machine-abilities.ts';
 import t from 'tap';
 
 const cases = fileURLToPath(new URL('./support/child-process-cases.js', import.meta.url));
@@ -23,7 +24,7 @@ function nodeWithout(programs: readonly string[], args: readonly string[]) {
     (name) => `for p in /usr/bin/${name} /bin/${name}; do [ ! -x $p ] || mount --bind /dev/null $p; done;`,
   );
   const unshare = [
-    ...(process.getuid?.() === 0 ? [] : ['--map-root-user']),
+    ...(machineHas('the right to mount') ? [] : ['--map-root-user']),
     '--mount',
     'sh',
     '-ec',
@@ -36,15 +37,12 @@ function nodeWithout(programs: readonly string[], args: readonly string[]) {
     : spawnSync('unshare', [...unshare, process.execPath, ...args], options);
 }
 
-const isCi = process.env['CI'] === 'true';
-const canHide = isCi || spawnSync('unshare', ['--map-root-user', '--mount', 'true']).status === 0;
-const noHiding = !canHide && 'needs mount namespaces';
-const noBusybox = !isCi && spawnSync('busybox', ['true']).status !== 0 && 'busybox not found on this machine';
+const noHiding = needs('user namespaces').skip;
 
 for (const [interpreter, hidden, skip] of [
-  ['perl', [], process.platform !== 'linux' && 'needs /proc'],
-  ['bash', ['perl'], noHiding],
-  ['busybox', ['perl', 'bash'], noHiding || noBusybox],
+  ['perl', [], needs('Linux', 'perl', 'GNU coreutils').skip],
+  ['bash', ['perl'], noHiding || needs('bash').skip],
+  ['busybox', ['perl', 'bash'], noHiding || needs('busybox').skip],
 ] as const) {
   await t.test(
     `spawn with the ${interpreter} wrapper leaks no file descriptors and otherwise behaves like Node's spawn`,

@@ -9,11 +9,11 @@ import { existsSync, mkdtempSync, readFileSync, readdirSync, realpathSync, rmSyn
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
+import { needs } from '@flotilla/base/test/support/machine-abilities';
 import t, { type Test } from 'tap';
 import {
   exchangeOwners,
   findKeptIds,
-  isRootOfMachine,
   keptIdMap,
   packTree,
   readExchangeRecord,
@@ -22,7 +22,7 @@ import {
   visitSubordinateFiles,
 } from '@flotilla/linux';
 
-const asRoot = { skip: !(process.platform === 'linux' && isRootOfMachine()) && 'needs root' };
+const asRoot = needs('other users', 'the right to mount', 'perl', 'GNU tar');
 const { signal } = new AbortController();
 const ids = { user: { own: 1000, partner: 1000 }, group: { own: 100, partner: 100 } };
 

@@ -1,7 +1,8 @@
 /** Tests `findUnlinkedFiles`, which finds deleted files that processes still hold open or mapped. */
 import { readFileSync, readdirSync, readlinkSync, statSync } from 'node:fs';
+import { machineHas, needs } from '@flotilla/base/test/support/machine-abilities';
 import t from 'tap';
-import { isRootOfMachine, mountNamespacePeers, findUnlinkedFiles } from '@flotilla/linux';
+import { mountNamespacePeers, findUnlinkedFiles } from '@flotilla/linux';
 import { createDirectory, idleScript, startScript, until } from './support/bench.ts';
 
 const outliveMainThread = `import ctypes, sys, tempfile, threading
@@ -23,11 +24,9 @@ function isOpenHere(path: string): boolean {
   });
 }
 
-const skip = process.platform !== 'linux' && 'needs Linux';
-
 t.test(
   'mountNamespacePeers and findUnlinkedFiles still see a process whose main thread has exited',
-  { skip },
+  needs('Linux', 'python3'),
   async (t) => {
     const env = { ...process.env, PROGRAM: outliveMainThread };
     const { pid } = await startScript(t, 'exec python3 -c "$PROGRAM"', { env });
@@ -39,7 +38,7 @@ t.test(
 
 t.test(
   'findUnlinkedFiles lists each deleted open file once, with its size, former path and mount',
-  { skip },
+  needs('Linux'),
   async (t) => {
     const name = `/dev/shm/flotilla-test-${process.pid}`;
     const script = `head -c 8192 /dev/zero > ${name}; exec 3< ${name} 4< ${name} 5< kept 6< gone; rm -r ${name} gone`;
@@ -86,11 +85,11 @@ threading.Thread(target=hide).start()`;
 
 t.test(
   'findUnlinkedFiles finds deleted files that only one thread has open and, when run as root, deleted files that are only memory-mapped',
-  { skip },
+  needs('Linux', 'python3'),
   async (t) => {
     const { pid } = await startScript(t, 'exec python3 -c "$PROGRAM"', { env: { ...process.env, PROGRAM: hideFiles } });
     const files = await findUnlinkedFiles([pid]);
-    const names = [...(isRootOfMachine() ? ['mapped'] : []), 'in a thread'];
+    const names = [...(machineHas('other users') && machineHas('the right to mount') ? ['mapped'] : []), 'in a thread'];
     t.strictSame(
       files.map(({ path, bytes, isInMemory, mount }) => ({ path, bytes, isInMemory, mount })),
       names.map((name) => ({ path: `/memfd:${name} (deleted)`, bytes: 4096, isInMemory: true, mount: undefined })),
@@ -117,7 +116,7 @@ sys.stdin.read()`;
 
 t.test(
   'findUnlinkedFiles does not mistake a file that is named like a System V segment for a segment',
-  { skip: skip || (!isRootOfMachine() && 'needs root') },
+  needs('other users', 'the right to mount', 'python3'),
   async (t) => {
     const env = { ...process.env, PROGRAM: imitateSegment };
     const { pid } = await startScript(t, 'exec unshare --mount python3 -c "$PROGRAM"', { env });

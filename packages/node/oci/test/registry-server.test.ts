@@ -10,6 +10,7 @@ import { promisify } from 'node:util';
 import { systemClock } from '@flotilla/base';
 import { openImageLibrary } from '@flotilla/oci';
 import { startRegistryServer } from '@flotilla/oci/server';
+import { needs } from '@flotilla/base/test/support/machine-abilities';
 import t, { type Test } from 'tap';
 import { buildImage, temporaryDirectory, withImageTools } from './support/image-bench.ts';
 
@@ -125,7 +126,7 @@ void t.test(
 
 void t.test(
   'the local registry denies requests from other users of the machine and from web pages',
-  { skip: linux.skip || (process.getuid?.() !== 0 && 'needs root') },
+  needs('Linux', 'other users', 'bash'),
   async (t) => {
     const { host, server, send, files } = await start(t);
     const path = `/v2/web/blobs/uploads/?digest=${digestOf('')}`;

@@ -7,6 +7,7 @@ import { mkdirSync, mkdtempSync, rmdirSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { needs } from '@flotilla/base/test/support/machine-abilities';
 import t, { type Test } from 'tap';
 import { containerConfig, createContainer, sandboxConfig } from './support/runtime-bench.ts';
 import { openSandboxBench, whereAllowed } from './support/sandbox-bench.ts';
@@ -43,7 +44,7 @@ async function check(test: Test): Promise<void> {
 }
 
 const name = 'a new host mount appears in volumes with HostToContainer propagation, and in no other volumes';
-const skip = whereAllowed.skip || (process.getuid?.() !== 0 && 'needs root');
+const skip = whereAllowed.skip || needs('the right to mount').skip;
 if (skip !== false || process.argv[2] === 'inside') await t.test(name, { skip }, check);
 else
   await t.spawn(

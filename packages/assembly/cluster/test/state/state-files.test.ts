@@ -24,6 +24,7 @@ import {
   startScript,
   until,
 } from '@flotilla/linux/test/support/bench';
+import { needs } from '@flotilla/base/test/support/machine-abilities';
 import t from 'tap';
 import { createReplication } from '../../dist/components/replication.js';
 import * as cluster from '../../dist/index.js';
@@ -32,7 +33,6 @@ import { processOwner } from '../../dist/state/process-identity.js';
 const { stateDirectoryAt, stateDirectory, prepareStateDirectory, readRunning, writeRunning, processIdentity } = cluster;
 const modeBits = (path: string): string => (statSync(path).mode & 0o777).toString(8);
 const uid = process.getuid?.() ?? 0;
-const asRoot = { skip: uid !== 0 && 'needs root' };
 
 void t.test('the files in a state directory have the same names as in earlier Flotilla versions', async (t) => {
   const state = stateDirectory('c', '/b');
@@ -112,24 +112,28 @@ void t.test(
   },
 );
 
-void t.test('prepareStateDirectory and readRunning reject files that belong to another user', asRoot, async (t) => {
-  const base = createDirectory(t);
-  const state = stateDirectory('c', base);
-  prepareStateDirectory(state);
-  writeRunning(state.running, { pid: process.pid, identity: processIdentity(process.pid) } as cluster.RunningCluster);
-  for (const path of [base, state.root, state.storePki, state.running]) {
-    chownSync(path, 1234, 0);
+void t.test(
+  'prepareStateDirectory and readRunning reject files that belong to another user',
+  needs('other users'),
+  async (t) => {
+    const base = createDirectory(t);
+    const state = stateDirectory('c', base);
+    prepareStateDirectory(state);
+    writeRunning(state.running, { pid: process.pid, identity: processIdentity(process.pid) } as cluster.RunningCluster);
+    for (const path of [base, state.root, state.storePki, state.running]) {
+      chownSync(path, 1234, 0);
+      t.equal(
+        await describeFailure(() => prepareStateDirectory(state)),
+        `STATE_NOT_OURS: ${path} belongs to user 1234, and whoever prepared it could get into the cluster: remove it, or choose another --state-dir`,
+      );
+      if (path !== state.running) chownSync(path, 0, 0);
+    }
     t.equal(
-      await describeFailure(() => prepareStateDirectory(state)),
-      `STATE_NOT_OURS: ${path} belongs to user 1234, and whoever prepared it could get into the cluster: remove it, or choose another --state-dir`,
+      await describeFailure(() => readRunning(state.running)),
+      `STATE_NOT_OURS: ${state.running} was written by user 1234: choose a --state-dir of your own, or be that user`,
     );
-    if (path !== state.running) chownSync(path, 0, 0);
-  }
-  t.equal(
-    await describeFailure(() => readRunning(state.running)),
-    `STATE_NOT_OURS: ${state.running} was written by user 1234: choose a --state-dir of your own, or be that user`,
-  );
-});
+  },
+);
 
 void t.test('replaceFile rewrites a file only if its content or its mode differs', async (t) => {
   const file = join(createDirectory(t), 'file');

@@ -11,6 +11,7 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { Worker } from 'node:worker_threads';
 import { runProgram, runProgramSync, spawn, spawnConfirmed } from '@flotilla/base/child-process';
+import { machineHas } from './machine-abilities.ts';
 
 const isPerl = process.argv[2] === 'perl';
 const directory = mkdtempSync(join(tmpdir(), 'flotilla-spawn-'));
@@ -112,7 +113,7 @@ deepEqual(await runProgram(['sh', '-c', 'cat; echo b >&2; exit 3'], { input: 'a'
 });
 equal((await runProgram(['sleep', '3600'], { timeoutMs: 1 })).code, null);
 
-if (isPerl && process.getuid?.() === 0) {
+if (isPerl && machineHas('other users')) {
   const user = spawn('grep', ['-E', '^(Uid|Gid|Groups|CapEff)', '/proc/self/status'], {
     uid: 1234,
     gid: 1235,

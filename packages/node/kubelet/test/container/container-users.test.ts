@@ -1,6 +1,7 @@
 /** Tests that the kubelet applies `runAsUser` to probes and hooks, and enforces `runAsNonRoot`. */
 import { chmodSync, mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { needs } from '@flotilla/base/test/support/machine-abilities';
 import t from 'tap';
 import type { Container, Pod } from '@flotilla/api';
 import type { Image } from '@flotilla/cri';
@@ -18,7 +19,7 @@ const runtimes = [
 for (const { name, open, skip } of runtimes) {
   await t.test(
     `${name}: exec probes and lifecycle hooks run as the pod's runAsUser and runAsGroup`,
-    { skip: isRoot ? skip : 'needs root' },
+    { skip: needs('other users').skip || skip },
     async (test) => {
       const bench = await open(test);
       chmodSync(bench.directory, 0o711);

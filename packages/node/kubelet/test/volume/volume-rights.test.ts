@@ -6,6 +6,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { chmodSync, mkdirSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { needs } from '@flotilla/base/test/support/machine-abilities';
 import t from 'tap';
 import {
   configMaps,
@@ -20,7 +21,7 @@ import { main, sh, type KubeletBench } from '../support/kubelet-bench.ts';
 import { whereAllowed } from '@flotilla/runtime/test/support/sandbox-bench';
 import { openSandboxKubelet } from '../support/sandbox-kubelet.ts';
 
-const asRoot = { skip: whereAllowed.skip || (process.getuid?.() !== 0 && 'needs root') };
+const asRoot = { skip: whereAllowed.skip || needs('other users', 'the right to mount').skip };
 
 const accessModes = ['ReadWriteOnce'];
 const size = { storage: '1Gi' };

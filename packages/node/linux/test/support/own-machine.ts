@@ -7,6 +7,7 @@
 import { execFileSync, spawnSync } from 'node:child_process';
 import { accessSync, constants, existsSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { machineHas } from '@flotilla/base/test/support/machine-abilities';
 import type { Test } from 'tap';
 import { type FileTable, createFiles } from './bench.ts';
 
@@ -19,12 +20,12 @@ const PATH = systemDirectories.join(':');
  */
 const standIns = '/usr/local/sbin';
 
-const user = process.getuid?.() === 0 ? [] : ['--user', '--map-root-user'];
+const user = machineHas('the right to mount') ? [] : ['--user', '--map-root-user'];
 const namespaces = [...user, '--mount', '--net', '--pid', '--kill-child', '--mount-proc'];
 const setUp = `PATH=${PATH}; ip link set lo up && for place in /run /dev/shm ${standIns}; do mount -t tmpfs none $place || exit; done`;
 const isInside = marker in process.env;
 
-if (!isInside && spawnSync('unshare', [...namespaces, 'sh', '-c', setUp]).status === 0) {
+if (!isInside && machineHas('Linux') && spawnSync('unshare', [...namespaces, 'sh', '-c', setUp]).status === 0) {
   // Run the test file under a shell, which stays PID 1 and reaps the tests' orphaned processes.
   const shell = ['sh', '-c', `(${setUp}) && "$@"; exit $?`, 'sh'];
   const file = [process.execPath, ...process.execArgv, ...process.argv.slice(1)];

@@ -3,8 +3,8 @@
  * namespaces.
  */
 import { onOwnMachine, sh } from '@flotilla/linux/test/support/own-machine';
+import { needs } from '@flotilla/base/test/support/machine-abilities';
 import type { Test } from 'tap';
-import { isRootOfMachine } from '@flotilla/linux';
 import { idleScript, startScript } from '@flotilla/linux/test/support/bench';
 import { createNode } from './nodes.ts';
 
@@ -13,7 +13,7 @@ import { createNode } from './nodes.ts';
  * allow in a user namespace.
  */
 export const asRootOfNode = {
-  skip: onOwnMachine('nft', 'bridge', 'lsns', 'iptables').skip || (!isRootOfMachine() && 'needs root'),
+  skip: onOwnMachine('nft', 'bridge', 'lsns', 'iptables').skip || needs('other users').skip,
 };
 
 export const settings = {

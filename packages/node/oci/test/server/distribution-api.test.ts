@@ -5,6 +5,7 @@ import { connect, createServer, type AddressInfo } from 'node:net';
 import { PassThrough, Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { type IncomingMessage, request } from 'node:http';
+import { needs } from '@flotilla/base/test/support/machine-abilities';
 import t, { type Test } from 'tap';
 import { createManualClock } from '@flotilla/base';
 import { describeFailure, onLinux, until } from '@flotilla/linux/test/support/bench';
@@ -229,7 +230,7 @@ t.test(
 
 t.test(
   'the local registry listens on both 127.0.0.1 and ::1, and closes open connections when it stops',
-  onLinux,
+  needs('Linux', 'IPv6'),
   async (t) => {
     const { server, directory, clock } = await start(t);
     const socket = connect(server.port, '::1');

@@ -3,6 +3,7 @@
  * it repeats the suite as an unprivileged user.
  */
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
+import { machineHas } from '@flotilla/base/test/support/machine-abilities';
 import t from 'tap';
 import { runtimeCompliance } from '@flotilla/cri/test/support/compliance';
 import { openInheritableFiles } from '../support/leaked-descriptors.ts';
@@ -35,7 +36,7 @@ runtimeCompliance({
   shell: (program) => ['/bin/sh', '-c', program],
   greeter: (port) => ['node', '-e', greeter(port)],
   isolates: false,
-  otherUser: isRoot ? { uid: 65_534, gid: 65_533 } : undefined,
+  otherUser: machineHas('other users') ? { uid: 65_534, gid: 65_533 } : undefined,
 });
 
 if (isRoot) {

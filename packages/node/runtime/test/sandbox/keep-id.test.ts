@@ -7,7 +7,8 @@ import { once } from 'node:events';
 import { chownSync, mkdirSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { systemClock } from '@flotilla/base';
-import { type ProcessIdentity, isRootOfMachine, readExchangeRecord } from '@flotilla/linux';
+import { type ProcessIdentity, readExchangeRecord } from '@flotilla/linux';
+import { needs } from '@flotilla/base/test/support/machine-abilities';
 import t from 'tap';
 import { hasFormerFiles } from '../../dist/sandbox/container/former-files.js';
 import { keepsIds, openKeepId, runsAsUser } from '../../dist/sandbox/container/keep-id.js';
@@ -62,7 +63,7 @@ t.test(
 
 t.test(
   'when hasFormerFiles searches a hostPath for files of a given uid, it ignores hidden directories and files newer than the cutoff time',
-  { skip: process.getuid?.() !== 0 && 'needs root' },
+  needs('other users'),
   async (t) => {
     const directory = directoryWith(t);
     for (const [path, uid] of [
@@ -80,7 +81,7 @@ t.test(
 
 t.test(
   "for a container that keeps the host user's uid (keep-id), the runtime chowns a volume listed in protected_volumes only if the volume is empty",
-  { skip: !(process.platform === 'linux' && isRootOfMachine()) && 'needs root' },
+  needs('other users', 'the right to mount', 'perl'),
   async (t) => {
     // The spawned process holds a user namespace like that of a cluster started by the user with uid 1000. It prints a
     // line once its user namespace exists, and exits when its stdin closes.

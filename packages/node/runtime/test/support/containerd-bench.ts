@@ -27,6 +27,7 @@ import {
   copyImage,
   writeImageArchive,
 } from '@flotilla/oci/test/support/image-bench';
+import { machineHas } from '@flotilla/base/test/support/machine-abilities';
 
 const plugins = '/usr/lib/cni';
 const needed = ['/usr/bin/containerd', '/usr/sbin/runc', `${plugins}/ptp`, '/usr/bin/umoci', '/usr/bin/skopeo'];
@@ -36,7 +37,7 @@ const missing = needed.filter((path) => !existsSync(path));
 export const withContainerd = { skip: whyNot() };
 
 function whyNot(): string | false {
-  if (process.getuid?.() !== 0) return 'containerd needs root';
+  if (!machineHas('other users') || !machineHas('the right to mount')) return 'containerd needs root';
   return missing.length > 0 && process.env['CI'] !== 'true' && `needs ${missing.join(', ')}`;
 }
 

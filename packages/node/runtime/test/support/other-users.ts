@@ -4,6 +4,7 @@
 import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
+import { machineHas } from '@flotilla/base/test/support/machine-abilities';
 import t from 'tap';
 
 export interface OtherRun {
@@ -14,7 +15,8 @@ export interface OtherRun {
   readonly env: NodeJS.ProcessEnv;
 }
 
-export const isRoot = process.getuid?.() === 0;
+/** True for root with all its rights, which root in a container lacks. */
+export const isRoot = machineHas('other users') && machineHas('the right to mount');
 
 /**
  * True if more than one uid is available to sandbox containers. That is the case for root, and for a user with

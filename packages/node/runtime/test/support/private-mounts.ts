@@ -4,6 +4,7 @@
  */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { machineHas } from '@flotilla/base/test/support/machine-abilities';
 import type { Test } from 'tap';
 
 const programs = '/usr/local/sbin';
@@ -19,8 +20,8 @@ export function enterPrivateMounts(): { readonly skip: string | false } {
     execFileSync('mount', ['-t', 'tmpfs', 'none', programs]);
     return { skip: false };
   }
-  const unshare = [...(process.getuid?.() === 0 ? [] : ['--user', '--map-root-user']), '--mount'];
-  if (spawnSync('unshare', [...unshare, 'test', '-d', programs]).status !== 0)
+  const unshare = [...(machineHas('the right to mount') ? [] : ['--user', '--map-root-user']), '--mount'];
+  if (!existsSync(programs) || !(machineHas('the right to mount') || machineHas('user namespaces')))
     return { skip: 'needs a mount namespace' };
   const again = [...unshare, process.execPath, ...process.execArgv, ...process.argv.slice(1)];
   const { status } = spawnSync('unshare', again, { stdio: 'inherit', env: { ...process.env, [marker]: 'yes' } });
