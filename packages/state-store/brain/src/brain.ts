@@ -15,6 +15,7 @@ import { createGateway } from './gateway/gateway.ts';
 import { Access } from './http/access.ts';
 import { clientRequests } from './http/client-requests.ts';
 import { createRoutes } from './http/routes.ts';
+import { checkDataDirectory } from './log/data-directory.ts';
 import { startMember } from './member/member.ts';
 import { createBrainMetrics } from './metrics/metrics.ts';
 import { openPorts } from './ports.ts';
@@ -64,6 +65,8 @@ export async function startBrain(given: BrainOptions): Promise<Brain> {
   if (idleFlags.length > 0) logger.warn('ignoring etcd flags that have no effect', { flags: idleFlags });
   const metrics = createBrainMetrics({ extensive: extensiveMetrics, gatesOn });
   const servers = createServers(options.settings, { metrics, logger });
+  // This check comes first, because self-signed certificates are written to the data directory.
+  await checkDataDirectory(options.files, options.settings.dataDir);
   const tls = await openMemberTls(options.settings, logger);
   const ports = await openPorts(options.settings, { servers, tls, peerListeners: options.peerListeners });
   try {

@@ -45,7 +45,7 @@ export {
   brainOptionTable,
   brainSettings,
 } from './config/options.ts';
-export { restoreMember, saveKeys, saveSurvivor } from './restore.ts';
+export { restoreFromContent, restoreMember, saveKeys, saveSurvivor } from './restore.ts';
 export { type SnapshotFileStatus, snapshotStatus } from './member/snapshot-file.ts';
 export { publishMemberAttributes } from './publishing.ts';
 export { authHandlers } from './services/auth.ts';

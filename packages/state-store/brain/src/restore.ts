@@ -7,7 +7,6 @@
  */
 import {
   type Logger,
-  OperatingError,
   atTurnEnd,
   endAfter,
   endAll,
@@ -19,17 +18,20 @@ import {
   type OpenedState,
   type RestoredState,
   encodeEntry,
+  openDiskDatabase,
   openState,
+  openStateDirectory,
   restoreState,
   buildEntrySource,
 } from '@flotilla/store';
 import { etcdserverpb } from '@flotilla/wire';
 import { settleAlone } from './bootstrap/force-new-cluster.ts';
 import { toInitialMembership } from './cluster/membership.ts';
-import { openDataDirectory } from './log/data-directory.ts';
+import { type StatePlace, restoreDataDirectory } from './log/data-directory.ts';
 import { createSystemFiles } from './log/system-files.ts';
 import type { BrainSettings } from './config/options.ts';
 import { openData, recoverMember } from './member/data.ts';
+import type { MemberEnvironment } from './member/environment.ts';
 import { checkSnapshotFile, snapshotBlobs, snapshotContent } from './member/snapshot-file.ts';
 import { createBrainMetrics } from './metrics/metrics.ts';
 
@@ -51,40 +53,61 @@ export interface RestoreMemberOptions {
 }
 
 /**
- * Creates a member's data directory from a snapshot file.
- * @throws OperatingError if the file is not a complete snapshot, or the data directory is not empty.
+ * Creates a member's data directory from a snapshot file. If it fails or is interrupted, no member starts from the
+ * directory, and the restore can be repeated.
+ * @throws OperatingError if the file is not a complete snapshot, or the directory already holds a store's data.
  */
-export async function restoreMember(
+export function restoreMember(
   settings: BrainSettings,
   { file, logger, bumpRevisionBy = 0 }: RestoreMemberOptions,
 ): Promise<RestoredState> {
-  const { dataDir: directory, membership } = settings;
-  const contentBytes = await checkSnapshotFile(file);
-  await rejectPopulated(directory);
+  // The file is verified only once the directory is marked, because that takes long enough to be interrupted.
+  async function* content(): AsyncGenerator<Uint8Array> {
+    yield* snapshotContent(file, await checkSnapshotFile(file));
+  }
+  const environment = { files: systemFiles, clock: systemClock, randomness: systemRandomness, logger };
+  return restoreFromContent(settings, environment, { content: content(), bumpRevisionBy });
+}
+
+type RestoreEnvironment = Pick<
+  MemberEnvironment,
+  'files' | 'clock' | 'randomness' | 'logger' | 'openDatabase' | 'openStateDirectory' | 'segmentBytes'
+>;
+
+/** Like {@link restoreMember}, but takes the chunks of an exported state, and writes to any disk, such as a simulated one. */
+export function restoreFromContent(
+  { dataDir, membership }: BrainSettings,
+  environment: RestoreEnvironment,
+  { content, bumpRevisionBy = 0 }: { readonly content: AsyncIterable<Uint8Array>; readonly bumpRevisionBy?: number },
+): Promise<RestoredState> {
+  const {
+    openDatabase = openDiskDatabase,
+    openStateDirectory: openDirectory = openStateDirectory,
+    clock,
+  } = environment;
   const identity = { clusterId: membership.clusterId, memberId: membership.self.id };
-  let restored: RestoredState | undefined;
-  const { log, state } = await openDataDirectory({
-    files: systemFiles,
-    directory,
-    identity,
-    clock: systemClock,
-    logger,
-    onFailure: fail,
-    async openState(place) {
-      const content = snapshotContent(file, contentBytes);
-      const initialMembership = toInitialMembership(settings.membership);
-      const options = { ...identity, directory: place.directory, initialMembership, bumpRevisionBy };
-      restored = await restoreState(options, content);
-      return openState({ ...identity, directory: place.directory, clock: systemClock, onFailure: fail });
+  const createState = async ({ directory }: StatePlace): Promise<RestoredState> => {
+    const place = { ...identity, directory, openDatabase, openDirectory };
+    const initialMembership = toInitialMembership(membership);
+    const restored = await restoreState({ ...place, initialMembership, bumpRevisionBy }, content);
+    // Loading the state once shows that a member can start from it.
+    const { state } = await openState({ ...place, clock, onFailure: fail });
+    await state.close();
+    return restored;
+  };
+  return restoreDataDirectory(
+    { ...environment, directory: dataDir, identity, openDatabase, openState: createState, onFailure: fail },
+    async ({ log, state: restored }) => {
+      const { index, term } = restored;
+      try {
+        await log.append({ hardState: { term, vote: 0n, commit: 0 } });
+        await log.restart({ index, term });
+        return restored;
+      } finally {
+        await log.close();
+      }
     },
-  });
-  if (!restored) throw new Error('a new data directory was opened without a state');
-  const { index, term } = restored;
-  await log.append({ hardState: { term, vote: 0n, commit: 0 } });
-  await log.restart({ index, term });
-  await state.state.close();
-  await log.close();
-  return restored;
+  );
 }
 
 /**
@@ -151,10 +174,4 @@ function writeSnapshot(opened: OpenedState, file: string): Promise<void> {
     for await (const { blob } of snapshotBlobs(opened)) yield Buffer.from(blob);
   }
   return writeFileDurably(file, content(), { temporary: `${file}.part` });
-}
-
-async function rejectPopulated(directory: string): Promise<void> {
-  await systemFiles.makeDirectory(directory);
-  if ((await systemFiles.list(directory)).length === 0) return;
-  throw new OperatingError('DATA_DIRECTORY', `the data directory ${directory} is not empty. Use another --data-dir`);
 }

@@ -48,7 +48,7 @@ export { type RunReport, runSeed } from './run/run-seed.ts';
 export { type MarkCounts, type MarkName, Marks, markNames } from './environment/marks.ts';
 export { Drive } from './disk/drive.ts';
 export { createSimulatedFiles } from './disk/volume-files.ts';
-export { createDatabaseOpener } from './disk/volume-state.ts';
+export { createDatabaseOpener, createStateDirectory } from './disk/volume-state.ts';
 export { Volume } from './disk/volume.ts';
 export { Connection, Network } from './network/network.ts';
 export { Chance } from './environment/chance.ts';

@@ -19,6 +19,8 @@ export async function startRestored(
   steps?: RestoreSteps,
 ): Promise<void> {
   const { state, clock, service, report } = context;
+  // This is recorded first, so that a machine whose restore was killed never founds an empty store.
+  writeMachineRecord(state, { ...record, initialCluster: resumedCluster(record) });
   await installKeys(backup, state);
   await beginGeneration(state, clock.wallMs());
   await createStore(join(backup.directory, snapshotName), {
@@ -26,7 +28,6 @@ export async function startRestored(
     datastoreRevision: backup.datastoreRevision,
     ...ownMember(record),
   });
-  writeMachineRecord(state, { ...record, initialCluster: resumedCluster(record) });
   report(`restored revision ${backup.datastoreRevision ?? backup.revision} of ${backup.takenAt}`);
   await steps?.beforeStart?.();
   await service.start();

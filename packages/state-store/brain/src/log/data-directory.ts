@@ -8,12 +8,23 @@
  * new state are created in parallel.
  */
 import { join } from 'node:path';
-import { type Clock, type Logger, OperatingError, allEnded, errorCodeOf, errorMessageOf } from '@flotilla/base';
+import {
+  type Clock,
+  type Logger,
+  OperatingError,
+  allEnded,
+  endAfter,
+  errorCodeOf,
+  errorMessageOf,
+} from '@flotilla/base';
+import type { OpenDatabase } from '@flotilla/store';
 import { type DurableLog, createLog, openDurableLog } from './durable-log.ts';
 import type { Files } from './files.ts';
 import { type ReadLog, type RecoveredLog, type RecoveryOptions, readLog } from './recovery.ts';
 import { type MemberIdentity, dataMissingError } from './startup-errors.ts';
-import { rejectRemoved } from './removal.ts';
+import { rejectOtherStores } from './other-stores.ts';
+import { rejectRemoved, removalMarkerName } from './removal.ts';
+import { restoreMarkerName, unfinishedRestoreError, whileMarked } from './restore-marker.ts';
 import { type Witness, createWitness, openWitness, witnessName, witnessOwner, witnessPath } from './witness.ts';
 
 export interface DataDirectoryOptions<State> {
@@ -48,6 +59,8 @@ export interface DataDirectory<State> {
 
 export const logName = 'log';
 const stateName = 'state';
+/** Everything in a data directory that makes up a member. */
+const memberNames = [logName, stateName, witnessName, removalMarkerName];
 
 /**
  * Opens a member's data directory, or creates it if it does not exist.
@@ -63,6 +76,44 @@ export async function openDataDirectory<State>(options: DataDirectoryOptions<Sta
     await witness.close();
     throw error;
   }
+}
+
+/**
+ * Creates a data directory atomically, in place of whatever an unfinished restore has left there.
+ * @param finish completes the log and the state, and closes them
+ * @throws OperatingError if the directory holds the data of a member or of another store.
+ */
+export async function restoreDataDirectory<State, Result>(
+  options: DataDirectoryOptions<State> & { readonly openDatabase: OpenDatabase },
+  finish: (created: DataDirectory<State>) => Promise<Result>,
+): Promise<Result> {
+  const { files, directory, identity } = options;
+  await makeDirectory(files, directory);
+  const names = await readable(files, directory);
+  await rejectOtherStores(files, directory, names);
+  const found = memberNames.filter((name) => names.includes(name));
+  if (found.length > 0 && !names.includes(restoreMarkerName)) {
+    const what = `the data directory ${directory} is not empty: it holds a member's data (${found.join(', ')})`;
+    throw new OperatingError('DATA_DIRECTORY', `${what}. Move that aside, or use another --data-dir`);
+  }
+  return await whileMarked(options, async () => {
+    for (const name of memberNames) await files.remove(join(directory, name));
+    const witness = await createWitness(files, directory, identity);
+    return await finish(
+      await makeBeside(options, witness).catch((error: unknown) => endAfter(error, [() => witness.close()])),
+    );
+  });
+}
+
+/**
+ * Checks that a member may start in a directory, without changing it. Returns the names in it.
+ * @throws OperatingError if it holds another store's data or an unfinished restore.
+ */
+export async function checkDataDirectory(files: Files, directory: string): Promise<readonly string[]> {
+  const names = await readable(files, directory);
+  await rejectOtherStores(files, directory, names);
+  if (names.includes(restoreMarkerName)) throw unfinishedRestoreError(directory);
+  return names;
 }
 
 async function openBeside<State>(
@@ -126,7 +177,7 @@ async function openOrCreate(
   options: Omit<DataDirectoryOptions<unknown>, 'openState'>,
 ): Promise<{ readonly witness: Witness; readonly isNew: boolean }> {
   const { files, directory, identity, logger } = options;
-  const names = await readable(files, directory);
+  const names = await checkDataDirectory(files, directory);
   const populated = isPopulated(names);
   const witness = await unlessOnlyBegun(names, () => openWitness(files, directory, identity));
   if (!witness && populated) throw dataMissingError(witnessPath(directory), `${directory} holds a log or state`);
@@ -146,7 +197,7 @@ async function openOrCreate(
  * @throws OperatingError if the directory is corrupt or has an unknown format version.
  */
 export async function directoryOwner(files: Files, directory: string): Promise<MemberIdentity | undefined> {
-  const names = await readable(files, directory);
+  const names = await checkDataDirectory(files, directory);
   return await unlessOnlyBegun(names, () => witnessOwner(files, directory));
 }
 

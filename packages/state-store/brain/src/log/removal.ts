@@ -7,7 +7,7 @@ import { OperatingError } from '@flotilla/base';
 import type { Files } from './files.ts';
 import { idText } from './startup-errors.ts';
 
-const fileName = 'removed';
+export const removalMarkerName = 'removed';
 
 /** Returns the error with which a removed member stops or refuses to start. */
 export function removedError(directory: string, memberId: bigint): OperatingError {
@@ -21,7 +21,7 @@ export function removedError(directory: string, memberId: bigint): OperatingErro
 /** Durably creates the `removed` marker file. It is safe to retry after a "disk full" error. */
 export async function recordRemoval(files: Files, directory: string, memberId: bigint): Promise<void> {
   if (!(await isRemoved(files, directory))) {
-    const file = await files.open(join(directory, fileName), 'create');
+    const file = await files.open(join(directory, removalMarkerName), 'create');
     const bytes = Buffer.from(`member ${idText(memberId)} has been permanently removed from the cluster\n`);
     try {
       await file.write([{ position: 0, bytes }]);
@@ -41,5 +41,5 @@ export async function rejectRemoved(files: Files, directory: string, memberId: b
 }
 
 async function isRemoved(files: Files, directory: string): Promise<boolean> {
-  return (await files.list(directory)).includes(fileName);
+  return (await files.list(directory)).includes(removalMarkerName);
 }

@@ -1,0 +1,64 @@
+/**
+ * Makes a restore atomic. The file `restoring` is durable in the data directory before a restore writes anything else,
+ * and its removal commits the restore. No member starts from a directory that has it. Nothing is renamed, so the
+ * directory may be a mount point.
+ */
+import { join } from 'node:path';
+import { OperatingError, errorCodeOf } from '@flotilla/base';
+import type { OpenDatabase, StateDatabase } from '@flotilla/store';
+import type { Files } from './files.ts';
+
+export const restoreMarkerName = 'restoring';
+const lockName = 'restore-lock';
+
+interface RestorePlace {
+  readonly files: Files;
+  readonly openDatabase: OpenDatabase;
+  readonly directory: string;
+}
+
+/**
+ * Runs `restore` in a marked directory, and removes the marker if it succeeds.
+ * @param restore must make everything that it writes durable
+ * @throws OperatingError `STATE_LOCKED` if another restore is writing to the directory.
+ */
+export async function whileMarked<T>(place: RestorePlace, restore: () => Promise<T>): Promise<T> {
+  const { files, directory } = place;
+  const marker = join(directory, restoreMarkerName);
+  const mark = async (): Promise<void> => {
+    if (!(await files.list(directory)).includes(restoreMarkerName)) await (await files.open(marker, 'create')).close();
+    await files.syncDirectory(directory);
+  };
+  await mark();
+  const lock = await acquireLock(place);
+  try {
+    // The previous holder of the lock may have removed the marker in the meantime.
+    await mark();
+    const result = await restore();
+    await files.remove(marker);
+    await files.syncDirectory(directory);
+    return result;
+  } finally {
+    await lock.close();
+    await files.remove(join(directory, lockName));
+  }
+}
+
+/** Opens an empty database for its lock, which ends with the process. Node.js has no file locks of its own. */
+async function acquireLock({ files, openDatabase, directory }: RestorePlace): Promise<StateDatabase> {
+  const place = { directory: join(directory, lockName), createIfMissing: true };
+  try {
+    return await openDatabase(place);
+  } catch (error) {
+    if (errorCodeOf(error) !== 'STATE_DAMAGED') throw error;
+    await files.remove(place.directory);
+    return await openDatabase(place);
+  }
+}
+
+export function unfinishedRestoreError(directory: string): OperatingError {
+  return new OperatingError(
+    'RESTORE_UNFINISHED',
+    `the restore into ${directory} has not finished, so its data is incomplete. Run the restore again`,
+  );
+}
