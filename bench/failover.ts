@@ -7,11 +7,11 @@
  * The benchmark runs first against the store of a full cluster, and then against a standalone three-member store. If
  * etcd is installed, the standalone store alternates with a three-member etcd, and those rows report ratios.
  */
+import { until } from '@flotilla/base/test/support/until';
 import { type EtcdClient, createEtcdClient } from '@flotilla/etcd-client';
 import { type Cluster, startCluster } from '#e2e/support/cluster.js';
 import { isAlive } from '#e2e/support/processes.js';
 import { missingTools } from '#e2e/support/tools.js';
-import { until } from '#e2e/support/until.js';
 import { startWriteStream } from '#e2e/support/write-stream.js';
 import type { Benchmark, BenchmarkContext, Row } from './benchmark.ts';
 import { type Store, etcd, flotillaBrain, startMembers, untilWhole } from './members.ts';

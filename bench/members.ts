@@ -8,9 +8,9 @@ import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { until } from '@flotilla/base/test/support/until';
 import { type EtcdClient, createEtcdClient } from '@flotilla/etcd-client';
 import { type StoreAccess, type Teardown, flotillaCommand } from '#e2e/support/cluster.js';
-import { until } from '#e2e/support/until.js';
 
 /** The command that starts a store member. etcd-style flags are appended to `args`. */
 export interface MemberCommand {

@@ -6,11 +6,11 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { deployments } from '@flotilla/api';
 import { createApiClient, createMemoryServer, loadKubeconfig } from '@flotilla/api-client';
+import { until } from '@flotilla/base/test/support/until';
 import { joinParent, listChildren, readyConditionOf, startAgent } from '@flotilla/multicluster';
 import { applyToClusters, toFeed } from '@flotilla/multicluster/apps';
 import { startCluster } from '#e2e/support/cluster.js';
 import { withScope } from '#e2e/support/scope.js';
-import { until } from '#e2e/support/until.js';
 import type { Benchmark } from './benchmark.ts';
 import { cpuSecondsBelow } from './proc.ts';
 

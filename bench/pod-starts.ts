@@ -7,6 +7,7 @@
 import { join } from 'node:path';
 import { pods } from '@flotilla/api';
 import { endAll, systemClock } from '@flotilla/base';
+import { until } from '@flotilla/base/test/support/until';
 import type { NodeRuntime } from '@flotilla/cri';
 import { openImageLibrary } from '@flotilla/oci';
 import { openClusterNamespaces, openSandboxRuntime } from '@flotilla/runtime';
@@ -106,9 +107,8 @@ async function untilAll(
   holds: (phases: readonly (string | undefined)[]) => boolean,
 ): Promise<void> {
   const resource = node.client.resource(pods);
-  while (!holds((await resource.list({ namespace: 'default' })).items.map(({ status }) => status?.phase))) {
-    await new Promise((resolve) => setTimeout(resolve, 10));
-  }
+  const phases = async () => (await resource.list({ namespace: 'default' })).items.map(({ status }) => status?.phase);
+  await until(async () => holds(await phases()), { pauseMs: 10, maxPauseMs: 10 });
 }
 
 const say = (line: string): void => void process.stderr.write(`  ${line}\n`);

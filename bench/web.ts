@@ -6,10 +6,10 @@ import { readFileSync } from 'node:fs';
 import { type Deployment, type Pod, type Service, deployments, pods, services } from '@flotilla/api';
 import { type ApiClient, createApiClient, loadKubeconfig } from '@flotilla/api-client';
 import { markHandled } from '@flotilla/base';
+import { until } from '@flotilla/base/test/support/until';
 import { parseAllDocuments } from 'yaml';
 import { type Cluster, type Teardown, exampleManifest } from '#e2e/support/cluster.js';
 import { fetchText, isReady } from '#e2e/support/objects.js';
-import { until } from '#e2e/support/until.js';
 
 export const webReplicas = 3;
 
@@ -42,7 +42,7 @@ function inDefault<T extends Deployment | Service>(object: T): T {
 export async function deleteWeb(api: ApiClient): Promise<void> {
   await api.resource(deployments).delete(at);
   await api.resource(services).delete(at);
-  await until('no pod is left', async () => (await webPods(api)).length === 0);
+  await until('no pod is left', async () => (await webPods(api)).length, { equals: 0 });
 }
 
 export async function webPods(api: ApiClient): Promise<readonly Pod[]> {

@@ -5,8 +5,8 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { errorCodeOf } from '@flotilla/base';
+import { until } from '@flotilla/base/test/support/until';
 import { reservePort } from '@flotilla/wire/test/support/reserve-ports';
 import { flotillaCommand } from '#e2e/support/cluster.js';
 import { withScope } from '#e2e/support/scope.js';
@@ -18,17 +18,8 @@ import { printResult } from './printed-results.ts';
 
 const rbac = 'rbac.authorization.k8s.io';
 const definitions = '/apis/apiextensions.k8s.io/v1/customresourcedefinitions';
-const timeoutMs = 60_000;
-
-async function until(what: string, condition: () => Promise<boolean>): Promise<void> {
-  const endMs = performance.now() + timeoutMs;
-  while (!(await condition())) {
-    if (performance.now() > endMs) throw new Error(`timed out waiting until ${what}`);
-    // Poll every 2 ms. The shared `until` of `#e2e/support/until.js` is too coarse: its polling interval is half of the
-    // smallest latency goal in this file.
-    await sleep(2);
-  }
-}
+/** Longer pauses between two probes would distort the latencies. */
+const closely = { pauseMs: 2, maxPauseMs: 2 };
 
 /** Runs `change` and returns the milliseconds from its start until `holds` returns true for every connection. */
 async function spreadMs(
@@ -38,7 +29,7 @@ async function spreadMs(
 ): Promise<number> {
   const startMs = performance.now();
   await change();
-  await Promise.all(connections.map((connection) => until('the change holds', () => holds(connection))));
+  await Promise.all(connections.map((connection) => until('the change holds', () => holds(connection), closely)));
   return performance.now() - startMs;
 }
 
@@ -141,7 +132,7 @@ export async function measureDefinitionSpread(
   report(`a definition is in discovery and OpenAPI, and served, on ${connections.length} servers`, times, 1_000);
   await fill({ connect: servers.admin.connect, path: definitions }, count - samples, (i) => definitionOf(samples + i));
   for (let index = 0; index < count; index++)
-    await until('all are served', () => serves(admin, [`/apis/${groupOf(index)}/v1`]));
+    await until('all are served', () => serves(admin, [`/apis/${groupOf(index)}/v1`]), closely);
   for (const connection of [admin, ...connections]) connection.close();
 }
 
@@ -163,15 +154,19 @@ function startMs({ cluster, admin }: OwnServers, paths: readonly string[]): Prom
       child.kill('SIGKILL');
       await ended;
     });
-    await until('the server has started', async () => {
-      const connection = await admin.connect(`127.0.0.1:${port}`).catch((error: unknown) => {
-        if (errorCodeOf(error) !== 'ECONNREFUSED') throw error;
-      });
-      if (!connection) return false;
-      await until('the server is ready', () => serves(connection, paths));
-      connection.close();
-      return true;
-    });
+    await until(
+      'the server has started',
+      async () => {
+        const connection = await admin.connect(`127.0.0.1:${port}`).catch((error: unknown) => {
+          if (errorCodeOf(error) !== 'ECONNREFUSED') throw error;
+        });
+        if (!connection) return false;
+        await until('the server is ready', () => serves(connection, paths), closely);
+        connection.close();
+        return true;
+      },
+      closely,
+    );
     return performance.now() - spawnedMs;
   });
 }

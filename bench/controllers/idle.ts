@@ -4,10 +4,10 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { deployments } from '@flotilla/api';
+import { until } from '@flotilla/base/test/support/until';
 import { type EtcdClient, createEtcdClient } from '@flotilla/etcd-client';
 import { readProcessActivity } from '#e2e/support/processes.js';
 import { withScope } from '#e2e/support/scope.js';
-import { until } from '#e2e/support/until.js';
 import type { Benchmark } from '../benchmark.ts';
 import { callAll, buildDeployment, followReadyPods } from '../kubernetes/workloads.ts';
 import { Samples } from '../samples.ts';

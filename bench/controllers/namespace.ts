@@ -3,8 +3,8 @@
  * exists. The goal is 10 s.
  */
 import { configMaps, namespaces } from '@flotilla/api';
+import { until } from '@flotilla/base/test/support/until';
 import { withScope } from '#e2e/support/scope.js';
-import { until } from '#e2e/support/until.js';
 import type { Benchmark } from '../benchmark.ts';
 import { callAll } from '../kubernetes/workloads.ts';
 import { numbered } from '../scheduler/copies.ts';
@@ -30,7 +30,9 @@ export const benchmark: Benchmark = {
         say(`deleting ${count} objects`);
         const startMs = performance.now();
         await resource.delete({ name: namespace });
-        await until('the namespace is gone', async () => (await resource.list({ fieldSelector })).items.length === 0);
+        await until('the namespace is gone', async () => (await resource.list({ fieldSelector })).items.length, {
+          equals: 0,
+        });
         samples.push((performance.now() - startMs) / 1000);
       }
       return [{ name: `a namespace of ${count} objects is gone`, side: 'flotilla', unit: 's', samples }];

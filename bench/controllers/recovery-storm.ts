@@ -21,11 +21,11 @@ import {
 } from '@flotilla/api-client';
 import { type TaskGroup, createTaskGroup } from '@flotilla/base';
 import { makeCertificate } from '@flotilla/base/certificate';
+import { until } from '@flotilla/base/test/support/until';
 import { startSimulatedNodes } from '@flotilla/simulated-nodes';
 import { type Cluster, type Teardown, startCluster } from '#e2e/support/cluster.js';
 import { adminClient, pollApi } from '#e2e/support/objects.js';
 import { withScope } from '#e2e/support/scope.js';
-import { until } from '#e2e/support/until.js';
 import type { Benchmark } from '../benchmark.ts';
 import { Samples } from '../samples.ts';
 

@@ -2,7 +2,7 @@
  * Generates HTTP load for the data path benchmarks: many small requests with wrk, or one large download or upload with
  * curl.
  */
-import { until } from '#e2e/support/until.js';
+import { until } from '@flotilla/base/test/support/until';
 import { type Network, ingressHost } from './site.ts';
 
 /** A URL that leads to the benchmark's pod, and the network from which a client requests it. */
@@ -21,7 +21,7 @@ const runIn = ({ commands, enter }: Network, argv: readonly string[]): Promise<s
 
 export function untilServes({ from: { commands, enter }, url }: Endpoint): Promise<void> {
   const argv = [...enter, ...curl, '--max-time', '5', `${url}/small`];
-  return until(`${url} serves`, async () => (await commands.run(argv)).code === 0, 200);
+  return until(`${url} serves`, async () => (await commands.run(argv)).code, { equals: 0, pauseMs: 200 });
 }
 
 /**

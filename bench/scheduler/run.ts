@@ -8,9 +8,9 @@ import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Pod, pods } from '@flotilla/api';
 import { type ApiClient, bindPod, createApiClient, isNotFound, loadKubeconfig } from '@flotilla/api-client';
+import { until } from '@flotilla/base/test/support/until';
 import { createEtcdClient } from '@flotilla/etcd-client';
 import type { Teardown } from '#e2e/support/cluster.js';
-import { until } from '#e2e/support/until.js';
 import { type ControlPlane, type Side, startFlotilla, startKubernetes } from '../kubernetes/control-planes.ts';
 import { secondsSince } from '../kubernetes/row.ts';
 import { readCpuSeconds, peakRssMiB } from '../proc.ts';
@@ -175,7 +175,8 @@ export async function measure(
   const run = async (): Promise<Measured> => {
     const scheduler = await startScheduler(scope, plane.schedulerKubeconfig, side);
     const rejected = (): Promise<number> => scheduler.metric('scheduler_pending_pods{queue="unschedulable"}');
-    if (blocked) await until('all pods are rejected', async () => (await rejected()) >= measured.count, 100);
+    if (blocked)
+      await until('all pods are rejected', async () => (await rejected()) >= measured.count, { pauseMs: 100 });
     const startMs = blocked ? performance.now() : scheduler.leadsMs;
     const servers = plane.processes().filter(({ name }) => name.includes('apiserver'));
     const pids = [scheduler, ...servers].map(({ pid }) => pid);

@@ -2,8 +2,8 @@
  * Starts Flotilla's scheduler or kube-scheduler as a separate process, for a benchmark cluster that was started without
  * a scheduler.
  */
+import { until } from '@flotilla/base/test/support/until';
 import { type Teardown, flotillaCommand } from '#e2e/support/cluster.js';
-import { until } from '#e2e/support/until.js';
 import { kubernetesProgram } from '#tools/programs.js';
 import { type Program, type Side, bestComponentFlags, startProgram } from '../kubernetes/control-planes.ts';
 
@@ -34,7 +34,7 @@ export async function startScheduler(
     if (/"msg":"leading"|successfully acquired lease/i.test(log)) leadsMs ||= performance.now();
     port ??= /"port":(\d+)/.exec(log)?.[1];
   });
-  await until('the scheduler leads', () => (program.assertRunning(), leadsMs > 0), 5);
+  await until('the scheduler leads', () => (program.assertRunning(), leadsMs > 0), { pauseMs: 5 });
   return {
     ...program,
     leadsMs,

@@ -3,8 +3,8 @@
  * chaos rounds for longer.
  */
 import { fullSizeOnly, seed, sized } from '@flotilla/base/test/support/test-run';
+import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
-import { until } from '@flotilla/brain/test/support/cluster';
 import { runRolling } from './rolling.ts';
 import { namespacesMissing, startNamespaceRound } from './namespaces.ts';
 import { namespacesOfAll, namespacesUnder } from './namespaces-in-use.ts';
@@ -53,7 +53,7 @@ t.test(
   async (t) => {
     const round = startNamespaceRound({ seed, members: 3, seconds: 20 });
     await round.begun;
-    await until(() => namespacesUnder(round.pid).size === 4);
+    await until(() => namespacesUnder(round.pid).size, { equals: 4 });
     const namespaces = namespacesUnder(round.pid);
     round.kill();
     await t.rejects(round.done, /SIGKILL/);

@@ -7,9 +7,9 @@ import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
 import { childProcesses } from '../e2e/support/processes.ts';
-import { until } from '../e2e/support/until.ts';
 import { namespacesMissing } from './namespaces.ts';
 
 const program = fileURLToPath(new URL('main.js', import.meta.url));
@@ -44,7 +44,7 @@ for (const { where, NAMESPACES, signal, skip } of cases) {
       await until('its members run', () => processes().length > members);
       chaos.kill(signal);
       t.strictSame(await exited, [130, null]);
-      await until('its processes are gone', () => processes().length === 0);
+      await until('its processes are gone', () => processes().length, { equals: 0 });
       // Ignore the directory in which `flotilla` caches compiled code. It is meant to stay, and a store member may have
       // created it before the signal arrived.
       const leftovers = readdirSync(directory).filter((name) => name !== `flotilla-code-${process.getuid?.()}`);

@@ -4,10 +4,10 @@
  */
 import type { Pod } from '@flotilla/api';
 import { seededRandomness } from '@flotilla/base';
+import { until } from '@flotilla/base/test/support/until';
 import { type Cluster, type Teardown, exampleManifest, startCluster } from '../e2e/support/cluster.ts';
 import { isReady, readLeaseHolder, leadingBrain, listPods, untilReady } from '../e2e/support/objects.ts';
 import { watchPods } from '../e2e/support/pod-history.ts';
-import { until } from '../e2e/support/until.ts';
 import { pause } from './pause.ts';
 
 export interface RollingOptions {
@@ -64,7 +64,7 @@ export async function runRolling(t: Teardown, { seed, rollouts, killsEach }: Rol
 
 /** Retries a kubectl command until it succeeds, because it may fail right after a component was killed. */
 async function apply(cluster: Cluster, args: readonly string[]): Promise<void> {
-  await until(`kubectl ${args[0] ?? ''} is accepted`, async () => (await cluster.kubectl(...args)).code === 0);
+  await until(`kubectl ${args[0] ?? ''} is accepted`, async () => (await cluster.kubectl(...args)).code, { equals: 0 });
 }
 
 function templateOf(rollout: number): unknown {

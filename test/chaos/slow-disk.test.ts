@@ -2,8 +2,8 @@
  * Tests the slow-disk fault of the chaos testbed: it must really delay the writes of both the Raft log and the state
  * database.
  */
+import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
-import { until } from '@flotilla/brain/test/support/cluster';
 import { openClient } from './clients/callers.ts';
 import { ProxyNetwork } from './network/proxy-network.ts';
 import { Stage } from './testbed/testbed.ts';

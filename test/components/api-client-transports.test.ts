@@ -21,6 +21,7 @@ import {
   writeScale,
 } from '@flotilla/api-client';
 import { createTaskGroup } from '@flotilla/base';
+import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
 import { type TestApiServer, startTestApiServer } from './api-server.ts';
 
@@ -62,21 +63,6 @@ t.before(async () => {
   server = await startTestApiServer();
 });
 t.teardown(() => server.stop());
-
-/**
- * Retries a call while the server is unreachable. After a server restart, the client reconnects only after a backoff,
- * and until then calls fail immediately.
- */
-async function onceReachable<T>(call: () => Promise<T>): Promise<T> {
-  for (;;) {
-    try {
-      return await call();
-    } catch (error) {
-      if (!isUnreachable(error)) throw error;
-      await new Promise((resolve) => setTimeout(resolve, 20));
-    }
-  }
-}
 
 for (const [name, serverOf] of Object.entries(servers)) {
   t.test(
@@ -202,7 +188,7 @@ for (const [name, serverOf] of Object.entries(servers)) {
     await maps.update({ ...created, metadata: { ...created.metadata, labels: { parity: 'odd' } } });
     await seen(`default/inf-${name}`, false);
     await serverOf().restart();
-    const again = await onceReachable(() => maps.create(configMap(`inf2-${name}`, '2')));
+    const again = await until(() => maps.create(configMap(`inf2-${name}`, '2')), { retryOn: isUnreachable });
     await seen(`default/inf2-${name}`, true);
     await informer.waitForRevision(Number(again.metadata.resourceVersion), group.signal);
     t.equal(informer.size, 1);

@@ -6,8 +6,8 @@ import type { IncomingMessage } from 'node:http';
 import { get } from 'node:https';
 import { text } from 'node:stream/consumers';
 import { flowSchemas, nodes, priorityLevelConfigurations } from '@flotilla/api';
+import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
-import { until } from '../e2e/support/until.ts';
 import { startTestApiServer, tokens } from './api-server.ts';
 
 const server = await startTestApiServer();
@@ -57,9 +57,7 @@ for (const transport of ['grpc', 'rest'] as const) {
           rules: [{ subjects: [{ kind: 'User', user: { name: user } }], resourceRules }],
         },
       });
-      await until('the user is refused', async () =>
-        (await askOnce('/api/v1/nodes', tokens[user])).includes('TooManyRequests'),
-      );
+      await until('the user is refused', () => askOnce('/api/v1/nodes', tokens[user]), { includes: 'TooManyRequests' });
       const before = await refusals();
       const listed = server.client(transport, user).resource(nodes).list();
       await until('the client is refused', async () => (await refusals()) > before);

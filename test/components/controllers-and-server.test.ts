@@ -19,9 +19,9 @@ import {
 import { type ApiClient, type ResourceType, unlessNotFound } from '@flotilla/api-client';
 import { openRestConnection } from '@flotilla/api-client/rest';
 import { readBytes } from '@flotilla/base';
+import { until } from '@flotilla/base/test/support/until';
 import { startControllers } from '@flotilla/controllers';
 import t, { type Test } from 'tap';
-import { until } from '../e2e/support/until.ts';
 import { selfSigned, startTestApiServer, tokens } from './api-server.ts';
 
 const server = await startTestApiServer();
@@ -56,7 +56,9 @@ t.test('the garbage collector orphans dependents without reopening its watches',
     const { uid } = (await create(configMaps, at(name))).metadata;
     await create(secrets, { ...at(name), ownerReferences: [{ apiVersion: 'v1', kind: 'ConfigMap', name, uid }] });
     await admin.resource(configMaps).delete(at(name), { propagationPolicy: 'Orphan' });
-    await until('the owner is gone', async () => !(await unlessNotFound(admin.resource(configMaps).get(at(name)))), 20);
+    await until('the owner is gone', async () => !(await unlessNotFound(admin.resource(configMaps).get(at(name)))), {
+      pauseMs: 20,
+    });
     t.equal((await admin.resource(secrets).get(at(name))).metadata.ownerReferences, undefined);
   };
   // The first orphaning is a warm-up, after which the garbage collector has opened all its watches.
@@ -107,7 +109,7 @@ t.test(
     const name = 'v1beta1.metrics.k8s.io';
     await create(apiServices, { name }, { spec: { ...api, service: at('metrics'), insecureSkipTLSVerify: true } });
     const availability = async () => (await admin.resource(apiServices).get({ name })).status?.conditions?.[0]?.status;
-    await until('the APIService is available', async () => (await availability()) === 'True', 20);
+    await until('the APIService is available', availability, { equals: 'True', pauseMs: 20 });
 
     const labels = { app: 'web' };
     const spec = { containers: [{ name: 'web', image: 'web', resources: { requests: { memory: '10Mi' } } }] };
@@ -127,7 +129,9 @@ t.test(
     });
     await runControllers(t, 'horizontal-pod-autoscaler-controller');
     const readStatus = async () => (await admin.resource(horizontalPodAutoscalers).get(at('web'))).status;
-    await until('the autoscaler has reported', async () => (await readStatus())?.conditions !== undefined, 20);
+    await until('the autoscaler has reported', async () => (await readStatus())?.conditions !== undefined, {
+      pauseMs: 20,
+    });
     t.hasStrict(await readStatus(), {
       desiredReplicas: 3,
       currentMetrics: [{ resource: { current: { averageUtilization: 300 } } }],

@@ -5,6 +5,7 @@
 import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { until } from '@flotilla/base/test/support/until';
 import t, { type Test } from 'tap';
 import type { ContainerPort, Endpoint, EndpointSlice, Pod, Service, ServicePort, ServiceSpec } from '@flotilla/api';
 import { tryClusterNamespaces } from '@flotilla/runtime';
@@ -202,8 +203,7 @@ function rulesFor(mode: 'nftables' | 'userspace'): Readonly<Record<string, Rule>
         [31_002, '503'],
       ] as const) {
         const request = { what: 'health', host: nodeAddress, port } as const;
-        while (String(await outside.follow(request)) !== status)
-          await new Promise((resolve) => setTimeout(resolve, 20));
+        await until(async () => String(await outside.follow(request)) === status);
       }
     },
     async 'a Service uses terminating endpoints that still serve only when it has no ready endpoint'(t, { node }) {
@@ -383,7 +383,7 @@ function rulesFor(mode: 'nftables' | 'userspace'): Readonly<Record<string, Rule>
         const answer = await outside.askUntil({ ...program, host }, isFrom(program.host, far[0]));
         t.equal(answer.split(' ')[0], program.host, `${program.transport} ${program.port}`);
       }
-      while (!((await node.follow({ what: 'events' })) as string[]).includes('PortInUse')) await sleep(20);
+      await until(async () => (await node.follow({ what: 'events' })) as string[], { includes: 'PortInUse' });
       if (mode === 'userspace') return;
       // A host program that starts listening after the Service exists still gets the traffic for its port.
       await node.follow({ what: 'serve', place: place(externalAddress, 2226) });
@@ -400,7 +400,7 @@ function rulesFor(mode: 'nftables' | 'userspace'): Readonly<Record<string, Rule>
       await node.askUntil(place(spec.clusterIP, endpointPort), isFrom(near));
       t.ok(isFrom(far[1])(await node.askUntil(place(far[1], endpointPort), isFrom(near, ...far))));
       t.ok(isRefused(await node.askUntil(place('10.96.1.41', endpointPort), (answer) => answer !== 'silence')));
-      while (!((await node.follow({ what: 'events' })) as string[]).includes('ExternalIPNotServed')) await sleep(20);
+      await until(async () => (await node.follow({ what: 'events' })) as string[], { includes: 'ExternalIPNotServed' });
     },
     async 'a UDP datagram with source port 0 does not break the Service that it is sent to'(t, { node }) {
       const missing = missingTools('python3');
@@ -445,7 +445,7 @@ function rulesFor(mode: 'nftables' | 'userspace'): Readonly<Record<string, Rule>
       }
       const listing = { what: 'run', command: ['nft', 'list', 'map', 'ip', 'flotilla-services', 'endpoints'] } as const;
       const rule = /10\.96\.1\.11 \. (?:sctp|132) \. 9 \. \w+ : 10\.244\.1\.5 \. 8080/u;
-      while (!rule.test(String(await node.follow(listing)))) await sleep(20);
+      await until(async () => rule.test(String(await node.follow(listing))));
       await t.test(
         "SCTP packets reach a Service's endpoint, and the replies reach the client",
         { skip: missingSctp() },

@@ -11,6 +11,7 @@ import { basename, join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { type Pod, nodes, pods } from '@flotilla/api';
 import { buildKubeconfig } from '@flotilla/api-client';
+import { until } from '@flotilla/base/test/support/until';
 import {
   cgroupJoinFiles,
   readProcessCgroup,
@@ -23,7 +24,6 @@ import {
   sendSignal,
 } from '@flotilla/linux';
 import { startContainerd, testImage, withContainerd } from '@flotilla/runtime/test/support/containerd-bench';
-import { until } from '@flotilla/runtime/test/support/runtime-bench';
 import { whereAllowed } from '@flotilla/runtime/test/support/sandbox-bench';
 import t, { type Test } from 'tap';
 import { flotillaCommand } from '../e2e/support/cluster.ts';
@@ -165,7 +165,7 @@ async function restart(t: Test, nodeName: string, { image = 'none', ...flags }: 
   // With containerd, check only the log of the running container, because containerd 1.6 may drop the last lines of a
   // container that exits.
   for (const pod of flags['runtime'] === 'containerd' ? [stays] : [stays, exits]) {
-    const log = await until(() => logOf(pod).then((lines) => lines.endsWith('20000\n') && lines));
+    const log = await until<string>(() => logOf(pod).then((lines) => lines.endsWith('20000\n') && lines));
     t.equal(log.split('\n').length, 20_002, 'no line is lost');
   }
 

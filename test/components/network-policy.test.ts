@@ -5,6 +5,7 @@
  */
 import assert from 'node:assert/strict';
 import { seed, sized } from '@flotilla/base/test/support/test-run';
+import { until } from '@flotilla/base/test/support/until';
 import fc from 'fast-check';
 import t from 'tap';
 import type { EndpointSlice, Pod, Service } from '@flotilla/api';
@@ -243,9 +244,9 @@ t.test(
     assert(sender !== undefined && receiver !== undefined);
     const canForge = async (): Promise<boolean> =>
       !missingTools('python3') && (await arrives({ sender, receiver }, sendForged));
-    if (!missingTools('python3')) while (!(await canForge()));
+    if (!missingTools('python3')) await until(() => canForge());
     await startProxies();
-    while (await canForge());
+    await until(async () => !(await canForge()));
     t.notOk(await canForge(), 'a pod cannot forge its address even while there is no policy');
 
     // The proxies are not restarted between the random test scenarios, so this also tests the incremental updates of

@@ -19,6 +19,7 @@ import {
 import { type ApiClient, createInformer, createRenewableClient, buildKubeconfig } from '@flotilla/api-client';
 import { createTaskGroup, silentLogger, systemClock } from '@flotilla/base';
 import { type KeyPair, makeCertificate } from '@flotilla/base/certificate';
+import { until } from '@flotilla/base/test/support/until';
 import { standardComponents, startComponent } from '@flotilla/cluster';
 import { startControllers } from '@flotilla/controllers';
 import t from 'tap';
@@ -29,14 +30,6 @@ const validity = { notBefore: new Date(Date.now() - hourMs), notAfter: new Date(
 
 function makeAuthority(): Promise<KeyPair> {
   return makeCertificate({ subject: { commonName: 'nodes' }, purpose: { type: 'authority' }, ...validity });
-}
-
-async function until<T>(ask: () => Promise<T | undefined>): Promise<T> {
-  for (;;) {
-    const found = await ask();
-    if (found !== undefined) return found;
-    await new Promise((resolve) => setTimeout(resolve, 50));
-  }
 }
 
 /** Creates a ClusterRoleBinding that grants a ClusterRole to a group. */

@@ -6,9 +6,9 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type Container, type Node, type Pod, events, nodes } from '@flotilla/api';
+import { until } from '@flotilla/base/test/support/until';
 import { type EvictionSettings, evictionSettings } from '@flotilla/kubelet';
 import { type KubeletBench, isReady, main, openKubelet, sh } from '@flotilla/kubelet/test/support/kubelet-bench';
-import { until } from '@flotilla/runtime/test/support/runtime-bench';
 import t from 'tap';
 import { mountSmallDisk, needsMount } from '../chaos/testbed/small-disk.ts';
 

@@ -9,9 +9,9 @@ import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream';
-import { setTimeout as delay } from 'node:timers/promises';
 import { type Pod, clusterRoleBindings, clusterRoles, nodes, pods } from '@flotilla/api';
 import { buildKubeconfig } from '@flotilla/api-client';
+import { until } from '@flotilla/base/test/support/until';
 import { enterNetwork, nodeNetwork, openClusterNamespaces, trySandbox } from '@flotilla/runtime';
 import t, { type Test } from 'tap';
 import { flotillaCommand, runCommand } from '../e2e/support/cluster.ts';
@@ -48,14 +48,6 @@ const client = `for host; do
   until curl -gs --connect-timeout 2 -o /tmp/answer "http://$host/"; do sleep 0.1; done
   echo $(cat /tmp/answer) >> /dev/termination-log
 done`;
-
-async function until<T>(ask: () => Promise<T | undefined | false>): Promise<T> {
-  for (;;) {
-    const found = await ask();
-    if (found !== undefined && found !== false) return found;
-    await delay(50);
-  }
-}
 
 async function obstacle(): Promise<string | false> {
   if (process.getuid?.() !== 0 || !(await trySandbox()).works) return 'needs root, and namespaces';
@@ -181,7 +173,7 @@ await t.test(
       subjects: [{ apiGroup, kind: 'Group', name: 'system:nodes' }],
     });
     const machines = ['n1', 'n2', 'n3'] as const;
-    for (const name of machines) await until(async () => (await readiness(name))?.status === 'True');
+    for (const name of machines) await until(async () => (await readiness(name))?.status, { equals: 'True' });
 
     const runPod = async (nodeName: Machine, phase: 'Running' | 'Succeeded', command: readonly string[]) => {
       const metadata = { namespace: 'default', name: `${phase.toLowerCase()}-${nodeName}` };
@@ -220,7 +212,7 @@ await t.test(
     const ways = String.raw`{ ip route; ip neighbour show nud permanent; bridge fdb; } | grep -E '10\.244\.2\.|dst 192\.0\.2\.12'`;
     for (const name of ['n1', 'n3'] as const) {
       await t.resolves(
-        until(async () => (await on(name, ways)) === ''),
+        until(() => on(name, ways), { equals: '' }),
         `${name} removes its routes to a deleted node`,
       );
     }

@@ -10,11 +10,11 @@ import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { systemClock } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
+import { until } from '@flotilla/base/test/support/until';
 import * as backups from '@flotilla/machines/backups';
 import t, { type Test } from 'tap';
 import { makeRepositoryKeyCheap } from '../e2e/support/restic.ts';
 import { missingTools } from '../e2e/support/tools.ts';
-import { until } from '../e2e/support/until.ts';
 
 const context = { clock: systemClock, env: process.env, report: () => undefined, signal: new AbortController().signal };
 const subject = { kind: 'claim', namespace: 'default', name: 'data', uid: 'u' } as const;

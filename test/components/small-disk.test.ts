@@ -6,8 +6,9 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type LogFields, type Logger, decodeUtf8 } from '@flotilla/base';
 import { fullSizeOnly, sized } from '@flotilla/base/test/support/test-run';
+import { until } from '@flotilla/base/test/support/until';
 import { type Brain, brainSettings, startBrain } from '@flotilla/brain';
-import { type TestClient, connect, planCluster, startMember, until } from '@flotilla/brain/test/support/cluster';
+import { type TestClient, connect, planCluster, startMember } from '@flotilla/brain/test/support/cluster';
 import { reservePorts } from '@flotilla/wire/test/support/reserve-ports';
 import { type OpenDatabase, type RowChange, type ValueWriter, openDiskDatabase } from '@flotilla/store';
 import { connectService, kvService, openChannel, largestMessageBytes } from '@flotilla/wire';
@@ -64,7 +65,7 @@ t.test('a store member survives a full disk under write load, and loses no ackno
     t.equal((await fetch(`http://${target}/readyz`)).status, 503);
     disk.empty();
     await member.kv.Put({ key: Buffer.from('room') });
-    while ((await fetch(`http://${target}/readyz`)).status !== 200) await sleep(5);
+    await until(async () => (await fetch(`http://${target}/readyz`)).status, { equals: 200 });
   }
   const check = async (kv: typeof member.kv): Promise<void> => {
     for (const [key, value] of acknowledged) {
@@ -261,7 +262,7 @@ t.test(
       const outcome =
         moment === 'compaction' ? onSmall.maintenance.Defragment({}).then(() => 'done', String) : undefined;
       await until(() => database.times > times);
-      await until(async () => (await readiness()).includes('[-]disk_space failed: no space left on the disk'));
+      await until(readiness, { includes: '[-]disk_space failed: no space left on the disk' });
       const past = await onSmall.kv.Range({ key: Buffer.from('first'), revision, serializable: true });
       t.equal(decodeUtf8(past.kvs[0]?.value), 'value', 'the past is read from the full disk');
       disk.empty();

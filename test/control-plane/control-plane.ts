@@ -10,9 +10,9 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type ApiClient, createApiClient, loadKubeconfig } from '@flotilla/api-client';
+import { until } from '@flotilla/base/test/support/until';
 import type { Teardown } from '../e2e/support/cluster.ts';
 import { missingTools } from '../e2e/support/tools.ts';
-import { until } from '../e2e/support/until.ts';
 import type { Daemon } from '../hosts/commands.ts';
 import type { Host } from '../hosts/host.ts';
 import { type Hosts, hostsMissing, openHosts } from '../hosts/hosts.ts';
@@ -124,7 +124,7 @@ export async function untilHealthy(host: Host, daemon: Daemon, url: string): Pro
     if (daemon.hasExited()) throw new Error('the process has exited');
     return (await host.run(['curl', '--fail', '--insecure', '--max-time', '10', url])).code === 0;
   };
-  await until(`${url} answers`, isHealthy, 300).catch((cause: unknown) => {
+  await until(`${url} answers`, isHealthy, { pauseMs: 300 }).catch((cause: unknown) => {
     throw new Error(`${url} did not answer:\n${daemon.output().slice(-4000)}`, { cause });
   });
 }

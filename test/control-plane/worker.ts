@@ -5,7 +5,7 @@
 import { fileURLToPath } from 'node:url';
 import { nodes } from '@flotilla/api';
 import { type ApiClient, unlessNotFound } from '@flotilla/api-client';
-import { until } from '../e2e/support/until.ts';
+import { until } from '@flotilla/base/test/support/until';
 import type { Daemon } from '../hosts/commands.ts';
 import type { Host } from '../hosts/host.ts';
 import type { Hosts } from '../hosts/hosts.ts';

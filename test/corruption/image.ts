@@ -7,6 +7,7 @@
 import { cp, mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createManualClock } from '@flotilla/base';
+import { until } from '@flotilla/base/test/support/until';
 import { brainSettings } from '@flotilla/brain';
 import { type Entry, encodeConfig } from '@flotilla/raft';
 import { createMemoryDatabases, createMemoryStateDirectory, hashState, openState } from '@flotilla/store';
@@ -19,7 +20,6 @@ import {
   planCluster,
   spawnMember,
   stopProcess,
-  until,
 } from '@flotilla/brain/test/support/cluster';
 import { startAlone } from './lone-start.ts';
 

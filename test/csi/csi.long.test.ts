@@ -10,6 +10,7 @@ import { join } from 'node:path';
 import { type StatsSummary, csiDrivers, csiNodes, events, pods } from '@flotilla/api';
 import { endAll, systemClock } from '@flotilla/base';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
+import { until } from '@flotilla/base/test/support/until';
 import { startControllers } from '@flotilla/controllers';
 import { type KubeletBench, openKubelet } from '@flotilla/kubelet/test/support/kubelet-bench';
 import { isBelow, machineMounts } from '@flotilla/linux';
@@ -18,7 +19,6 @@ import { whereAllowed } from '@flotilla/runtime/test/support/sandbox-bench';
 import { StatusCode } from '@flotilla/wire';
 import t, { type Test } from 'tap';
 import { selfSigned, startTestApiServer } from '../components/api-server.ts';
-import { until } from '../e2e/support/until.ts';
 import { hostsMissing } from '../hosts/hosts.ts';
 import { skipWithout } from '../tools/programs.ts';
 import { compareWithRealKubelet } from './real-kubelet.ts';
@@ -171,7 +171,7 @@ void t.test('the kubelet mounts and unmounts volumes through CSI drivers', { ski
         (JSON.parse((await bench.get('/stats/summary')).text) as StatsSummary).pods.find(
           ({ podRef }) => podRef.name === 'measured',
         )?.volume;
-      await until('the summary has the volume', async () => (await volumeOf()) !== undefined, 200);
+      await until('the summary has the volume', async () => (await volumeOf()) !== undefined, { pauseMs: 200 });
       t.match(await volumeOf(), [
         { name: 'data', pvcRef: { namespace, name: 'disk' }, capacityBytes: 1000, usedBytes: 300, inodesFree: 6 },
       ]);

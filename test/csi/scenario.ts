@@ -8,8 +8,8 @@ import { existsSync, readFileSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { csiNodes, nodes, persistentVolumeClaims, persistentVolumes, pods } from '@flotilla/api';
 import { unlessNotFound } from '@flotilla/api-client';
+import { until } from '@flotilla/base/test/support/until';
 import type { Test } from 'tap';
-import { until } from '../e2e/support/until.ts';
 import {
   type Call,
   type CsiNode,
@@ -140,7 +140,7 @@ export async function runScenario(t: Test, node: CsiNode): Promise<Transcript> {
   await step('the first pod is deleted while no kubelet runs', [...registrations, 'NodeUnstageVolume'], () =>
     node.restartKubelet(() => api.resource(pods).delete({ namespace, name: 'first' }, { gracePeriodSeconds: 0 })),
   );
-  await until('the volume is detached', async () => (await readAttachments(node)).length === 0);
+  await until('the volume is detached', async () => (await readAttachments(node)).length, { equals: 0 });
   t.same(await inUse(), []);
   t.equal(readFileSync(file, 'utf8'), 'hello\n', 'the data outlives the pods');
 
@@ -207,7 +207,9 @@ async function grow(t: Test, node: CsiNode): Promise<void> {
   await claims.patch(claim, merge({ status: pending }), { subresource: 'status' });
   await api.resource(persistentVolumes).patch({ name: `${namespace}-disk` }, merge({ spec: { capacity: size } }));
   await touchPod(node, 'first');
-  await until('the claim has grown', async () => (await claims.get(claim)).status?.capacity?.['storage'] === '2Gi');
+  await until('the claim has grown', async () => (await claims.get(claim)).status?.capacity?.['storage'], {
+    equals: '2Gi',
+  });
   const { status } = await claims.get(claim);
   t.same([status?.conditions ?? [], status?.allocatedResourceStatuses ?? {}], [[], {}]);
 }

@@ -22,7 +22,7 @@ import {
   volumeAttachments,
 } from '@flotilla/api';
 import { type ApiClient, unlessNotFound } from '@flotilla/api-client';
-import { until } from '../e2e/support/until.ts';
+import { until } from '@flotilla/base/test/support/until';
 
 export interface CsiNode {
   /** An API client with administrator permissions. */
@@ -95,7 +95,9 @@ export async function createClaim(
   const claims = api.resource(persistentVolumeClaims);
   const claim = { accessModes: spec.accessModes ?? [], storageClassName, volumeName, resources: { requests: storage } };
   await claims.create({ apiVersion: 'v1', kind: 'PersistentVolumeClaim', metadata: { namespace, name }, spec: claim });
-  await until(`${name} is bound`, async () => (await claims.get({ namespace, name })).status?.phase === 'Bound');
+  await until(`${name} is bound`, async () => (await claims.get({ namespace, name })).status?.phase, {
+    equals: 'Bound',
+  });
 }
 
 function createPod({ api, name: nodeName }: CsiNode, name: string, spec: PodSpec): Promise<Pod> {
@@ -166,7 +168,7 @@ export function podReaches(node: CsiNode, name: string, phase: 'Running' | 'Succ
       if (pod?.status?.phase === 'Failed' && phase !== 'gone') throw new Error(JSON.stringify(pod.status));
       return (pod ? pod.status?.phase : 'gone') === phase;
     },
-    100,
+    { pauseMs: 100 },
   );
 }
 

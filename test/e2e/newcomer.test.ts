@@ -7,13 +7,13 @@ import { symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { CertificateSigningRequest, Node } from '@flotilla/api';
+import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
 import { exampleManifest, startCluster } from './support/cluster.ts';
 import { fetchText, serviceUrl, untilReady } from './support/objects.ts';
 import { isAlive } from './support/processes.ts';
 import { commandsUnder, project, readme } from './support/readme.ts';
 import { missingTools } from './support/tools.ts';
-import { until } from './support/until.ts';
 
 t.test(
   'the walkthroughs in the README and docs/running.md work as written',

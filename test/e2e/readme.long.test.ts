@@ -6,6 +6,7 @@ import { mkdtempSync, readFileSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
+import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
 import { sourceFile } from '../hosts/commands.ts';
 import { hostsMissing, openHosts } from '../hosts/hosts.ts';
@@ -13,7 +14,6 @@ import { flotillaCommand, runCommand } from './support/cluster.ts';
 import { commandsUnder, project, readme, root } from './support/readme.ts';
 import { give, unprivilegedUser } from './support/unprivileged.ts';
 import { missingTools } from './support/tools.ts';
-import { until } from './support/until.ts';
 
 t.test('the README has fewer than 1,100 words, and docs/README.md links to every page of the docs', async (t) => {
   t.ok(readme.split(/\s+/).length < 1100);
@@ -59,7 +59,8 @@ t.test(
 
     let printed = '';
     for (const command of commandsUnder('On a laptop')) {
-      if (command.startsWith('curl')) await until('a pod answers', async () => (await type(command)).code === 0, 1000);
+      if (command.startsWith('curl'))
+        await until('a pod answers', async () => (await type(command)).code, { equals: 0, pauseMs: 1000 });
       const { code, stdout, stderr } = await type(command);
       t.equal(code, 0, command, { stderr });
       printed += stdout;

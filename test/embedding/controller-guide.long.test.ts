@@ -8,6 +8,7 @@ import { cpSync, readFileSync, realpathSync, symlinkSync, writeFileSync } from '
 import { dirname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { buildKubeconfig } from '@flotilla/api-client';
+import { until } from '@flotilla/base/test/support/until';
 import { busyboxEntries, packTar } from '@flotilla/oci/test/support/image-bench';
 import { trySandbox } from '@flotilla/runtime';
 import { configMaps, createApiClient, events, leases, loadKubeconfig, pods, serviceAccounts } from 'flotilla/client';
@@ -18,7 +19,6 @@ import { controlPlaneMissing, startControlPlane } from '../control-plane/control
 import { loadImages } from '../e2e/compose/project.ts';
 import { longTimeouts, runCommand, smallCluster, startCluster } from '../e2e/support/cluster.ts';
 import { missingTools } from '../e2e/support/tools.ts';
-import { until } from '../e2e/support/until.ts';
 import { programEntries } from '../e2e/workloads/program-entries.ts';
 import { installPackage, repository } from './installed-package.ts';
 

@@ -18,12 +18,12 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import { until } from '@flotilla/base/test/support/until';
 import { pods, serviceAccounts } from 'flotilla/client';
 import { startCluster } from 'flotilla/cluster';
 import t from 'tap';
 import { parse } from 'yaml';
 import { runCommand } from '../e2e/support/cluster.ts';
-import { until } from '../e2e/support/until.ts';
 import { repository } from './installed-package.ts';
 
 t.test("the code listings in the guides match their source files, and the guides' relative links resolve", (t) => {

@@ -5,13 +5,13 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
+import { until } from '@flotilla/base/test/support/until';
 import { type ImageRecipe, busyboxEntries, withImageTools } from '@flotilla/oci/test/support/image-bench';
 import t from 'tap';
 import { observeOnePod, probingImage } from '../conformance/kubernetes/containers/observations.ts';
 import { type Output, type Teardown, flotillaCommand, runCommand } from '../e2e/support/cluster.ts';
 import { kubectlOutput } from '../e2e/support/objects.ts';
 import { missingTools } from '../e2e/support/tools.ts';
-import { until } from '../e2e/support/until.ts';
 import { programPath, skipWithout } from '../tools/programs.ts';
 import { guestNodeName, serveImage, startDaemon, startGuestNode } from './guest-node.ts';
 import { type Guest, bootGuest, guestAddress, guestsUnsupported, shellWords } from './guest.ts';
@@ -54,7 +54,7 @@ async function startMember(t: Teardown, guest: Guest): Promise<void> {
     checkMember();
     return (await runCommand('curl', ['--fail', `${storeUrl}/health`])).code === 0;
   };
-  await until('the member is healthy', isHealthy, 1000);
+  await until('the member is healthy', isHealthy, { pauseMs: 1000 });
 }
 
 const skip =

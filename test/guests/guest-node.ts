@@ -7,6 +7,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { nodes } from '@flotilla/api';
+import { until } from '@flotilla/base/test/support/until';
 import {
   type ImageRecipe,
   buildImage,
@@ -26,7 +27,6 @@ import {
   startCluster,
 } from '../e2e/support/cluster.ts';
 import { adminClient, kubectlOutput, listPods, pollApi } from '../e2e/support/objects.ts';
-import { until } from '../e2e/support/until.ts';
 import { type Guest, guestAddress, shellWords } from './guest.ts';
 
 export const guestNodeName = 'guest';
@@ -135,7 +135,7 @@ export async function startGuestContainerd(t: Teardown, guest: Guest): Promise<o
     checkContainerd();
     return (await guest.start(`test -S ${shellWords([socket])} && ${ctr}`).exited) === 0;
   };
-  await until('containerd has imported the image of its pod sandboxes', hasImported, 1000);
+  await until('containerd has imported the image of its pod sandboxes', hasImported, { pauseMs: 1000 });
   return { runtime: 'containerd', 'container-runtime-endpoint': `unix://${socket}` };
 }
 

@@ -16,9 +16,9 @@ import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
+import { extendWaits } from '@flotilla/base/test/support/until';
 import type { Teardown } from '../e2e/support/cluster.ts';
 import { nodeBinaryPath } from '../e2e/support/tools.ts';
-import { extendWaits } from '../e2e/support/until.ts';
 import { root as repository } from '../runner/suites.ts';
 import { programPath } from '../tools/programs.ts';
 

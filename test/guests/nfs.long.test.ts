@@ -3,13 +3,13 @@
  * virtual machine, because CI's kernel has no NFS support.
  */
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
+import { until } from '@flotilla/base/test/support/until';
 import { busyboxEntries } from '@flotilla/oci/test/support/image-bench';
 import { withContainerd } from '@flotilla/runtime/test/support/containerd-bench';
 import t, { type Test } from 'tap';
 import type { Cluster } from '../e2e/support/cluster.ts';
 import { apply, kubectlOutput, listPods } from '../e2e/support/objects.ts';
 import { missingTools } from '../e2e/support/tools.ts';
-import { until } from '../e2e/support/until.ts';
 import { programPath, skipWithout } from '../tools/programs.ts';
 import { serveImage, startGuestContainerd, startGuestNode, untilTerminated } from './guest-node.ts';
 import { type Guest, bootGuest, guestAddress, guestsUnsupported, shellWords } from './guest.ts';
@@ -84,8 +84,13 @@ async function checkVolumes(t: Test, { guest, cluster, image }: Scene): Promise<
   t.match(log, / \/claimed nfs4 ro,\S*vers=4\.1,/);
 
   await kubectlOutput(cluster, 'delete', 'pod', 'writer', '--wait=false');
-  await until('the pod is gone', async () => (await listPods(cluster, 'app=writer')).length === 0, 1000);
-  await until('its exports are unmounted', async () => !(await guest.run('cat /proc/mounts')).includes(' nfs4 '), 1000);
+  await until('the pod is gone', async () => (await listPods(cluster, 'app=writer')).length, {
+    equals: 0,
+    pauseMs: 1000,
+  });
+  await until('its exports are unmounted', async () => !(await guest.run('cat /proc/mounts')).includes(' nfs4 '), {
+    pauseMs: 1000,
+  });
   t.equal(await guest.run(`cat ${exported}/data/*`), 'kept\n', 'the server keeps the file');
 }
 

@@ -3,11 +3,12 @@
  * protocol version in the request headers before it reads any frame. After valid headers, it must reject data that is
  * not a valid frame.
  */
+import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
 import { seededRandomness } from '@flotilla/base';
 import { seed } from '@flotilla/base/test/support/test-run';
 import { brainSettings, encodeFrames, encodeValue } from '@flotilla/brain';
-import { connect, until } from '@flotilla/brain/test/support/cluster';
+import { connect } from '@flotilla/brain/test/support/cluster';
 import type { Message } from '@flotilla/raft';
 import { clampInteger } from '@flotilla/wire';
 import { forgeBytes } from './forge.ts';

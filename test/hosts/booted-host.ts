@@ -7,8 +7,8 @@ import { existsSync, mkdirSync, readFileSync, realpathSync, symlinkSync, writeFi
 import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import type { ProgramResult } from '@flotilla/base/child-process';
+import { until } from '@flotilla/base/test/support/until';
 import { flotillaCommand } from '../e2e/support/cluster.ts';
-import { until } from '../e2e/support/until.ts';
 import { programPath, toolSources } from '../tools/programs.ts';
 import { inCgroups, makeCgroup, pidsIn } from './cgroups.ts';
 import { type Commands, type Daemon, commandsIn, sourceFile } from './commands.ts';

@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { setImmediate } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { type ProgramResult, runProgram, spawn } from '@flotilla/base/child-process';
-import { until } from '../e2e/support/until.ts';
+import { until } from '@flotilla/base/test/support/until';
 
 export interface CommandOptions {
   /** Additional environment variables for the command. */
@@ -84,15 +84,17 @@ function startDaemon([file = '', ...args]: readonly string[], env: NodeJS.Proces
     hasExited,
     pid,
     async printed(pattern) {
-      await until(`${pattern} is printed`, () => pattern.test(output) || hasExited(), 10).catch((cause: unknown) => {
-        throw new Error(`${pattern} was not printed:\n${output}`, { cause });
-      });
+      await until(`${pattern} is printed`, () => pattern.test(output) || hasExited(), { pauseMs: 10 }).catch(
+        (cause: unknown) => {
+          throw new Error(`${pattern} was not printed:\n${output}`, { cause });
+        },
+      );
       const match = pattern.exec(output);
       if (match === null) throw new Error(`the command exited before it printed ${pattern}:\n${output}`);
       return match;
     },
     async stop(signal = 'SIGTERM') {
-      await until('the command has started', () => hasExited() || pid() !== undefined, 10);
+      await until('the command has started', () => hasExited() || pid() !== undefined, { pauseMs: 10 });
       const running = pid();
       if (running !== undefined) process.kill(running, signal);
       return exited;

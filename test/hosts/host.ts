@@ -7,8 +7,8 @@ import { existsSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync
 import { dirname, join } from 'node:path';
 import { assert } from '@flotilla/base';
 import type { ProgramResult } from '@flotilla/base/child-process';
+import { until } from '@flotilla/base/test/support/until';
 import { flotillaCommand } from '../e2e/support/cluster.ts';
-import { until } from '../e2e/support/until.ts';
 import { cpuSecondsIn, inCgroups, makeCgroup, pidsIn, setCpuLimit } from './cgroups.ts';
 import { type Commands, type Daemon, findFirstChild, commandsIn, sourceFile } from './commands.ts';
 import { type Heal, segments } from './network.ts';
@@ -159,7 +159,7 @@ export async function createHost(place: HostPlace, options: HostOptions): Promis
         ...cgroups,
       );
       const loopDevices = () => outside.sh('losetup --associated "$1"', join(directory, 'disk.img'));
-      await until(`the disk of ${name} is released`, async () => (await loopDevices()) === '');
+      await until(`the disk of ${name} is released`, loopDevices, { equals: '' });
     },
     async replaceDisk() {
       assert(running === undefined, `host ${name} is off`);

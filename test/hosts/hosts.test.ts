@@ -3,8 +3,8 @@
  * test that relies on them could pass without proving anything.
  */
 import { readFileSync } from 'node:fs';
+import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
-import { until } from '../e2e/support/until.ts';
 import type { Host } from './host.ts';
 import { hostsMissing, openHosts } from './hosts.ts';
 

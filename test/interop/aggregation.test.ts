@@ -4,9 +4,9 @@
  */
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
 import { smallCluster, startCluster } from '../e2e/support/cluster.ts';
-import { until } from '../e2e/support/until.ts';
 import { startExtensionServer } from '../tools/extension-server.ts';
 import { skipWithout } from '../tools/programs.ts';
 
@@ -132,7 +132,7 @@ t.test(
     await kubectl('create', 'role', 'reader', '--verb=get,list', `--resource=things.${group}`);
     await kubectl('create', 'rolebinding', 'reader', '--role=reader', '--user=jane');
     // Poll, because both servers authorize the request, and each may cache the earlier denial for a while.
-    await until('jane may read', async () => (await cluster.kubectl(...asJane)).code === 0);
+    await until('jane may read', async () => (await cluster.kubectl(...asJane)).code, { equals: 0 });
 
     const missing = await cluster.kubectl('create', '-f', await fileOf('nowhere', thing('nowhere')));
     t.match(missing, { code: 1, stderr: /namespaces "nowhere" not found/ }, 'its admission knows the namespaces');

@@ -4,6 +4,7 @@
  */
 import { once } from 'node:events';
 import { PassThrough } from 'node:stream';
+import { until } from '@flotilla/base/test/support/until';
 import {
   ApiException,
   AppsV1Api,
@@ -22,7 +23,6 @@ import {
 } from '@kubernetes/client-node';
 import t from 'tap';
 import { type Cluster, smallCluster, startCluster } from '../e2e/support/cluster.ts';
-import { until } from '../e2e/support/until.ts';
 
 const namespace = 'default';
 const mapsPath = `/api/v1/namespaces/${namespace}/configmaps`;
@@ -127,7 +127,7 @@ t.test('@kubernetes/client-node works against a cluster', async (t) => {
     const heard = (type: string, { metadata }: V1ConfigMap): void => void seen.push(`${type} ${metadata?.name}`);
     const query = { resourceVersion: metadata?.resourceVersion };
     const watch = await new Watch(config).watch(mapsPath, query, heard, () => undefined);
-    await until('the watch has both events', () => seen.length === 2);
+    await until('the watch has both events', () => seen.length, { equals: 2 });
     watch.abort();
     t.same(seen, ['ADDED watched', 'DELETED watched']);
   });
@@ -146,9 +146,9 @@ t.test('@kubernetes/client-node works against a cluster', async (t) => {
       const body = { data: { a: '1' } };
       const asMerge = setHeaderOptions('Content-Type', PatchStrategy.MergePatch);
       await core.patchNamespacedConfigMap({ name: 'informed', namespace, body }, asMerge);
-      await until('the cache has the change', () => informer.get('informed', namespace)?.data?.['a'] === '1');
+      await until('the cache has the change', () => informer.get('informed', namespace)?.data?.['a'], { equals: '1' });
       await core.deleteNamespacedConfigMap({ name: 'informed', namespace });
-      await until('the cache is empty', () => informer.list().length === 0);
+      await until('the cache is empty', () => informer.list().length, { equals: 0 });
       await informer.stop();
       t.same(heard, ['add', 'update', 'delete']);
     },
@@ -165,7 +165,7 @@ t.test('@kubernetes/client-node works against a cluster', async (t) => {
       () => undefined,
     );
     await apps.createNamespacedDeployment({ namespace, body: deployment('running') });
-    await until('one pod runs', () => running.size === 1);
+    await until('one pod runs', () => running.size, { equals: 1 });
     const log = new PassThrough();
     const [pod = ''] = running;
     const following = await new Log(config).log(namespace, pod, 'main', log, { follow: true });
@@ -174,9 +174,11 @@ t.test('@kubernetes/client-node works against a cluster', async (t) => {
 
     const body = [{ op: 'replace', path: '/spec/replicas', value: 2 }];
     await apps.patchNamespacedDeploymentScale({ name: 'running', namespace, body });
-    await until('two pods have run', () => running.size === 2);
+    await until('two pods have run', () => running.size, { equals: 2 });
     watch.abort();
     await apps.deleteNamespacedDeployment({ name: 'running', namespace });
-    await until('no pod is left', async () => (await core.listNamespacedPod({ namespace })).items.length === 0);
+    await until('no pod is left', async () => (await core.listNamespacedPod({ namespace })).items.length, {
+      equals: 0,
+    });
   });
 });

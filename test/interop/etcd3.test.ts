@@ -3,9 +3,9 @@
  * elections, leases, watches and transactions.
  */
 import { once } from 'node:events';
+import { until } from '@flotilla/base/test/support/until';
 import { Etcd3 } from 'etcd3';
 import t from 'tap';
-import { until } from '../conformance/etcd/support/rules.ts';
 import { serverKinds } from '../conformance/etcd/support/servers.ts';
 
 /**
@@ -45,12 +45,12 @@ for (const kind of serverKinds) {
         let elected = false;
         two.on('elected', () => (elected = true));
         two.on('error', (error) => t.fail(error.message));
-        await until(async () => (await client.getAll().prefix('election/boss').keys()).length === 2);
+        await until(async () => (await client.getAll().prefix('election/boss').keys()).length, { equals: 2 });
         t.notOk(elected);
         await one.resign();
         await until(() => elected);
         t.equal(await first.leader(), 'two');
-        await until(() => seen.includes('two'));
+        await until(() => seen, { includes: 'two' });
         await observer.cancel();
         await two.resign();
       });
@@ -82,7 +82,7 @@ for (const kind of serverKinds) {
           });
           t.equal(added, 3);
           t.equal(await namespace.get('n').number(), 3);
-          await until(() => events.length === 5);
+          await until(() => events.length, { equals: 5 });
           t.strictSame(events, ['team/n=1', 'team/leased=x', 'team/leased gone', 'team/n=2', 'team/n=3']);
           await watcher.cancel();
         },

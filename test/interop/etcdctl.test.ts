@@ -8,8 +8,8 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
-import { until } from '../conformance/etcd/support/rules.ts';
 import { type Server, hasEtcd, serverKinds, startEtcd } from '../conformance/etcd/support/servers.ts';
 
 const etcdctl = process.env['ETCDCTL_PATH'] ?? '/usr/bin/etcdctl';
@@ -275,7 +275,8 @@ for (const kind of [serverKinds[0], serverKinds[2]]) {
           await until(() => first.lines.length >= 1);
           const second = start(target, 'lock l');
           await until(
-            async () => (await run(target, ['get', 'l/', '--prefix', '--keys-only'])).stdout.split('\n\n').length === 3,
+            async () => (await run(target, ['get', 'l/', '--prefix', '--keys-only'])).stdout.split('\n\n').length,
+            { equals: 3 },
           );
           t.strictSame(second.lines, []);
           await first.stop();
@@ -290,10 +291,10 @@ for (const kind of [serverKinds[0], serverKinds[2]]) {
           'etcdctl elect hands leadership to the second candidate when the first stops, and an observer sees both',
           async (t) => {
             const first = start(target, 'elect e one');
-            await until(() => first.lines.length === 2);
+            await until(() => first.lines.length, { equals: 2 });
             t.equal(first.lines[1], 'one');
             const observer = start(target, 'elect -l e');
-            await until(() => observer.lines.includes('one'));
+            await until(() => observer.lines, { includes: 'one' });
             const second = start(target, 'elect e two');
             await until(
               async () =>
@@ -302,8 +303,8 @@ for (const kind of [serverKinds[0], serverKinds[2]]) {
             );
             t.strictSame(second.lines, []);
             await first.stop();
-            await until(() => second.lines.length === 2);
-            await until(() => observer.lines.includes('two'));
+            await until(() => second.lines.length, { equals: 2 });
+            await until(() => observer.lines, { includes: 'two' });
             await Promise.all([second.stop(), observer.stop()]);
           },
         );
@@ -387,11 +388,11 @@ t.test('etcdctl make-mirror copies changes from Flotilla to etcd, and from etcd 
       const mirror = start(from, `make-mirror --prefix ${key}/ ${to}`);
       const value = async (name: string): Promise<string> =>
         (await run(to, ['get', `${key}/${name}`, '--print-value-only'])).stdout;
-      await until(async () => (await value('early')) === '1\n');
+      await until(() => value('early'), { equals: '1\n' });
       await run(from, ['put', `${key}/late`, '2']);
-      await until(async () => (await value('late')) === '2\n');
+      await until(() => value('late'), { equals: '2\n' });
       await run(from, ['del', `${key}/early`]);
-      await until(async () => (await value('early')) === '');
+      await until(() => value('early'), { equals: '' });
       await mirror.stop();
     }
   } finally {

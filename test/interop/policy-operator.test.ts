@@ -3,6 +3,7 @@
  * Kyverno and Gatekeeper.
  */
 import { generateKeyPairSync } from 'node:crypto';
+import { until } from '@flotilla/base/test/support/until';
 import {
   AdmissionregistrationV1Api,
   ApiException,
@@ -32,15 +33,8 @@ import { openPolicyOperator } from './policy-operator/operator.ts';
  * Retries `call` while it fails with 403, 404 or 500. ClusterRoles are aggregated, and new kinds are served, only a
  * moment after they are written.
  */
-async function eventually<T>(call: () => Promise<T>): Promise<T> {
-  for (;;) {
-    try {
-      return await call();
-    } catch (error) {
-      if (!(error instanceof ApiException) || ![403, 404, 500].includes(error.code)) throw error;
-      await new Promise((resolve) => setTimeout(resolve, 50));
-    }
-  }
+function eventually(call: () => Promise<object>): Promise<object> {
+  return until(call, { retryOn: (error) => error instanceof ApiException && [403, 404, 500].includes(error.code) });
 }
 
 /** Awaits a call that the API server must reject, and returns the body of the error response as JSON text. */

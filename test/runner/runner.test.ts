@@ -4,7 +4,7 @@ import { existsSync, readFileSync, readlinkSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { timeoutSignal } from '@flotilla/base';
-import { until } from '@flotilla/brain/test/support/cluster';
+import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
 import { needsMount } from '../chaos/testbed/small-disk.ts';
 import { skipsWithoutBuild, toolsNeededBy } from '../tools/programs.ts';

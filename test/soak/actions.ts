@@ -4,8 +4,7 @@
  */
 import type { KubeObject } from '@flotilla/api';
 import { type ResourceType, unlessNotFound } from '@flotilla/api-client';
-import { errorMessageOf } from '@flotilla/base';
-import { until } from '../e2e/support/until.ts';
+import { until } from '@flotilla/base/test/support/until';
 import { type SoakCluster, type SoakMachine, hostEnvironment } from './clusters.ts';
 
 /** An object to create, with its resource type in place of `apiVersion` and `kind`. */
@@ -20,20 +19,8 @@ export interface Draft {
  * @param what completes "timed out waiting until …"
  * @throws after the timeout of `until`, with the error of the last attempt in the message
  */
-export async function persist(what: string, attempt: () => Promise<unknown>): Promise<void> {
-  let lastFailure = '';
-  const succeeds = async (): Promise<boolean> => {
-    try {
-      lastFailure = '';
-      return (await attempt()) !== false;
-    } catch (error) {
-      lastFailure = `: ${errorMessageOf(error)}`;
-      return false;
-    }
-  };
-  await until(what, succeeds, 500).catch((error: unknown) => {
-    throw new Error(`${errorMessageOf(error)}${lastFailure}`);
-  });
+export function persist(what: string, attempt: () => Promise<unknown>): Promise<void> {
+  return until(what, async () => (await attempt()) !== false, { pauseMs: 500, retryOn: () => true });
 }
 
 /** Creates the objects in order, with server-side apply. */

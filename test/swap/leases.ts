@@ -4,9 +4,9 @@
  */
 import { writeFileSync } from 'node:fs';
 import { deployments, leases, nodes, pods } from '@flotilla/api';
+import { until } from '@flotilla/base/test/support/until';
 import type { Test } from 'tap';
 import { type ControlPlane, type Maker, startControlPlane } from '../control-plane/control-plane.ts';
-import { until } from '../e2e/support/until.ts';
 import type { Daemon } from '../hosts/commands.ts';
 
 const leaseSeconds = 30;
@@ -61,11 +61,9 @@ export async function untilWorkIsDone({ api }: ControlPlane, name: string): Prom
     spec: { selector: { matchLabels: labels }, strategy: {}, template: { metadata: { labels }, spec } },
   });
   const selection = { labelSelector: `app=${name}`, fieldSelector: 'spec.nodeName=n1' };
-  await until(
-    `${name} has a pod on a node`,
-    async () => (await api.resource(pods).list(selection)).items.length > 0,
-    500,
-  );
+  await until(`${name} has a pod on a node`, async () => (await api.resource(pods).list(selection)).items.length > 0, {
+    pauseMs: 500,
+  });
 }
 
 /**
@@ -79,7 +77,7 @@ async function handOver(t: Test, plane: ControlPlane, leaders: readonly Daemon[]
   await t.resolves(untilWorkIsDone(plane, `before-${maker}`), `the leaders work while ${maker} stands by`);
   const hasOutlasted = async (): Promise<boolean> =>
     (await readLeases(plane)).every((lease) => Date.parse(lease?.renewTime ?? '') > outlastedMs);
-  await until('the Leases have been renewed for longer than their duration', hasOutlasted, 1_000);
+  await until('the Leases have been renewed for longer than their duration', hasOutlasted, { pauseMs: 1_000 });
   const present = (await readLeases(plane)).map((lease) => lease?.holderIdentity);
   t.same(present, holders, `${maker} respects the live Leases`);
   t.equal(await leadersOf(plane, maker), 0);
@@ -89,7 +87,7 @@ async function handOver(t: Test, plane: ControlPlane, leaders: readonly Daemon[]
   );
 
   await Promise.all(leaders.map((daemon) => daemon.stop('SIGKILL')));
-  await until(`${maker} leads`, async () => (await leadersOf(plane, maker)) === elections.length, 1_000);
+  await until(`${maker} leads`, async () => (await leadersOf(plane, maker)) === elections.length, { pauseMs: 1_000 });
   await t.resolves(untilWorkIsDone(plane, `after-${maker}`), `${maker} takes over`);
   return standbys;
 }

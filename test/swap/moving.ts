@@ -6,10 +6,10 @@
 import { isDeepStrictEqual } from 'node:util';
 import { type KubeObject, daemonSets, deployments, leases, replicaSets, statefulSets } from '@flotilla/api';
 import { type ResourceType, discoverResources, unlessNotFound } from '@flotilla/api-client';
+import { until } from '@flotilla/base/test/support/until';
 import type { Test } from 'tap';
 import { type ControlPlane, type Maker, untilHealthy } from '../control-plane/control-plane.ts';
 import { staticContainer } from '../control-plane/kubeadm-files.ts';
-import { until } from '../e2e/support/until.ts';
 import { allOurs, allReal, withoutAddOns } from './cells.ts';
 import { type MixedCluster, componentFlags, startMixedCluster } from './cluster.ts';
 import { startProxy } from './network-parts.ts';
@@ -49,7 +49,7 @@ async function mirror({ plane: { host } }: MixedCluster): Promise<void> {
   const copying = host.start([...etcdctl, 'make-mirror', '--prefix=/registry/', url]);
   const keysIn = (command: string): Promise<string> => host.sh(`${command} get --prefix /registry/ --keys-only`);
   const hasAll = async () => (await keysIn(`etcdctl --endpoints=${url}`)) === (await keysIn(etcdctl.join(' ')));
-  await until('both stores have the same keys', hasAll, 500);
+  await until('both stores have the same keys', hasAll, { pauseMs: 500 });
   await copying.stop();
   for (const leased of ['events', 'masterleases'])
     await host.sh(`etcdctl --endpoints=${url} del --prefix /registry/${leased}/`);

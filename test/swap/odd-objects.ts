@@ -6,12 +6,12 @@ import { ApiError, type KubeObject, builtinKinds, customResourceDefinitions, nam
 import { type ApiClient, type ResourceType, discoverResources, isUnreachable } from '@flotilla/api-client';
 import { seededRandomness } from '@flotilla/base';
 import { seed } from '@flotilla/base/test/support/test-run';
+import { until } from '@flotilla/base/test/support/until';
 import type { Test } from 'tap';
 import { adminKubeconfig, startControlPlane } from '../control-plane/control-plane.ts';
 import { createDice, editDrawer } from '../differential/requests/draw-edits.ts';
 import { edited } from '../differential/requests/edits.ts';
 import { type Seed, definitions, seeds } from '../differential/requests/seeds.ts';
-import { until } from '../e2e/support/until.ts';
 import { componentFlags } from './cluster.ts';
 import { addNode, untilWorkIsDone } from './leases.ts';
 import { replaceApiServer } from './moving.ts';

@@ -3,9 +3,9 @@
  * because kubectl falls back to SPDY, which would hide a broken WebSocket implementation.
  */
 import { once } from 'node:events';
+import { until } from '@flotilla/base/test/support/until';
 import type { Test } from 'tap';
 import { WebSocket } from 'ws';
-import { until } from '../e2e/support/until.ts';
 import { adminKubeconfig } from '../control-plane/control-plane.ts';
 import { kubernetesProgram } from '../tools/programs.ts';
 import type { MixedCluster } from './cluster.ts';
@@ -80,7 +80,7 @@ export async function checkStreams(
       attached.send(stdin, `${protocol}\n`);
       return attached.textOf(stdout).includes(protocol);
     };
-    await t.resolves(until('cat echoes', echoes, 200), `attach by ${protocol}`);
+    await t.resolves(until('cat echoes', echoes, { pauseMs: 200 }), `attach by ${protocol}`);
     attached.close();
   }
 

@@ -21,8 +21,8 @@ import {
 } from '@flotilla/api';
 import { type ResourceType, unlessNotFound } from '@flotilla/api-client';
 import { errorMessageOf } from '@flotilla/base';
+import { until } from '@flotilla/base/test/support/until';
 import type { Test } from 'tap';
-import { until } from '../e2e/support/until.ts';
 import { type MixedCluster, listDaemons, repositoryFile } from './cluster.ts';
 import { exec } from './streams.ts';
 
@@ -53,7 +53,7 @@ export function createChecks(t: Test, cluster: MixedCluster) {
       );
       return last !== undefined && holds(last.seen);
     };
-    await until(what, attempt, 500).catch((error: unknown) => {
+    await until(what, attempt, { pauseMs: 500 }).catch((error: unknown) => {
       throw new Error(`${errorMessageOf(error)}: ${last ? JSON.stringify(last.seen) : problem}`);
     });
     t.comment(what);

@@ -3,8 +3,8 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import fs from 'node:fs/promises';
 import path from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
+import { until } from '@flotilla/base/test/support/until';
 import { reservePorts } from '@flotilla/wire/test/support/reserve-ports';
 
 /** The URL of a module that turns `fdatasync` into a no-op. Pass it as `preload`. */
@@ -62,7 +62,7 @@ export async function startTraced(
       child.kill('SIGTERM');
       await exited;
       const end = new RegExp(`^${child.pid} +[\\d.]+ \\+\\+\\+ exited`, 'm');
-      while (!end.test(await fs.readFile(traceFile, 'latin1'))) await sleep(20);
+      await until(async () => end.test(await fs.readFile(traceFile, 'latin1')));
     };
     return { target, traceFile, dataDir, stop };
   });

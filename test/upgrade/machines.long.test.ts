@@ -9,13 +9,13 @@ import { configMaps, leases } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
 import { timeoutSignal } from '@flotilla/base';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
+import { extendWaits, until } from '@flotilla/base/test/support/until';
 import type { RunningCluster } from '@flotilla/cluster';
 import t, { type Test } from 'tap';
 import { startHttpLoad } from '../e2e/machines/http-load.ts';
 import { adminClient, describeMembers, eventually, stateDirectory } from '../e2e/machines/machines.ts';
 import { kubectlOn, webPort } from '../e2e/machines/web-workload.ts';
 import { missingTools } from '../e2e/support/tools.ts';
-import { extendWaits, until } from '../e2e/support/until.ts';
 import { postgresMissing, writePostgresArchive } from '../e2e/workloads/postgres.ts';
 import { sourceFile } from '../hosts/commands.ts';
 import type { Host } from '../hosts/host.ts';
@@ -94,7 +94,7 @@ async function untilStatusIsClean(
     const expected = /^\? did not check .*(runs an older Flotilla|does not serve \/flotilla\/elections)/;
     return findings.length > 0 && findings.every((finding) => expected.test(finding));
   };
-  await until(`flotilla status finds no problem on ${server.name}`, isClean, 5_000);
+  await until(`flotilla status finds no problem on ${server.name}`, isClean, { pauseMs: 5_000 });
 }
 
 /** Creates ConfigMaps through each client until it is stopped. A write may fail while its server restarts, and is then not counted. */

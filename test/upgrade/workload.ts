@@ -5,10 +5,10 @@
  */
 import { chmodSync, mkdirSync, readFileSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { until } from '@flotilla/base/test/support/until';
 import type { Test } from 'tap';
 import { type Kubectl, loadBalancer, webPort } from '../e2e/machines/web-workload.ts';
 import { eventually } from '../e2e/machines/machines.ts';
-import { until } from '../e2e/support/until.ts';
 import { postgresImageName, postgresStatefulSet, psqlArgs } from '../e2e/workloads/postgres.ts';
 
 /**
@@ -116,7 +116,7 @@ export async function startWorkload(kubectl: Kubectl, ledger: Ledger): Promise<W
   const untilRolledOut = (name: string) => kubectl('rollout', 'status', name, '--timeout=300s');
   const untilNextRow = async (): Promise<void> => {
     const before = readLines('rows').length;
-    await until('PostgreSQL commits a row', () => readLines('rows').length > before, 200);
+    await until('PostgreSQL commits a row', () => readLines('rows').length > before, { pauseMs: 200 });
   };
 
   await eventually('the default ServiceAccount exists', async () => (await kubectl('get', 'sa', 'default')) !== '');

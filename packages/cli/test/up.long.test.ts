@@ -20,6 +20,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import { errorMessageOf } from '@flotilla/base';
+import { until } from '@flotilla/base/test/support/until';
 import { processIdentity } from '@flotilla/cluster';
 import t from 'tap';
 import { parse, stringify } from 'yaml';
@@ -123,14 +124,6 @@ function stubbornPod(marker: string): string {
   return JSON.stringify({ apiVersion: 'v1', kind: 'Pod', metadata: { name: 'stubborn' }, spec: { containers } });
 }
 
-async function until(what: string, condition: () => Promise<boolean> | boolean): Promise<void> {
-  const startedMs = performance.now();
-  while (!(await condition())) {
-    if (performance.now() - startedMs > neverMs) throw new Error(`never came: ${what}`);
-    await new Promise((resolve) => setTimeout(resolve, 20));
-  }
-}
-
 interface Supervisor {
   readonly process: ChildProcess;
   /** The supervisor's stdout and stderr so far. */
@@ -229,7 +222,9 @@ void t.test(
     });
 
     t.match((await place.run('get', 'nodes')).stdout, /^NAME +STATUS[^]*node-1 +Ready/);
-    await until('the log of the pod', async () => (await place.run('logs', 'hello')).stdout === 'hello from the pod\n');
+    await until('the log of the pod', async () => (await place.run('logs', 'hello')).stdout, {
+      equals: 'hello from the pod\n',
+    });
     t.match((await place.run('get', 'po', '-A', '-l', 'app=hello')).stdout, /^NAMESPACE[^]*default +hello/);
     t.match((await place.run('get', 'po', 'hello', '-A')).stderr, /leave out --all-namespaces or the name/);
     t.match(
@@ -316,7 +311,7 @@ void t.test(
 
     supervisor.process.kill('SIGKILL');
     await supervisor.ended;
-    await until('the end of all processes', () => processesOf(place.directory).length === 0);
+    await until('the end of all processes', () => processesOf(place.directory).length, { equals: 0 });
     t.match(await place.run('down'), { code: 1, stderr: /no cluster is up/ });
   },
 );
@@ -333,7 +328,9 @@ void t.test(
       const supervisor = supervise(t, place, ...args);
       await supervisor.printed(' is ready');
       if (args.length > 0) {
-        await until('the log of the pod', async () => (await place.run('logs', 'stubborn')).stdout === 'stubborn\n');
+        await until('the log of the pod', async () => (await place.run('logs', 'stubborn')).stdout, {
+          equals: 'stubborn\n',
+        });
       }
       supervisor.process.kill('SIGINT');
       supervisor.process.kill('SIGINT');

@@ -4,8 +4,8 @@
  */
 import { chmodSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { until } from '@flotilla/base/test/support/until';
 import { kubectlOn } from '../../e2e/machines/web-workload.ts';
-import { until } from '../../e2e/support/until.ts';
 import { postgresImageName, postgresStatefulSet, psqlArgs } from '../../e2e/workloads/postgres.ts';
 import type { Fleet } from './fleet.ts';
 import { instanceCommand } from './instances.ts';
@@ -98,7 +98,7 @@ export class Database {
    */
   async lostRows(): Promise<readonly string[]> {
     const before = this.acknowledged().length;
-    await until('PostgreSQL commits a row', () => this.acknowledged().length > before, 200);
+    await until('PostgreSQL commits a row', () => this.acknowledged().length > before, { pauseMs: 200 });
     const acknowledged = this.acknowledged();
     const rows = await kubectlOn(this.#fleet.machine('a').host)(...psqlArgs(databasePod, 'select id from rows'));
     return lostRows(acknowledged, { stored: new Set(rows.split('\n')), mayBeLost: this.#mayBeLost });

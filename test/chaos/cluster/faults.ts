@@ -5,7 +5,7 @@
 import { rmSync, writeFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 import { seededRandomness } from '@flotilla/base';
-import { until } from '../../e2e/support/until.ts';
+import { until } from '@flotilla/base/test/support/until';
 import type { Daemon } from '../../hosts/commands.ts';
 import { type ChaosMachine, type Fleet, joinAll, tokenFor } from './fleet.ts';
 import { beginOutage, boot, cutPower } from './outages.ts';
@@ -94,11 +94,9 @@ async function interrupt(
 ): Promise<boolean> {
   const hasJoined = (): boolean => /^This machine is /m.test(command.output());
   const isOver = (): boolean => command.hasExited() || hasJoined();
-  await until(
-    `the command has printed ${lines} lines`,
-    () => isOver() || command.output().split('\n').length > lines,
-    5,
-  );
+  await until(`the command has printed ${lines} lines`, () => isOver() || command.output().split('\n').length > lines, {
+    pauseMs: 5,
+  });
   await delay(afterMs);
   if (command.hasExited() && (await command.exited) !== 0)
     throw new Error(`a command failed on ${machine.name}:\n${command.output()}`);

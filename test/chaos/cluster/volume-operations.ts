@@ -5,8 +5,8 @@
 import { writeFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 import { assert } from '@flotilla/base';
+import { timeoutMs, until } from '@flotilla/base/test/support/until';
 import { namespace } from '../../e2e/machines/web-workload.ts';
-import { timeoutMs, until } from '../../e2e/support/until.ts';
 import type { Daemon } from '../../hosts/commands.ts';
 import { type Database, databaseClaim } from './database.ts';
 import { type ChaosMachine, type Fleet, joinAll } from './fleet.ts';
@@ -87,7 +87,7 @@ async function runWithFault(scene: Scene, args: readonly string[], alreadyDone?:
   await until(
     `the command has printed ${plan.lines} lines`,
     () => command.hasExited() || command.output().split('\n').length > plan.lines,
-    5,
+    { pauseMs: 5 },
   );
   await delay(plan.afterMs);
   if (command.hasExited() && (await command.exited) !== 0)

@@ -2,6 +2,7 @@
  * Conformance tests for `etcdserverpb.Cluster`: listing members, changing the membership, and which calls a learner
  * serves.
  */
+import { until } from '@flotilla/base/test/support/until';
 import t, { type Test } from 'tap';
 import { type etcdserverpb, fromUnsignedId, toId } from '@flotilla/wire';
 import { type Client, bytes, connect, number, openStream, text } from './support/client.ts';
@@ -15,7 +16,7 @@ import {
   remove,
   whenHealthy,
 } from './support/members.ts';
-import { conformance, refusal, until } from './support/rules.ts';
+import { conformance, refusal } from './support/rules.ts';
 import type { Place, RunningMember, Server } from './support/servers.ts';
 
 const elsewhere = 'http://127.0.0.1:1';

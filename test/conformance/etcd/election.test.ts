@@ -1,7 +1,8 @@
 /** Conformance tests for `v3electionpb.Election`: Campaign, Proclaim, Leader, Observe and Resign. */
+import { until } from '@flotilla/base/test/support/until';
 import { type v3electionpb, fromId, toId } from '@flotilla/wire';
 import { type Client, bytes, number, text } from './support/client.ts';
-import { type Setting, conformance, refusal, until } from './support/rules.ts';
+import { type Setting, conformance, refusal } from './support/rules.ts';
 
 type Campaigned = v3electionpb.CampaignResponse;
 
@@ -77,10 +78,10 @@ conformance('Election', ({ rule }) => {
     await campaign(client, key('e'), { lease: await leaseOf(setting), value: 'a' });
     const abort = new AbortController();
     const waiting = campaign(client, key('e'), { lease: await leaseOf(setting), value: 'b', signal: abort.signal });
-    await until(async () => (await contenders(setting)) === 2);
+    await until(() => contenders(setting), { equals: 2 });
     abort.abort();
     t.match(await refusal(waiting), /^1 /);
-    await until(async () => (await contenders(setting)) === 1);
+    await until(() => contenders(setting), { equals: 1 });
   });
 
   rule("revoking the lease of an election's leader elects the next candidate", async (setting) => {
@@ -88,7 +89,7 @@ conformance('Election', ({ rule }) => {
     const lease = await leaseOf(setting);
     await campaign(client, key('e'), { lease, value: 'a' });
     const next = campaign(client, key('e'), { lease: await leaseOf(setting), value: 'b' });
-    await until(async () => (await contenders(setting)) === 2);
+    await until(() => contenders(setting), { equals: 2 });
     await client.lease.LeaseRevoke({ ID: fromId(lease) });
     await next;
     t.equal(text((await client.election.Leader({ name: key('e') })).kv?.value), 'b');
@@ -172,7 +173,7 @@ conformance('Election', ({ rule }) => {
     await client.election.Proclaim({ leader, value: bytes('b') });
     await until(all(2));
     const next = campaign(client, key('e'), { lease: await leaseOf(setting), value: 'c' });
-    await until(async () => (await contenders(setting)) === 2);
+    await until(() => contenders(setting), { equals: 2 });
     await client.election.Resign({ leader });
     await next;
     await until(all(3));

@@ -1,8 +1,9 @@
 /** Conformance tests for etcd's `Lease` service: grants, keep-alives, remaining TTLs, revocation and expiry. */
+import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
 import { type etcdserverpb, fromId, toId } from '@flotilla/wire';
 import { type Client, type Stream, bytes, number, openStream, text } from './support/client.ts';
-import { type Setting, conformance, refusal, unlessExpired, until } from './support/rules.ts';
+import { type Setting, conformance, refusal, unlessExpired } from './support/rules.ts';
 
 type KeepAlive = Stream<etcdserverpb.LeaseKeepAliveRequest.$Properties, etcdserverpb.LeaseKeepAliveResponse>;
 
@@ -195,7 +196,7 @@ conformance('Lease', ({ rule }) => {
     const { ID } = await client.lease.LeaseGrant({ TTL: 1 });
     await unlessExpired(askedMs, client.kv.Put({ key: key('a'), value: bytes('1'), lease: ID }));
     await unlessExpired(askedMs, client.kv.Put({ key: key('b'), lease: ID }));
-    await until(async () => number((await client.kv.Range({ key: key(), range_end: end })).count) === 0);
+    await until(async () => number((await client.kv.Range({ key: key(), range_end: end })).count), { equals: 0 });
     t.ok(performance.now() - askedMs >= 1999, 'not before its time');
     await until(async () => number((await client.lease.LeaseTimeToLive({ ID })).TTL) === -1);
     const stream = openKeepAlive(setting, client);

@@ -1,7 +1,8 @@
 /** Conformance tests for `v3lockpb.Lock`: the order of waiters, lock keys, lost leases and canceled waits. */
+import { until } from '@flotilla/base/test/support/until';
 import { type v3lockpb, fromId, toId } from '@flotilla/wire';
 import { type Client, bytes, number, text } from './support/client.ts';
-import { type Setting, conformance, refusal, until } from './support/rules.ts';
+import { type Setting, conformance, refusal } from './support/rules.ts';
 
 type LockResponse = v3lockpb.LockResponse;
 
@@ -71,7 +72,7 @@ conformance('Lock', ({ rule }) => {
     const [one, two] = [await leaseOf(setting), await leaseOf(setting)];
     const held = await lock(client, key('l'), one);
     const next = lock(client, key('l'), two);
-    await until(async () => (await contenders(setting)) === 2);
+    await until(() => contenders(setting), { equals: 2 });
     await client.lease.LeaseRevoke({ ID: fromId(one) });
     const { key: own, header } = await next;
     t.not(text(own), text(held.key));
@@ -83,10 +84,10 @@ conformance('Lock', ({ rule }) => {
     const held = await lock(client, key('l'), await leaseOf(setting));
     const abort = new AbortController();
     const waiting = lock(client, key('l'), await leaseOf(setting), abort.signal);
-    await until(async () => (await contenders(setting)) === 2);
+    await until(() => contenders(setting), { equals: 2 });
     abort.abort();
     t.match(await refusal(waiting), /^1 /);
-    await until(async () => (await contenders(setting)) === 1);
+    await until(() => contenders(setting), { equals: 1 });
     t.equal(number((await client.kv.Range({ key: held.key })).count), 1);
   });
 
@@ -96,16 +97,16 @@ conformance('Lock', ({ rule }) => {
     const middle = await leaseOf(setting);
     const abort = new AbortController();
     const leaving = lock(client, key('l'), middle, abort.signal);
-    await until(async () => (await contenders(setting)) === 2);
+    await until(() => contenders(setting), { equals: 2 });
     let got = false;
     const last = lock(client, key('l'), await leaseOf(setting)).then((response) => {
       got = true;
       return response;
     });
-    await until(async () => (await contenders(setting)) === 3);
+    await until(() => contenders(setting), { equals: 3 });
     abort.abort();
     await refusal(leaving);
-    await until(async () => (await contenders(setting)) === 2);
+    await until(() => contenders(setting), { equals: 2 });
     t.notOk(got);
     await client.lock.Unlock({ key: held.key });
     t.equal(number((await client.kv.Range({ key: (await last).key })).count), 1);
@@ -119,7 +120,7 @@ conformance('Lock', ({ rule }) => {
       const held = await lock(client, key('l'), await leaseOf(setting));
       const lost = await leaseOf(setting);
       const waiting = refusal(lock(client, key('l'), lost));
-      await until(async () => (await contenders(setting)) === 2);
+      await until(() => contenders(setting), { equals: 2 });
       await client.lease.LeaseRevoke({ ID: fromId(lost) });
       await client.lock.Unlock({ key: held.key });
       t.equal(await waiting, '2 mutex: session is expired');

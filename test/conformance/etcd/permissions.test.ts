@@ -1,10 +1,11 @@
 /**
  * Conformance tests for the permissions that each etcd service requires of its callers when authentication is enabled.
  */
+import { until } from '@flotilla/base/test/support/until';
 import { clampInteger, connectService, etcdserverpb, openChannel, reflectionServices } from '@flotilla/wire';
 import { READ, READWRITE, WRITE, authRules, denied, noUser, ok, withToken } from './support/auth-rules.ts';
 import { bytes, openStream, text } from './support/client.ts';
-import { refusal, unlessExpired, until } from './support/rules.ts';
+import { refusal, unlessExpired } from './support/rules.ts';
 
 const notFound = '5 etcdserver: member not found';
 const badToken = '16 etcdserver: invalid auth token';
@@ -162,10 +163,7 @@ authRules((rule) => {
       await unlessExpired(askedMs, kv.Put({ key: bytes('a'), lease: ID }, asRoot));
       const count = async (): Promise<number> =>
         clampInteger((await kv.Range({ key: bytes('a'), count_only: true }, asRoot)).count);
-      await t.resolves(
-        until(async () => (await count()) === 0),
-        'its key is deleted',
-      );
+      await t.resolves(until(count, { equals: 0 }), 'its key is deleted');
     },
   );
 

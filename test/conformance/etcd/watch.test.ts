@@ -2,9 +2,10 @@
  * Conformance tests for `Watch.Watch`: creating and canceling watches, event order, catching up on history, filters and
  * progress notifications.
  */
+import { until } from '@flotilla/base/test/support/until';
 import { etcdserverpb, fromId } from '@flotilla/wire';
 import { type Client, type Stream, bytes, number, openStream, text, watchText } from './support/client.ts';
-import { type Setting, conformance, refusal, until } from './support/rules.ts';
+import { type Setting, conformance, refusal } from './support/rules.ts';
 
 type WatchStream = Stream<etcdserverpb.WatchRequest.$Properties, etcdserverpb.WatchResponse>;
 type Create = etcdserverpb.WatchCreateRequest.$Properties;

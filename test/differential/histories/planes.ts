@@ -30,10 +30,10 @@ import {
 } from '@flotilla/api';
 import { type ApiClient, type ResourceType, createInformer, withoutManagedFields } from '@flotilla/api-client';
 import { createTaskGroup } from '@flotilla/base';
+import { until } from '@flotilla/base/test/support/until';
 import { startSimulatedNodes } from '@flotilla/simulated-nodes';
 import { type Maker, startControlPlane } from '../../control-plane/control-plane.ts';
 import type { Teardown } from '../../e2e/support/cluster.ts';
-import { until } from '../../e2e/support/until.ts';
 
 export interface Plane {
   readonly client: ApiClient;
@@ -148,7 +148,7 @@ async function addNodes(t: Teardown, client: ApiClient): Promise<void> {
   const resource = client.resource(nodes);
   const areReady = async (): Promise<boolean> =>
     (await resource.list()).items.every(({ spec }) => !spec.taints?.length);
-  await until('the nodes have lost their not-ready taints', areReady, 300);
+  await until('the nodes have lost their not-ready taints', areReady, { pauseMs: 300 });
   const body = { spec: { taints: [taint] } };
   await resource.patch({ name: nodeNames[3] }, { type: 'application/merge-patch+json', body });
 }

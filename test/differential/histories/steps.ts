@@ -1,8 +1,8 @@
 /** The steps that histories consist of. Each step is an action of a user or of a kubelet. */
 import { type KubeObject, type Pod, events, isFinished, isTerminating, nodes, pods, timestamp } from '@flotilla/api';
 import { type ApiClient, type ResourceType, evictPod } from '@flotilla/api-client';
+import { until } from '@flotilla/base/test/support/until';
 import type { Maker } from '../../control-plane/control-plane.ts';
-import { until } from '../../e2e/support/until.ts';
 
 export interface Scene {
   readonly maker: Maker;
@@ -162,7 +162,7 @@ export const awaitBlockedDeletion: Step = {
   async run({ maker, client, namespace }) {
     const isReported = async (): Promise<boolean> =>
       (await client.resource(events).list({ namespace })).items.some(({ reason }) => reason === 'DeletionBlocked');
-    if (maker === 'flotilla') await until('a deletion is reported as blocked', isReported, 300);
+    if (maker === 'flotilla') await until('a deletion is reported as blocked', isReported, { pauseMs: 300 });
   },
 };
 

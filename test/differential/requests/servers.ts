@@ -1,10 +1,10 @@
 /** Starts the real API server and Flotilla's with the same settings, and creates the objects that all cases rely on. */
 import { timestamp } from '@flotilla/api';
 import { type JsonObject, systemClock } from '@flotilla/base';
+import { until } from '@flotilla/base/test/support/until';
 import { selfSigned, startTestApiServer } from '../../components/api-server.ts';
 import { startControlPlane } from '../../control-plane/control-plane.ts';
 import type { Teardown } from '../../e2e/support/cluster.ts';
-import { until } from '../../e2e/support/until.ts';
 import type { Published } from './draw-edits.ts';
 import { valueAt } from './edits.ts';
 import { type Send, isSuccess, sender } from './exchange.ts';

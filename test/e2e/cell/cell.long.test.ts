@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { type Pod, configMaps, nodes, pods } from '@flotilla/api';
 import { fullSizeOnly, sized } from '@flotilla/base/test/support/test-run';
+import { until } from '@flotilla/base/test/support/until';
 import { shippedConfig } from '@flotilla/cluster';
 import { loadClusterConfig } from '@flotilla/local-cluster';
 import { startSimulatedNodes } from '@flotilla/simulated-nodes';
@@ -15,7 +16,6 @@ import t, { type Test } from 'tap';
 import { type Cluster, type ClusterShape, flotillaCommand, startCluster } from '../support/cluster.ts';
 import { adminClient, kubectlOutput, leadingBrain, listPods, pollApi, untilReady } from '../support/objects.ts';
 import { missingTools } from '../support/tools.ts';
-import { until } from '../support/until.ts';
 
 const inPackage = (path: string): string => fileURLToPath(new URL(`../../../${path}`, import.meta.url));
 
@@ -95,9 +95,10 @@ await t.test(
         const missing = (output: string): readonly string[] => lines.filter((line) => !patternOf(line).test(output));
         let output = '';
         // The assertion runs in `finally`, so that after a timeout it shows what the command printed.
-        await until(command, async () => missing((output = await outputOf(command))).length === 0, 500).finally(() =>
-          t.strictSame(missing(output), [], command, { output }),
-        );
+        await until(command, async () => missing((output = await outputOf(command))).length, {
+          equals: 0,
+          pauseMs: 500,
+        }).finally(() => t.strictSame(missing(output), [], command, { output }));
       }
     });
 
@@ -159,7 +160,7 @@ await t.test(
         await kubectlOutput(cluster, 'delete', 'priorityclass', 'batch');
         await cluster.stop();
         await cluster.start();
-        await until('it is up again', () => cluster.printed().split('is up after').length === 3);
+        await until('it is up again', () => cluster.printed().split('is up after').length, { equals: 3 });
         t.match(
           await kubectlOutput(cluster, 'get', 'quota,priorityclass', 'batch'),
           /requests.cpu: 0\/3,.*batch +5000/s,

@@ -3,12 +3,12 @@ import { once } from 'node:events';
 import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
+import { until } from '@flotilla/base/test/support/until';
 import type { Test } from 'tap';
 import { type LayerEntry, busyboxEntries, packTar } from '@flotilla/oci/test/support/image-bench';
 import { reservePort } from '@flotilla/wire/test/support/reserve-ports';
 import type { Cluster } from '../support/cluster.ts';
 import { kubectlOutput, tryFetchText } from '../support/objects.ts';
-import { until } from '../support/until.ts';
 import { type TestProject, loadImages, openProject } from './project.ts';
 
 export async function loadBusybox(cluster: Cluster): Promise<void> {
@@ -118,7 +118,7 @@ export async function testShop(t: Test, cluster: Cluster): Promise<void> {
       project.write({ 'web/static/a.tmp': 'ignored', 'web/static/deep/new': 'new' });
       await untilServed('static/deep/new', 'new');
       rmSync(join(project.directory, 'web/static/old'));
-      await until('the file is removed', async () => (await project.output('exec web ls /srv/static')) === 'deep\n');
+      await until('the file is removed', () => project.output('exec web ls /srv/static'), { equals: 'deep\n' });
       project.write({ 'web/Dockerfile': shop['web/Dockerfile'].replace('$GREETING', 'rebuilt') });
       await untilServed('', 'rebuilt');
       t.equal(await watch.interrupt(), 0);
@@ -135,7 +135,7 @@ async function testDown(t: Test, cluster: Cluster, project: TestProject): Promis
     kubectlOutput(cluster, 'get', '-n', 'shop', 'pods,services,secrets,deployments,jobs,pvc', '-o', 'name');
   await project.output('down');
   t.equal(await kubectlOutput(cluster, 'get', '-n', 'shop', 'pods', '-o', 'name'), '', 'it waits for the pods');
-  await until('only the volume is left', async () => (await left()) === 'persistentvolumeclaim/data\n');
+  await until('only the volume is left', left, { equals: 'persistentvolumeclaim/data\n' });
   await project.output('up -d data_store');
   t.equal(
     await project.output('exec data_store cat /data/runs'),
@@ -143,7 +143,7 @@ async function testDown(t: Test, cluster: Cluster, project: TestProject): Promis
     'each up has migrated',
   );
   await project.output('down -v');
-  await until('nothing is left', async () => (await left()) === '');
+  await until('nothing is left', left, { equals: '' });
 }
 
 export async function testAttached(t: Test, cluster: Cluster): Promise<void> {
@@ -283,5 +283,5 @@ services:
   t.notMatch(readFileSync(join(project.directory, 'plain.yaml'), 'utf8'), 'kind: StackService');
   await kubectlOutput(cluster, 'apply', '-f', join(project.directory, 'plain.yaml'));
   const log = () => cluster.kubectl('logs', '-n', 'plain', 'deployment/server');
-  await until('the converted service runs', async () => (await log()).stdout === 'copied\n');
+  await until('the converted service runs', async () => (await log()).stdout, { equals: 'copied\n' });
 }

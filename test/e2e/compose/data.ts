@@ -1,12 +1,12 @@
 /** Tests which data a Compose project keeps and which it loses, with a real PostgreSQL and a real Redis. */
 import { execFileSync } from 'node:child_process';
+import { until } from '@flotilla/base/test/support/until';
 import type { Test } from 'tap';
 import { busyboxEntries, packTar } from '@flotilla/oci/test/support/image-bench';
 import { reservePort } from '@flotilla/wire/test/support/reserve-ports';
 import { type Cluster, runCommand } from '../support/cluster.ts';
 import { kubectlOutput } from '../support/objects.ts';
 import { missingTools } from '../support/tools.ts';
-import { until } from '../support/until.ts';
 import { postgresImage, postgresImageName, postgresMissing } from '../workloads/postgres.ts';
 import { programEntries } from '../workloads/program-entries.ts';
 import { loadImages, openProject } from './project.ts';
@@ -83,8 +83,8 @@ services:
   t.equal(await project.output('exec client cat /farewell'), 'finished\n', 'a service has its grace period');
 
   t.match((await project.run('down -v')).stderr, /Volume kv-1-\w+ +Removed/);
-  await until('down -v has deleted the volume', () => findFiles(cluster, 'appendonlydir') === '');
-  await until('the other files are gone too', () => findFiles(cluster, 'farewell') === '');
+  await until('down -v has deleted the volume', () => findFiles(cluster, 'appendonlydir'), { equals: '' });
+  await until('the other files are gone too', () => findFiles(cluster, 'farewell'), { equals: '' });
 }
 
 async function testPostgres(t: Test, cluster: Cluster): Promise<void> {
@@ -132,7 +132,7 @@ services:
   writeFile('Europe/Paris');
   await project.output('up --wait');
   t.same(await survivors(), ['row', 'anonymous'], 'a changed variable keeps both volumes, and ends the other files');
-  await until('the old writable layer is removed', () => findFiles(cluster, 'in-layer') === '');
+  await until('the old writable layer is removed', () => findFiles(cluster, 'in-layer'), { equals: '' });
 
   t.match((await project.run('up --wait --renew-anon-volumes')).stderr, /2 anonymous volumes are kept/);
   t.same(await survivors(), [], '--renew-anon-volumes starts empty');
@@ -140,5 +140,5 @@ services:
   t.match(await project.output('volumes'), /^CLAIM.*\n(db-1-\w+ +db:\S*\/data +dangling .*\n){2}$/);
   t.not(findFiles(cluster, 'precious'), '', 'neither that nor down -v deletes a dangling volume');
   await project.output('volumes --prune');
-  await until('volumes --prune has deleted it', () => findFiles(cluster, 'precious') === '');
+  await until('volumes --prune has deleted it', () => findFiles(cluster, 'precious'), { equals: '' });
 }

@@ -4,12 +4,12 @@
  */
 import { readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
+import { until } from '@flotilla/base/test/support/until';
 import type { Test } from 'tap';
 import { busyboxEntries, packTar } from '@flotilla/oci/test/support/image-bench';
 import { reservePort } from '@flotilla/wire/test/support/reserve-ports';
 import type { Cluster } from '../support/cluster.ts';
 import { kubectlOutput } from '../support/objects.ts';
-import { until } from '../support/until.ts';
 import { loadImages, openProject } from './project.ts';
 
 const idle = 'image: "risk:1", stop_grace_period: 0s, command: [sleep, "3600"]';
@@ -132,9 +132,7 @@ volumes: {v: }`,
     web: 'volumes: ["v:/v", ./out:/out]',
   });
   await project.output('up --wait');
-  await until('the limited service is a Job', async () =>
-    (await kubectl('get', 'jobs', '-o', 'name')).includes('limited'),
-  );
+  await until('the limited service is a Job', () => kubectl('get', 'jobs', '-o', 'name'), { includes: 'limited' });
   for (const name of ['limited', 'web', 'admin'])
     t.equal(await project.output(`exec -T ${name} stat -c %u /in-layer`), '0\n', name);
   t.equal(await project.output('exec -T admin stat -c %u /v/mine'), `${uid}\n`);

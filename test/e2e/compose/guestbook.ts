@@ -5,6 +5,7 @@ import { execFileSync } from 'node:child_process';
 import { readFileSync, realpathSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { until } from '@flotilla/base/test/support/until';
 import type { Test } from 'tap';
 import { serviceLabel } from '@flotilla/compose';
 import { type LayerEntry, type RawImage, busyboxEntries, packTar } from '@flotilla/oci/test/support/image-bench';
@@ -12,7 +13,6 @@ import { reservePort } from '@flotilla/wire/test/support/reserve-ports';
 import { programPath } from '../../tools/programs.ts';
 import type { Cluster } from '../support/cluster.ts';
 import { kubectlOutput, tryFetchText } from '../support/objects.ts';
-import { until } from '../support/until.ts';
 import { filesBelow, postgresEntries, programEntries } from '../workloads/program-entries.ts';
 import { loadImages, openProject } from './project.ts';
 
@@ -98,7 +98,7 @@ export async function testGuestbook(t: Test, cluster: Cluster): Promise<void> {
     const { code, stderr } = await project.run('up --wait');
     t.equal(code, 0, 'up succeeds', { stderr });
     t.notMatch(stderr, /warning/, 'all its keys are honored');
-    await until('nginx answers', async () => (await tryFetchText(url)).includes('entries'));
+    await until('nginx answers', () => tryFetchText(url), { includes: 'entries' });
   }
 
   await up();
@@ -109,9 +109,7 @@ export async function testGuestbook(t: Test, cluster: Cluster): Promise<void> {
 
   const proxy = await project.output('ps -q proxy');
   await kubectlOutput(cluster, 'delete', 'pod', '-n', 'guestbook', '-l', `${serviceLabel}=web`);
-  await until('nginx reaches the pod that replaces a lost one', async () =>
-    (await tryFetchText(url)).includes('hello'),
-  );
+  await until('nginx reaches the pod that replaces a lost one', () => tryFetchText(url), { includes: 'hello' });
   t.equal(await project.output('ps -q proxy'), proxy);
 
   await project.output('down');

@@ -4,9 +4,9 @@
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { until } from '@flotilla/base/test/support/until';
 import type { Test } from 'tap';
 import type { Cluster } from '../support/cluster.ts';
-import { until } from '../support/until.ts';
 import { type TestProject, openProject } from './project.ts';
 
 /**
@@ -112,7 +112,9 @@ export async function testKeys(t: Test, cluster: Cluster): Promise<void> {
     'a service with its own name server still finds the others',
   );
   const phase = ['get', '-n', 'first', 'stackservice/offline', '-o', 'jsonpath={.status.phase}'];
-  await until('offline has ended for good', async () => (await cluster.kubectl(...phase)).stdout === 'Completed');
+  await until('offline has ended for good', async () => (await cluster.kubectl(...phase)).stdout, {
+    equals: 'Completed',
+  });
   t.equal(await readReport(one, 'offline'), 'lo 0x9\n'.repeat(2), 'it had only a loopback, and was restarted once');
 
   await two.output('up -d');

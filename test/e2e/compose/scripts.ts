@@ -4,6 +4,7 @@
  */
 import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
+import { until } from '@flotilla/base/test/support/until';
 import type { Test } from 'tap';
 import { createApiClient, loadKubeconfig } from '@flotilla/api-client';
 import { pullOnNodes, readState } from '@flotilla/compose/project';
@@ -11,7 +12,6 @@ import { type LayerEntry, busyboxEntries, openRegistry, packTar } from '@flotill
 import { reservePort } from '@flotilla/wire/test/support/reserve-ports';
 import type { Cluster } from '../support/cluster.ts';
 import { kubectlOutput, tryFetchText } from '../support/objects.ts';
-import { until } from '../support/until.ts';
 import { type TestProject, loadImages, openProject } from './project.ts';
 
 async function loadTools(cluster: Cluster, version: string): Promise<void> {
@@ -150,7 +150,9 @@ export async function testRun(t: Test, cluster: Cluster): Promise<void> {
       );
       t.match(await project.run('run -d --no-deps --name first app'), { code: 1, stderr: /the name first is in use/ });
       await project.output('kill');
-      await until('the one with --rm is gone', async () => (await project.output('ps -aq')).split('\n').length === 2);
+      await until('the one with --rm is gone', async () => (await project.output('ps -aq')).split('\n').length, {
+        equals: 2,
+      });
       t.match(await project.output('ps -a'), /app .* Exited \(137\)\s*$/);
       t.match(await project.run(`run --no-deps --rm -p ${other}:80 app true`), { code: 0 }, 'its port is free');
       t.match(await project.run('down'), { stderr: /containers of `run` are left \(first\)/ });
@@ -177,7 +179,7 @@ export async function testMaintenance(t: Test, cluster: Cluster): Promise<void> 
     async (t) => {
       t.match(await project.run('kill -s WHAT db'), { code: 1, stderr: /"WHAT" is not a signal/ });
       await project.output('kill -s HUP db');
-      await until('db has the signal', () => read('out/signals') === 'HUP\n');
+      await until('db has the signal', () => read('out/signals'), { equals: 'HUP\n' });
       await project.output('kill');
       t.equal(read('out/signals'), 'HUP\n', 'SIGKILL comes without a stop signal');
       t.match(await project.output('ls -a --filter name=upkeep'), /^upkeep +exited\(2\) +\S+compose.yaml$/m);

@@ -1,9 +1,9 @@
 /** Tests that killing the API server in use with SIGKILL has no visible effect on clients, leaders or pods. */
 import { sized } from '@flotilla/base/test/support/test-run';
+import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
 import { exampleManifest, longTimeouts, startCluster } from '../support/cluster.ts';
 import { readLeaseHolder, untilReady } from '../support/objects.ts';
-import { until } from '../support/until.ts';
 
 const elections = ['kube-scheduler', 'kube-controller-manager'];
 

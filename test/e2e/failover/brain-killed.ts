@@ -3,12 +3,12 @@
  * continue.
  */
 import { sized } from '@flotilla/base/test/support/test-run';
+import { until } from '@flotilla/base/test/support/until';
 import { type EtcdClient, createEtcdClient, prefixRange } from '@flotilla/etcd-client';
 import type { Test } from 'tap';
 import type { Cluster } from '../support/cluster.ts';
 import { leadingBrain } from '../support/objects.ts';
 import { checkMedianTime } from '../support/timing.ts';
-import { until } from '../support/until.ts';
 import { startWriteStream } from '../support/write-stream.ts';
 
 async function missingKeys(client: EtcdClient, keys: readonly string[]): Promise<readonly string[]> {
@@ -56,7 +56,7 @@ export async function testBrainKilled(t: Test, cluster: Cluster): Promise<void> 
       await until('writes go on', () => writer.acknowledged.length > atKill + 100);
       await writer.stop();
       t.same(await missingKeys(client, writer.acknowledged), [], 'every acknowledged write is there');
-      await until('the API answers again', async () => (await cluster.kubectl('get', 'nodes')).code === 0);
+      await until('the API answers again', async () => (await cluster.kubectl('get', 'nodes')).code, { equals: 0 });
     },
   );
 }

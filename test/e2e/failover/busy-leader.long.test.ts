@@ -7,10 +7,10 @@ import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
 import { leases } from '@flotilla/api';
 import { createApiClient, loadKubeconfig, unlessNotFound } from '@flotilla/api-client';
+import { until } from '@flotilla/base/test/support/until';
 import { createEtcdClient, prefixRange } from '@flotilla/etcd-client';
 import t, { type Test } from 'tap';
 import { smallCluster, startCluster } from '../support/cluster.ts';
-import { until } from '../support/until.ts';
 import type { CandidateSettings, Order, Report } from './busy-candidate.ts';
 import { startHoldingProxy } from './holding-proxy.ts';
 
@@ -55,7 +55,9 @@ function startCandidate(t: Test, given: Pick<CandidateSettings, 'election' | 'id
 
 function untilCandidates(election: string, count: number): Promise<void> {
   const range = { ...prefixRange(`/flotilla/elections/${election}/`), countOnly: true };
-  return until(`${election} has ${count} candidates`, async () => (await store.kv.range(range)).count === count, 250);
+  return until(`${election} has ${count} candidates`, async () => (await store.kv.range(range)).count === count, {
+    pauseMs: 250,
+  });
 }
 
 t.jobs = 5;
@@ -98,7 +100,7 @@ void t.test(
     await until(
       'the Lease is not renewed any more',
       async () => Date.now() - (await renewedMs()) > 3 * ttlSeconds * 1000,
-      2_000,
+      { pauseMs: 2_000 },
     );
     const seconds = ((await renewedMs()) - blockedMs) / 1000;
     t.ok(seconds > 50, `the last renewal came ${seconds.toFixed(1)} s after the main thread had stopped`);
@@ -155,6 +157,6 @@ void t.test(
     rival.child.kill('SIGKILL');
     await untilCandidates(election, 0);
     leader.child.kill('SIGCONT');
-    await t.resolves(until('the term has ended', () => leader.count('stopped-leading') === 1));
+    await t.resolves(until('the term has ended', () => leader.count('stopped-leading'), { equals: 1 }));
   },
 );

@@ -8,11 +8,11 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { configMaps, leases, microTimestamp, namespaces } from '@flotilla/api';
 import { createApiClient, createLeaderElector, loadKubeconfig } from '@flotilla/api-client';
+import { until } from '@flotilla/base/test/support/until';
 import { createEtcdClient, prefixRange } from '@flotilla/etcd-client';
 import t from 'tap';
 import { flotillaCommand, startCluster } from '../support/cluster.ts';
 import { unprivilegedUser } from '../support/unprivileged.ts';
-import { until } from '../support/until.ts';
 
 const cluster = await startCluster(t, {
   kubelets: 1,
@@ -197,8 +197,8 @@ await t.test('flotilla chaos exits with 1 if an acknowledged write is missing fr
   const key = `${configMaps.resource.storagePrefix}flotilla-chaos/write-1`;
   await until(
     'the first write is removed',
-    async () => (await etcd.kv.deleteRange({ key }).catch(() => ({ deleted: 0 }))).deleted === 1,
-    10,
+    async () => (await etcd.kv.deleteRange({ key }).catch(() => ({ deleted: 0 }))).deleted,
+    { equals: 1, pauseMs: 10 },
   );
   const { code, stdout } = await run.ended;
   t.equal(code, 1);

@@ -7,13 +7,13 @@ import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { timeoutMs, until } from '@flotilla/base/test/support/until';
 import { createEtcdClient, prefixRange } from '@flotilla/etcd-client';
 import t, { type Test } from 'tap';
 import { type Cluster, smallCluster, startCluster } from '../support/cluster.ts';
 import { startHoldingProxy } from './holding-proxy.ts';
 import { apply, listPods, untilReady } from '../support/objects.ts';
 import type { Report } from './reporting-manager.ts';
-import { timeoutMs, until } from '../support/until.ts';
 
 interface Manager {
   readonly process: ChildProcess;
@@ -111,7 +111,7 @@ t.test(
           return (await store.kv.range({ ...range, keysOnly: true })).kvs.length;
         };
         const terms = termsOf(first);
-        await until('the first manager campaigns again', async () => (await candidates()) === 2);
+        await until('the first manager campaigns again', candidates, { equals: 2 });
         second.process.kill('SIGTERM');
         await t.resolves(until('the first manager leads again', () => termsOf(first) > terms));
       },

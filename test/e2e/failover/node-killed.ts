@@ -1,10 +1,10 @@
 /** Kills a pod's process and a kubelet, and checks that the cluster recovers. */
 import type { Pod } from '@flotilla/api';
+import { until } from '@flotilla/base/test/support/until';
 import type { Test } from 'tap';
 import { type Cluster, exampleManifest } from '../support/cluster.ts';
 import { fetchText, isReady, listPods, pollApi, serviceUrl, tryFetchText, untilReady } from '../support/objects.ts';
 import { childProcesses } from '../support/processes.ts';
-import { until } from '../support/until.ts';
 
 export async function testNodeKilled(t: Test, cluster: Cluster): Promise<void> {
   await cluster.kubectl('apply', '-f', exampleManifest);

@@ -6,10 +6,10 @@
 import { sized } from '@flotilla/base/test/support/test-run';
 import { type Pod, nodes, pods } from '@flotilla/api';
 import { type ApiClient, createApiClient, loadKubeconfig } from '@flotilla/api-client';
+import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
 import { type Teardown, startCluster } from '../support/cluster.ts';
 import { untilLed } from '../support/objects.ts';
-import { until } from '../support/until.ts';
 
 const nodeCount = sized({ small: 8, full: 20 });
 const podsPerNode = 20;

@@ -7,12 +7,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Node } from '@flotilla/api';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
+import { until } from '@flotilla/base/test/support/until';
 import { whereAllowed } from '@flotilla/runtime/test/support/sandbox-bench';
 import t from 'tap';
 import { flotillaCommand, runCommand } from '../support/cluster.ts';
 import { missingTools } from '../support/tools.ts';
 import { give, unprivilegedUser } from '../support/unprivileged.ts';
-import { until } from '../support/until.ts';
 
 const configWith = (node: string): string =>
   `{ processes: one, dns: 0, electionTtlSeconds: 120, nodes: { monitorGraceSeconds: 300 }, kubelets: [${node}] }`;

@@ -9,6 +9,7 @@ import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
+import { until } from '@flotilla/base/test/support/until';
 import { busyboxEntries, packTar, writeImageArchive } from '@flotilla/oci/test/support/image-bench';
 import { whereAllowed } from '@flotilla/runtime/test/support/sandbox-bench';
 import t from 'tap';
@@ -16,7 +17,6 @@ import { programPath, skipWithout } from '../../tools/programs.ts';
 import { flotillaCommand, runCommand } from '../support/cluster.ts';
 import { tryFetchText } from '../support/objects.ts';
 import { give, unprivilegedUser } from '../support/unprivileged.ts';
-import { until } from '../support/until.ts';
 
 const settings = (data: string): string =>
   `{ apiVersion: v1, kind: ConfigMap, metadata: { name: settings, namespace: shop }, data: { ${data} } }`;
@@ -40,7 +40,7 @@ await t.test(
       return stdout + stderr;
     };
     const untilPrints = (line: string, pattern: RegExp): Promise<void> =>
-      until(`\`${line}\` prints ${pattern}`, async () => pattern.test(await flotilla(line)), 1_500);
+      until(`\`${line}\` prints ${pattern}`, async () => pattern.test(await flotilla(line)), { pauseMs: 1_500 });
     const write = (path: string, text: string): void => writeFileSync(join(home, path), text);
     t.teardown(async () => {
       await flotilla('down');
@@ -62,9 +62,9 @@ await t.test(
         t.match(await flotilla('up --detach --manifests deploy'), 'is up after');
         env.KUBECONFIG = (await flotilla('kubeconfig --path')).trim();
         const log = join(dirname(env.KUBECONFIG), 'logs/up.log');
-        await until('the custom resource is applied', () =>
-          readFileSync(log, 'utf8').includes('applied deploy/greeting.yaml'),
-        );
+        await until('the custom resource is applied', () => readFileSync(log, 'utf8'), {
+          includes: 'applied deploy/greeting.yaml',
+        });
         await untilPrints('status', /! .*broken\.yaml/);
 
         for (const name of ['broken', 'greeting']) rmSync(join(home, `deploy/${name}.yaml`));
@@ -123,9 +123,9 @@ await t.test(
         if (!t.match(log, /pushed localhost:\d+\/hello:[^]*hello:deployment/)) return;
         await untilPrints('url hello', /^http:/);
         const [url = ''] = (await flotilla('url hello')).split(/\s/);
-        await until('the page is served', async () => (await tryFetchText(url)).includes('Hello from Tilt'));
+        await until('the page is served', () => tryFetchText(url), { includes: 'Hello from Tilt' });
         write('index.html', 'edited');
-        await until('the edit is served', async () => (await tryFetchText(url)) === 'edited');
+        await until('the edit is served', () => tryFetchText(url), { equals: 'edited' });
       },
     );
   },

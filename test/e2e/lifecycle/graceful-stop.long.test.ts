@@ -5,10 +5,10 @@
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
+import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
 import { type Cluster, longTimeouts, smallCluster, startCluster } from '../support/cluster.ts';
 import { missingTools } from '../support/tools.ts';
-import { until } from '../support/until.ts';
 import { postgresMissing, postgresStatefulSet, psqlArgs, writePostgresArchive } from '../workloads/postgres.ts';
 
 const skip = missingTools('kubectl');
@@ -101,7 +101,7 @@ void t.test(
           '--for=jsonpath={.status.containerStatuses[0].restartCount}=1',
           '--timeout=10m',
         );
-        await until('PostgreSQL answers again', async () => (await sql('select 1')).code === 0);
+        await until('PostgreSQL answers again', async () => (await sql('select 1')).code, { equals: 0 });
         t.equal((await sql('select note from notes')).stdout, 'from preStop\n');
         const { stdout: log } = await cluster.kubectl('logs', 'db-0');
         t.match(log, /database system was shut down at/);
@@ -151,7 +151,7 @@ void t.test(
       async (t) => {
         const { pid, processes } = cluster.running();
         for (const one of [...processes, { pid }]) if (one.pid !== undefined) process.kill(one.pid, 'SIGTERM');
-        await until('`up` waits for the pod', () => cluster.printed().includes('press Ctrl-C again'));
+        await until('`up` waits for the pod', () => cluster.printed(), { includes: 'press Ctrl-C again' });
         process.kill(pid, 'SIGHUP');
         await slow.releaseLate();
         await until('`up` has ended', () => !existsSync(`/proc/${pid}`));

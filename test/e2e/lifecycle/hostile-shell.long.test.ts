@@ -4,13 +4,13 @@
  */
 import { chmodSync } from 'node:fs';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
+import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
 import { hostsMissing, openHosts } from '../../hosts/hosts.ts';
 import { flotillaCommand } from '../support/cluster.ts';
 import { hostileLimits, hostileUmask, hostileVariables } from '../support/hostile-profile.ts';
 import { missingTools } from '../support/tools.ts';
 import { unprivilegedUser } from '../support/unprivileged.ts';
-import { until } from '../support/until.ts';
 import { webImage, writeWebImage } from '../workloads/web-image.ts';
 
 const home = '/var/lib/home';
@@ -62,7 +62,9 @@ await t.test(
       laptop.sh(become, `${prelude}\n${script}`, 'sh', ...args);
     const start = (script: string) => laptop.start(['sh', '-ec', become, 'sh', `${prelude}\n${script}`]);
     const eventually = (script: string, pattern: RegExp): Promise<void> =>
-      until(`${script} prints ${pattern}`, async () => pattern.test(await sh(`${script} 2>&1 || true`)), 1000);
+      until(`${script} prints ${pattern}`, async () => pattern.test(await sh(`${script} 2>&1 || true`)), {
+        pauseMs: 1000,
+      });
     const run = async (name: string, spec: object = {}, container: object = {}): Promise<void> => {
       await sh('printf %s "$1" | kubectl create -f -', pod(name, spec, container));
       await sh(`kubectl wait --for=condition=Ready --timeout=5m pod/${name}`);

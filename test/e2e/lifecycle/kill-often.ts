@@ -14,12 +14,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { seededRandomness } from '@flotilla/base';
 import { seed } from '@flotilla/base/test/support/test-run';
+import { until } from '@flotilla/base/test/support/until';
 import { stringify } from 'yaml';
 import { flotillaCommand, runCommand } from '../support/cluster.ts';
 import { type Traces, tracesOnMachine } from './own-machine.ts';
 import { stateBaseOfProject } from '../support/project-state.ts';
 import { give, unprivilegedUser } from '../support/unprivileged.ts';
-import { until } from '../support/until.ts';
 
 export interface KillReport {
   readonly before: Traces;

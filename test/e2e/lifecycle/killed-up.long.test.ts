@@ -8,6 +8,7 @@ import { readFileSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fullSizeOnly, sampled } from '@flotilla/base/test/support/test-run';
 import type { Pod } from '@flotilla/api';
+import { until } from '@flotilla/base/test/support/until';
 import { processIdentity } from '@flotilla/cluster';
 import { trySandbox } from '@flotilla/runtime';
 import t from 'tap';
@@ -15,7 +16,6 @@ import { type Cluster, flotillaCommand, smallCluster, startCluster } from '../su
 import { childProcesses, isAlive } from '../support/processes.ts';
 import { missingTools } from '../support/tools.ts';
 import { unprivilegedUser } from '../support/unprivileged.ts';
-import { until } from '../support/until.ts';
 
 const skip = missingTools('kubectl');
 

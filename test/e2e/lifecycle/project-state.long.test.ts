@@ -5,12 +5,12 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { until } from '@flotilla/base/test/support/until';
 import { whereAllowed } from '@flotilla/runtime/test/support/sandbox-bench';
 import t from 'tap';
 import { flotillaCommand, runCommand } from '../support/cluster.ts';
 import { missingTools } from '../support/tools.ts';
 import { give, unprivilegedUser } from '../support/unprivileged.ts';
-import { until } from '../support/until.ts';
 import {
   postgresImageName,
   postgresMissing,
@@ -54,11 +54,9 @@ await t.test(
      * That context must stay valid when the cluster's state moves.
      */
     const sql = async (query: string): Promise<string> => {
-      await until(
-        'PostgreSQL answers',
-        () => sh('', 'kubectl exec db-0 -- pg_isready').then(Boolean, () => false),
-        1000,
-      );
+      await until('PostgreSQL answers', () => sh('', 'kubectl exec db-0 -- pg_isready').then(Boolean, () => false), {
+        pauseMs: 1000,
+      });
       return sh('', `kubectl exec db-0 -- psql -Atqc '${query}'`);
     };
     t.teardown(async () => {

@@ -10,13 +10,13 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
+import { until } from '@flotilla/base/test/support/until';
 import { whereAllowed } from '@flotilla/runtime/test/support/sandbox-bench';
 import t from 'tap';
 import { type Output, flotillaCommand, runCommand } from '../support/cluster.ts';
 import { stateBaseOfProject } from '../support/project-state.ts';
 import { missingTools } from '../support/tools.ts';
 import { give, unprivilegedUser } from '../support/unprivileged.ts';
-import { until } from '../support/until.ts';
 
 /**
  * A claim, and a pod that appends a line to a file in that claim at each start. The pod runs as uid 999, so the host
@@ -82,7 +82,7 @@ await t.test(
     });
 
     await flotilla('up --detach');
-    await until('pods are admitted', async () => (await run('apply -f -', { input: database })).code === 0);
+    await until('pods are admitted', async () => (await run('apply -f -', { input: database })).code, { equals: 0 });
     await untilStart(1);
     const base = stateBaseOfProject(project, env);
     const running = readFileSync(join(base, 'single/running.json'), 'utf8');
@@ -161,7 +161,9 @@ await t.test(
         t.match((await run('status')).stdout, remedy);
         t.match(await flotilla('volume list'), /data +- +present +[\d.]+ kB +never\n.*restored +- +missing/);
         await flotilla('volume reset restored');
-        await until('the pod starts on an empty volume', async () => (await run('logs other')).stdout === '1\n');
+        await until('the pod starts on an empty volume', async () => (await run('logs other')).stdout, {
+          equals: '1\n',
+        });
         await flotilla('delete pod other');
       },
     );
@@ -192,9 +194,9 @@ await t.test(
           /a Node can't be made to match/.test((await run('status')).stdout),
         );
         t.match(await flotilla('get nodes,pods'), /node-1[^]*db/);
-        await until('the API has moved', async () => (await flotilla('get services')).includes('172.20.0.1'));
+        await until('the API has moved', () => flotilla('get services'), { includes: '172.20.0.1' });
         await flotilla('delete validatingwebhookconfiguration left-over');
-        await until('the Node has moved', async () => (await flotilla('get nodes -o yaml')).includes('172.22.0.0/24'));
+        await until('the Node has moved', () => flotilla('get nodes -o yaml'), { includes: '172.22.0.0/24' });
         t.match(await flotilla('get pods'), 'db');
       },
     );

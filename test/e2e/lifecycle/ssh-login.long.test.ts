@@ -3,10 +3,10 @@
  * with systemd.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
+import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import { bootedHostsMissing, openHosts } from '../../hosts/hosts.ts';
-import { until } from '../support/until.ts';
 
 const onTerm = 'echo term >>/marks/log; sleep 1; echo clean exit >>/marks/log; exit';
 const container = {
@@ -32,7 +32,10 @@ void t.test(
       return stdout;
     };
     const untilLoggedOut = () =>
-      until("the user's systemd has stopped", async () => (await host.run(['pgrep', '--uid=ann'])).code === 1, 200);
+      until("the user's systemd has stopped", async () => (await host.run(['pgrep', '--uid=ann'])).code, {
+        equals: 1,
+        pauseMs: 200,
+      });
 
     const output = await login(`flotilla up --detach --nodes 0
     systemctl --user show --property=Delegate --property=ControlGroup 'flotilla-*.scope'`);
@@ -56,17 +59,18 @@ void t.test(
       async (t) => {
         t.match(await login('flotilla doctor'), /^! +logout: .*\n.*\n +loginctl enable-linger$/m);
         t.notMatch(await login(`${remedy}; flotilla doctor; flotilla up --detach --nodes 0`), /log ?out/);
-        await until(
-          'the session has ended',
-          async () => (await host.sh('loginctl list-sessions --no-legend')) === '',
-          200,
-        );
+        await until('the session has ended', () => host.sh('loginctl list-sessions --no-legend'), {
+          equals: '',
+          pauseMs: 200,
+        });
         t.match(
           await login('flotilla list; flotilla up --service'),
           /single +up [^]*It starts the cluster at each boot/,
         );
         await host.reboot();
-        await until('the cluster is up again', async () => /single +up /.test(await login('flotilla list')), 2_000);
+        await until('the cluster is up again', async () => /single +up /.test(await login('flotilla list')), {
+          pauseMs: 2_000,
+        });
         await login('flotilla down --service; loginctl disable-linger');
         await untilLoggedOut();
       },

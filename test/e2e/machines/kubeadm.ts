@@ -4,13 +4,13 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { pods } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
 import { signCertificate } from '@flotilla/base/certificate-signing';
+import { until } from '@flotilla/base/test/support/until';
 import type { Test } from 'tap';
 import { joinWorker } from '../../control-plane/worker.ts';
 import { busyboxImage } from '../../hosts/containers.ts';
 import type { Host } from '../../hosts/host.ts';
 import type { Hosts } from '../../hosts/hosts.ts';
 import { kubernetesProgram } from '../../tools/programs.ts';
-import { until } from '../support/until.ts';
 
 interface KubeadmCluster {
   readonly hosts: Hosts;
@@ -53,7 +53,7 @@ export async function testKubeadmJoin(t: Test, cluster: KubeadmCluster): Promise
   const metadata = { namespace: 'default', name: 'on-real-kubelet' };
   await api.resource(pods).create({ apiVersion: 'v1', kind: 'Pod', metadata, spec });
   const hasLogs = async () => (await asAdmin(server, 'kubectl', `logs ${metadata.name} 2>&1 || true`)) === 'hello';
-  await until("a pod runs, and the API server trusts the kubelet's serving certificate", hasLogs, 500);
+  await until("a pod runs, and the API server trusts the kubelet's serving certificate", hasLogs, { pauseMs: 500 });
 
   const readPair = (): Promise<string> => worker.sh('cat "$1"', clientPair);
   const keyOf = (pair: string): string => createPublicKey(pair).export({ type: 'spki', format: 'pem' }).toString();
@@ -67,7 +67,7 @@ export async function testKubeadmJoin(t: Test, cluster: KubeadmCluster): Promise
       kubernetesProgram('kubectl'),
     );
   t.equal(await getNode(), `node/${name}`, 'the new key is accepted');
-  await until('logs can be read again', hasLogs, 500);
+  await until('logs can be read again', hasLogs, { pauseMs: 500 });
 
   await server.sh('flotilla node remove --force "$1"', name);
   t.match(await getNode(), /logged in|Unauthorized/, "the removed node's key is refused");

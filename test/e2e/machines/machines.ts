@@ -2,12 +2,12 @@
 import { readFileSync } from 'node:fs';
 import { type Node, nodes, pods } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
+import { until } from '@flotilla/base/test/support/until';
 import type { RunningCluster, RunningProcess } from '@flotilla/cluster';
 import type { Daemon } from '../../hosts/commands.ts';
 import type { Host } from '../../hosts/host.ts';
 import type { Hosts } from '../../hosts/hosts.ts';
 import { ifThere } from '../support/processes.ts';
-import { until } from '../support/until.ts';
 
 export const stateDirectory = '/var/lib/flotilla';
 
@@ -150,5 +150,5 @@ export function tracesOn(host: Host): Promise<string> {
  * servers stop and restart.
  */
 export function eventually(what: string, condition: () => Promise<boolean>): Promise<void> {
-  return until(what, () => condition().catch(() => false), 200);
+  return until(what, condition, { pauseMs: 200, retryOn: () => true });
 }

@@ -3,9 +3,9 @@
  * machines, to cover old servers that come back and workers that reconnect.
  */
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
+import { until } from '@flotilla/base/test/support/until';
 import t, { type Test } from 'tap';
 import { hostsMissing, openHosts } from '../../hosts/hosts.ts';
-import { until } from '../support/until.ts';
 import { startMachine, startMachineCluster, stateDirectory } from './machines.ts';
 import { testRecovery } from './recovery.ts';
 

@@ -3,10 +3,10 @@
  * findings.
  */
 import type { Finding } from '@flotilla/api';
+import { until } from '@flotilla/base/test/support/until';
 import type { Test } from 'tap';
 import { readFindings } from '../../chaos/cluster/sickness.ts';
 import type { Host } from '../../hosts/host.ts';
-import { until } from '../support/until.ts';
 import { type Machine, stateDirectory } from './machines.ts';
 
 export const describeFindings = (findings: readonly Finding[]): readonly string[] =>
@@ -24,7 +24,7 @@ export async function untilFindings(host: Host, ...wanted: readonly string[]): P
       ? findings.length === 0
       : wanted.every((one) => describeFindings(findings).includes(one));
   };
-  await until(`status on ${host.name} reports ${wanted.join(', ') || 'nothing'}`, isThere, 2_000).catch(
+  await until(`status on ${host.name} reports ${wanted.join(', ') || 'nothing'}`, isThere, { pauseMs: 2_000 }).catch(
     (cause: unknown) => {
       throw new Error(`${String(cause)}; it reports ${JSON.stringify(findings)}`, { cause });
     },

@@ -4,10 +4,10 @@
  */
 import { type Pod, isTerminating, pods } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
+import { until } from '@flotilla/base/test/support/until';
 import { busyboxImage } from '../../hosts/containers.ts';
 import type { Host } from '../../hosts/host.ts';
 import { kubernetesProgram } from '../../tools/programs.ts';
-import { until } from '../support/until.ts';
 import { eventually, stateDirectory } from './machines.ts';
 
 export const namespace = 'traffic';
@@ -45,7 +45,7 @@ export function kubectlOn(server: Pick<Host, 'run'>, inNamespace = namespace, ..
         output = stdout.trim();
         return code === 0;
       },
-      500,
+      { pauseMs: 500 },
     );
     return output;
   };

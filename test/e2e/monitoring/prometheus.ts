@@ -6,12 +6,12 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { until } from '@flotilla/base/test/support/until';
 import { reservePort } from '@flotilla/wire/test/support/reserve-ports';
 import type { Test } from 'tap';
 import { stringify } from 'yaml';
 import { addOnProgram } from '../../tools/programs.ts';
 import { runScriptInPod, tryFetchText } from '../support/objects.ts';
-import { until } from '../support/until.ts';
 import { usedCgroupSeries, usedSeries } from './kube-prometheus.ts';
 import { type Monitored, verifiable } from './targets.ts';
 
@@ -124,6 +124,6 @@ export async function testPrometheus(t: Test, monitored: Monitored): Promise<voi
     missing = await withoutResult();
     return missing.length === 0 || round === 12;
   };
-  await until('every rule has a result', isComplete, 3_000);
+  await until('every rule has a result', isComplete, { pauseMs: 3_000 });
   t.same(missing, [], 'every rule has a result');
 }

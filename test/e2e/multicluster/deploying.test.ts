@@ -23,13 +23,13 @@ import {
 import { type ResourceType, createApiClient, isForbidden, loadKubeconfig } from '@flotilla/api-client';
 import type { JsonObject } from '@flotilla/base';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
+import { until } from '@flotilla/base/test/support/until';
 import * as addon from '@flotilla/multicluster';
 import * as apps from '@flotilla/multicluster/apps';
 import t from 'tap';
 import { kubernetesProgram, skipWithout } from '../../tools/programs.ts';
 import { runCommand, startCluster } from '../support/cluster.ts';
 import { missingTools } from '../support/tools.ts';
-import { until } from '../support/until.ts';
 
 const web = { namespace: 'shop', name: 'web' };
 const shadow = <T extends KubeObject>(type: ResourceType<T>): ResourceType<T> => ({
@@ -88,7 +88,7 @@ t.test(
     const conditionOf = async (name: string) =>
       (await admin.resource(apps.subscriptions).get({ ...web, name })).status?.conditions[0];
     const untilReady = (name: string) =>
-      until(`${name} is ready`, async () => (await conditionOf(name))?.status === 'True').catch(async () =>
+      until(`${name} is ready`, async () => (await conditionOf(name))?.status, { equals: 'True' }).catch(async () =>
         t.fail(`${(await conditionOf(name))?.message}`),
       );
 
@@ -312,7 +312,7 @@ t.test(
         await maps.patch(at, merge({ data: { greeting: 'drift' } }));
         await apply(values('{extra: null, token: ""}'));
         await untilData({ greeting: 'hello', token: '' });
-        await until('the upgrade is reported', async () => (await releases())[0]?.status?.version === 2);
+        await until('the upgrade is reported', async () => (await releases())[0]?.status?.version, { equals: 2 });
         await maps.patch(at, merge({ data: { greeting: 'drift', token: 'injected' } }));
         // Annotating the HelmRelease triggers a reconcile now, so the test does not have to wait for the next poll.
         for (const { metadata } of await releases())
@@ -332,7 +332,7 @@ t.test(
         const [release] = await releases();
         t.equal(release?.status?.version, 2);
         await apps.deleteFromClusters(admin, [subscription('chart')], options);
-        await until('the release is gone', async () => (await releases()).length === 0);
+        await until('the release is gone', async () => (await releases()).length, { equals: 0 });
         await t.rejects(maps.get(at), /not found/);
         await t.rejects(admin.resource(secrets).get(release?.metadata ?? web), /not found/);
       },

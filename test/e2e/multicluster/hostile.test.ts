@@ -15,11 +15,11 @@ import { createApiClient, createMemoryServer, loadKubeconfig, unlessNotFound } f
 import { createTaskGroup, systemClock } from '@flotilla/base';
 import { makeCertificate } from '@flotilla/base/certificate';
 import { fullSizeOnly, sized } from '@flotilla/base/test/support/test-run';
+import { until } from '@flotilla/base/test/support/until';
 import * as addon from '@flotilla/multicluster';
 import t from 'tap';
 import { startCluster } from '../support/cluster.ts';
 import { missingTools } from '../support/tools.ts';
-import { until } from '../support/until.ts';
 
 const direct = (name: string): string => `${addon.socketPath(name)}/proxy/direct`;
 const clustersApi = '/apis/clusters.clusternet.io/v1beta1';
@@ -59,7 +59,8 @@ t.test(
       const response = await open(path, options);
       return { code: response.statusCode, headers: response.headers, text: await text(response) };
     }
-    const untilAnswers = (path: string) => until(`${path} answers`, async () => (await call(path)).code === 200);
+    const untilAnswers = (path: string) =>
+      until(`${path} answers`, async () => (await call(path)).code, { equals: 200 });
 
     t.match(await clusters('remove', 'self'), { code: 1, stderr: 'flotilla clusters invite' });
     const invitation = /^flotilla clusters join (\S+)\n$/.exec((await clusters('invite')).stdout)?.[1] ?? '';
@@ -110,7 +111,7 @@ t.test(
         const { token } = await joinAs('again', {}, child.client());
         await t.rejects(joinAs('again', {}, child.client()), { code: 'ALREADY_JOINED' });
         await kubectl(`delete clsrr clusternet-${(await addon.findChild(admin, 'again')).spec.clusterId}`);
-        await until('the credential is revoked', async () => (await call('/api', { token })).code === 401);
+        await until('the credential is revoked', async () => (await call('/api', { token })).code, { equals: 401 });
       },
     );
 
@@ -214,7 +215,7 @@ t.test(
           )?.[1];
         const kept = await open(path);
         for (let i = 0; i < sized({ small: 10, full: 1_500 }); i++) (await open(path)).destroy();
-        await until('only one watch is left', async () => (await watches()) === '1');
+        await until('only one watch is left', watches, { equals: '1' });
         t.notOk(kept.complete);
         kept.destroy();
       },

@@ -1,12 +1,12 @@
 /** End-to-end tests of a rootless dual-stack cluster. Every way of reaching a pod must work over both IPv4 and IPv6. */
 import { sized } from '@flotilla/base/test/support/test-run';
+import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
 import type { EndpointSlice, Node, Service } from '@flotilla/api';
 import { trySandbox } from '@flotilla/runtime';
 import { exampleManifest, longTimeouts, startCluster } from '../support/cluster.ts';
 import { apply, runScriptInPod, serviceUrl, tryFetchText, untilReady } from '../support/objects.ts';
 import { missingTools } from '../support/tools.ts';
-import { until } from '../support/until.ts';
 
 /** The prefixes of the IPv6 pod ranges of the first and the second node. */
 const ranges = ['fd00:10:244::', 'fd00:10:244:1::'];

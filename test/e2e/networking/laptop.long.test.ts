@@ -3,12 +3,12 @@
  * imitates a laptop, with a LAN and its own routing table.
  */
 import { chmodSync } from 'node:fs';
+import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
 import { hostsMissing, openHosts } from '../../hosts/hosts.ts';
 import { flotillaCommand } from '../support/cluster.ts';
 import { missingTools } from '../support/tools.ts';
 import { unprivilegedUser } from '../support/unprivileged.ts';
-import { until } from '../support/until.ts';
 
 /**
  * Two addresses of servers on the office LAN. The first falls in the default pod range, and the second in Kubernetes'
@@ -49,7 +49,7 @@ t.test(
     const retrying = 'curl -sSf -m 5 --retry 60 --retry-delay 1 --retry-all-errors';
     const get = (url: string): Promise<string> => laptop.sh(`${retrying} ${url}`);
     const eventually = (script: string, pattern: RegExp): Promise<void> =>
-      until(`${script} prints ${pattern}`, async () => pattern.test(await first.sh(script)), 500);
+      until(`${script} prints ${pattern}`, async () => pattern.test(await first.sh(script)), { pauseMs: 500 });
 
     await outside.sh('for address; do ip address add $address/32 dev lo; done', ...office);
     await outside.start(serve(8000)).printed(/up/);
@@ -140,7 +140,7 @@ t.test(
         t.match(await outside.sh(`${retrying} ${url}`), /^10\.244\./);
         await eventually('flotilla url', new RegExp(`^Service late: \\S+ ${url}$`, 'm'));
         await first.sh('kubectl annotate service late flotilla.dev/lan-');
-        await until('the port is closed', isRefused, 200);
+        await until('the port is closed', isRefused, { pauseMs: 200 });
       },
     );
 
@@ -177,7 +177,7 @@ t.test(
           async () => {
             return (await copy.sh(`KUBECONFIG=$(flotilla kubeconfig --path) ${ingressAddress}`)) !== original;
           },
-          500,
+          { pauseMs: 500 },
         );
         t.match(await get(await copy.sh('flotilla url ingress/shop | head -1')), /^10\.245\./);
       },

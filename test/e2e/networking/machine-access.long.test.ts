@@ -6,6 +6,7 @@ import { chmodSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync }
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
+import { until } from '@flotilla/base/test/support/until';
 import t, { type Test } from 'tap';
 import { parseAllDocuments } from 'yaml';
 import { trySandbox } from '@flotilla/runtime';
@@ -13,7 +14,6 @@ import { reservePort } from '@flotilla/wire/test/support/reserve-ports';
 import { exampleManifest, longTimeouts, runCommand, smallCluster, startCluster } from '../support/cluster.ts';
 import { runScriptInPod, tryFetchText, untilReady } from '../support/objects.ts';
 import { missingTools } from '../support/tools.ts';
-import { until } from '../support/until.ts';
 
 /** The system-wide Python. Pods can run the host's system programs, but not programs in a user's home directory. */
 const python = '/usr/bin/python3';
@@ -92,7 +92,7 @@ async function testMachineAccess(t: Test, { keepsRoot }: { readonly keepsRoot: b
     const { hostname, port } = await printedFor('names');
     t.equal(Number(port), served(53));
     const words = ['+short', `@${hostname}`, '-p', port, 'kubernetes.default.svc.cluster.local'];
-    await until('dig is answered', async () => (await runCommand('dig', words)).stdout === '10.96.0.1\n');
+    await until('dig is answered', async () => (await runCommand('dig', words)).stdout, { equals: '10.96.0.1\n' });
   });
 
   await t.test(
@@ -102,7 +102,7 @@ async function testMachineAccess(t: Test, { keepsRoot }: { readonly keepsRoot: b
       const file = join(cluster.directory, 'further.json');
       const items = [{ ...range, spec: { cidrs: ['10.200.0.0/24'] } }, service('further', { clusterIP: '10.200.0.7' })];
       writeFileSync(file, JSON.stringify({ apiVersion: 'v1', kind: 'List', items }), { mode: 0o644 });
-      await until('the service is taken', async () => (await cluster.kubectl('apply', '-f', file)).code === 0);
+      await until('the service is taken', async () => (await cluster.kubectl('apply', '-f', file)).code, { equals: 0 });
       // The program first waits until a packet to an unused address in the new ServiceCIDR is refused. That shows that
       // the node handles the range itself and no longer routes it outside.
       const program = `

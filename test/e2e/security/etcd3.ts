@@ -2,10 +2,10 @@
  * Tests that other applications can use a cluster's store. The npm package `etcd3` connects with the client credential
  * that `flotilla up` writes.
  */
+import { until } from '@flotilla/base/test/support/until';
 import { Etcd3 } from 'etcd3';
 import type { Test } from 'tap';
 import type { Cluster } from '../support/cluster.ts';
-import { until } from '../support/until.ts';
 
 export async function testEtcd3(t: Test, cluster: Cluster): Promise<void> {
   const { endpoints, tls } = cluster.store;
@@ -27,7 +27,7 @@ export async function testEtcd3(t: Test, cluster: Cluster): Promise<void> {
   t.equal(swapped.succeeded, true);
   const lease = client.lease(10);
   await lease.put('jobs/worker').value('me');
-  await until('the watcher has seen the three puts', () => seen.length === 3);
+  await until('the watcher has seen the three puts', () => seen.length, { equals: 3 });
   t.same(seen, ['jobs/1=queued', 'jobs/1=running', 'jobs/worker=me']);
   await lease.revoke();
   t.equal(await client.get('jobs/worker').string(), null, 'the key went with its lease');

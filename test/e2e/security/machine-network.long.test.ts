@@ -7,12 +7,12 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import type { Node } from '@flotilla/api';
+import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
 import type { Daemon } from '../../hosts/commands.ts';
 import type { Host } from '../../hosts/host.ts';
 import { hostsMissing, openHosts } from '../../hosts/hosts.ts';
 import { missingTools } from '../support/tools.ts';
-import { until } from '../support/until.ts';
 import { type Entrance, attackMachine, attackTunnel, findLink, flushAndBreakNft } from './pod-links/attacks.ts';
 import { type PodPlace, listen, received, send } from './pod-links/endpoints.ts';
 import type { MachineScene } from './pod-links/machine-actor.ts';
@@ -92,9 +92,7 @@ async function startActor(machine: Machine, all: readonly Machine[]): Promise<Da
   const file = fileURLToPath(new URL('./pod-links/machine-actor.js', import.meta.url));
   const actor = host.start([process.execPath, file, JSON.stringify(scene)]);
   await actor.printed(/^connected/m);
-  await until('all tables are written', async () =>
-    (await host.sh('nft list tables')).includes('ip6 flotilla-policies'),
-  );
+  await until('all tables are written', () => host.sh('nft list tables'), { includes: 'ip6 flotilla-policies' });
   return actor;
 }
 
@@ -236,7 +234,7 @@ void t.test('the pod network of two machines blocks attacks by pods and repairs 
           const logged = actor.output().length;
           await host.sh(damage, link);
           const startMs = performance.now();
-          await until(`the repair of ${damage}`, () => actor.output().slice(logged).includes('repaired'));
+          await until(`the repair of ${damage}`, () => actor.output().slice(logged), { includes: 'repaired' });
           const restored = until('the network is restored', async () => (await describeNetwork(host)) === whole);
           await t.resolves(
             restored.catch(async (cause: unknown) => {

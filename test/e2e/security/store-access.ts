@@ -8,10 +8,10 @@ import { once } from 'node:events';
 import http from 'node:http';
 import https from 'node:https';
 import { errorCodeOf } from '@flotilla/base';
+import { until } from '@flotilla/base/test/support/until';
 import type { Test } from 'tap';
 import { type Cluster, exampleManifest, flotillaCommand, runCommand } from '../support/cluster.ts';
 import { untilReady } from '../support/objects.ts';
-import { until } from '../support/until.ts';
 import { testEtcd3 } from './etcd3.ts';
 
 /** Returns true if a GET request gets status 200, and false if the server rejects the request or the TLS handshake. */
@@ -68,7 +68,7 @@ export async function testStoreAccess(t: Test, cluster: Cluster): Promise<void> 
         stdout = result.stdout;
         return result.code === 0;
       },
-      1_000,
+      { pauseMs: 1_000 },
     );
     t.match(stdout, '\nAll is well.\n');
     t.match(stdout, /leader/);
@@ -113,7 +113,9 @@ export async function testStoreAccess(t: Test, cluster: Cluster): Promise<void> 
     const pid = cluster.pidOf('brain-2');
     cluster.kill('brain-2');
     await cluster.untilBack('brain-2', pid);
-    await until('all members are healthy', async () => (await cluster.etcdctl('endpoint', 'health')).code === 0);
+    await until('all members are healthy', async () => (await cluster.etcdctl('endpoint', 'health')).code, {
+      equals: 0,
+    });
     t.equal((await cluster.kubectl('get', 'pods')).code, 0);
   });
 }

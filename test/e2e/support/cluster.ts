@@ -8,11 +8,11 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { until } from '@flotilla/base/test/support/until';
 import { stringify } from 'yaml';
 import { stateBaseOfProject } from './project-state.ts';
 import { project, root } from './readme.ts';
 import { give, unprivilegedUser } from './unprivileged.ts';
-import { until } from './until.ts';
 
 export const flotillaCommand = join(
   project === root ? root : join(project, 'node_modules/flotilla'),

@@ -10,8 +10,8 @@ import { text } from 'node:stream/consumers';
 import { type Pod, leases, pods, services } from '@flotilla/api';
 import { type ApiClient, createApiClient, isNotFound, loadKubeconfig } from '@flotilla/api-client';
 import { errorCodeOf, timeoutSignal } from '@flotilla/base';
+import { timeoutMs, until } from '@flotilla/base/test/support/until';
 import type { Cluster } from './cluster.ts';
-import { timeoutMs, until } from './until.ts';
 
 /**
  * Cached API clients, by kubeconfig path. They are never closed, because an idle client does not keep the process
@@ -32,7 +32,7 @@ export async function adminClient({ kubeconfig }: Cluster): Promise<ApiClient> {
  * time.
  */
 export function pollApi(what: string, condition: () => Promise<boolean>): Promise<void> {
-  return until(what, condition, 200);
+  return until(what, condition, { pauseMs: 200 });
 }
 
 /** Returns kubectl's output, and throws if it fails. */

@@ -6,6 +6,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
 import type { IpFamily } from '@flotilla/base';
+import { until } from '@flotilla/base/test/support/until';
 import {
   createNodeNetworks,
   enterNetwork,
@@ -180,12 +181,10 @@ function startActor(t: Teardown, enter: readonly string[]): Actor {
       await once(child, 'exit');
     },
     async askUntil(place, accept, from) {
-      for (;;) {
-        const order: Order = { what: 'ask', place, timeoutMs, ...(from !== undefined && { from }) };
-        const answer = String(await actor.follow(order));
-        if (accept(answer)) return answer;
-        await new Promise((resolve) => setTimeout(resolve, 20));
-      }
+      const order: Order = { what: 'ask', place, timeoutMs, ...(from !== undefined && { from }) };
+      let answer = '';
+      await until(async () => accept((answer = String(await actor.follow(order)))));
+      return answer;
     },
   };
   return actor;

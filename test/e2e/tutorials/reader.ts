@@ -1,10 +1,10 @@
 /** Plays the reader of a tutorial: types the page's commands into shells on test hosts, and checks what they print. */
 import { chmodSync } from 'node:fs';
+import { until } from '@flotilla/base/test/support/until';
 import type { Test } from 'tap';
 import { sourceFile } from '../../hosts/commands.ts';
 import type { Host } from '../../hosts/host.ts';
 import type { Hosts } from '../../hosts/hosts.ts';
-import { until } from '../support/until.ts';
 import { type CommandStep, matchesShownOutput, readTutorial } from './pages.ts';
 
 /** A terminal on a test host. Variables and the working directory carry over from one script to the next. */
@@ -63,7 +63,7 @@ async function runStep(terminal: Terminal, { script, shownOutput }: CommandStep)
     matchesShownOutput({ printed: printed.replaceAll(userHome, '/home/you'), shown: shownOutput });
   let result = { printed: '', hasSucceeded: false };
   const waitFor = (condition: () => boolean | Promise<boolean>): Promise<void> =>
-    until('the output is as the page shows it', condition, 500).catch((cause: unknown) => {
+    until('the output is as the page shows it', condition, { pauseMs: 500 }).catch((cause: unknown) => {
       throw new Error(`${script}printed:\n${result.printed}`, { cause });
     });
   const run = async (): Promise<boolean> => {

@@ -2,10 +2,10 @@
  * Tests `flotilla addons` on a local cluster. The test temporarily disables all add-ons, so no other test may use the
  * cluster at the same time.
  */
+import { until } from '@flotilla/base/test/support/until';
 import type { Test } from 'tap';
 import type { Cluster } from '../support/cluster.ts';
 import { apply, tryFetchText } from '../support/objects.ts';
-import { until } from '../support/until.ts';
 
 const immediateClass = {
   apiVersion: 'storage.k8s.io/v1',
@@ -25,7 +25,7 @@ export async function testAddons(t: Test, cluster: Cluster): Promise<void> {
   const addons = (...args: string[]) => cluster.flotilla('addons', ...args);
   const field = async (object: string, path: string): Promise<string> =>
     (await cluster.kubectl('get', object, '-o', `jsonpath={${path}}`)).stdout;
-  const eventually = (what: string, condition: () => Promise<boolean>) => until(what, condition, 500);
+  const eventually = (what: string, condition: () => Promise<boolean>) => until(what, condition, { pauseMs: 500 });
   const isBound = async (name: string): Promise<boolean> => (await field(`pvc/${name}`, '.status.phase')) === 'Bound';
   const createIngress = (name: string) => cluster.kubectl('create', 'ingress', name, `--rule=${name}.example/*=web:80`);
   const page = () => cluster.kubectl('get', '--raw', '/dashboard/');

@@ -4,12 +4,12 @@
  */
 import { statSync } from 'node:fs';
 import { join } from 'node:path';
+import { until } from '@flotilla/base/test/support/until';
 import type { Test } from 'tap';
 import { writeFiles } from '@flotilla/oci/test/support/build-files';
 import { writeBaseArchive } from '../../build/projects.ts';
 import { type Cluster, flotillaCommand, runCommand } from '../support/cluster.ts';
 import { apply, serviceUrl, tryFetchText } from '../support/objects.ts';
-import { until } from '../support/until.ts';
 
 export const webDockerfile = `FROM base
 WORKDIR /app
@@ -56,7 +56,7 @@ export async function deployFromSource(cluster: Cluster) {
   );
   const url = await serviceUrl(cluster);
   const untilAnswer = (text: string, pauseMs = 200): Promise<void> =>
-    until(`the pod answers "${text}"`, async () => (await tryFetchText(url)) === text, pauseMs);
+    until(`the pod answers "${text}"`, async () => (await tryFetchText(url)) === text, { pauseMs });
   await untilAnswer('first');
   return { context, build, untilAnswer };
 }

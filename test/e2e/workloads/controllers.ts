@@ -4,10 +4,10 @@
  * name or its volume could not rejoin, and data would be lost.
  */
 import type { Pod } from '@flotilla/api';
+import { until } from '@flotilla/base/test/support/until';
 import type { Test } from 'tap';
 import { type Cluster, flotillaCommand, runCommand } from '../support/cluster.ts';
 import { apply, isReady, kubectlOutput, listPods, untilReady } from '../support/objects.ts';
-import { until } from '../support/until.ts';
 
 const members = ['brain-0', 'brain-1', 'brain-2'];
 const [clientPort, peerPort] = [12_379, 12_380];
@@ -160,7 +160,7 @@ export async function testStatefulSet(t: Test, cluster: Cluster, others: Promise
     runCommand('etcdctl', [`--endpoints=${addresses[member]}:${clientPort}`, ...args]);
   const written: string[] = [];
   const write = async (key: string): Promise<void> => {
-    await until(`"${key}" is written`, async () => (await etcdctl(0, 'put', key, '')).code === 0);
+    await until(`"${key}" is written`, async () => (await etcdctl(0, 'put', key, '')).code, { equals: 0 });
     written.push(key);
   };
   const untilWhole = async (): Promise<readonly Pod[]> => {

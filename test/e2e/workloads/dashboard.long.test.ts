@@ -5,11 +5,11 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { buildKubeconfig, loadKubeconfig } from '@flotilla/api-client';
 import { fullSizeOnly, sized } from '@flotilla/base/test/support/test-run';
+import { until } from '@flotilla/base/test/support/until';
 import t, { type Test } from 'tap';
 import { WebSocket } from 'ws';
 import { type ClusterShape, exampleManifest, flotillaCommand, smallCluster, startCluster } from '../support/cluster.ts';
 import { missingTools } from '../support/tools.ts';
-import { until } from '../support/until.ts';
 import { testAnswers } from './dashboard/answers.ts';
 import { testBatch } from './dashboard/batch.ts';
 import { fitsScreens, linkIn, openDashboard, shows } from './dashboard/browser.ts';
@@ -167,11 +167,13 @@ t.test(
         const pid = cluster.pidOf('apiserver-1');
         cluster.kill('apiserver-1');
         await cluster.untilBack('apiserver-1', pid);
-        await until('the API server answers', async () => (await cluster.kubectl('cordon', 'node-1')).code === 0);
+        await until('the API server answers', async () => (await cluster.kubectl('cordon', 'node-1')).code, {
+          equals: 0,
+        });
         startCommand(t, 'nodes', '--kubeconfig', cluster.kubeconfig, '--simulate', '12');
         const untainted = async (): Promise<number | undefined> =>
           (await kubectl('get nodes -o custom-columns=:.spec.taints')).match(/<none>/g)?.length;
-        await until('the nodes take pods', async () => (await untainted()) === 12);
+        await until('the nodes take pods', untainted, { equals: 12 });
         await kubectl(`create deployment many --image=none --replicas=${manyPods}`);
         await shows(t, region('Pods'), `Pods ${manyPods + 2}`);
         t.ok((await page.locator('*').count()) < 2_000);

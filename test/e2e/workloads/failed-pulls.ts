@@ -5,10 +5,10 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { until } from '@flotilla/base/test/support/until';
 import type { Test } from 'tap';
 import { type Cluster, exampleManifest } from '../support/cluster.ts';
 import { kubectlOutput, untilReady } from '../support/objects.ts';
-import { until } from '../support/until.ts';
 
 interface RefusingProxy {
   readonly url: string;

@@ -5,6 +5,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { userInfo } from 'node:os';
 import { fullSizeOnly, sized } from '@flotilla/base/test/support/test-run';
+import { until } from '@flotilla/base/test/support/until';
 import type { Test } from 'tap';
 import {
   buildImage,
@@ -16,7 +17,6 @@ import {
 import type { Cluster } from '../support/cluster.ts';
 import { buildNginxImage, type NginxRecipe } from './nginx-image.ts';
 import { fetchText, kubectlOutput, serviceUrl, tryFetchText, untilReady } from '../support/objects.ts';
-import { until } from '../support/until.ts';
 
 export const imageTools = ['nginx', 'docker-registry', 'skopeo', 'umoci', 'busybox', 'newuidmap'];
 

@@ -20,11 +20,11 @@ import {
 } from '@flotilla/api';
 import { type Transport, clientOver } from '@flotilla/api-client';
 import { type Clock, systemClock } from '@flotilla/base';
+import { until } from '@flotilla/base/test/support/until';
 import { autoscalerDefinition, batchAmountsIn, startCapacityController } from '@flotilla/capacity';
 import type { Test } from 'tap';
 import type { Cluster } from '../support/cluster.ts';
 import { apply, adminClient, isReady, kubectlOutput, listPods, pollApi, untilReady } from '../support/objects.ts';
-import { until } from '../support/until.ts';
 
 const smallNode = { cpu: '1', memory: '400Mi' };
 const roundMs = 15_000;
@@ -104,7 +104,7 @@ export async function testReclamation(t: Test, cluster: Cluster): Promise<void> 
   ) => {
     let now = since ?? (await cpuSeconds());
     const wanted = now[name] + seconds;
-    await until(`${name} has worked`, async () => (now = await cpuSeconds())[name] >= wanted, 1000);
+    await until(`${name} has worked`, async () => (now = await cpuSeconds())[name] >= wanted, { pauseMs: 1000 });
     return now;
   };
   const untilEvicted = async (name: string, resource: string, wait = pollApi) => {

@@ -1,6 +1,7 @@
 /** Tests the `registry` add-on: images that are pushed to it with skopeo or buildah can be run in pods. */
 import { join } from 'node:path';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
+import { until } from '@flotilla/base/test/support/until';
 import { busyboxEntries, packTar, writeImageArchive } from '@flotilla/oci/test/support/image-bench';
 import type { Test } from 'tap';
 import { openBuildah } from '../../build/buildah.ts';
@@ -8,7 +9,6 @@ import { writeFiles } from '@flotilla/oci/test/support/build-files';
 import { skipWithout } from '../../tools/programs.ts';
 import type { Cluster } from '../support/cluster.ts';
 import { runScriptInPod, tryFetchText } from '../support/objects.ts';
-import { until } from '../support/until.ts';
 
 export async function testRegistry(t: Test, cluster: Cluster): Promise<void> {
   const hosting = () =>
@@ -45,6 +45,6 @@ export async function testRegistry(t: Test, cluster: Cluster): Promise<void> {
   });
 
   await cluster.flotilla('addons', 'disable', 'registry');
-  await until('the registry is no longer advertised', async () => (await hosting()).code === 1);
+  await until('the registry is no longer advertised', async () => (await hosting()).code, { equals: 1 });
   t.notMatch(await tryFetchText(`http://${host}/v2/_catalog`), '"app"');
 }

@@ -2,6 +2,7 @@
  * Tests StackServices (the `compose` add-on) in a cluster with the sandbox runtime. It covers the behavior that needs
  * real pods or the real API server's admission.
  */
+import { until } from '@flotilla/base/test/support/until';
 import type { Test } from 'tap';
 import { configMaps, namespaces, persistentVolumeClaims, roleBindings, roles, serviceAccounts } from '@flotilla/api';
 import { createApiClient, loadKubeconfig } from '@flotilla/api-client';
@@ -17,7 +18,6 @@ import {
 import { skipWithout } from '../../tools/programs.ts';
 import type { Cluster } from '../support/cluster.ts';
 import { kubectlOutput, tryFetchText } from '../support/objects.ts';
-import { until } from '../support/until.ts';
 import { testSwarm } from './swarm.ts';
 import { webImage, writeWebImage } from './web-image.ts';
 
@@ -35,7 +35,7 @@ export async function testStackServices(t: Test, cluster: Cluster): Promise<void
   });
   const statusOf = async (name: string) => (await resource.get({ namespace, name })).status ?? {};
   const untilPhase = (name: string, phase: Phase) =>
-    until(`${name} is ${phase}`, async () => (await statusOf(name)).phase === phase, 200);
+    until(`${name} is ${phase}`, async () => (await statusOf(name)).phase === phase, { pauseMs: 200 });
   const sh = async (name: string, script: string): Promise<string> => {
     const pod = await kubectlOutput(cluster, 'get', 'pod', '-l', `${serviceLabel}=${name}`, '-o', 'name');
     return (await cluster.kubectl('exec', pod.trim(), '--', 'sh', '-c', script)).stdout.trim();
@@ -100,12 +100,11 @@ export async function testStackServices(t: Test, cluster: Cluster): Promise<void
     await untilPhase('front', 'Ready');
     const ask = (from: string, ...names: string[]) =>
       sh(from, `for name in ${names.join(' ')}; do busybox timeout 2 wget -qO- $name || echo no; done`);
-    await until(
-      'app reaches all',
-      async () => (await ask('app', 'db', 'my_db', 'db.example.com', 'front')) === 'db\ndb\ndb\nfront',
-    );
-    await until('front reaches app, but not db', async () => (await ask('front', 'app', 'db')) === 'app\nno');
-    await until('db has no egress', async () => (await ask('db', 'app', 'front')) === 'app\nno');
+    await until('app reaches all', () => ask('app', 'db', 'my_db', 'db.example.com', 'front'), {
+      equals: 'db\ndb\ndb\nfront',
+    });
+    await until('front reaches app, but not db', () => ask('front', 'app', 'db'), { equals: 'app\nno' });
+    await until('db has no egress', () => ask('db', 'app', 'front'), { equals: 'app\nno' });
     t.match(
       await sh('front', 'busybox nslookup -type=a my_db.front.1.' + namespace + '.net.cluster.local'),
       'NXDOMAIN',
@@ -122,7 +121,10 @@ export async function testStackServices(t: Test, cluster: Cluster): Promise<void
       t.not(address, podAddress);
       t.same([await addressOf('app', 'app'), await addressOf('front', 'tasks.app')], [podAddress, podAddress]);
       await kubectlOutput(cluster, 'delete', 'pod', '-l', `${serviceLabel}=app`);
-      await until('the address answers again', async () => (await sh('front', `wget -qO- ${address}`)) === 'app', 200);
+      await until('the address answers again', () => sh('front', `wget -qO- ${address}`), {
+        equals: 'app',
+        pauseMs: 200,
+      });
     },
   );
 
@@ -180,7 +182,7 @@ export async function testStackServices(t: Test, cluster: Cluster): Promise<void
     async (t) => {
       await kubectlOutput(cluster, 'delete', 'stackservices', '--all');
       const left = () => kubectlOutput(cluster, 'get', 'all,networkpolicies', '-o', 'name');
-      await until('nothing is left', async () => (await left()) === '');
+      await until('nothing is left', left, { equals: '' });
       t.match(await kubectlOutput(cluster, 'get', 'pvc', 'data'), 'Bound');
     },
   );

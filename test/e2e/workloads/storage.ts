@@ -2,10 +2,10 @@
  * Tests storage as a typical Helm chart uses it: a StatefulSet claims volumes without naming a StorageClass, and a
  * recreated pod finds its data again.
  */
+import { until } from '@flotilla/base/test/support/until';
 import type { Test } from 'tap';
 import type { Cluster } from '../support/cluster.ts';
 import { apply, kubectlOutput, untilReady } from '../support/objects.ts';
-import { until } from '../support/until.ts';
 
 const statefulSet = {
   apiVersion: 'apps/v1',
@@ -54,5 +54,5 @@ export async function testStorage(t: Test, cluster: Cluster): Promise<void> {
   const volumes = (): Promise<string> => kubectlOutput(cluster, 'get', 'pv', '-o', own);
   t.equal((await volumes()).split(' ').length, 2);
   await kubectl('delete', 'statefulset', 'db');
-  await until('the volumes are gone', async () => (await volumes()) === '');
+  await until('the volumes are gone', volumes, { equals: '' });
 }

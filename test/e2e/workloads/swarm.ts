@@ -4,13 +4,13 @@
  */
 import { statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { until } from '@flotilla/base/test/support/until';
 import type { Test } from 'tap';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import { reservePort } from '@flotilla/wire/test/support/reserve-ports';
 import { type Cluster, runCommand } from '../support/cluster.ts';
 import { dockerAt } from '../support/docker.ts';
 import { kubectlOutput, tryFetchText } from '../support/objects.ts';
-import { until } from '../support/until.ts';
 import { webImage } from './web-image.ts';
 
 const stackFile = (port: number): string => `
@@ -41,7 +41,7 @@ export async function testSwarm(t: Test, cluster: Cluster): Promise<void> {
   const run = ([file = '', ...args]: readonly string[]) => runCommand(file, args, { cwd: directory, env });
   const docker = dockerAt(stdout + stderr, run);
   const prints = (text: string, command: string, ...words: string[]) =>
-    until(`docker ${command} prints ${text}`, async () => (await docker(command, ...words)) === text, 500);
+    until(`docker ${command} prints ${text}`, async () => (await docker(command, ...words)) === text, { pauseMs: 500 });
   const rejection = async (command: string, ...words: string[]) => (await docker.attempt(command, ...words)).stderr;
   const port = await reservePort();
   const files = { 'stack.yaml': stackFile(port), 'word.txt': 'sesame ', 'motd.txt': 'hello' };
@@ -62,10 +62,7 @@ export async function testSwarm(t: Test, cluster: Cluster): Promise<void> {
     async (t) => {
       t.equal(await rejection('stack deploy -d -c stack.yaml shop'), '');
       await prints('shop_front 1/1\nshop_my_db 1/1', 'stack services shop --format', '{{.Name}} {{.Replicas}}');
-      await until(
-        'the port answers',
-        async () => (await tryFetchText(`http://127.0.0.1:${port}`)) === 'rows\nsesame hello',
-      );
+      await until('the port answers', () => tryFetchText(`http://127.0.0.1:${port}`), { equals: 'rows\nsesame hello' });
       const tasks = await docker('stack ps shop');
       await docker('stack deploy -d -c stack.yaml shop');
       t.same(

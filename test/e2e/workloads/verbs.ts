@@ -1,8 +1,8 @@
 /** Tests `flotilla get`, `flotilla logs` and `flotilla delete`, and compares the output of `get` with kubectl's. */
+import { until } from '@flotilla/base/test/support/until';
 import type { Test } from 'tap';
 import type { Cluster } from '../support/cluster.ts';
 import { apply, untilReady } from '../support/objects.ts';
-import { until } from '../support/until.ts';
 
 export async function testVerbs(t: Test, cluster: Cluster): Promise<void> {
   const flotilla = (line: string) => cluster.flotilla(...line.split(' '), `-n=${cluster.namespace}`);
@@ -26,7 +26,9 @@ export async function testVerbs(t: Test, cluster: Cluster): Promise<void> {
     ...['a', 'b'].map((name) => ({ apiVersion: 'v1', kind: 'ConfigMap', metadata: { name } })),
   );
   await untilReady(cluster, 1);
-  await until('the first container has logged', async () => (await flotilla('logs rs/web')).stdout === 'main\n');
+  await until('the first container has logged', async () => (await flotilla('logs rs/web')).stdout, {
+    equals: 'main\n',
+  });
 
   const withoutAges = (text: string): string => text.replace(/ +(\d+[sm])+$/gm, '');
   for (const line of ['get po,svc', 'get all -o name', 'get cm/a svc/web', 'get cm a missing b']) {

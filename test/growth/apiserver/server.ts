@@ -6,8 +6,8 @@ import { generateKeyPairSync } from 'node:crypto';
 import { Agent, request } from 'node:https';
 import type { Kind } from '@flotilla/api';
 import { startCluster } from '@flotilla/apiserver/test/support/cluster';
+import { until } from '@flotilla/base/test/support/until';
 import { createEtcdClient } from '@flotilla/etcd-client';
-import { until } from '../../e2e/support/until.ts';
 import { definition, grownKind } from './custom-kind.ts';
 
 export interface Call {
@@ -84,7 +84,8 @@ export async function startGrowthServer(): Promise<GrowthServer> {
   // Wait, because a CustomResourceDefinition is served only a moment after it is stored.
   await until(
     'the custom resource is served',
-    async () => (await send({ method: 'GET', path: collectionPath(grownKind) })).code === 200,
+    async () => (await send({ method: 'GET', path: collectionPath(grownKind) })).code,
+    { equals: 200 },
   );
   return {
     send,

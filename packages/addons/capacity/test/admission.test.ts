@@ -2,6 +2,7 @@
  * Tests the VerticalPodAutoscaler CustomResourceDefinition and the capacity add-on's two admission policies against a
  * real API server.
  */
+import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
 import type { Pod } from '@flotilla/api';
 import { startCluster } from '@flotilla/apiserver/test/support/cluster';
@@ -43,7 +44,7 @@ t.before(async () => {
   await install('/apis/apiextensions.k8s.io/v1/customresourcedefinitions', autoscalerDefinition);
   for (const value of [8999, 9000])
     await install('/apis/scheduling.k8s.io/v1/priorityclasses', { metadata: { name: `p${value}` }, value });
-  while ((await client.get(autoscalers)).code === 404);
+  await until(async () => (await client.get(autoscalers)).code !== 404);
 });
 
 t.test(

@@ -2,7 +2,8 @@
 import { once } from 'node:events';
 import { configMaps, nodeIdentityPlace, nodes } from '@flotilla/api';
 import { createManualClock, systemClock } from '@flotilla/base';
-import { createDirectory, createRecordingLogger, describeFailure, until } from '@flotilla/linux/test/support/bench';
+import { until } from '@flotilla/base/test/support/until';
+import { createDirectory, createRecordingLogger, describeFailure } from '@flotilla/linux/test/support/bench';
 import t, { type Test } from 'tap';
 import { serveShutdown } from '../dist/components/node/kubelet-shutdown.js';
 import { drainNode, findNode, removeNode, whyNotReady } from '../dist/node-lifecycle/index.js';

@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { systemClock, systemRandomness } from '@flotilla/base';
+import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
 import { daemonEnvironment } from '../dist/assembly/launch.js';
 import {
@@ -153,7 +154,7 @@ void t.test('supervised children exit when their supervisor is killed', async (t
   t.ok(processIdentity(pid));
   parent.kill('SIGKILL');
   await once(parent, 'exit');
-  while (processIdentity(pid) !== undefined) await new Promise((resolve) => setTimeout(resolve, 5));
+  await until(() => processIdentity(pid) === undefined);
 });
 
 void t.test('processIdentity differs between processes, and is undefined for a PID that does not exist', (t) => {

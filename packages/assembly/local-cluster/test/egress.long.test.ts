@@ -9,10 +9,10 @@ import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
-import { setTimeout } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { createManualClock, silentLogger, systemClock } from '@flotilla/base';
+import { until } from '@flotilla/base/test/support/until';
 import { type EgressOptions, type EgressProviderName, startEgress } from '@flotilla/network';
 import {
   type OwnedNamespaces,
@@ -137,10 +137,6 @@ async function startServers(test: Test): Promise<number[]> {
 const run = async (file: string, ...args: string[]): Promise<string> =>
   (await promisify(execFile)(file, args, { env })).stdout.trim();
 
-async function until(condition: () => boolean | Promise<boolean>): Promise<void> {
-  while (!(await condition())) await setTimeout(20);
-}
-
 async function openNamespaces(t: Test) {
   const namespaces: OwnedNamespaces = await openClusterNamespaces();
   t.teardown(() => namespaces.close());
@@ -219,7 +215,7 @@ async function testProvider(t: Test, name: EgressProviderName, cluster: Namespac
     t.equal(await onSecond('bash', '--norc', '-c', hold, 'bash', ...other), `${limits.connections}\nopen`);
     const flows = await run('ss', '--no-header', '--udp', '--all', '--ipv4');
     t.ok(flows.split('\n').length < 30, flows);
-    await until(async () => (await onSecond(...probing(openPort))) === 'open');
+    await until(() => onSecond(...probing(openPort)), { equals: 'open' });
   });
 
   const command = { 'built-in': 'IPv4 packets', pasta: 'pas(ta|st)', slirp4netns: name }[name];
@@ -228,7 +224,7 @@ async function testProvider(t: Test, name: EgressProviderName, cluster: Namespac
     if (pid === undefined) throw new Error('the provider does not run');
     process.kill(pid, 'SIGKILL');
     await until(() => childrenLike(command).some((other) => other !== pid));
-    await until(async () => (await inside(...probing(openPort))) === 'open');
+    await until(() => inside(...probing(openPort)), { equals: 'open' });
     await egress.close();
     t.same(childrenLike(command), []);
   });
@@ -267,7 +263,7 @@ async function testDns(t: Test, { namespaces, inside }: Namespaces): Promise<voi
   t.equal(await dig('example.com'), '192.0.2.54', 'new name servers count at once, whatever was cached');
   writeFileSync('/etc/hosts', '192.0.2.7 db DB.example.com # ours\n2001:db8::7 db\n');
   t.equal(await dig('db.example.com', 'db', 'AAAA', '+tcp'), '192.0.2.7\n2001:db8::7', 'the hosts file comes first');
-  await until(() => readFileSync(resolverFile, 'utf8') === 'search corp.example\nnameserver 10.243.0.1\n');
+  await until(() => readFileSync(resolverFile, 'utf8'), { equals: 'search corp.example\nnameserver 10.243.0.1\n' });
 }
 
 const isInstalled = (program: string): boolean =>

@@ -1,10 +1,10 @@
 /** Runs a real local cluster in the test process, and tests adding, stopping, starting and removing its nodes. */
+import { until } from '@flotilla/base/test/support/until';
 import { onOwnMachine, sh } from '@flotilla/linux/test/support/own-machine';
 import { existsSync, readFileSync } from 'node:fs';
 import { configMaps, ingressClasses, nodes, revokedNodeKeys, storageClasses } from '@flotilla/api';
 import { systemClock as clock, systemRandomness } from '@flotilla/base';
 import { requireProvided, readRunning, stateDirectory } from '@flotilla/cluster';
-import { eventually } from '@flotilla/cluster/test/support/bench';
 import { describeFailure } from '@flotilla/linux/test/support/bench';
 import t, { type Test } from 'tap';
 import { readNodeChanges } from '../dist/config/node-changes.js';
@@ -53,11 +53,11 @@ async function checkStart(
     [['one', 'two'].map((problem) => ({ type: 'problem', problem })), ['two']],
   );
   onProblem('b', undefined);
-  await eventually(
+  await until(
     async () =>
       (await admin.api.resource(ingressClasses).list({})).items.length +
-        (await admin.api.resource(storageClasses).list({})).items.length ===
-      2,
+      (await admin.api.resource(storageClasses).list({})).items.length,
+    { equals: 2 },
   );
 }
 

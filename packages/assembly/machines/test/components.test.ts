@@ -5,8 +5,8 @@ import { createServer, get } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { setTimeout } from 'node:timers/promises';
 import { type Clock, silentLogger, systemClock } from '@flotilla/base';
+import { until } from '@flotilla/base/test/support/until';
 import { certificateFiles, ensureClusterCertificates, loadComponent, startComponent } from '@flotilla/cluster';
 import { reservePort } from '@flotilla/wire/test/support/reserve-ports';
 import t, { type Test } from 'tap';
@@ -58,7 +58,7 @@ void t.test(
     await t.rejects(watch, { code: 'ECONNRESET' });
     t.equal(await ask('/'), 'other');
     silent.clear();
-    while ((await ask('/')) !== 'own') await setTimeout(100);
+    await until(async () => (await ask('/')) === 'own', { pauseMs: 100 });
   },
 );
 
@@ -71,7 +71,7 @@ void t.test('log rotation rotates a log that exceeds the size limit, and keeps t
   });
   const read = (name: string): string => readFileSync(join(directory, name), 'utf8');
   await start(t, 'log-rotation', { directory, maxBytes: 5 });
-  while (read('big.log') !== '') await setTimeout(10);
+  await until(() => read('big.log'), { equals: '' });
   t.same(['big.log.1', 'big.log.2', 'small.log'].map(read), ['the newest', 'older', 'few']);
   t.notOk(existsSync(join(directory, 'small.log.1')));
 });

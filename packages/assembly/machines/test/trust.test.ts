@@ -10,7 +10,6 @@ import { createServer, get } from 'node:https';
 import { type AddressInfo, connect, createServer as createRelay } from 'node:net';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream';
-import { setTimeout as delay } from 'node:timers/promises';
 import {
   type KubeObject,
   type Node,
@@ -35,6 +34,7 @@ import { type ApiClient, type ResourceType, unlessNotFound } from '@flotilla/api
 import { publicKeyHash } from '@flotilla/base';
 import type { KeyPair } from '@flotilla/base/certificate';
 import { makeSigningRequest } from '@flotilla/base/certificate-signing-request';
+import { until } from '@flotilla/base/test/support/until';
 import { type StateDirectory, clusterKeyFiles } from '@flotilla/cluster';
 import { revokeNode } from '@flotilla/cluster/node-lifecycle';
 import { clientCertificate, requestCertificate, servingCertificate } from '@flotilla/kubelet';
@@ -58,10 +58,6 @@ const [unauthorized, forbidden] = [{ code: 401 }, { code: 403 }];
 const newToken = async (role: MachineRole): Promise<JoinString> =>
   parseJoinString(await createJoinString({ api, role }));
 const { token } = await newToken('worker');
-
-async function until(holds: () => Promise<unknown>): Promise<void> {
-  while (!(await holds())) await delay(10);
-}
 
 function create<T extends KubeObject>(client: ApiClient, type: ResourceType<T>, object: object): Promise<T> {
   const apiVersion = type.group === '' ? type.version : `${type.group}/${type.version}`;

@@ -1,8 +1,8 @@
 /**
  * Tests the guard of `flotilla chaos`, a separate `bin/flotilla.js` process that cleans up if the command is killed.
  */
-import { eventually } from '../support/flotilla.ts';
 import { namespaces } from '@flotilla/api';
+import { until } from '@flotilla/base/test/support/until';
 import { isPaused, processIdentity } from '@flotilla/cluster';
 import t from 'tap';
 import { serveApi } from '../support/api.ts';
@@ -15,7 +15,7 @@ void t.test(
   async (t) => {
     const { pid = 0 } = startProcess(t);
     const paused = { pid, identity: processIdentity(pid) ?? '' };
-    const pause = () => process.kill(pid, 'SIGSTOP') && eventually(() => isPaused(pid));
+    const pause = () => process.kill(pid, 'SIGSTOP') && until(() => isPaused(pid));
     const { put, client, kubeconfig, requests, routes } = await serveApi(t);
     await put({ kind: 'Namespace', metadata: { name: 'flotilla-chaos' } });
     const { uid = '' } = (await client.resource(namespaces).get({ name: 'flotilla-chaos' })).metadata;
@@ -27,12 +27,12 @@ void t.test(
     await guard.update({ namespace: { kubeconfig, uid } });
     await pause();
     await guard.update({ paused: { ...paused, limitMs: 1 } });
-    await eventually(() => !isPaused(pid));
+    await until(() => !isPaused(pid));
     await guard.update({ paused: { ...paused, limitMs: 600_000 } });
     await pause();
     t.strictSame(requests, []);
     guard.close();
-    await eventually(() => requests.length === 3);
+    await until(() => requests.length, { equals: 3 });
     t.equal(isPaused(pid), false);
     t.hasStrict(requests[1], { method: 'DELETE', body: { preconditions: { uid } } });
   },

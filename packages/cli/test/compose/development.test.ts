@@ -1,5 +1,6 @@
 /** Tests `flotilla compose build` and `flotilla compose watch`, and the image builds of `compose up`. */
-import { eventually, failure, flotilla, output, start } from '../support/flotilla.ts';
+import { until } from '@flotilla/base/test/support/until';
+import { failure, flotilla, output, start } from '../support/flotilla.ts';
 import { execFileSync } from 'node:child_process';
 import { chmodSync, mkdirSync, renameSync, rmSync, symlinkSync } from 'node:fs';
 import type { BuildRequest } from '@flotilla/oci/build';
@@ -233,7 +234,7 @@ void t.test(
       for (const list of [cluster.started, cluster.executions]) list.length = 0;
       up.output.stderr = '';
       for (const path of paths) save(path);
-      await eventually(() => cluster.started.length > 0 && up.output.stderr.includes('Started'));
+      await until(() => cluster.started.length > 0 && up.output.stderr.includes('Started'));
       return [
         cluster.started.join(),
         up.output.stderr.match(/ Built\n/g)?.length ?? 0,

@@ -1,5 +1,6 @@
 /** Tests `flotilla compose ps`, `logs`, `exec`, `config` and `convert`. */
-import { eventually, failure, flotilla, output, rows, start } from '../support/flotilla.ts';
+import { until } from '@flotilla/base/test/support/until';
+import { failure, flotilla, output, rows, start } from '../support/flotilla.ts';
 import { execFileSync } from 'node:child_process';
 import { readFileSync, statSync } from 'node:fs';
 import t from 'tap';
@@ -181,7 +182,7 @@ void t.test("compose exec runs a command in a running replica, and exits with th
 
   cluster.exitCode = undefined;
   const endless = start('compose exec web sleep');
-  await eventually(() => cluster.executions.length > 0);
+  await until(() => cluster.executions.length > 0);
   t.equal((await endless.pressCtrlC()).code, 130);
 });
 

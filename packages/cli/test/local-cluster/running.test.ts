@@ -2,7 +2,8 @@
  * Runs `flotilla up` with a whole cluster inside the test's process, and tests the other commands against that cluster.
  * No pod is ever started.
  */
-import { eventually, failure, flotilla, output, start } from '../support/flotilla.ts';
+import { until } from '@flotilla/base/test/support/until';
+import { failure, flotilla, output, start } from '../support/flotilla.ts';
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import t from 'tap';
@@ -92,9 +93,9 @@ void t.test("flotilla status prints the cluster's problems before its store memb
 });
 
 void t.test('flotilla delete on a Deployment also removes its ReplicaSets and pods', async (t) => {
-  t.match(await eventually(() => output('get pods')), /^NAME +READY +STATUS +RESTARTS +AGE\nweb-/);
+  t.match(await until(() => output('get pods')), /^NAME +READY +STATUS +RESTARTS +AGE\nweb-/);
   await output('delete deployment web');
-  await eventually(async () => (await output('get pods,rs -o name')) === '');
+  await until(() => output('get pods,rs -o name'), { equals: '' });
 });
 
 void t.test('the node subcommands add, stop, start and remove a node of a local cluster', async (t) => {
@@ -123,7 +124,7 @@ void t.test('Ctrl-C makes flotilla up stop the cluster and its dashboard proxy, 
   const [, link = ''] = await up.printed(/Dashboard: (\S+)/);
   t.equal((await up.pressCtrlC()).code, 0);
   t.equal(existsSync(`${root}/running.json`), false);
-  await eventually(() => fetch(link).then(() => false, Boolean));
+  await until(() => fetch(link).then(() => false, Boolean));
 });
 
 void t.test('progressText formats each event of a supervised process, such as a restart, as one line', async (t) => {

@@ -2,7 +2,8 @@
  * Tests what `flotilla up` does before a cluster runs: it resolves the project's clusters, reuses the flags of the last
  * start, and launches a background process or a service.
  */
-import { eventually, failure, output, rows, start } from '../support/flotilla.ts';
+import { until } from '@flotilla/base/test/support/until';
+import { failure, output, rows, start } from '../support/flotilla.ts';
 import {
   cpSync,
   existsSync,
@@ -170,7 +171,7 @@ void t.test('flotilla up waits until a cluster that is still stopping has stoppe
   const stopping = startProcess(t);
   markUp(state, { pid: stopping.pid, stopping: true });
   const up = start('up --detach --state-dir st');
-  await eventually(() => readdirSync('st').some((name) => name.startsWith('.lock-')));
+  await until(() => readdirSync('st').some((name) => name.startsWith('.lock-')));
   t.equal(existsSync(state.log('up')), false, 'it has started nothing yet');
   stopping.kill();
   t.equal((await up.ended).code, 0);

@@ -2,9 +2,9 @@
  * Runs `flotilla` commands inside the test's process, with given arguments and input, and returns their output and exit
  * code.
  */
+import { until } from '@flotilla/base/test/support/until';
 import './home.ts';
 import { PassThrough } from 'node:stream';
-import { setTimeout as delay } from 'node:timers/promises';
 
 const { runCommand } = await import('../../dist/run-program.js');
 
@@ -45,15 +45,6 @@ export async function withStreams<T>(
   return use().finally(() => running.splice(running.indexOf(output), 1));
 }
 
-/** Polls until `find` returns a truthy value, and returns that value. Only the test's own timeout limits the wait. */
-export async function eventually<T>(find: () => T | Promise<T>): Promise<NonNullable<T>> {
-  for (let pauseMs = 2; ; pauseMs = Math.min(2 * pauseMs, 100)) {
-    const found = await find();
-    if (found) return found;
-    await delay(pauseMs);
-  }
-}
-
 /**
  * Starts a `flotilla` command, and returns a handle to wait for its output or to interrupt it.
  * @param line the command's arguments. A string is split at spaces.
@@ -82,7 +73,7 @@ export function start(line: string | readonly string[], options: Options = {}) {
      * @throws Error if the command exits first
      */
     printed: (pattern: RegExp): Promise<RegExpExecArray> =>
-      eventually(() => {
+      until(() => {
         const found = pattern.exec(output.stdout) ?? pattern.exec(output.stderr);
         if (!found && result) throw new Error(`${args.join(' ')} ended without ${pattern}: ${JSON.stringify(result)}`);
         return found;

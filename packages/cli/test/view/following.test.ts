@@ -2,11 +2,11 @@
  * Tests the parts of `flotilla up` that keep running after the start: the live view, the printing of URLs, and the
  * applying of a manifest folder.
  */
-import { eventually } from '../support/flotilla.ts';
 import { once } from 'node:events';
 import { rmSync, symlinkSync } from 'node:fs';
 import { configMaps } from '@flotilla/api';
 import { createTaskGroup } from '@flotilla/base';
+import { until } from '@flotilla/base/test/support/until';
 import { openKubeConnection } from '@flotilla/cluster/kube';
 import t from 'tap';
 import { type TestApi, pod, serveApi } from '../support/api.ts';
@@ -165,7 +165,7 @@ void t.test(
     await setStatus('Service', { name: 'foreign' }, served('http://127.41.10.1:80/'));
     t.equal((await follow()).waitedMs, 3_000, 'it waits for an outdated address to be rewritten');
     await setStatus('Service', { name: 'web' }, served('http://127.40.0.3:80/'));
-    await eventually(() => printed.length > 1);
+    await until(() => printed.length > 1);
     t.strictSame(printed, ['Service late: http://127.40.0.2:80/', 'Service web: http://127.40.0.3:80/']);
   },
 );

@@ -7,6 +7,7 @@ import { once } from 'node:events';
 import { Resolver } from 'node:dns/promises';
 import { connect } from 'node:net';
 import { buffer } from 'node:stream/consumers';
+import { until } from '@flotilla/base/test/support/until';
 import dnsPacket, { type DecodedPacket, type Packet } from 'dns-packet';
 import t, { type Test } from 'tap';
 import { endpointSlices, namespaces, services } from '@flotilla/api';
@@ -105,14 +106,8 @@ async function addAlias({ client, resolver }: Bench, externalName = 'db.example.
   return name;
 }
 
-async function untilFound<T>(look: () => Promise<T>): Promise<T> {
-  for (;;) {
-    try {
-      return await look();
-    } catch {
-      await new Promise((resolve) => setTimeout(resolve, 5));
-    }
-  }
+function untilFound(look: () => Promise<string[]>): Promise<string[]> {
+  return until(look, { retryOn: () => true });
 }
 
 t.test(

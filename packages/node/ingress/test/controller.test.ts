@@ -9,6 +9,7 @@ import { connect as connectHttp2 } from 'node:http2';
 import { request as secureRequest } from 'node:https';
 import type { AddressInfo, Socket } from 'node:net';
 import { buffer, text } from 'node:stream/consumers';
+import { until } from '@flotilla/base/test/support/until';
 import t, { type Test } from 'tap';
 import WebSocket, { WebSocketServer } from 'ws';
 import {
@@ -137,7 +138,7 @@ t.test(
       const { status } = await client.resource(ingresses).get({ name: 'shop', namespace: 'shop' });
       return status?.loadBalancer?.ingress?.[0]?.ip;
     };
-    while ((await shown()) === undefined) await new Promise((resolve) => setTimeout(resolve, 5));
+    await until(async () => (await shown()) !== undefined);
     const { http = 0, https = 0 } = ingress.ports ?? {};
 
     const ask = async (path: string, host = 'shop.example', body = ''): Promise<string> => {
@@ -206,11 +207,8 @@ t.test(
     const ingress = await startIngress({ client, address: '127.0.0.1', ...ports, clock, logger: silentLogger });
     t.teardown(() => ingress.close());
     const told = async (reason: string): Promise<string | undefined> => {
-      for (;;) {
-        const event = (await client.resource(events).list()).items.find((one) => one.reason === reason);
-        if (event) return event.message;
-        await sleep(systemClock, 5);
-      }
+      const find = async () => (await client.resource(events).list()).items.find((one) => one.reason === reason);
+      return (await until(find)).message;
     };
     const shown = async () => (await client.resource(ingresses).get(metadata)).status?.loadBalancer?.ingress ?? [];
     t.match(await told('ListenFailed'), 'address already in use');
@@ -238,9 +236,6 @@ t.test(
         .resource(ingresses)
         .create({ apiVersion, kind: 'Ingress', metadata: { name: 'web', namespace }, spec });
     };
-    const until = async (isTrue: () => Promise<boolean>): Promise<void> => {
-      while (!(await isTrue())) await sleep(systemClock, 5);
-    };
     const hasAddress = async (namespace: string): Promise<boolean> =>
       ((await client.resource(ingresses).get({ name: 'web', namespace })).status?.loadBalancer?.ingress ?? []).length >
       0;
@@ -260,7 +255,7 @@ t.test(
       logger: silentLogger,
     });
     t.teardown(() => ingress.close());
-    await until(async () => (await conflicts()).length === 2);
+    await until(async () => (await conflicts()).length, { equals: 2 });
     for (const { message } of await conflicts())
       t.equal(message, 'The older Ingress production/web serves the prefix /api of shop.localhost');
     t.same(await Promise.all(['production', 'partial', 'staging'].map(hasAddress)), [true, true, false]);
@@ -299,8 +294,7 @@ async function openDefaultBackend(t: Test, pod: Server, options: Partial<Ingress
     return started;
   };
   const controller = await start(options);
-  while (!controller.ports) await sleep(systemClock, 5);
-  const { http, https } = controller.ports;
+  const { http, https } = await until(() => controller.ports);
   const ask = async (more: RequestOptions = {}): Promise<IncomingMessage> => {
     const asked = request({ host: '127.0.0.1', port: http, agent: false, ...more }).end();
     return ((await once(asked, 'response')) as [IncomingMessage])[0];
@@ -361,7 +355,7 @@ t.test('requests stop going to a pod when its EndpointSlice is deleted', async (
   const status = async () => (await ask()).resume().statusCode;
   t.equal(await status(), 200);
   await client.resource(endpointSlices).delete({ namespace: 'shop', name: `web-${portOf(pod)}` });
-  while ((await status()) === 200) await sleep(systemClock, 5);
+  await until(async () => (await status()) !== 200);
   t.equal(await status(), 503);
 });
 

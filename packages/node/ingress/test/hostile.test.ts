@@ -5,6 +5,7 @@ import { type ClientHttp2Session, type OutgoingHttpHeaders, connect as connectHt
 import { type AddressInfo, type Socket, connect } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { connect as connectTls } from 'node:tls';
+import { until } from '@flotilla/base/test/support/until';
 import t, { type Test } from 'tap';
 import { endpointSlices, ingressClasses, ingresses, namespaces, secrets, serviceCidrs, services } from '@flotilla/api';
 import { createMemoryServer } from '@flotilla/api-client';
@@ -82,8 +83,7 @@ async function open(t: Test, options: BenchOptions = {}): Promise<Bench> {
   });
   const place = { address: '127.0.0.1', httpPort: 0, httpsPort: 0 };
   const ingress = await startIngress({ client, ...place, ...context, logger: silentLogger });
-  while (!ingress.ports) await new Promise((resolve) => setTimeout(resolve, 5));
-  const { http, https } = ingress.ports;
+  const { http, https } = await until(() => ingress.ports);
   const session = connectHttp2(`https://127.0.0.1:${https}`, { rejectUnauthorized: false });
   await once(session, 'connect');
   t.teardown(() => {
@@ -396,7 +396,7 @@ t.test('a newer Ingress in another namespace cannot replace the TLS certificate 
   t.teardown(() => ingress.close());
   const isServed = async () =>
     (await client.resource(ingresses).get({ name: 'web', namespace: 'shop' })).status?.loadBalancer?.ingress;
-  while (!(await isServed())) await new Promise((resolve) => setTimeout(resolve, 5));
+  await until(isServed);
   const socket = connectTls({
     host: '127.0.0.1',
     port: ingress.ports?.https,

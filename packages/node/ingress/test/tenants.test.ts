@@ -7,6 +7,7 @@ import { type IncomingMessage, createServer, request } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { connect as connectTls } from 'node:tls';
+import { until } from '@flotilla/base/test/support/until';
 import t, { type Test } from 'tap';
 import {
   type Ingress,
@@ -23,7 +24,7 @@ import {
   services,
 } from '@flotilla/api';
 import { createMemoryServer } from '@flotilla/api-client';
-import { type Dial, createManualClock, dialTcp, ownNetwork, silentLogger, sleep, systemClock } from '@flotilla/base';
+import { type Dial, createManualClock, dialTcp, ownNetwork, silentLogger } from '@flotilla/base';
 import { makeCertificate } from '@flotilla/base/certificate';
 import { controllerName, startIngress } from '@flotilla/ingress';
 
@@ -36,10 +37,6 @@ const rule = (host: string | undefined, path = '/', service = 'web') => ({
   ...(host !== undefined && { host }),
   http: { paths: [{ path, pathType: 'Prefix', backend: backendOf(service) }] },
 });
-
-async function until(isTrue: () => Promise<boolean>): Promise<void> {
-  while (!(await isTrue())) await sleep(systemClock, 5);
-}
 
 /**
  * Creates a cluster with three namespaces, each with one pod behind the Service `web`. `admin` enforces no Pod Security
@@ -212,7 +209,7 @@ t.test(
     const { client, create, start } = await openCluster(t, async () => {
       if (++dials > 1) return;
       await client.resource(ingresses).delete({ namespace: 'shop', name: 'shop' });
-      await until(async () => (await ask('shop.example/')) === 'evil');
+      await until(() => ask('shop.example/'), { equals: 'evil' });
       throw new Error('the connection timed out');
     });
     await create('shop', 'shop', { rules: [rule('shop.example')] });
@@ -246,12 +243,12 @@ t.test(
     await first.close();
     await edit('evil', 'old', { rules: [rule('shop.example')] });
     const controllers = await Promise.all([start(), start()]);
-    await until(async () => (await recorded('evil')) === '2 shop.example\n');
+    await until(() => recorded('evil'), { equals: '2 shop.example\n' });
     for (const { ask } of controllers) t.equal(await ask('shop.example/'), 'shop');
 
     await client.resource(ingresses).delete({ namespace: 'shop', name: 'shop' });
     await until(async () => (await recorded('shop')) === undefined);
-    for (const { ask } of controllers) await until(async () => (await ask('shop.example/')) === 'evil');
+    for (const { ask } of controllers) await until(() => ask('shop.example/'), { equals: 'evil' });
   },
 );
 
@@ -306,7 +303,7 @@ t.test(
     t.same(await Promise.all(['shop.example', 'evil.example'].map(certificateOf)), ['shop', 'evil']);
     t.match(await certificateOf('plain.test'), 'Fake Certificate');
     await share('*=admin');
-    await until(async () => (await certificateOf('plain.test')) === 'admin');
+    await until(() => certificateOf('plain.test'), { equals: 'admin' });
     t.equal(await certificateOf('shop.example'), 'shop');
   },
 );

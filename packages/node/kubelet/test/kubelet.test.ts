@@ -8,12 +8,13 @@ import { createConnection } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { connect } from 'node:tls';
+import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
 import { events, forbidden, leases, nodes, pods, services } from '@flotilla/api';
 import { measureDirectoryUsage } from '@flotilla/linux';
 import { testCertificates } from '@flotilla/oci/test/support/certificates';
 import { isReady, main, openKubelet, sh, readContainerLog } from './support/kubelet-bench.ts';
-import { processRuns, until } from '@flotilla/runtime/test/support/runtime-bench';
+import { processRuns } from '@flotilla/runtime/test/support/runtime-bench';
 
 const linux = { skip: process.platform !== 'linux' && 'needs Linux' };
 
@@ -69,7 +70,9 @@ t.test('the kubelet restores its Node after another client changes the status or
   const conditions = [{ type: 'Ready', status: 'Unknown', reason: 'NodeStatusUnknown' }];
   const patch = { type: 'application/strategic-merge-patch+json', body: { status: { conditions } } } as const;
   await resource.patch({ name: 'node-1' }, patch, { subresource: 'status' });
-  await until(async () => (await resource.get({ name: 'node-1' })).status?.conditions?.at(-1)?.status === 'True');
+  await until(async () => (await resource.get({ name: 'node-1' })).status?.conditions?.at(-1)?.status, {
+    equals: 'True',
+  });
   const { uid } = (await resource.get({ name: 'node-1' })).metadata;
   await resource.delete({ name: 'node-1' });
   const again = await until(() => resource.get({ name: 'node-1' }).catch(() => undefined));
@@ -107,9 +110,9 @@ t.test(
     };
     const patch = { type: 'application/merge-patch+json', body: { status: { addresses: old } } } as const;
     await resource.patch({ name: 'node-1' }, patch, { subresource: 'status' });
-    await until(async () => (await addresses()) === 'node-1');
+    await until(addresses, { equals: 'node-1' });
     bench.api.intercept = () => undefined;
-    await until(async () => (await addresses()) === '127.0.0.1,node-1');
+    await until(addresses, { equals: '127.0.0.1,node-1' });
   },
 );
 
@@ -218,7 +221,7 @@ t.test(
     bench.api.intercept = () => {
       throw new Error('down');
     };
-    await until(async () => (await readContainerLog(bench, 'web', '?previous=true')) === 'run\n');
+    await until(() => readContainerLog(bench, 'web', '?previous=true'), { equals: 'run\n' });
     bench.api.intercept = () => undefined;
     await bench.podUntil('web', ({ status }) => (status?.containerStatuses?.[0]?.restartCount ?? 0) >= 1);
   },
@@ -252,7 +255,7 @@ t.test(
       restartPolicy: 'Never',
       containers: [main(sh(`echo one; echo two; while [ ! -e ${gate} ]; do sleep 0.02; done; echo three; printf end`))],
     });
-    await until(async () => (await readContainerLog(bench, 'logs')) === 'one\ntwo\n');
+    await until(() => readContainerLog(bench, 'logs'), { equals: 'one\ntwo\n' });
     t.equal(await readContainerLog(bench, 'logs', '?tailLines=1'), 'two\n');
     t.equal(await readContainerLog(bench, 'logs', '?tailLines=0'), '');
     t.equal(await readContainerLog(bench, 'logs', '?limitBytes=5'), 'one\nt');

@@ -2,6 +2,7 @@
  * Tests the mount table, the kubelet's data directory, memory directories, and the measuring, removing and copying of
  * directory trees.
  */
+import { until } from '@flotilla/base/test/support/until';
 import { coverDirectory, hideProgram, onOwnMachine, sh, standIn } from './support/own-machine.ts';
 import { getEventListeners } from 'node:events';
 import {
@@ -34,15 +35,7 @@ import {
   unmountBelow,
 } from '@flotilla/linux';
 import { parseMounts } from '../dist/machine-mounts.js';
-import {
-  createDirectory,
-  createFiles,
-  describeFailure,
-  idleScript,
-  override,
-  startScript,
-  until,
-} from './support/bench.ts';
+import { createDirectory, createFiles, describeFailure, idleScript, override, startScript } from './support/bench.ts';
 
 const options = onOwnMachine();
 const { signal } = new AbortController();

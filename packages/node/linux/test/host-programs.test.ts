@@ -2,6 +2,7 @@
  * Tests user namespaces and subordinate IDs, the lookup of required host programs, the systemd helpers, and cleanup
  * hooks.
  */
+import { until } from '@flotilla/base/test/support/until';
 import { coverDirectory, coverFile, hideProgram, onOwnMachine, sh, standIn } from './support/own-machine.ts';
 import { spawn } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -29,7 +30,7 @@ import {
   userNamespaceOf,
   usermodCommand,
 } from '@flotilla/linux';
-import { createDirectory, createFiles, describeFailure, override, until } from './support/bench.ts';
+import { createDirectory, createFiles, describeFailure, override } from './support/bench.ts';
 
 const options = onOwnMachine();
 const allIds = '         0          0 4294967295\n';

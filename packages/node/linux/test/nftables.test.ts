@@ -1,6 +1,7 @@
 /**
  * Tests `runNft`, the watch for other programs' nftables changes, and the table keeper, which repairs changed tables.
  */
+import { until } from '@flotilla/base/test/support/until';
 import { hideProgram, onOwnMachine, sh, standIn } from './support/own-machine.ts';
 import { getEventListeners } from 'node:events';
 import { closeSync, openSync, writeSync } from 'node:fs';
@@ -9,7 +10,7 @@ import { createManualClock, systemClock } from '@flotilla/base';
 import { listChildProcesses, createTableKeeper, runNft, tableRemoval, tableReplacement } from '@flotilla/linux';
 import { isOwnSender } from '../dist/nftables/nft.js';
 import { followTableChanges } from '../dist/nftables/table-changes.js';
-import { createRecordingLogger, describeFailure, override, until } from './support/bench.ts';
+import { createRecordingLogger, describeFailure, override } from './support/bench.ts';
 
 const options = onOwnMachine('nft');
 
@@ -241,11 +242,11 @@ t.test(
       `lost nftables rules would not be noticed, because the Perl helper that watches them fails: ${reason}`;
     standIn(t, 'perl', 'echo "still none" >&2');
     await clock.advance(2000);
-    await until(() => seen.problems.length === 2);
+    await until(() => seen.problems.length, { equals: 2 });
     t.strictSame(logger.take(), [['warn', 'failed to watch nftables for lost rules', { reason: 'no netlink' }]]);
     standIn(t, 'perl', workingHelper);
     await clock.advance(2000);
-    await until(() => table.rewrites === 1);
+    await until(() => table.rewrites, { equals: 1 });
     t.strictSame(seen.problems, [problem('no netlink'), problem('still none'), undefined]);
   },
 );

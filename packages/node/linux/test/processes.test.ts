@@ -2,6 +2,7 @@
  * Tests the functions that read processes from /proc and send signals. For states that are hard to reach, the test
  * bind-mounts its own files over a real process's /proc directory.
  */
+import { until } from '@flotilla/base/test/support/until';
 import { coverDirectory, coverFile, onOwnMachine, sh } from './support/own-machine.ts';
 import { once } from 'node:events';
 import { readFileSync, readdirSync } from 'node:fs';
@@ -32,7 +33,7 @@ import {
   signalGroup,
 } from '@flotilla/linux';
 import { findExiting, listThreadIds } from '../dist/process-table.js';
-import { type FileTable, createFiles, idleScript, override, startScript, until } from './support/bench.ts';
+import { type FileTable, createFiles, idleScript, override, startScript } from './support/bench.ts';
 
 const options = onOwnMachine();
 const gonePid = 4_194_303;

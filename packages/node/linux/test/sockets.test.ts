@@ -2,6 +2,7 @@
  * Tests Unix sockets with long paths, the lookup of the owners of TCP sockets, and sockets in another network
  * namespace.
  */
+import { until } from '@flotilla/base/test/support/until';
 import { coverDirectory, onOwnMachine, sh, standIn } from './support/own-machine.ts';
 import { once } from 'node:events';
 import { existsSync, readdirSync, statSync, writeFileSync } from 'node:fs';
@@ -17,7 +18,7 @@ import {
   peerUid,
   wildcardListeners,
 } from '@flotilla/linux';
-import { createDirectory, idleScript, override, startScript, until } from './support/bench.ts';
+import { createDirectory, idleScript, override, startScript } from './support/bench.ts';
 
 const options = onOwnMachine();
 const longName = 'long'.repeat(40);

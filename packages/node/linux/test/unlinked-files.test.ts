@@ -1,9 +1,10 @@
 /** Tests `findUnlinkedFiles`, which finds deleted files that processes still hold open or mapped. */
 import { readFileSync, readdirSync, readlinkSync, statSync } from 'node:fs';
 import { machineHas, needs } from '@flotilla/base/test/support/machine-abilities';
+import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
 import { mountNamespacePeers, findUnlinkedFiles } from '@flotilla/linux';
-import { createDirectory, idleScript, startScript, until } from './support/bench.ts';
+import { createDirectory, idleScript, startScript } from './support/bench.ts';
 
 const outliveMainThread = `import ctypes, sys, tempfile, threading
 held = tempfile.TemporaryFile(buffering=0)
@@ -30,7 +31,7 @@ t.test(
   async (t) => {
     const env = { ...process.env, PROGRAM: outliveMainThread };
     const { pid } = await startScript(t, 'exec python3 -c "$PROGRAM"', { env });
-    await until(() => readFileSync(`/proc/${pid}/stat`, 'utf8').includes(') Z '));
+    await until(() => readFileSync(`/proc/${pid}/stat`, 'utf8'), { includes: ') Z ' });
     t.ok(mountNamespacePeers()(process.pid).includes(pid));
     t.ok((await findUnlinkedFiles([pid])).some(({ bytes }) => bytes === 65_536));
   },

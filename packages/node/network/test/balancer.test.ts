@@ -1,9 +1,10 @@
 /** Tests the load balancer that hands accepted sockets over to servers on the same machine. */
 import { connect, type Socket } from 'node:net';
 import { once } from 'node:events';
+import { until } from '@flotilla/base/test/support/until';
 import t, { type Test } from 'tap';
 import { createManualClock } from '@flotilla/base';
-import { createRecordingLogger, until } from '@flotilla/linux/test/support/bench';
+import { createRecordingLogger } from '@flotilla/linux/test/support/bench';
 import { type Acceptor, startBalancer } from '@flotilla/network';
 import { awaitEnd, connectTo, owned, receive, startServer } from './support/sockets.ts';
 

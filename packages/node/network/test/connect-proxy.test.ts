@@ -3,9 +3,10 @@ import { existsSync } from 'node:fs';
 import { type Socket, connect } from 'node:net';
 import { dirname, join } from 'node:path';
 import { text } from 'node:stream/consumers';
+import { until } from '@flotilla/base/test/support/until';
 import t, { type Test } from 'tap';
 import { type DialTarget, dialTcp } from '@flotilla/base';
-import { createDirectory, createRecordingLogger, until } from '@flotilla/linux/test/support/bench';
+import { createDirectory, createRecordingLogger } from '@flotilla/linux/test/support/bench';
 import { startConnectProxy } from '@flotilla/network';
 import { awaitEnd, owned, receive, squeezeBudget, startServer } from './support/sockets.ts';
 

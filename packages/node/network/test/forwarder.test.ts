@@ -5,7 +5,8 @@ import { once } from 'node:events';
 import { type AddressInfo, type Socket, createConnection, createServer } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { createManualClock, silentLogger, systemClock } from '@flotilla/base';
-import { createRecordingLogger, until } from '@flotilla/linux/test/support/bench';
+import { until } from '@flotilla/base/test/support/until';
+import { createRecordingLogger } from '@flotilla/linux/test/support/bench';
 import { type Forwarder, startForwarder } from '@flotilla/network';
 import t, { type Test } from 'tap';
 import { awaitEnd, connectTo, findClosedPort, receive, squeezeBudget, startServer } from './support/sockets.ts';
@@ -278,7 +279,7 @@ t.test("the forwarder supports half-close from either side after the backend's f
   await awaitEnd(backend);
   backend.end('late answer');
   t.equal(await text(client), 'late answer');
-  await until(() => forwarder.backendsInUse().size === 0);
+  await until(() => forwarder.backendsInUse().size, { equals: 0 });
 
   const other = await open(first);
   other.backend.end('a');
@@ -307,10 +308,10 @@ t.test('the forwarder keeps a client waiting for 5 s while every backend refuses
   backends.splice(0, 2, { name: 'dead', host: '127.0.0.1', port: await findClosedPort(t) });
   const client = await connectTo(t, forwarder.port);
   const attempts = (): number => logger.lines.filter(([, message]) => message.startsWith('backend failed')).length;
-  await until(() => attempts() === 1);
+  await until(attempts, { equals: 1 });
   t.match(logger.lines[0], ['debug', 'forwarded connection broke', { reason: /ECONNREFUSED/ }]);
   await clock.advance(25);
-  await until(() => attempts() === 2);
+  await until(attempts, { equals: 2 });
   backends.length = 0;
   client.end();
   await awaitEnd(client);
@@ -319,7 +320,7 @@ t.test('the forwarder keeps a client waiting for 5 s while every backend refuses
 
   const held = await connectTo(t, forwarder.port);
   held.write('first flight');
-  await until(() => clock.pending === 1);
+  await until(() => clock.pending, { equals: 1 });
   await clock.advance(4999);
   t.equal(clock.pending, 1);
   await clock.advance(1);

@@ -1,11 +1,12 @@
 /** Tests when the kubelet reconciles the machine's pod network, and which problems it reports. */
+import { until } from '@flotilla/base/test/support/until';
 import { coverDirectory, hideProgram, sh, standIn } from '@flotilla/linux/test/support/own-machine';
 import { setTimeout } from 'node:timers/promises';
 import t, { type Test } from 'tap';
 import { type Node, type Pod, nodes } from '@flotilla/api';
 import { createMemoryServer } from '@flotilla/api-client';
 import { createManualClock, createTaskGroup } from '@flotilla/base';
-import { createFiles, createRecordingLogger, until } from '@flotilla/linux/test/support/bench';
+import { createFiles, createRecordingLogger } from '@flotilla/linux/test/support/bench';
 import { type PodRouteSettings, createPodRoutes } from '@flotilla/network';
 import {
   asRootOfNode as options,

@@ -6,11 +6,12 @@ import { once } from 'node:events';
 import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
+import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
 import { endpointSlices, events, pods, services } from '@flotilla/api';
 import { type Clock, type NetworkAccess, createManualClock, ownNetwork, silentLogger } from '@flotilla/base';
 import { holdPort, startProxy } from '@flotilla/proxy';
-import { ask, call, closed, openProxy, startEndpoint, testAddress, testPort, until } from './support/proxy-bench.ts';
+import { ask, call, closed, openProxy, startEndpoint, testAddress, testPort } from './support/proxy-bench.ts';
 
 const clusterIP = testAddress(1);
 const first = testAddress(11);
@@ -272,7 +273,7 @@ t.test('the proxy moves a UDP client away from an endpoint that is no longer rea
   let answer = '';
   const client = createSocket('udp4', (message) => (answer = message.toString()));
   t.teardown(() => client.close());
-  const answeredBy = (address: string): Promise<boolean> =>
+  const answeredBy = (address: string): Promise<void> =>
     until(() => {
       client.send('hello', testPort, clusterIP);
       return answer === address;
@@ -299,7 +300,7 @@ t.test(
     await once(owner.stdout, 'data');
     await bench.createService('web', { clusterIP });
     await bench.setEndpoints('web', testPort, { [first]: ready });
-    await until(() => bench.proxy.routes().length === 1);
+    await until(() => bench.proxy.routes().length, { equals: 1 });
     t.equal(await ask(clusterIP), first);
     t.same(bench.proxy.routes(), [{ route: `TCP ${clusterIP}:${testPort}`, listening: false }]);
     owner.kill('SIGKILL');

@@ -4,6 +4,7 @@
  */
 import { lstatSync, mkdirSync, readFileSync, readdirSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
 import { systemClock } from '@flotilla/base';
 import type { ContainerConfig } from '@flotilla/cri';
@@ -16,7 +17,7 @@ import {
   writeImageArchive,
 } from '@flotilla/oci/test/support/image-bench';
 import { isRoot } from './support/other-users.ts';
-import { containerConfig, createContainer, logTexts, sandboxConfig, until } from './support/runtime-bench.ts';
+import { containerConfig, createContainer, logTexts, sandboxConfig } from './support/runtime-bench.ts';
 import { openSandboxBench, whereAllowed } from './support/sandbox-bench.ts';
 
 const skip = whereAllowed.skip || withImageTools.skip || (!isRoot && 'needs root');
@@ -45,7 +46,7 @@ await t.test('the sandbox runtime withstands malicious images', { skip }, async 
       container_id: await createContainer(containers, pod, containerConfig(['sh', '-c', script], own)),
     };
     await containers.startContainer(container);
-    await until(async () => (await containers.containerStatus(container)).status.state === 'CONTAINER_EXITED');
+    await until(async () => (await containers.containerStatus(container)).status.state, { equals: 'CONTAINER_EXITED' });
     return logTexts(join(bench.logDirectory, 'pod', own.log_path));
   }
 

@@ -18,6 +18,7 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
 import { systemClock } from '@flotilla/base';
 import { sized } from '@flotilla/base/test/support/test-run';
@@ -27,7 +28,7 @@ import { busyboxEntries, packTar, temporaryDirectory, writeImageArchive } from '
 import { serveImage } from '@flotilla/oci/test/support/memory-registry';
 import { startContainerd, withContainerd } from './support/containerd-bench.ts';
 import { oddImages } from './support/odd-images.ts';
-import { containerConfig, logTexts, sandboxConfig, until } from './support/runtime-bench.ts';
+import { containerConfig, logTexts, sandboxConfig } from './support/runtime-bench.ts';
 import { openSandboxBench, whereAllowed } from './support/sandbox-bench.ts';
 
 const asRoot = { skip: whereAllowed.skip || withContainerd.skip };
@@ -44,7 +45,7 @@ async function openPod({ containers }: NodeRuntime, logDirectory: string) {
     const config = containerConfig(['/bin/sh', '-c', `exec 2>&1; ${script}; echo end`], own);
     const container = await containers.createContainer({ pod_sandbox_id: podId, config, sandbox_config: pod });
     await containers.startContainer(container);
-    await until(async () => (await containers.containerStatus(container)).status.state === 'CONTAINER_EXITED');
+    await until(async () => (await containers.containerStatus(container)).status.state, { equals: 'CONTAINER_EXITED' });
     return logTexts(join(pod.log_directory, own.log_path));
   };
 }

@@ -9,6 +9,7 @@ import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { until } from '@flotilla/base/test/support/until';
 import t, { type Test } from 'tap';
 import type { LinuxContainerResources } from '@flotilla/cri';
 import {
@@ -31,7 +32,7 @@ import {
 } from '@flotilla/linux';
 import { openClusterNamespaces } from '@flotilla/runtime';
 import { isRoot, plainUser, plainUid, runAgain } from './support/other-users.ts';
-import { containerConfig, createContainer, sandboxConfig, until } from './support/runtime-bench.ts';
+import { containerConfig, createContainer, sandboxConfig } from './support/runtime-bench.ts';
 import { openSandboxBench, whereAllowed, type SandboxBench } from './support/sandbox-bench.ts';
 
 const read = (cgroup: Cgroup, file: string): string => readCgroupFile(cgroup, file).trim();
@@ -106,7 +107,7 @@ for (const top of bareV2.length > 0 ? [delegated, bareV2] : [delegated]) {
       test.equal(childCgroupNames(parent).length, 1);
       const orphans = listDescendants(owner.pid ?? 0).flatMap((pid) => identifyProcess(pid) ?? []);
       owner.kill('SIGKILL');
-      await until(() => childCgroupNames(parent).length === 0);
+      await until(() => childCgroupNames(parent).length, { equals: 0 });
       // Wait for all processes to exit before the directory is removed, because a container's parent shell may still be
       // writing the exit code into it.
       await until(() => !orphans.some(isRunning));

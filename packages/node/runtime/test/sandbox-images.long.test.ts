@@ -5,6 +5,7 @@
 import { chmodSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { sampledTests } from '@flotilla/base/test/support/test-run';
+import { until } from '@flotilla/base/test/support/until';
 import t, { type Test } from 'tap';
 import type { ContainerConfig, RuntimeNotice } from '@flotilla/cri';
 import { openImageLibrary } from '@flotilla/oci';
@@ -20,7 +21,7 @@ import {
   type LayerEntry,
 } from '@flotilla/oci/test/support/image-bench';
 import { type OtherRun, hasOtherUsers, isRoot, plainUser, runAgain, userWithRange } from './support/other-users.ts';
-import { containerConfig, createContainer, logTexts, sandboxConfig, until } from './support/runtime-bench.ts';
+import { containerConfig, createContainer, logTexts, sandboxConfig } from './support/runtime-bench.ts';
 import { openSandboxBench, whereAllowed, type SandboxBench } from './support/sandbox-bench.ts';
 
 const withAll = { skip: whereAllowed.skip || withImageTools.skip };
@@ -343,7 +344,7 @@ await check('the sandbox runtime stops a container with the stop signal of its i
     ],
   });
   const id = await bench.start('quits:1');
-  await until(() => logTexts(join(bench.logDirectory, 'pod/main/0.log')).includes('ready'));
+  await until(() => logTexts(join(bench.logDirectory, 'pod/main/0.log')), { includes: 'ready' });
   await bench.node.containers.stopContainer({ container_id: id, timeout: 60 });
   test.equal((await bench.node.containers.containerStatus({ container_id: id })).status.exit_code, 7);
 });

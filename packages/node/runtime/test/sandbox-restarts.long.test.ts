@@ -6,10 +6,11 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { existsSync, readFileSync, readdirSync, readlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { allEnded } from '@flotilla/base';
+import { until } from '@flotilla/base/test/support/until';
 import { childCgroupNames } from '@flotilla/linux';
 import { sized } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
-import { containerConfig, createContainer, sandboxConfig, until } from './support/runtime-bench.ts';
+import { containerConfig, createContainer, sandboxConfig } from './support/runtime-bench.ts';
 import { openSandboxBench, whereAllowed, type SandboxBench } from './support/sandbox-bench.ts';
 import { temporaryDirectory } from '@flotilla/oci/test/support/image-bench';
 

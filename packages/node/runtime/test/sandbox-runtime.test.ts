@@ -19,12 +19,13 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { until } from '@flotilla/base/test/support/until';
 import t, { type Test } from 'tap';
 import type { ContainerConfig } from '@flotilla/cri';
 import { isBelow, listDescendants, machineMounts } from '@flotilla/linux';
 import { findKeptNamespaces, keepNamespaces, openClusterNamespaces, remedyFor } from '@flotilla/runtime';
 import { maskedPaths } from '../dist/masked-paths.js';
-import { containerConfig, createContainer, logTexts, sandboxConfig, until } from './support/runtime-bench.ts';
+import { containerConfig, createContainer, logTexts, sandboxConfig } from './support/runtime-bench.ts';
 import { openSandboxBench, whereAllowed, type SandboxBench } from './support/sandbox-bench.ts';
 
 const server = (name: string): readonly string[] => [
@@ -73,9 +74,9 @@ await t.test(
         const answer = await until(async () => {
           const request = { container_id: id, cmd: ['node', '-e', ask], timeout: 0 };
           const { exit_code: code, stdout } = await bench.node.containers.execSync(request);
-          return code === 0 && Buffer.from(stdout).toString();
+          return code === 0 && Buffer.from(stdout);
         });
-        test.equal(answer, ['one', 'two'][index]);
+        test.equal(answer.toString(), ['one', 'two'][index]);
       }
     }
   },
@@ -447,7 +448,7 @@ await t.test(
     cpSync(atKill, records, { recursive: true });
     test.not(namespacesOf(bench).length, 0);
     await bench.reopen();
-    await until(() => namespacesOf(bench).length === 0);
+    await until(() => namespacesOf(bench).length, { equals: 0 });
   },
 );
 
@@ -480,7 +481,7 @@ await t.test(
       stdio: 'inherit',
     });
     test.same(await once(owner, 'exit'), [null, 'SIGKILL']);
-    await until(() => readdirSync(directory).length === 0);
+    await until(() => readdirSync(directory).length, { equals: 0 });
   },
 );
 

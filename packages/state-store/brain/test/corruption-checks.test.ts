@@ -2,11 +2,12 @@
  * Tests the corruption checks (periodic, after compaction, and at startup) with a database that returns altered data.
  */
 import { crc32 } from 'node:zlib';
+import { until } from '@flotilla/base/test/support/until';
 import t, { type Test } from 'tap';
 import type { Brain } from '@flotilla/brain';
 import { type OpenDatabase, type Row, openDiskDatabase } from '@flotilla/store';
 import { etcdserverpb, toId } from '@flotilla/wire';
-import { type ClusterPlan, type TestClient, connect, planCluster, startMember, until } from './support/cluster.ts';
+import { type ClusterPlan, type TestClient, connect, planCluster, startMember } from './support/cluster.ts';
 
 const { CORRUPT } = etcdserverpb.AlarmType;
 const bytes = (text: string): Uint8Array => Buffer.from(text);

@@ -1,11 +1,12 @@
 /** Tests the embedded store, which the npm package exports as `flotilla/brain`. */
 import { existsSync, rmSync } from 'node:fs';
 import { createServer } from 'node:net';
+import { until } from '@flotilla/base/test/support/until';
 import t, { type Test } from 'tap';
 import { makeRamDirectory } from '@flotilla/base/test/support/ram-disk';
 import { type Brain, startBrain } from '@flotilla/brain/embedded';
 import { StatusCode } from '@flotilla/wire';
-import { type TestClient, connect, until } from './support/cluster.ts';
+import { type TestClient, connect } from './support/cluster.ts';
 
 const bytes = (text: string): Uint8Array => Buffer.from(text);
 

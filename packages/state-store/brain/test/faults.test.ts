@@ -5,6 +5,7 @@
 import fs from 'node:fs/promises';
 import path from 'node:path';
 import { markHandled } from '@flotilla/base';
+import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
 import { type Brain, type Files, type OpenFile, createSystemFiles } from '@flotilla/brain';
 import type { etcdserverpb } from '@flotilla/wire';
@@ -16,7 +17,6 @@ import {
   startAll,
   startMember,
   stopProcess,
-  until,
 } from './support/cluster.ts';
 import { stallingFiles } from './support/stalling-files.ts';
 
@@ -171,7 +171,7 @@ t.test(
     const client = connect(plan.endpoints[leader] ?? '');
     t.teardown(() => client.close());
     for (let i = 0; i < 20; i++) await client.kv.Put({ key: key(`k${i}`) });
-    await until(() => new Set(brains.map((brain) => brain?.status().revision)).size === 1);
+    await until(() => new Set(brains.map((brain) => brain?.status().revision)).size, { equals: 1 });
     await restarted.close();
     await fs.rm(planned.dataDir, { recursive: true });
     await fs.rename(copy, planned.dataDir);

@@ -6,8 +6,8 @@ import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import fs from 'node:fs/promises';
 import path from 'node:path';
-import { setTimeout } from 'node:timers/promises';
 import { promisify } from 'node:util';
+import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
 import { silentLogger } from '@flotilla/base';
 import { brainSettings, restoreMember, saveSurvivor, snapshotStatus } from '@flotilla/brain';
@@ -133,8 +133,7 @@ t.test(
     });
     const ended = once(mirror, 'exit');
     const contents = ({ kvs }: etcdserverpb.RangeResponse) => kvs.map(({ key, value }) => [key, value].join(' '));
-    while (mirror.exitCode === null && (await old.kv.Range(everything)).kvs.length < left.kvs.length)
-      await setTimeout(50);
+    await until(async () => mirror.exitCode !== null || (await old.kv.Range(everything)).kvs.length >= left.kvs.length);
     mirror.kill();
     await ended;
     t.strictSame(contents(await old.kv.Range(everything)), contents(left));

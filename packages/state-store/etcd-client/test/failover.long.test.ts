@@ -1,10 +1,10 @@
 /** Tests the etcd client's failover and retries against real etcd members and faulty peers. */
 import { errorCodeOf, silentLogger, systemClock } from '@flotilla/base';
+import { until } from '@flotilla/base/test/support/until';
 import { type EtcdClient, createEtcdClient } from '@flotilla/etcd-client';
 import t from 'tap';
 import { type EtcdMember, startEtcd } from './support/etcd-process.ts';
 import { listenMute, listenRelay } from './support/faulty-peers.ts';
-import { until } from './support/until.ts';
 
 void t.test('the etcd client skips an endpoint that refuses connections, for both reads and writes', async (t) => {
   const cluster = await startEtcd(1);
@@ -164,7 +164,7 @@ void t.test('the etcd client fails over between the members of a three-member cl
       for (const member of cluster.members) {
         const before = acknowledged.size;
         await member.kill();
-        await until(() => acknowledged.size > before + 20, end.signal);
+        await until(() => acknowledged.size > before + 20);
         await member.start();
       }
       end.abort();

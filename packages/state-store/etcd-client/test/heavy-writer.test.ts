@@ -1,10 +1,10 @@
 /** Tests the etcd client's `isHeavyWriter` mode: write batching and following the leader. */
 import { errorCodeOf, createManualClock } from '@flotilla/base';
+import { until } from '@flotilla/base/test/support/until';
 import { type EtcdClient, type EtcdClientOptions, createEtcdClient, prefixRange } from '@flotilla/etcd-client';
 import t, { type Test } from 'tap';
 import { type EtcdMember, startEtcd } from './support/etcd-process.ts';
 import { listenRelay } from './support/faulty-peers.ts';
-import { until } from './support/until.ts';
 
 /** Creates a client whose timeouts are too long to fire during the test, and closes it when the test ends. */
 function connect(t: Test, options: EtcdClientOptions): EtcdClient {
@@ -47,7 +47,7 @@ void t.test('a client with isHeavyWriter batches concurrent writes', async (t) =
       await clock.advance(9);
       t.equal(await count('held/'), 2);
       await clock.advance(1);
-      await until(async () => (await count('held/')) === 10);
+      await until(() => count('held/'), { equals: 10 });
       relay.cut();
       await puts;
     },

@@ -1,4 +1,5 @@
 /** Tests the etcd client's watches against real etcd members. */
+import { until } from '@flotilla/base/test/support/until';
 import {
   type EtcdClient,
   type WatchBatch,
@@ -183,7 +184,7 @@ void t.test(
       await (member as EtcdMember).start();
     }
     const { header } = await client.kv.range({ key: 'r/start' });
-    while ((seen.at(-1) ?? 0) < header.revision) await new Promise((resolve) => setTimeout(resolve, 5));
+    await until(() => (seen.at(-1) ?? 0) >= header.revision);
     done.abort();
     await watching;
     // Only this test writes to the cluster, so the watch must see consecutive revisions.

@@ -1,8 +1,9 @@
 /** Runs the same load against Flotilla's store and a real etcd, and compares how their metrics change. */
+import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
 import { etcdserverpb } from '@flotilla/wire';
 import { type Client, bytes, connect, openStream } from '../support/client.ts';
-import { refusal, until } from '../support/rules.ts';
+import { refusal } from '../support/rules.ts';
 import { type Server, hasEtcd, serverKinds } from '../support/servers.ts';
 
 /** The metrics whose changes are compared. The patterns are matched against each metric's name and labels. */
@@ -97,7 +98,7 @@ async function countsOfLoad(
     const before = await linesOf(target);
     await runLoad(client, options);
     // Wait for the number of watch streams to drop to 0, because a server notices a closed stream only after a delay.
-    await until(async () => ((await linesOf(target)).get('etcd_debugging_mvcc_watch_stream_total ') ?? 0) === 0);
+    await until(async () => (await linesOf(target)).get('etcd_debugging_mvcc_watch_stream_total ') ?? 0, { equals: 0 });
     // Fetch the metrics again, because etcd collects them one by one. The first response that shows no watch stream may
     // still count the closed stream's watcher.
     const after = await linesOf(target);

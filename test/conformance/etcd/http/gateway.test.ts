@@ -1,7 +1,8 @@
 /** Conformance tests for the JSON gateway and the other HTTP paths of the client port. */
 import http, { type IncomingMessage } from 'node:http';
+import { until } from '@flotilla/base/test/support/until';
 import { awaitLastChange } from '../support/members.ts';
-import { type Setting, conformance, until } from '../support/rules.ts';
+import { type Setting, conformance } from '../support/rules.ts';
 
 interface Reply {
   readonly status: number;
@@ -323,9 +324,9 @@ conformance('Gateway', ({ rule }) => {
     request.on('error', () => undefined);
     t.teardown(() => request.destroy());
     request.end(body);
-    await until(() => seen.includes('created'));
+    await until(() => seen, { includes: 'created' });
     await client.kv.Put({ key: key('a') });
-    await until(() => seen.includes('events'));
+    await until(() => seen, { includes: 'events' });
     t.equal(seen.trim().split('\n').length, 2);
   });
 

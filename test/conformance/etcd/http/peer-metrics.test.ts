@@ -1,7 +1,8 @@
 /** Conformance tests for the metrics on `/metrics` that describe a member's peers. */
+import { until } from '@flotilla/base/test/support/until';
 import type { Client } from '../support/client.ts';
 import { addLearner, initialClusterFor, listMembers, remove } from '../support/members.ts';
-import { conformance, until } from '../support/rules.ts';
+import { conformance } from '../support/rules.ts';
 import { toId } from '@flotilla/wire';
 
 const knownName = 'etcd_network_known_peers';
@@ -35,9 +36,9 @@ conformance('Metrics of peers', ({ rule }) => {
         (await linesOf(client, name)).find((line) => line.startsWith(`${pair} `))?.slice(pair.length + 1);
       t.equal(await valueOf(activeName), undefined);
       const member = await server.join(place, initialClusterFor(place, await listMembers(client)));
-      await until(async () => (await valueOf(activeName)) === '1');
+      await until(() => valueOf(activeName), { equals: '1' });
       await member.stop();
-      await until(async () => (await valueOf(activeName)) === '0');
+      await until(() => valueOf(activeName), { equals: '0' });
       t.ok(Number(await valueOf(lostName)) > 0);
       await remove(client, learner);
     },
@@ -51,7 +52,9 @@ conformance('Metrics of peers', ({ rule }) => {
         const self = await selfOf(client);
         const others = (await listMembers(client)).map(({ id }) => id.toString(16)).filter((id) => id !== self);
         const expected = others.map((id) => `${self} ${id} 1`).sort();
-        await until(async () => (await linesOf(client, activeName)).filter((line) => line.endsWith(' 1')).length === 2);
+        await until(async () => (await linesOf(client, activeName)).filter((line) => line.endsWith(' 1')).length, {
+          equals: 2,
+        });
         const lines = await linesOf(client, activeName);
         t.strictSame(
           lines.filter((line) => line.endsWith(' 1')),

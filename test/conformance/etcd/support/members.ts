@@ -1,8 +1,9 @@
 /** Helpers with which the conformance tests list, add and remove the members of a cluster. */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { until } from '@flotilla/base/test/support/until';
 import { type etcdserverpb, fromUnsignedId, toId } from '@flotilla/wire';
 import { type Client, bytes } from './client.ts';
-import { refusal, until } from './rules.ts';
+import { refusal } from './rules.ts';
 import type { Place } from './servers.ts';
 
 const unanswered = 'no answer';

@@ -147,8 +147,3 @@ export async function unlessExpired(askedMs: number, call: Promise<unknown>): Pr
   const mayHaveExpired = performance.now() - askedMs >= minLeaseTtlMs;
   if (!(mayHaveExpired && answer === '5 etcdserver: requested lease not found')) await call;
 }
-
-/** Polls `condition` every 20 ms, and resolves once it holds. */
-export async function until(condition: () => boolean | Promise<boolean>): Promise<void> {
-  while (!(await condition())) await new Promise((resolve) => setTimeout(resolve, 20));
-}

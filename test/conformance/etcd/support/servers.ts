@@ -9,6 +9,7 @@ import { existsSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { makeRamDirectory } from '@flotilla/base/test/support/ram-disk';
+import { until } from '@flotilla/base/test/support/until';
 import { type Brain, type BrainOptionValues, brainSettings, startBrain } from '@flotilla/brain';
 import { type ChannelTls, connectService, kvService, maintenanceService, openChannel } from '@flotilla/wire';
 import { reservePorts } from '@flotilla/wire/test/support/reserve-ports';
@@ -137,7 +138,7 @@ async function leaderless(starting: Promise<RunningServer>): Promise<Server> {
   await Promise.all(others.map((member) => member.stop()));
   const channel = openChannel({ target: survivor.target });
   const maintenance = connectService(channel, maintenanceService);
-  while ((await maintenance.Status({})).errors.length === 0) await new Promise((resolve) => setTimeout(resolve, 20));
+  await until(async () => (await maintenance.Status({})).errors.length !== 0);
   channel.close();
   return { ...server, targets: [survivor.target] };
 }

@@ -9,6 +9,7 @@ import type { IncomingMessage } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { startApiServer } from '@flotilla/apiserver';
+import { until } from '@flotilla/base/test/support/until';
 import { startExtensionServer } from '#tools/extension-server.js';
 import { selfSigned, startEtcd } from '../../../components/api-server.ts';
 
@@ -59,7 +60,9 @@ export async function startSides(): Promise<Sides> {
     (request) =>
       send(agent, port, request);
   const theirs = askAt(real.port);
-  while ((await theirs({ method: 'GET', path: definitions }).catch(() => undefined))?.code !== 200);
+  await until(async () => (await theirs({ method: 'GET', path: definitions }).catch(() => undefined))?.code, {
+    equals: 200,
+  });
   return {
     ours: askAt(Number(server.address.split(':')[1])),
     theirs,

@@ -5,6 +5,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
+import { until } from '@flotilla/base/test/support/until';
 import { startContainerd } from '@flotilla/runtime/test/support/containerd-bench';
 import {
   type Cluster,
@@ -13,7 +14,6 @@ import {
   smallCluster,
   startCluster,
 } from '../../../e2e/support/cluster.ts';
-import { until } from '../../../e2e/support/until.ts';
 
 const nodeName = 'containerd';
 

@@ -2,9 +2,9 @@
  * Defines and runs a "rule", which is a test case for a pod feature: a manifest, and shell commands with the output
  * that each must print.
  */
+import { until } from '@flotilla/base/test/support/until';
 import type { Test } from 'tap';
 import { type Cluster, type Output, runCommand } from '../../../e2e/support/cluster.ts';
-import { until } from '../../../e2e/support/until.ts';
 
 export type RuntimeName = 'process' | 'sandbox' | 'containerd';
 
@@ -70,11 +70,10 @@ export async function checkRule(
     return runCommand('timeout', [String(lineSeconds), 'bash', '-c', script], { env, cwd: cluster.directory, input });
   };
   await type('kubectl create namespace "$NS"');
-  await until(
-    'the namespace has its account',
-    async () => (await type('kubectl get serviceaccount default')).code === 0,
-    retryMs,
-  );
+  await until('the namespace has its account', async () => (await type('kubectl get serviceaccount default')).code, {
+    equals: 0,
+    pauseMs: retryMs,
+  });
   const objects = manifest?.replaceAll('image: none', `image: '${image}'`);
   if (objects !== undefined) t.match(await type('kubectl apply -f -', objects), { code: 0 }, name);
   for (const [line, printed] of steps) {
@@ -86,7 +85,7 @@ export async function checkRule(
         last = await type(line);
         return (last.code === code && printed.test(last.stdout)) || performance.now() > deadline;
       },
-      retryMs,
+      { pauseMs: retryMs },
     );
     t.match(last, { code, stdout: printed }, line, { stderr: last?.stderr });
     // Stop at the first failure, because the later steps would only time out for the same reason.

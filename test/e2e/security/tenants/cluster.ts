@@ -4,11 +4,11 @@
  */
 import { type Pod, pods } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
+import { until } from '@flotilla/base/test/support/until';
 import { busyboxImage } from '../../../hosts/containers.ts';
 import type { Hosts } from '../../../hosts/hosts.ts';
 import { type Machine, adminClient, printedJoinString, startMachine } from '../../machines/machines.ts';
 import { type Kubectl, kubectlOn } from '../../machines/web-workload.ts';
-import { until } from '../../support/until.ts';
 
 export interface PodOptions {
   /** The machine that runs the pod. */
@@ -78,7 +78,7 @@ async function addTenant(name: string, { host }: Machine, api: ApiClient): Promi
     const read = (): Promise<Pod> => api.resource(pods).get({ namespace: name, name: podName });
     const isReady = ({ status }: Pod): boolean =>
       status?.conditions?.some((one) => one.type === 'Ready' && one.status === 'True') ?? false;
-    await until(`the pod ${name}/${podName} is Ready`, async () => isReady(await read()), 200);
+    await until(`the pod ${name}/${podName} is Ready`, async () => isReady(await read()), { pauseMs: 200 });
     return read();
   }
   return { name, kubectl, admin, startPod };

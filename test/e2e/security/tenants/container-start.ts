@@ -3,10 +3,10 @@
  * that the runtime left open as the working directory.
  */
 import { type ContainerStatus, pods } from '@flotilla/api';
+import { until } from '@flotilla/base/test/support/until';
 import type { Test } from 'tap';
 import { busyboxImage } from '../../../hosts/containers.ts';
 import { type Machine, stateDirectory } from '../../machines/machines.ts';
-import { until } from '../../support/until.ts';
 import type { Tenant, TenantCluster } from './cluster.ts';
 
 const marked = 'qzxhunter2';
@@ -39,7 +39,7 @@ async function runOnBoth(
     await until(
       `the containers on ${name} have ended`,
       async () => (await read()).filter(isSettled).length === containers.length,
-      300,
+      { pauseMs: 300 },
     );
     return read();
   };

@@ -3,10 +3,10 @@
  * tests that a tenant cannot abuse that feature to leave more data on the disk than its ephemeral-storage limit allows.
  */
 import { dockerAnnotations } from '@flotilla/api';
+import { until } from '@flotilla/base/test/support/until';
 import type { Test } from 'tap';
 import { busyboxImage } from '../../../hosts/containers.ts';
 import type { Machine } from '../../machines/machines.ts';
-import { until } from '../../support/until.ts';
 import type { TenantCluster } from './cluster.ts';
 
 export async function testKeptLayers(t: Test, { server, worker, addTenant }: TenantCluster): Promise<void> {
@@ -44,15 +44,15 @@ export async function testKeptLayers(t: Test, { server, worker, addTenant }: Ten
       });
       await kubectl.apply(writer('modest', 1, server), writer('greedy', 4096, server), writer('containerd', 1, worker));
       const phases = () => kubectl('get', 'pods', '--output=jsonpath={.items[*].status.phase}');
-      await until('the pods have ended', async () => !/Pending|Running/.test(await phases()), 200);
+      await until('the pods have ended', async () => !/Pending|Running/.test(await phases()), { pauseMs: 200 });
       await kubectl('delete', 'pods', '--all');
 
       const leftOn = async ({ host }: Machine): Promise<string> =>
         (await host.sh('find /var/lib/flotilla -path "*/kept-layers/*" -name "left-by-*" -printf %f || true')).trim();
-      await until('only the small layer is left', async () => (await leftOn(server)) === 'left-by-modest', 500);
+      await until('only the small layer is left', () => leftOn(server), { equals: 'left-by-modest', pauseMs: 500 });
       t.equal(await leftOn(worker), '');
       const told = () => kubectl('get', 'events', '--field-selector=reason=KeptLayerRemoved');
-      await until('the tenant is told', async () => (await told()).includes('pod/greedy'), 200);
+      await until('the tenant is told', told, { includes: 'pod/greedy', pauseMs: 200 });
     },
   );
 }

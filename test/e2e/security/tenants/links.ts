@@ -2,9 +2,9 @@
  * Tests in which a tenant's pods attack their network links (veth pairs) to the machines and the VXLAN tunnel, and in
  * which another firewall flushes Flotilla's rules. `machine-network.long.test.ts` has more cases.
  */
+import { until } from '@flotilla/base/test/support/until';
 import type { Test } from 'tap';
 import type { Machine } from '../../machines/machines.ts';
-import { until } from '../../support/until.ts';
 import { attackMachine, attackTunnel, flushAndBreakNft } from '../pod-links/attacks.ts';
 import type { PodPlace } from '../pod-links/endpoints.ts';
 import type { Tenant, TenantCluster } from './cluster.ts';

@@ -2,11 +2,11 @@
  * Tests that the kubelet limits the size of probe responses. A pod controls the responses to its own probes, and the
  * kubelet reads them on its only thread.
  */
+import { until } from '@flotilla/base/test/support/until';
 import type { Test } from 'tap';
 import { compressedHealthAnswer } from '@flotilla/wire/test/support/hostile-server';
 import { settings } from '@flotilla/wire/test/support/raw-client';
 import type { Machine } from '../../machines/machines.ts';
-import { until } from '../../support/until.ts';
 import type { Tenant, TenantCluster } from './cluster.ts';
 
 /**
@@ -67,7 +67,7 @@ async function attack(t: Test, { kubectl, startPod }: Tenant, on: Machine): Prom
       messages = await kubectl('get', 'events', `--field-selector=involvedObject.name=${name}`);
       return /Liveness probe failed: grpc/.test(messages);
     },
-    500,
+    { pauseMs: 500 },
   );
   t.match(messages, 'received message after decompression larger than max 10240', name);
 }

@@ -1,9 +1,9 @@
 /** Tests the tenant ResourceQuota that `docs/security.md` recommends, which is in `examples/tenant.yaml`. */
 import { join } from 'node:path';
 import { resourceQuotas } from '@flotilla/api';
+import { until } from '@flotilla/base/test/support/until';
 import type { Test } from 'tap';
 import { repository } from '../../../embedding/installed-package.ts';
-import { until } from '../../support/until.ts';
 import type { TenantCluster } from './cluster.ts';
 
 export async function testQuota(t: Test, cluster: TenantCluster): Promise<void> {
@@ -37,7 +37,9 @@ export async function testQuota(t: Test, cluster: TenantCluster): Promise<void> 
     // of them.
     const hard = { 'count/events': 0 };
     await admin('patch', 'resourcequota', 'tenant', `--patch=${JSON.stringify({ spec: { hard } })}`);
-    await until('the lower limit is in force', async () => (await read()).status?.hard?.['count/events'] === '0');
+    await until('the lower limit is in force', async () => (await read()).status?.hard?.['count/events'], {
+      equals: '0',
+    });
     const [metadata, regarding] = [{ name: 'noise' }, { kind: 'Pod', namespace, name: 'plain' }];
     const report = {
       reportingController: 'test',

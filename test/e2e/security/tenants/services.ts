@@ -4,9 +4,9 @@
  */
 import { configMaps, events, externalIpAllowList, networkPolicies } from '@flotilla/api';
 import { sized } from '@flotilla/base/test/support/test-run';
+import { until } from '@flotilla/base/test/support/until';
 import type { Test } from 'tap';
 import type { Host } from '../../../hosts/host.ts';
-import { until } from '../../support/until.ts';
 import type { TenantCluster } from './cluster.ts';
 
 const publicAddress = '203.0.113.7';

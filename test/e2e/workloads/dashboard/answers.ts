@@ -3,8 +3,8 @@
  * and Service of `examples/web.yaml` must already exist.
  */
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
+import { until } from '@flotilla/base/test/support/until';
 import type { Test } from 'tap';
-import { until } from '../../support/until.ts';
 import { type Dashboard, fitsScreens, shows } from './browser.ts';
 
 /** A CustomResourceDefinition whose kind is deliberately named Service, like the built-in kind. */
@@ -50,7 +50,7 @@ items:
 export async function testAnswers(t: Test, dashboard: Dashboard): Promise<void> {
   const { page, kubectl, region, rows, open, follow, press } = dashboard;
   await kubectl('apply -f -', definition);
-  await until('the kind is served', async () => (await kubectl('api-versions')).includes('example.com/v1'));
+  await until('the kind is served', () => kubectl('api-versions'), { includes: 'example.com/v1' });
   await kubectl('apply -f -', objects);
 
   await t.test("the dashboard shows a Service's URL and endpoints, or explains why it has no endpoints", async (t) => {

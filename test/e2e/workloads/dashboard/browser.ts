@@ -5,10 +5,10 @@
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { fullSizeOnlyUnless } from '@flotilla/base/test/support/test-run';
+import { until } from '@flotilla/base/test/support/until';
 import { type Locator, type Page, chromium } from 'playwright-core';
 import type { Test } from 'tap';
 import { type Cluster, runCommand } from '../../support/cluster.ts';
-import { until } from '../../support/until.ts';
 
 export interface Dashboard {
   readonly cluster: Cluster;

@@ -2,6 +2,7 @@
  * These tests check how a command enables the Compose add-on, and how a real API server handles the add-on's
  * CustomResourceDefinition and admission policy.
  */
+import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
 import { addonSettings, configMaps, forbidden, notFound } from '@flotilla/api';
 import type { MemoryCall } from '@flotilla/api-client';
@@ -97,7 +98,7 @@ await t.test('the StackService CRD and its admission policy work on a real API s
     (await admin.create('/apis/apiextensions.k8s.io/v1/customresourcedefinitions', stackServiceDefinition)).code,
     201,
   );
-  while ((await admin.create(path, service('web'))).code === 404);
+  await until(async () => (await admin.create(path, service('web'))).code !== 404);
 
   await t.test('the table output of a StackService shows its phase, replica counts and update state', async (t) => {
     await admin.patch(`${path}/web/status`, {

@@ -16,6 +16,7 @@ import {
 } from '@flotilla/api';
 import { type ApiClient, createMemoryServer, discoverResources, unlessNotFound } from '@flotilla/api-client';
 import { createManualClock, createTaskGroup } from '@flotilla/base';
+import { until } from '@flotilla/base/test/support/until';
 import * as addon from '@flotilla/multicluster';
 import { descriptions } from '@flotilla/multicluster/apps';
 import t, { type Test } from 'tap';
@@ -25,7 +26,7 @@ import { sendJson } from '../../dist/clusters/json-http.js';
 import { impersonationHeaders, switchProtocols } from '../../dist/tunnel/http.js';
 import { type HubEnd, hubEnd } from '../../dist/tunnel/tunnel.js';
 import { configMap, merge, web } from '../support/fleet.ts';
-import { asJson, createRecordingLogger, until } from '../support/observe.ts';
+import { asJson, createRecordingLogger } from '../support/observe.ts';
 import { parentKinds } from '../support/parent-kinds.ts';
 import {
   answerFromMemory,
@@ -142,7 +143,7 @@ t.test(
     t.equal(first.request, '/apis/proxies.clusternet.io/v1alpha1/sockets/shop flotilla-tunnel.v1 Bearer child-token');
 
     first.end.close();
-    await until(() => problems.length === 2);
+    await until(() => problems.length, { equals: 2 });
     const updated = resource.update({ ...created, data: { a: '1' } });
     await clock.advance(200);
     t.strictSame(

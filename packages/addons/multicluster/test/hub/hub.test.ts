@@ -8,6 +8,7 @@ import type { Duplex } from 'node:stream';
 import { leases, secrets } from '@flotilla/api';
 import { createMemoryServer } from '@flotilla/api-client';
 import { createManualClock, createTaskGroup, silentLogger as logger } from '@flotilla/base';
+import { until } from '@flotilla/base/test/support/until';
 import { registrationRequests, startHub } from '@flotilla/multicluster';
 import t, { type Test } from 'tap';
 import { followHubs, publishPresence } from '../../dist/hub/presence.js';
@@ -20,7 +21,6 @@ import {
   visitorIn,
 } from '../../dist/tunnel/http.js';
 import { createMultiplexer } from '../../dist/tunnel/multiplexer.js';
-import { until } from '../support/observe.ts';
 import { parentKinds } from '../support/parent-kinds.ts';
 import {
   type Question,
@@ -249,7 +249,7 @@ t.test(
       as('bob', impersonationHeaders({ user: 'admin', groups: ['system:masters'] })),
     );
     t.strictSame(JSON.parse(forged.body), { path: '/', user: 'bob', groups: [] });
-    await until(() => agent.openVisits() === 0);
+    await until(() => agent.openVisits(), { equals: 0 });
   },
 );
 
@@ -319,7 +319,9 @@ t.test(
     });
     t.strictSame(far.relayedTokens, ['Bearer hub-token']);
     stale.socket.destroy();
-    await until(async () => (await near.ask(`${root}/sockets/shop/proxy/relayed/api`, as('hub'))).code === 503);
+    await until(async () => (await near.ask(`${root}/sockets/shop/proxy/relayed/api`, as('hub'))).code, {
+      equals: 503,
+    });
     await near.connectAgent();
     t.equal((await near.visit()).code, 200);
     t.equal(far.relayedTokens.length, 1, 'a hub prefers its own tunnel');

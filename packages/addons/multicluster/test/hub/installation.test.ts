@@ -5,9 +5,9 @@
 import { existsSync } from 'node:fs';
 import type { rbacV1 } from '@flotilla/api';
 import { startCluster } from '@flotilla/apiserver/test/support/cluster';
+import { until } from '@flotilla/base/test/support/until';
 import { controllerRules, electionName, hubRegistration, hubInstallationObjects } from '@flotilla/multicluster';
 import t from 'tap';
-import { until } from '../support/observe.ts';
 
 const installed = hubInstallationObjects({ controller: 'controller', hub: 'hub' });
 const objectsOfKind = <T>(...kinds: string[]) =>
@@ -202,11 +202,12 @@ t.test(
     const mayNotSubscribe = `${only} subscribe to a ${privileged}, or to a feed outside the Subscription's namespace`;
     // Everything is installed in order, so the test waits only until the last CRD is served and the last admission policy
     // is enforced.
-    await until(async () => (await admin.get('/apis/apps.clusternet.io/v1alpha1/globalizations')).code === 200);
-    await until(
-      async () =>
-        (await verdict('fleet', 'Manifest', manifest)) === '403 Manifests belong in the namespace clusternet-reserved',
-    );
+    await until(async () => (await admin.get('/apis/apps.clusternet.io/v1alpha1/globalizations')).code, {
+      equals: 200,
+    });
+    await until(() => verdict('fleet', 'Manifest', manifest), {
+      equals: '403 Manifests belong in the namespace clusternet-reserved',
+    });
 
     t.equal(await verdict('fleet', 'Manifest', manifest, 'clusternet-reserved'), 'allowed');
     t.equal(await verdict('tenant', 'Subscription', subscription({})), 'allowed');

@@ -13,11 +13,12 @@ import {
 } from '@flotilla/api';
 import { type ResourceType, createMemoryServer } from '@flotilla/api-client';
 import { createManualClock } from '@flotilla/base';
+import { until } from '@flotilla/base/test/support/until';
 import { managedClusters, registrationRequests, startParentController } from '@flotilla/multicluster';
 import t, { type Test } from 'tap';
 import { registerChildCluster } from '../../dist/hub/registration.js';
 import { merge } from '../support/fleet.ts';
-import { asJson, createRecordingLogger, until } from '../support/observe.ts';
+import { asJson, createRecordingLogger } from '../support/observe.ts';
 import { parentKinds } from '../support/parent-kinds.ts';
 
 const idOf = (number: number): string => `00000000-0000-4000-8000-${String(number).padStart(12, '0')}`;

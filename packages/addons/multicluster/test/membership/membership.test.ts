@@ -17,13 +17,13 @@ import {
 } from '@flotilla/api';
 import { type ApiClient, clientOver, createMemoryServer, unlessNotFound } from '@flotilla/api-client';
 import { createManualClock } from '@flotilla/base';
+import { until } from '@flotilla/base/test/support/until';
 import * as addon from '@flotilla/multicluster';
 import t, { type Test } from 'tap';
 import { readJson, sendJson } from '../../dist/clusters/json-http.js';
 import { pollUntil } from '../../dist/clusters/poll.js';
 import { decodeMembershipFields, toMembership } from '../../dist/membership/membership.js';
 import { merge } from '../support/fleet.ts';
-import { until } from '../support/observe.ts';
 import { parentKinds } from '../support/parent-kinds.ts';
 import { answerFromMemory, closedAddress, createIdentity, serveHttps } from '../support/servers.ts';
 

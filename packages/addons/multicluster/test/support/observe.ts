@@ -1,22 +1,9 @@
 /** Test helpers for observing the code under test: its results, its log lines and its API calls. */
-import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises';
 import { type ApiClient, type CallOptions, type ResourceRef, clientOver } from '@flotilla/api-client';
 import type { LogFields, Logger } from '@flotilla/base';
 
 /** Returns the value as a client would receive it: without the properties that are undefined. */
 export const asJson = (value: unknown): unknown => (value === undefined ? value : JSON.parse(JSON.stringify(value)));
-
-/**
- * Polls `read` until it returns a truthy value, and returns that value. Use it to wait for real sockets or a child
- * process. It has no timeout and relies on the test runner's time limit.
- */
-export async function until<T>(read: () => T | Promise<T>): Promise<NonNullable<T>> {
-  for (let attempt = 0; ; attempt++) {
-    const value = await read();
-    if (value) return value;
-    await (attempt < 10 ? nextTurn() : pause(3));
-  }
-}
 
 export type LogLine = readonly [level: string, message: string, fields: LogFields | undefined];
 

@@ -7,6 +7,7 @@ import { createServer as createTcpServer } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { badRequest } from '@flotilla/api';
+import { until } from '@flotilla/base/test/support/until';
 import t, { type Test } from 'tap';
 import { readJson, sendJson } from '../../dist/clusters/json-http.js';
 import {
@@ -19,7 +20,6 @@ import {
   switchProtocols,
   visitorIn,
 } from '../../dist/tunnel/http.js';
-import { until } from '../support/observe.ts';
 import { ask, closedAddress, describeStatus, dial, listen, sendOver } from '../support/servers.ts';
 
 async function startServer(t: Test, handle: (exchange: Exchange) => Promise<void> | void) {

@@ -6,10 +6,10 @@ import { once } from 'node:events';
 import { type Duplex, PassThrough } from 'node:stream';
 import { buffer, text } from 'node:stream/consumers';
 import { createManualClock } from '@flotilla/base';
+import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
 import { createMultiplexer } from '../../dist/tunnel/multiplexer.js';
 import { hubEnd, runAgentEnd } from '../../dist/tunnel/tunnel.js';
-import { until } from '../support/observe.ts';
 import { socketPair } from '../support/servers.ts';
 
 t.test(
@@ -168,7 +168,7 @@ t.test(
     t.strictSame([beat(), beat(), beat()], ['responsive', 'overdue', 'overdue']);
     await receive('06 00000000 00000000');
     t.strictSame([beat(), beat(), beat(), beat()], ['responsive', 'overdue', 'overdue', 'closed']);
-    await until(() => closings === 1);
+    await until(() => closings, { equals: 1 });
   },
 );
 

@@ -2,6 +2,7 @@
  * Tests a real in-process cluster with every standard component and add-on. The cluster uses fixed ports, so the test
  * runs in a separate network namespace.
  */
+import { until } from '@flotilla/base/test/support/until';
 import { onOwnMachine, sh } from '@flotilla/linux/test/support/own-machine';
 import { Resolver } from 'node:dns/promises';
 import { readFileSync, writeFileSync } from 'node:fs';
@@ -25,7 +26,7 @@ import { readImageServers } from '../../dist/components/node/image-servers.js';
 import { reopenRuntime } from '../../dist/components/node/kubelet-runtime.js';
 import * as cluster from '../../dist/index.js';
 import { followElections, observeCluster } from '../../dist/observe/index.js';
-import { componentContext, createPod, eventually, mergePatch } from '../support/bench.ts';
+import { componentContext, createPod, mergePatch } from '../support/bench.ts';
 
 const { standardComponents, adminCredential } = cluster;
 const catalog = { entries: [...Object.values(standardComponents), ...cluster.addonEntries({})] };
@@ -98,8 +99,8 @@ async function checkControlPlane(t: Test, { admin, state }: Cluster): Promise<vo
     clock: systemClock,
     signal: ending.signal,
   });
-  await eventually(() => createPod(admin.api, 'web', {}).catch(() => undefined));
-  const view = await eventually(() =>
+  await until(() => createPod(admin.api, 'web', {}).catch(() => undefined));
+  const view = await until(() =>
     observeCluster({ ...admin, endpoints: [...admin.endpoints, 'https://127.0.0.1:1'] }, signal).then(
       (one) => one.members[0]?.status === 'leader' && one.pods[0]?.ready && one,
     ),
@@ -121,7 +122,7 @@ async function checkControlPlane(t: Test, { admin, state }: Cluster): Promise<vo
     ['kube-controller-manager c', 'kube-scheduler s'],
   );
   await admin.etcd.kv.put({ key: Buffer.from('/flotilla/test'), value: Buffer.from('') });
-  await eventually(() => changes);
+  await until(() => changes);
   ending.abort();
   await elections.close();
   const unanswered = await observeCluster(admin, signal, { objects: () => Promise.reject(new Error('down')) });
@@ -145,7 +146,7 @@ async function checkControlPlane(t: Test, { admin, state }: Cluster): Promise<vo
     spec: { type: 'LoadBalancer', clusterIP: '127.41.0.77', ports: [{ port: 8080 }] },
   });
   t.match(
-    await eventually(
+    await until(
       async () =>
         (await admin.api.resource(services).get({ namespace: 'default', name: 'lb' })).status?.loadBalancer
           ?.ingress?.[0]?.ip,
@@ -187,7 +188,7 @@ async function checkMonitoring(t: Test, { start, state, logger }: Cluster): Prom
   resolver.setServers(['127.0.0.1:5353']);
   t.strictSame(await resolver.resolve4('lb.default.svc.test'), ['127.41.0.77']);
   t.equal(await fetchText('http://127.0.0.1:9000/readyz'), 'ok');
-  await eventually(async () => (await fetchSecurely(9153, '/metrics', adminCredential(state))) === 200);
+  await until(() => fetchSecurely(9153, '/metrics', adminCredential(state)), { equals: 200 });
   const frontProxy = {
     cert: readFileSync(`${state.pki}/front-proxy-client.crt`),
     key: readFileSync(`${state.pki}/front-proxy-client.key`),
@@ -267,7 +268,9 @@ async function checkAddons(t: Test, { admin: { api } }: Cluster): Promise<void> 
     metadata: addonSettings,
     data: { capacity: 'enabled', compose: 'enabled', multicluster: 'enabled' },
   });
-  await eventually(async () => (await list(leases)).filter(({ spec }) => spec?.holderIdentity === 'one').length === 3);
+  await until(async () => (await list(leases)).filter(({ spec }) => spec?.holderIdentity === 'one').length, {
+    equals: 3,
+  });
   for (const plural of ['verticalpodautoscalers', 'stackservices', 'subscriptions'])
     t.match(await names(customResourceDefinitions), plural);
   t.ok(
@@ -276,9 +279,9 @@ async function checkAddons(t: Test, { admin: { api } }: Cluster): Promise<void> 
   );
   const hubServices = async () =>
     (await api.resource(apiServices).list({})).items.filter(({ spec }) => spec.service).length;
-  await eventually(hubServices);
+  await until(hubServices);
   await api.resource(configMaps).patch(addonSettings, mergePatch({ data: null }));
-  await eventually(async () => (await hubServices()) === 0);
+  await until(hubServices, { equals: 0 });
 }
 
 void t.test(

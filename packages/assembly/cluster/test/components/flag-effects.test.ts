@@ -4,6 +4,7 @@
  */
 import { join } from 'node:path';
 import { addonSettings, configMaps, leases, nodes, services } from '@flotilla/api';
+import { until } from '@flotilla/base/test/support/until';
 import { createDirectory, describeFailure } from '@flotilla/linux/test/support/bench';
 import t from 'tap';
 import { startEphemeralCluster } from '../../dist/assembly/ephemeral-cluster.js';
@@ -11,7 +12,7 @@ import { capacity } from '../../dist/components/addons/capacity.js';
 import { controllers } from '../../dist/components/control-plane/controllers.js';
 import { simulatedNodes } from '../../dist/components/node/nodes.js';
 import { type AnyComponent, startComponent } from '../../dist/manager/component.js';
-import { componentContext, createReadyNode, eventually, mergePatch } from '../support/bench.ts';
+import { componentContext, createReadyNode, mergePatch } from '../support/bench.ts';
 
 void t.test(
   'in an in-memory cluster, the controller manager and simulated nodes honor their flags, and a disabled add-on cleans up',
@@ -55,7 +56,7 @@ void t.test(
           '--leader-elect=false --allocate-node-cidrs --cluster-cidr=10.8.0.0/16,fd00::/56 --node-cidr-mask-size-ipv4=26 --node-cidr-mask-size-ipv6=60 --load-balancer-range=127.42.0.0/16',
         );
         t.teardown(() => running.close?.());
-        t.strictSame(await eventually(async () => (await readNode('n')).spec?.podCIDRs), ['10.8.0.0/26', 'fd00::/60']);
+        t.strictSame(await until(async () => (await readNode('n')).spec?.podCIDRs), ['10.8.0.0/26', 'fd00::/60']);
         const metadata = { namespace: 'default', name: 'lb' };
         await api.resource(services).create({
           apiVersion: 'v1',
@@ -64,9 +65,7 @@ void t.test(
           spec: { type: 'LoadBalancer', ports: [{ port: 80 }] },
         });
         t.match(
-          await eventually(
-            async () => (await api.resource(services).get(metadata)).status?.loadBalancer?.ingress?.[0]?.ip,
-          ),
+          await until(async () => (await api.resource(services).get(metadata)).status?.loadBalancer?.ingress?.[0]?.ip),
           /^127\.42\./,
         );
       },
@@ -86,7 +85,7 @@ void t.test(
           metadata: { labels: { 'topology.kubernetes.io/zone': 'east' } },
           status: { capacity: { cpu: '3', memory: '5Gi', pods: '7' } },
         });
-        const lease = await eventually(
+        const lease = await until(
           async () => (await api.resource(leases).list({ namespace: 'kube-node-lease' })).items[0],
         );
         t.equal(lease.spec?.leaseDurationSeconds, 44);

@@ -5,7 +5,8 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createManualClock, systemRandomness } from '@flotilla/base';
-import { createDirectory, describeFailure, override, until } from '@flotilla/linux/test/support/bench';
+import { until } from '@flotilla/base/test/support/until';
+import { createDirectory, describeFailure, override } from '@flotilla/linux/test/support/bench';
 import t, { type Test } from 'tap';
 import {
   type ProcessEvent,
@@ -45,11 +46,11 @@ void t.test(
       [0, 400],
       [10_000, 100],
     ] as const) {
-      await until(() => child.state === 'ready');
+      await until(() => child.state, { equals: 'ready' });
       await clock.advance(livesMs);
       t.ok(child.acceptor);
       process.kill(Number(child.pid), 'SIGKILL');
-      await until(() => child.state === 'waiting');
+      await until(() => child.state, { equals: 'waiting' });
       t.strictSame(
         [events.at(-1), child.pid, child.acceptor],
         [ended('was killed (SIGKILL)', pauseMs), undefined, undefined],
@@ -108,7 +109,7 @@ void t.test(
   'control.kill cancels the pending restart of a supervised process, and control.restart rejects if the process exits again',
   async (t) => {
     const { child, clock } = supervise(t, 'exit 4', { retriesStart: true });
-    await until(() => child.state === 'waiting');
+    await until(() => child.state, { equals: 'waiting' });
     t.equal(await describeFailure(child.control.restart()), 'COMPONENT_RUNNING: sh is not down: kill it first');
     await child.control.kill();
     await clock.advance(100);

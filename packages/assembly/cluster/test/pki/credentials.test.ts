@@ -5,7 +5,8 @@ import { X509Certificate } from 'node:crypto';
 import { copyFileSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { createManualClock } from '@flotilla/base';
-import { createDirectory, createRecordingLogger, describeFailure, until } from '@flotilla/linux/test/support/bench';
+import { until } from '@flotilla/base/test/support/until';
+import { createDirectory, createRecordingLogger, describeFailure } from '@flotilla/linux/test/support/bench';
 import t from 'tap';
 import * as cluster from '../../dist/index.js';
 import { certificateRenewal } from '../../dist/pki/certificate-renewal.js';
@@ -160,7 +161,7 @@ void t.test(
     rmSync(admin.certificate);
     const failing = await certificateRenewal.start({ authorities, kubeconfigs }, context);
     await manual.advance(10_000);
-    await until(() => manual.pending === 1);
+    await until(() => manual.pending, { equals: 1 });
     t.match(logger.take(), [['warn', 'failed to renew the certificates; retrying', { reason: /ENOENT/ }]]);
     await failing.close?.();
     t.strictSame([manual.pending, logger.lines], [0, []]);

@@ -15,6 +15,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { join } from 'node:path';
+import { until } from '@flotilla/base/test/support/until';
 import {
   createDirectory,
   describeFailure,
@@ -22,7 +23,6 @@ import {
   onLinux,
   override,
   startScript,
-  until,
 } from '@flotilla/linux/test/support/bench';
 import { needs } from '@flotilla/base/test/support/machine-abilities';
 import t from 'tap';

@@ -1,7 +1,6 @@
 /**
  * Test helpers for the packages that assemble clusters: a fast-forwarding clock, polling, and builders for API objects.
  */
-import { setTimeout } from 'node:timers/promises';
 import { ApiError, type Node, type Pod, nodes, pods } from '@flotilla/api';
 import type { ApiClient, ObjectName, ResourceType } from '@flotilla/api-client';
 import { type Clock, type ManualClock, createManualClock, silentLogger, systemClock } from '@flotilla/base';
@@ -29,15 +28,6 @@ export function createHurriedClock(): ManualClock {
     };
   };
   return Object.assign(Object.create(manual) as ManualClock, { after });
-}
-
-/** Polls `read` and resolves to its first truthy result. It has no timeout other than that of the test file. */
-export async function eventually<T>(read: () => T | Promise<T>): Promise<NonNullable<T>> {
-  for (;;) {
-    const value = await read();
-    if (value) return value;
-    await setTimeout(20);
-  }
 }
 
 export function apiError(code: number, reason: string, message = reason): ApiError {

@@ -10,9 +10,10 @@ import { Readable } from 'node:stream';
 import { configMaps, persistentVolumeClaims, persistentVolumes, pods, readHold } from '@flotilla/api';
 import { type ApiClient, createMemoryServer } from '@flotilla/api-client';
 import { createManualClock } from '@flotilla/base';
+import { until } from '@flotilla/base/test/support/until';
 import { writeMachineRecord } from '@flotilla/cluster';
 import type { EtcdClient } from '@flotilla/etcd-client';
-import { describeFailure, until } from '@flotilla/linux/test/support/bench';
+import { describeFailure } from '@flotilla/linux/test/support/bench';
 import t, { type Test } from 'tap';
 import { WebSocketServer } from 'ws';
 import { describeSubject, openRepository, readCatalog, withRestic } from '../../dist/backup/index.js';
@@ -461,13 +462,13 @@ t.test(
     t.strictSame(await backups(), ['1 the store and the keys']);
     t.match(logger.lines[0], ['info', 'scheduled backup', { progress: /./ }]);
     await clock.wake();
-    await until(() => watches === 1);
+    await until(() => watches, { equals: 1 });
 
     // The other server's clock is a day behind, but its backup must still count as recent.
     await putRecord('history', {
       lastRun: { server: 'two', startedMs: noon - 24 * hour, state: 'finished', failures: [] },
     });
-    await until(() => watches === 2);
+    await until(() => watches, { equals: 2 });
     await putRecord('history', { lastRun: { server: 'two', startedMs: noon, state: 'running', failures: [] } });
     await clock.asleep();
     t.hasStrict((await records()).history.lastRun, { server: 'two', state: 'interrupted' });

@@ -20,7 +20,7 @@ import {
 } from '@flotilla/api';
 import { type ApiClient, createMemoryServer, unlessNotFound } from '@flotilla/api-client';
 import { createManualClock, systemClock } from '@flotilla/base';
-import { until } from '@flotilla/linux/test/support/bench';
+import { until } from '@flotilla/base/test/support/until';
 import { openImageLibrary } from '@flotilla/oci';
 import { packTar, writeImageArchive } from '@flotilla/oci/test/support/image-bench';
 import t from 'tap';
@@ -323,6 +323,6 @@ t.test(
     await clock.advance(2_000);
     await until(() => warnings().length > 1);
     await api.resource(configMaps).patch(metadata, merge({ data: { app: null } }));
-    await until(() => library.store.list().length === 0);
+    await until(() => library.store.list().length, { equals: 0 });
   },
 );

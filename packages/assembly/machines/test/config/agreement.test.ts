@@ -1,10 +1,11 @@
 /** Tests the settings on which machines must agree, and how the manifest folders of several servers interact. */
 import { rmSync, utimesSync, writeFileSync } from 'node:fs';
+import { until } from '@flotilla/base/test/support/until';
 import type { MachineRecord } from '@flotilla/cluster';
 import { configMaps, nodes } from '@flotilla/api';
 import { unlessNotFound } from '@flotilla/api-client';
 import { systemClock } from '@flotilla/base';
-import { createDirectory, until } from '@flotilla/linux/test/support/bench';
+import { createDirectory } from '@flotilla/linux/test/support/bench';
 import t from 'tap';
 import { configFindings, configReport, joinDisagreements, sharedSettings } from '../../dist/config/agreement.js';
 import { type MachineConfig, defaultMachineConfig } from '../../dist/config/machine-config.js';
@@ -122,7 +123,7 @@ t.test(
       `b can't apply its manifests: ${folders.b}/map.json: ConfigMap shared: server a has applied a newer file: copy that file to this server, or touch this one to apply it`,
     ]);
     put('b', 'new', 1_500);
-    await until(async () => (await problems()).length === 0);
+    await until(async () => (await problems()).length, { equals: 0 });
     t.equal((await read())?.metadata.resourceVersion, resourceVersion, 'the second server has written nothing');
 
     put('b', 'edited on b', 3_000);

@@ -2,12 +2,13 @@
  * Tests a store member's reserved disk space. The member runs on a small disk, next to a program that fills every block
  * as soon as it is freed.
  */
+import { until } from '@flotilla/base/test/support/until';
 import { onOwnMachine, sh, standIn } from '@flotilla/linux/test/support/own-machine';
 import { existsSync, readdirSync, statSync, statfsSync } from 'node:fs';
 import { parseOptions, systemClock } from '@flotilla/base';
 import { brainOptionTable, brainSettings, startBrain } from '@flotilla/brain';
 import { createEtcdClient, prefixRange } from '@flotilla/etcd-client';
-import { createRecordingLogger, override, startScript, until } from '@flotilla/linux/test/support/bench';
+import { createRecordingLogger, override, startScript } from '@flotilla/linux/test/support/bench';
 import t, { type Test } from 'tap';
 
 const disk = '/run/disk';
@@ -40,12 +41,12 @@ t.test(
   async (t) => {
     sh(`mkdir ${disk}; mount -t tmpfs -o size=80m none ${disk}`);
     const first = await startMember(t);
-    await until(() => countSpares() === 3);
+    await until(countSpares, { equals: 3 });
     const filler = await startScript(
       t,
       `echo; while :; do cat /dev/zero >>${disk}/filler 2>/dev/null; sleep 0.01; done`,
     );
-    await until(() => statfsSync(disk).bfree === 0);
+    await until(() => statfsSync(disk).bfree, { equals: 0 });
     for (let i = 0; i < 28; i++) await first.kv.put({ key: `k/${i}`, value });
     t.equal(countSpares(), 1, 'two spare files have become segments');
     process.kill(filler.pid, 'SIGKILL');
@@ -59,7 +60,7 @@ t.test(
     await second.kv.put({ key: 'k/last', value });
     t.equal((await second.kv.range({ ...prefixRange('k/'), countOnly: true })).count, 29);
     sh(`rm ${disk}/filler`);
-    await until(() => countSpares() === 3);
+    await until(countSpares, { equals: 3 });
   },
 );
 

@@ -2,6 +2,7 @@
  * Tests the life cycle of a cluster of machines, from `init` to the last `leave`. The subtests run in order, and each
  * starts from the state that the previous one left.
  */
+import { until } from '@flotilla/base/test/support/until';
 import { onOwnSystem } from '../support/own-system.ts';
 import { existsSync, mkdirSync, readFileSync, readdirSync, statSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
@@ -16,7 +17,7 @@ import {
   writeMachineRecord,
 } from '@flotilla/cluster';
 import { revokeNode } from '@flotilla/cluster/node-lifecycle';
-import { createFiles, describeFailure, until } from '@flotilla/linux/test/support/bench';
+import { createFiles, describeFailure } from '@flotilla/linux/test/support/bench';
 import { sh } from '@flotilla/linux/test/support/own-machine';
 import t from 'tap';
 import {

@@ -2,6 +2,7 @@
  * Tests a machine's supervisor and its systemd units, and how commands wait for the supervisor and stop the machine's
  * pods.
  */
+import { until } from '@flotilla/base/test/support/until';
 import { onOwnSystem } from '../support/own-system.ts';
 import { once } from 'node:events';
 import { existsSync, mkdirSync, readFileSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
@@ -16,14 +17,7 @@ import {
   writeMachineRecord,
   writeRunning,
 } from '@flotilla/cluster';
-import {
-  createFiles,
-  describeFailure,
-  idleScript,
-  override,
-  startScript,
-  until,
-} from '@flotilla/linux/test/support/bench';
+import { createFiles, describeFailure, idleScript, override, startScript } from '@flotilla/linux/test/support/bench';
 import { sh, standIn } from '@flotilla/linux/test/support/own-machine';
 import t, { type Test } from 'tap';
 import { processGroup } from '../../dist/supervisor/process-group.js';
@@ -289,7 +283,7 @@ t.test(
     t.hasStrict(processNamed('agent'), { state: 'ready', restarts: 1, lastExit: 'was killed (SIGKILL)' });
 
     sh('ip address add 192.0.2.100/32 dev eth0');
-    await until(() => readFileSync(state.addresses, 'utf8').includes('192.0.2.100'));
+    await until(() => readFileSync(state.addresses, 'utf8'), { includes: '192.0.2.100' });
     sh('ip address flush dev eth0 to 192.0.2.0/28');
     const floating = /^waiting for an address on eth0, which had 192.0.2.1. .* may be a floating address: .* --address/;
     t.match((await hear(1))[0], floating);

@@ -5,6 +5,7 @@
 import { type KubeObject, type Node, nodes } from '@flotilla/api';
 import type { ApiClient, ResourceType } from '@flotilla/api-client';
 import { type Clock, systemClock } from '@flotilla/base';
+import { until } from '@flotilla/base/test/support/until';
 import {
   type AdminClients,
   type MachineRecord,
@@ -19,7 +20,6 @@ import {
   createDirectory,
   createFiles,
   createRecordingLogger,
-  until,
 } from '@flotilla/linux/test/support/bench';
 import type { Test } from 'tap';
 import type { MachineContext } from '../../dist/context.js';

@@ -3,6 +3,7 @@
  * become invalid.
  */
 import { createPublicKey, generateKeyPairSync } from 'node:crypto';
+import { until } from '@flotilla/base/test/support/until';
 import { SignJWT, createLocalJWKSet, decodeJwt, jwtVerify } from 'jose';
 import t from 'tap';
 import { readSigningKey } from '@flotilla/base/token-signing';
@@ -53,7 +54,7 @@ async function met(token: string): Promise<unknown> {
  * server's caches.
  */
 async function untilRefused(token: string): Promise<void> {
-  while ((await met(token)) !== 401);
+  await until(() => met(token), { equals: 401 });
 }
 
 async function reviewed(spec: unknown): Promise<unknown> {

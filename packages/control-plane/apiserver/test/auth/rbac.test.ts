@@ -1,6 +1,7 @@
 /**
  * Tests RBAC and node authorization: roles and bindings, the prevention of privilege escalation, and the default roles.
  */
+import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
 import type { RestClient } from '../support/cluster.ts';
 import { startCluster } from '../support/cluster.ts';
@@ -59,7 +60,7 @@ t.test(
       reason: 'RBAC: allowed by RoleBinding "readers/team" of Role "reader" to User "jane"',
     });
     await admin.remove(`${rolesIn('team', 'rolebindings')}/readers`);
-    while ((await jane.get(maps)).code !== 403);
+    await until(async () => (await jane.get(maps)).code, { equals: 403 });
   },
 );
 
@@ -112,7 +113,7 @@ t.test(
     await admin.patch(`${rolesIn('team', 'roles')}/lead`, { rules: plain });
     const lead = await as('lead');
     const roles = rolesIn('team', 'roles');
-    while ((await lead.get(roles)).code !== 200);
+    await until(async () => (await lead.get(roles)).code, { equals: 200 });
     t.equal((await lead.create(roles, { metadata: { name: 'less' }, rules: [rule(['get'], ['pods'])] })).code, 201);
     const more = await lead.create(roles, { metadata: { name: 'more' }, rules: [rule(['get', 'delete'], ['pods'])] });
     t.match(more.json, {

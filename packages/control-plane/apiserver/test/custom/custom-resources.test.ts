@@ -2,6 +2,7 @@
  * Tests CustomResourceDefinitions and their custom resources: serving, validation, subresources, server-side apply,
  * discovery and deletion.
  */
+import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
 import { type Json, startCluster } from '../support/cluster.ts';
 import { definition, definitions, ofSpec, schema, untilCondition } from '../support/definitions.ts';
@@ -204,7 +205,7 @@ t.test('a CRD named after a built-in resource neither serves nor deletes the bui
   await untilCondition(client, name, 'Established');
   t.equal((await client.get(`/apis/${group}/v9/customresourcedefinitions`)).code, 404);
   await client.remove(`${definitions}/${name}`);
-  while ((await client.get(`${definitions}/${name}`)).code !== 404);
+  await until(async () => (await client.get(`${definitions}/${name}`)).code, { equals: 404 });
   const bystander = await client.get(`${definitions}/bystanders.example.com`);
   t.equal(bystander.code, 200);
   t.notMatch(bystander.text, 'deletionTimestamp');

@@ -1,4 +1,5 @@
 /** Tests the CEL validation rules and the patterns in CRD schemas, and the limits on their cost. */
+import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
 import { type Json, startCluster } from '../support/cluster.ts';
 import { definition, definitions, ofSpec, untilCondition } from '../support/definitions.ts';
@@ -156,7 +157,7 @@ t.test(
     const versions = versionsWith({ not: { pattern: 'a[ab]{1000}c|a[ab]{999}[cd]|^no$' } });
     await client.patch(`${definitions}/riddles.example.com`, { spec: { versions } });
     const probe = { apiVersion: 'example.com/v1', kind: 'Riddle', metadata: { name: 'probe' }, texts: ['no'] };
-    while ((await client.create(`${path}?dryRun=All`, probe)).code === 201);
+    await until(async () => (await client.create(`${path}?dryRun=All`, probe)).code !== 201);
 
     t.equal((await make('short', ['abab'])).code, 201);
     t.match((await make('long', [long])).json, { code: 422, message: /texts\[0\].*would cost too much/u });

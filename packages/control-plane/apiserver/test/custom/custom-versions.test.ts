@@ -3,6 +3,7 @@
  * and changes of the storage version.
  */
 import type { Kind, KubeObject } from '@flotilla/api';
+import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
 import { synchronousConversions } from '../../dist/custom/synchronous-conversions.js';
 import { type Response, type RestClient, startCluster } from '../support/cluster.ts';
@@ -89,7 +90,7 @@ t.test(
     const made = await client.create(v2, hostOf('orphaned.test/v2', 'a', { host: 'a', port: '1' }));
     const { spec } = hostsDefinition({ ...hosts, webhook: { ...webhook, url: 'https://127.0.0.1:1/' } });
     await client.patch(`${definitions}/hosts.orphaned.test`, { spec });
-    while ((await client.get(`${v2}/a`)).code === 200);
+    await until(async () => (await client.get(`${v2}/a`)).code !== 200);
     const { code, json } = await client.patch(`${v1}/a`, { spec: { note: 'alone' } });
     t.equal(code, 200);
     t.same(json.metadata.managedFields, made.json.metadata.managedFields);
@@ -210,7 +211,7 @@ t.test('two API servers serve the same multi-version CRD consistently', async (t
     for (const path of Object.keys(documents)) await other.get(path);
     await defineHosts(client, { ...loaded, stored: 'v1' });
     for (const [path, word] of Object.entries(documents)) {
-      while (!(await other.get(path)).text.includes(word));
+      await until(async () => (await other.get(path)).text.includes(word));
     }
   });
 

@@ -3,6 +3,7 @@
  * documented fields and is about 25 KB.
  */
 import { sized } from '@flotilla/base/test/support/test-run';
+import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
 import { type RestClient, startCluster } from '../support/cluster.ts';
 
@@ -94,7 +95,7 @@ t.test(
     await untilEstablished(client);
 
     const later = cluster.client(undefined, await cluster.another());
-    while ((await later.get(pathOf(0))).code === 503);
+    await until(async () => (await later.get(pathOf(0))).code !== 503);
     const keepsItsRules = async (index: number): Promise<boolean> => {
       if (!isSampled(index)) return true;
       const defaulted = await later.create(pathOf(index), thingOf(index, {}));

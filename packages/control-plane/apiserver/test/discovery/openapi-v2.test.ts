@@ -1,4 +1,5 @@
 /** Tests the OpenAPI v2 document at `/openapi/v2`, in its JSON and protobuf encodings. */
+import { until } from '@flotilla/base/test/support/until';
 import { openapi } from '@flotilla/wire/openapi';
 import t from 'tap';
 import { type Response, startCluster } from '../support/cluster.ts';
@@ -110,7 +111,7 @@ t.test(
       metadata: { name: 'wells.example.com' },
       spec: { group: 'example.com', scope: 'Cluster', names: { plural: 'wells', kind: 'Well' }, versions },
     });
-    while ((await client.get('/apis/example.com/v1/wells')).code === 404);
+    await until(async () => (await client.get('/apis/example.com/v1/wells')).code !== 404);
     const { code, bytes } = await get(askedType);
     t.equal(code, 200);
     t.ok(bytes.includes('com.example.v1.Well'));

@@ -4,6 +4,7 @@
  */
 import { once } from 'node:events';
 import { type TLSSocket, connect } from 'node:tls';
+import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
 import type { Identity } from '../support/certificates.ts';
 import { startCluster } from '../support/cluster.ts';
@@ -39,10 +40,6 @@ async function inFlight(kind: string): Promise<number> {
   );
 }
 
-async function until(condition: () => Promise<boolean>): Promise<void> {
-  while (!(await condition()));
-}
-
 async function halfSend(identity: Identity, count: number): Promise<readonly TLSSocket[]> {
   const sockets = await Promise.all(Array.from({ length: count }, () => socketOf(identity)));
   // Clients other than the admin post Events, because they are allowed to create those.
@@ -71,7 +68,7 @@ t.test("one client's partially sent writes do not block the renewal of a node le
   await t.resolves(resources.Patch({ ref, content_type: 'application/merge-patch+json', patch }));
   close();
   for (const socket of sockets) socket.destroy();
-  await until(async () => (await inFlight('mutating')) === 0);
+  await until(() => inFlight('mutating'), { equals: 0 });
 });
 
 t.test("one node's partially sent writes do not block another node's lease renewal", async (t) => {
@@ -90,12 +87,12 @@ t.test('a request counts as in flight until the client has read its response', a
   socket.pause();
   socket.write(head('GET', configMaps));
   // Two requests are in flight: the unread list and the metrics request itself.
-  await until(async () => (await inFlight('readOnly')) === 2);
+  await until(() => inFlight('readOnly'), { equals: 2 });
   t.equal((await admin.get('/healthz')).code, 200);
   t.equal(await inFlight('readOnly'), 2);
   // Once the client reads the response, the request no longer counts as in flight.
   socket.resume();
-  await until(async () => (await inFlight('readOnly')) === 1);
+  await until(() => inFlight('readOnly'), { equals: 1 });
 });
 
 t.test(
@@ -105,7 +102,7 @@ t.test(
     const isDangling = async (name: string) =>
       ((await admin.get(`${flows}/flowschemas/${name}`)).json.status?.conditions as readonly { status: string }[])?.[0]
         ?.status;
-    await until(async () => (await isDangling('system-node-high')) === 'False');
+    await until(() => isDangling('system-node-high'), { equals: 'False' });
     const limited = { nominalConcurrencyShares: 0, borrowingLimitPercent: 0, limitResponse: { type: 'Reject' } };
     const level = { metadata: { name: 'jail' }, spec: { type: 'Limited', limited } };
     t.equal((await admin.create(`${flows}/prioritylevelconfigurations`, level)).code, 201);
@@ -118,17 +115,17 @@ t.test(
     };
     const schema = await admin.create(`${flows}/flowschemas`, { metadata: { name: 'jane' }, spec });
     const jane = cluster.client(await authority.client('jane'));
-    await until(async () => (await jane.get('/api/v1/nodes')).code === 429);
+    await until(async () => (await jane.get('/api/v1/nodes')).code, { equals: 429 });
     t.match((await jane.get('/api/v1/nodes')).headers, { 'retry-after': '1' });
     await admin.remove(`${flows}/flowschemas/jane`);
-    await until(async () => (await jane.get('/api/v1/nodes')).code === 403);
+    await until(async () => (await jane.get('/api/v1/nodes')).code, { equals: 403 });
     const { headers } = await jane.get('/api/v1/nodes');
     const { json } = await admin.get(`${flows}/flowschemas/global-default`);
     t.equal(headers['x-kubernetes-pf-flowschema-uid'], json.metadata.uid);
     t.not(json.metadata.uid, schema.json.metadata.uid);
     // The API server recreates a default FlowSchema after it is deleted.
     await admin.remove(`${flows}/flowschemas/catch-all`);
-    await until(async () => (await admin.get(`${flows}/flowschemas/catch-all`)).code === 200);
+    await until(async () => (await admin.get(`${flows}/flowschemas/catch-all`)).code, { equals: 200 });
   },
 );
 

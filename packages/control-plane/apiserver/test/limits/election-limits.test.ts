@@ -1,6 +1,7 @@
 /**
  * Tests the limits on store leases and election candidacies. They are not API objects, so they need separate limits.
  */
+import { until } from '@flotilla/base/test/support/until';
 import { createEtcdClient, prefixRange } from '@flotilla/etcd-client';
 import { StatusCode, clampInteger, isRpcError } from '@flotilla/wire';
 import t, { type Test } from 'tap';
@@ -104,8 +105,7 @@ t.test(
     const { leader } = await win('just-ended');
     await leases.LeaseRevoke({ ID: leader?.lease ?? null });
     const contested = await countKeys('/flotilla/elections/');
-    while ((await countKeys('/flotilla/leaders/')) > 1024 + contested)
-      await new Promise((resolve) => setTimeout(resolve, 20));
+    await until(async () => (await countKeys('/flotilla/leaders/')) <= 1024 + contested);
     t.equal(await countKeys('/flotilla/leaders/still-led'), 1);
     t.equal(await countKeys('/flotilla/leaders/past-10-'), 100);
     t.equal(clampInteger((await win('just-ended')).previous_rev), clampInteger(leader?.rev));

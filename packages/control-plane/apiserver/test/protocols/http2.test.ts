@@ -2,6 +2,7 @@
 import { once } from 'node:events';
 import { type ClientHttp2Session, type IncomingHttpHeaders, connect } from 'node:http2';
 import { systemClock } from '@flotilla/base';
+import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
 import { type Identity, createAuthority } from '../support/certificates.ts';
 import { type Json, parseJson, startCluster } from '../support/cluster.ts';
@@ -116,7 +117,7 @@ t.test('an HTTP/2 client that disconnects during a large response releases its f
     await once(call, 'data');
     client.destroy();
   }
-  while ((await busy()) !== before) await new Promise((resolve) => setTimeout(resolve, 20));
+  await until(async () => (await busy()) === before);
   t.match(before, /^\d+$/);
 });
 

@@ -1,5 +1,6 @@
 /** Tests the compactor, with which API servers discard old revisions from the store. */
 import { type Clock, createManualClock, silentLogger } from '@flotilla/base';
+import { until } from '@flotilla/base/test/support/until';
 import { createEtcdClient } from '@flotilla/etcd-client';
 import t from 'tap';
 import { runCompactor } from '../../dist/store/compactor.js';
@@ -17,7 +18,7 @@ t.test(
     const { json } = await client.create(configMaps, configMap('old'));
     await client.patch(`${configMaps}/old`, { data: { a: '1' } });
     const exact = `${configMaps}?resourceVersionMatch=Exact&resourceVersion=${json.metadata.resourceVersion}`;
-    while ((await client.get(exact)).code !== 410);
+    await until(async () => (await client.get(exact)).code, { equals: 410 });
     t.equal((await client.get(`${configMaps}/old`)).json.data['a'], '1');
     const store = createEtcdClient({ endpoints: [cluster.etcd.endpoint] });
     const { kvs } = await store.kv.range({ key: 'compact_rev_key' });

@@ -3,6 +3,7 @@
  * fence with each write, so that the write fails once another candidate has taken over.
  */
 import { markHandled } from '@flotilla/base';
+import { until } from '@flotilla/base/test/support/until';
 import { createEtcdClient } from '@flotilla/etcd-client';
 import { RpcError, StatusCode, toSafeInteger } from '@flotilla/wire';
 import t, { type Test } from 'tap';
@@ -103,7 +104,7 @@ t.test(
         t.equal(refused.reason, 'LeaderFenced');
         controller.abort();
         await t.rejects(waiting, { name: 'RpcError', status: StatusCode.CANCELLED });
-        while ((await store.kv.range({ key, countOnly: true })).count > 0);
+        await until(async () => (await store.kv.range({ key, countOnly: true })).count, { equals: 0 });
         await b.leases.LeaseRevoke({ ID });
       },
     );

@@ -1,4 +1,5 @@
 /** Tests how the API server allocates, releases and repairs the cluster IPs and node ports of Services. */
+import { until } from '@flotilla/base/test/support/until';
 import { createEtcdClient, prefixRange } from '@flotilla/etcd-client';
 import type { Service } from '@flotilla/api';
 import t from 'tap';
@@ -203,7 +204,7 @@ t.test(
     const isRepaired = async (): Promise<boolean> =>
       (await client.get(`${url}/${clusterIP}`)).code === 200 &&
       (await portKeys()) === `/flotilla/node-ports/${nodePort}`;
-    while (!(await isRepaired())) await new Promise((resolve) => setTimeout(resolve, 20));
+    await until(isRepaired);
     await repairing.close();
     await free('owner');
     t.equal((await client.get(`${url}/${clusterIP}`)).code, 404);
@@ -235,6 +236,6 @@ t.test(
     const late = await client.create(services, service('late', { clusterIP: '127.97.0.8' }));
     t.equal(late.code, 422);
     await free('far');
-    while ((await client.get(`${url}/more`)).code !== 404) await new Promise((resolve) => setTimeout(resolve, 50));
+    await until(async () => (await client.get(`${url}/more`)).code, { equals: 404 });
   },
 );

@@ -1,15 +1,8 @@
 /** Tests the `kubernetes` Service in the `default` namespace, whose endpoints are the running API servers. */
+import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
 import { type Json, type RestClient, startCluster } from '../support/cluster.ts';
 import { service, services } from '../support/objects.ts';
-
-async function until<T>(read: () => Promise<T | undefined | false>): Promise<T> {
-  for (;;) {
-    const found = await read();
-    if (found !== undefined && found !== false) return found;
-    await new Promise((resolve) => setTimeout(resolve, 50));
-  }
-}
 
 async function read(client: RestClient, path: string): Promise<Json | undefined> {
   const { code, json } = await client.get(path);
@@ -30,12 +23,12 @@ t.test(
       const found = (await read(client, slice)) as unknown as { endpoints: { addresses: string[] }[] } | undefined;
       return (found?.endpoints ?? []).flatMap((endpoint) => endpoint.addresses).join();
     };
-    await until(async () => (await addresses()) === '10.243.0.1');
+    await until(addresses, { equals: '10.243.0.1' });
 
     const other = await cluster.another({ advertised: { address: '10.243.0.2', port: 6443 } });
-    await until(async () => (await addresses()) === '10.243.0.1,10.243.0.2');
+    await until(addresses, { equals: '10.243.0.1,10.243.0.2' });
     await other.close();
-    await until(async () => (await addresses()) === '10.243.0.1');
+    await until(addresses, { equals: '10.243.0.1' });
     const endpoints = await client.get('/api/v1/namespaces/default/endpoints/kubernetes');
     t.match(endpoints.json, { subsets: [{ addresses: [{ ip: '10.243.0.1' }], ports: [{ port: 6443 }] }] });
   },
@@ -54,7 +47,7 @@ t.test('after the Service IP range changes, existing Services get cluster IPs fr
   const after = cluster.client(cluster.admin, await cluster.another(range));
   t.match((await after.get(`${services}/web`)).json.spec.clusterIP, /^10\./);
   t.equal((await after.get(`${services}/headless`)).json.spec.clusterIP, 'None');
-  await until(async () => (await read(after, `${services}/kubernetes`))?.spec.clusterIP === '10.96.0.1');
+  await until(async () => (await read(after, `${services}/kubernetes`))?.spec.clusterIP, { equals: '10.96.0.1' });
 });
 
 t.test(
@@ -70,7 +63,7 @@ t.test(
     const client = cluster.client(cluster.admin, sick);
     const untilAddresses = (expected: string) =>
       until(async () => (await client.get(slice)).text.match(/10\.243\.0\.\d/g)?.join() === expected);
-    await until(async () => (await client.get('/readyz')).text.includes('[-]etcd-member failed'));
+    await until(async () => (await client.get('/readyz')).text, { includes: '[-]etcd-member failed' });
     await untilAddresses('10.243.0.1');
     t.equal((await client.create(services, service('web'))).code, 201);
     await cluster.server.close();

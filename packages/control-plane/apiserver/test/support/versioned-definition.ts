@@ -1,4 +1,5 @@
 /** Builds `Host` CRDs with the two versions, v1 and v2, that the webhook in `converter.ts` converts between. */
+import { until } from '@flotilla/base/test/support/until';
 import type { RestClient } from './cluster.ts';
 
 export const definitions = '/apis/apiextensions.k8s.io/v1/customresourcedefinitions';
@@ -55,5 +56,5 @@ export function host(apiVersion: string, name: string, spec: object): object {
 export async function defineHosts(client: RestClient, options: HostsOptions): Promise<void> {
   const made = await client.create(definitions, hostsDefinition(options));
   if (made.code !== 201) throw new Error(made.text);
-  while ((await client.get(hostsAt(`${options.group}/v2`))).code === 404);
+  await until(async () => (await client.get(hostsAt(`${options.group}/v2`))).code !== 404);
 }

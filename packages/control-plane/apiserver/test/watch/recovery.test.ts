@@ -1,6 +1,7 @@
 /** Tests how the API server recovers from store outages and lost store responses, and how it fills its watch cache. */
 import { EventEmitter, once } from 'node:events';
 import { silentLogger } from '@flotilla/base';
+import { until } from '@flotilla/base/test/support/until';
 import { createEtcdClient } from '@flotilla/etcd-client';
 import t from 'tap';
 import { type Response, startCluster } from '../support/cluster.ts';
@@ -88,7 +89,7 @@ t.test('the API server reports the true outcome of a write whose response from t
     const before = (await present())?.modRevision;
     link.mute();
     const answer = send();
-    while ((await present())?.modRevision === before);
+    await until(async () => (await present())?.modRevision !== before);
     link.cut();
     link.mend();
     return answer;

@@ -1,9 +1,9 @@
 /** Tests the parsing of CRI log entries, and the naming, listing and watching of log files. */
 import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
 import { closedLogFiles, closedLogPath, hostImage, parseEntry, removeLog, watchDirectory } from '@flotilla/cri';
-import { until } from '../support/compliance-bench.ts';
 
 const time = '2026-11-20T23:08:22.123000000Z';
 const timeMs = Date.UTC(2026, 10, 20, 23, 8, 22, 123);

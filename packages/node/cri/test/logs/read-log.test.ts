@@ -12,10 +12,10 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { join } from 'node:path';
+import { until } from '@flotilla/base/test/support/until';
 import t, { type Test } from 'tap';
 import { createManualClock, systemClock } from '@flotilla/base';
 import { closedLogFiles, closedLogPath, type LogRequest, readLog } from '@flotilla/cri';
-import { until } from '../support/compliance-bench.ts';
 
 const everything: LogRequest = {
   follow: false,
@@ -244,7 +244,7 @@ function follow(t: Test, path: string, request: Partial<LogRequest> = {}) {
     stop,
     state,
     next: async (): Promise<string> => String((await reader.next()).value ?? 'the end'),
-    waits: () => until(async () => clock.pending === 1),
+    waits: () => until(() => clock.pending, { equals: 1 }),
   };
 }
 

@@ -3,11 +3,11 @@ import { once } from 'node:events';
 import { Duplex } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { until } from '@flotilla/base/test/support/until';
 import t, { type Test } from 'tap';
 import { type SpdyStream, spdySession } from '@flotilla/cri';
 import { controlFrame, dataFrame, readFrames, uint32 } from '../../dist/spdy/frames.js';
 import { createHeaderCodec } from '../../dist/spdy/header-codec.js';
-import { until } from '../support/compliance-bench.ts';
 
 const [synStream, synReply, rstStream, settings, ping, goAway] = [1, 2, 3, 4, 6, 7];
 const none = Buffer.alloc(0);

@@ -5,6 +5,7 @@
 import { readFile } from 'node:fs/promises';
 import { text } from 'node:stream/consumers';
 import { errorCodeOf, type DialTarget } from '@flotilla/base';
+import { until } from '@flotilla/base/test/support/until';
 import type {
   ConnectedProgram,
   ContainerConfig,
@@ -132,26 +133,10 @@ export async function logHolds({ runtime }: Bench, containerId: string, text: st
 }
 
 /** Connects to a server, retrying until it listens, and returns the text that it sends. */
-export function greeting(node: NodeRuntime, target: DialTarget): Promise<string> {
-  return until(async () => {
-    try {
-      return (await text(await node.dial(target))).trim();
-    } catch (error) {
-      if (errorCodeOf(error) === 'ECONNREFUSED') return false;
-      throw error;
-    }
-  });
-}
-
-/**
- * Polls until `probe` returns something other than undefined or false. Use it to wait for changes that emit no event.
- */
-export async function until<T>(probe: () => Promise<T | undefined | false>): Promise<T> {
-  for (;;) {
-    const result = await probe();
-    if (result !== undefined && result !== false) return result;
-    await new Promise((resolve) => setTimeout(resolve, 10));
-  }
+export async function greeting(node: NodeRuntime, target: DialTarget): Promise<string> {
+  const read = async () => ({ answer: await text(await node.dial(target)) });
+  const { answer } = await until(read, { retryOn: (error) => errorCodeOf(error) === 'ECONNREFUSED' });
+  return answer.trim();
 }
 
 /** A shell script that prints `waiting` repeatedly until it has read a line from stdin, and then echoes that line. */

@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { setTimeout as delay } from 'node:timers/promises';
 import { errorCodeOf } from '@flotilla/base';
+import { until } from '@flotilla/base/test/support/until';
 import type { ContainerConfig, ContainerEventResponse, RuntimeService } from '@flotilla/cri';
 import {
   type Bench,
@@ -18,7 +19,6 @@ import {
   echoScript,
   greeting,
   logHolds,
-  until,
 } from './compliance-bench.ts';
 import type { NamespaceMode } from '../../dist/cri.js';
 
@@ -303,7 +303,7 @@ export function runtimeCompliance(options: ComplianceOptions): void {
     visitor.stdin?.write('final line\n');
     const { log_path: path } = (await bench.runtime.containerStatus({ container_id: id })).status;
     await bench.opened.node.close();
-    await until(async () => (await readFile(path, 'utf8')).includes('final line'));
+    await until(() => readFile(path, 'utf8'), { includes: 'final line' });
     visitor.leave();
     const next = createBench(options, { ...bench.opened, node: await bench.opened.reopen() });
     await next.ended(id);

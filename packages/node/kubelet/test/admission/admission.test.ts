@@ -1,8 +1,8 @@
 /** Tests the kubelet's admission of pods: node selectors, affinity, operating system, taints and resource capacity. */
+import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
 import { nodes, type PodSpec } from '@flotilla/api';
 import { main, openKubelet, type KubeletBench } from '../support/kubelet-bench.ts';
-import { until } from '@flotilla/runtime/test/support/runtime-bench';
 
 async function outcomeOf(bench: KubeletBench, name: string, spec: object) {
   await bench.createPod(name, { restartPolicy: 'Never', containers: [main(['true'])], ...spec } as PodSpec);
@@ -49,7 +49,7 @@ t.test('kubelet admission rejects a pod that does not tolerate a NoExecute taint
   await changeNode(bench, { spec: { taints } });
   // Retry, because the kubelet sees the new taint only when its watch of the Node delivers it.
   let tries = 0;
-  await until(async () => (await outcomeOf(bench, `plain-${tries++}`, {})).reason === 'TaintToleration');
+  await until(async () => (await outcomeOf(bench, `plain-${tries++}`, {})).reason, { equals: 'TaintToleration' });
   const tolerations = [{ key: 'repair', operator: 'Exists', effect: 'NoExecute', tolerationSeconds: 60 }];
   t.equal((await outcomeOf(bench, 'tolerant', { tolerations })).reason, undefined);
   await changeNode(bench, { spec: { taints: null } });

@@ -3,11 +3,11 @@
  * every pod field and matches what each runtime declares.
  */
 import { readFileSync } from 'node:fs';
+import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
 import { type Pod, type PodSpec, events, isFinished, loadModel, nodes, pods } from '@flotilla/api';
 import { findIgnoredFields, findRejectedFields } from '@flotilla/runtime';
 import { isReady, main, openKubelet, sh } from '../support/kubelet-bench.ts';
-import { until } from '@flotilla/runtime/test/support/runtime-bench';
 
 const page = readFileSync(new URL('../../../../../docs/pods.md', import.meta.url), 'utf8');
 const runtimes = ['process', 'sandbox', 'containerd'] as const;

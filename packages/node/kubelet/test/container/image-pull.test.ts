@@ -2,11 +2,11 @@
  * Tests the kubelet's image pull policies and pull back-off, and when a pod may run the host's programs instead of an
  * image.
  */
+import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
 import { events, namespaces, pods, type Pod } from '@flotilla/api';
 import { OperatingError } from '@flotilla/base';
 import type { Image, ImageService } from '@flotilla/cri';
-import { until } from '@flotilla/runtime/test/support/runtime-bench';
 import { main, openKubelet, sh, type KubeletBench } from '../support/kubelet-bench.ts';
 
 /**
@@ -116,7 +116,9 @@ t.test(
         const resource = bench.client.resource(pods);
         await resource.create({ apiVersion: 'v1', kind: 'Pod', metadata: key, spec } as Pod);
         const isRefused = waitsFor('HostProgramsRefused');
-        const pod = await until(() => resource.get(key).then((one) => (hasSucceeded(one) || isRefused(one)) && one));
+        const pod = await until<Pod>(() =>
+          resource.get(key).then((one) => (hasSucceeded(one) || isRefused(one)) && one),
+        );
         t.equal(hasSucceeded(pod), level === 'privileged', `${image} in ${level}`);
       }
     }

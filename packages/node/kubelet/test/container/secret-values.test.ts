@@ -3,11 +3,11 @@
  * contains a marker string, and each pod fails in a different way that could quote the value.
  */
 import { inspect } from 'node:util';
+import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
 import { type Container, type EnvVar, type Pod, events, secrets } from '@flotilla/api';
 import { type Logger, OperatingError } from '@flotilla/base';
 import type { ImageService } from '@flotilla/cri';
-import { until } from '@flotilla/runtime/test/support/runtime-bench';
 import { withheldErrorMessage } from '../../dist/pod/secret-references.js';
 import { type KubeletBench, main, openKubelet, sh } from '../support/kubelet-bench.ts';
 

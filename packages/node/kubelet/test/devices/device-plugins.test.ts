@@ -1,9 +1,9 @@
 /** Tests the kubelet's device plugin support with a test plugin: registration, allocation, errors and restarts. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { until } from '@flotilla/base/test/support/until';
 import t, { type Test } from 'tap';
 import { RpcError, StatusCode } from '@flotilla/wire';
-import { until } from '@flotilla/runtime/test/support/runtime-bench';
 import { checkPluginCalls, createTestPlugin, untilCounted, widgets } from '../support/device-plugin.ts';
 import { type KubeletBench, isReady, main, openKubelet, sh } from '../support/kubelet-bench.ts';
 import { runPod } from '../support/pod-output.ts';

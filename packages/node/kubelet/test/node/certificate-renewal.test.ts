@@ -4,9 +4,9 @@ import { type ApiClient, createInformer, createMemoryServer } from '@flotilla/ap
 import { createManualClock, createTaskGroup, seededRandomness, silentLogger } from '@flotilla/base';
 import { type KeyPair, makeCertificate } from '@flotilla/base/certificate';
 import { signCertificate } from '@flotilla/base/certificate-signing';
+import { until } from '@flotilla/base/test/support/until';
 import { clientCertificate, keepRenewed, keptCertificate, requestCertificate } from '@flotilla/kubelet';
 import t from 'tap';
-import { until } from '@flotilla/runtime/test/support/runtime-bench';
 
 const hourMs = 3_600_000;
 
@@ -46,11 +46,11 @@ t.test(
     t.equal(clock.pending, 1, 'it waits until 70 % are over');
     await clock.advance(2.1 * hourMs);
     await deny(client, await until(() => asked.shift()));
-    await until(() => clock.pending === 1);
+    await until(() => clock.pending, { equals: 1 });
     t.equal(renewed.length, 1);
     await clock.advance(1_000);
     await signNext();
-    await until(() => renewed.length === 2);
+    await until(() => renewed.length, { equals: 2 });
     await clock.advance(2 * hourMs);
     t.ok(kept(), 'the first one is over, the second is good');
     await group.close();

@@ -1,11 +1,11 @@
 /** Tests graceful node shutdown and its flags, and the kubelet's handling of RuntimeClasses. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
 import { events, nodes, runtimeClasses, type Pod } from '@flotilla/api';
 import { shutdownPeriods } from '@flotilla/kubelet';
 import { isReady, main, openKubelet, readContainerLog, sh } from '../support/kubelet-bench.ts';
-import { until } from '@flotilla/runtime/test/support/runtime-bench';
 
 t.test('shutdownPeriods converts the shutdown flags into a grace period for each pod priority', (t) => {
   const none = {
@@ -45,7 +45,7 @@ t.test(
     for (const name of ['important', 'ordinary']) {
       await bench.podUntil(name, isReady);
       // Wait for the log line too, because a pod can be ready before its shell has set the trap.
-      await until(async () => (await readContainerLog(bench, name)) === 'up\n');
+      await until(() => readContainerLog(bench, name), { equals: 'up\n' });
     }
     await bench.kubelet.close();
     const [important, ordinary] = await Promise.all(['important', 'ordinary'].map((name) => bench.pod(name)));

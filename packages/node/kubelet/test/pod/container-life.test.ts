@@ -4,10 +4,10 @@
  */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
 import { configMaps, events, pods, secrets, type Pod } from '@flotilla/api';
 import { isReady, main, openKubelet, sh, readContainerLog } from '../support/kubelet-bench.ts';
-import { until } from '@flotilla/runtime/test/support/runtime-bench';
 
 const linux = { skip: process.platform !== 'linux' && 'needs Linux' };
 
@@ -201,8 +201,7 @@ t.test(
     await bench.createPod('stubborn', {
       containers: [main(sh('trap "" TERM; echo up; while :; do sleep 0.05; done'))],
     });
-    for (const name of ['polite', 'stubborn'])
-      await until(async () => (await readContainerLog(bench, name)) === 'up\n');
+    for (const name of ['polite', 'stubborn']) await until(() => readContainerLog(bench, name), { equals: 'up\n' });
     await bench.deletePod('polite', 3600);
     await bench.podGone('polite');
     await bench.deletePod('stubborn', 3600);

@@ -1,10 +1,10 @@
 /** Tests static pods, which the kubelet reads from manifest files, and their mirror pods in the API server. */
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
 import { pods, type Pod } from '@flotilla/api';
 import { isReady, openKubelet, type KubeletBench } from '../support/kubelet-bench.ts';
-import { until } from '@flotilla/runtime/test/support/runtime-bench';
 
 const manifest = (text: string): string => `
 apiVersion: v1
@@ -68,7 +68,7 @@ t.test('the kubelet starts static pods while the API server is unreachable', asy
     throw new Error('down');
   };
   await bench.start({ staticPodPath, stopPodsOnClose: true });
-  await until(async () => (await bench.get('/containerLogs/default/core-node-1/main')).text === 'alone\n');
+  await until(async () => (await bench.get('/containerLogs/default/core-node-1/main')).text, { equals: 'alone\n' });
   bench.api.intercept = () => undefined;
   await bench.podUntil('core-node-1', isReady);
 });

@@ -1,11 +1,11 @@
 /** Tests the kubelet's gRPC probes against a real gRPC health server. */
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
+import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
 import { events, type PodSpec } from '@flotilla/api';
 import { createRpcServer, grpc, healthService } from '@flotilla/wire';
 import { isReady, main, openKubelet, sh } from '../support/kubelet-bench.ts';
-import { until } from '@flotilla/runtime/test/support/runtime-bench';
 
 t.test('a gRPC probe queries the standard health service for the status of the named service', async (t) => {
   const { SERVING, NOT_SERVING } = grpc.health.v1.HealthCheckResponse.ServingStatus;

@@ -4,9 +4,9 @@
  */
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
+import { until } from '@flotilla/base/test/support/until';
 import t, { type Test } from 'tap';
 import { type Probe, events } from '@flotilla/api';
-import { until } from '@flotilla/runtime/test/support/runtime-bench';
 import {
   type HostileAnswer,
   compressedHealthAnswer,

@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import { createServer as createSecureServer } from 'node:https';
 import type { AddressInfo, Server } from 'node:net';
+import { until } from '@flotilla/base/test/support/until';
 import t, { type Test } from 'tap';
 import { events, type HTTPGetAction, type Probe } from '@flotilla/api';
 import { createManualClock, dialTcp } from '@flotilla/base';
@@ -10,7 +11,6 @@ import { runProbeAction, createProber } from '@flotilla/kubelet';
 import { testCertificates } from '@flotilla/oci/test/support/certificates';
 import { isReady, main, openKubelet } from '../support/kubelet-bench.ts';
 import { openMemoryRuntime } from '../support/memory-runtime.ts';
-import { until } from '@flotilla/runtime/test/support/runtime-bench';
 
 /**
  * Handles the test server's requests: `/to?X` redirects to X, `/hops/N` redirects N times, `/broken` returns 500, and

@@ -6,6 +6,7 @@ import { existsSync, mkdirSync, readFileSync, readdirSync, renameSync, symlinkSy
 import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
+import { until } from '@flotilla/base/test/support/until';
 import t, { type Test } from 'tap';
 import {
   dockerAnnotations,
@@ -29,7 +30,6 @@ import {
 import { readProcessCgroup, childCgroup, hasSystemd, readCgroupFile, systemctl } from '@flotilla/linux';
 import { busyboxEntries, openPrivateRegistry, packTar } from '@flotilla/oci/test/support/image-bench';
 import { isReady, openKubelet, sh, type KubeletBench } from '../support/kubelet-bench.ts';
-import { until } from '@flotilla/runtime/test/support/runtime-bench';
 import { openInheritableFiles } from '@flotilla/runtime/test/support/leaked-descriptors';
 
 const withoutSystemd = { skip: withContainerd.skip || (hasSystemd() && 'systemd is running') };

@@ -3,6 +3,7 @@
  * volumes.
  */
 import { join } from 'node:path';
+import { until } from '@flotilla/base/test/support/until';
 import t, { type Test } from 'tap';
 import { events, nodes, secrets, type Container, type Pod, type PodSpec } from '@flotilla/api';
 import { endAll, systemClock } from '@flotilla/base';
@@ -10,7 +11,6 @@ import { removeTree } from '@flotilla/linux';
 import { openClusterNamespaces, openSandboxRuntime } from '@flotilla/runtime';
 import { openPrivateRegistry, withImageTools } from '@flotilla/oci/test/support/image-bench';
 import { isReady, openKubelet, sh, type KubeletBench } from '../support/kubelet-bench.ts';
-import { until } from '@flotilla/runtime/test/support/runtime-bench';
 import { whereAllowed } from '@flotilla/runtime/test/support/sandbox-bench';
 
 const withAll = { skip: whereAllowed.skip || withImageTools.skip };

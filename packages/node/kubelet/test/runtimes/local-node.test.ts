@@ -3,10 +3,10 @@
  * other nodes, as in `flotilla up`. The tests run as root and as an ordinary user.
  */
 import { readFileSync } from 'node:fs';
+import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
 import { isRootOfMachine } from '@flotilla/linux';
 import { isRoot, plainUser, runAgain } from '@flotilla/runtime/test/support/other-users';
-import { until } from '@flotilla/runtime/test/support/runtime-bench';
 import { whereAllowed } from '@flotilla/runtime/test/support/sandbox-bench';
 import { main, sh } from '../support/kubelet-bench.ts';
 import { findEvent, runPod, withHostPaths } from '../support/pod-output.ts';

@@ -2,6 +2,7 @@
  * Tests node agent pods (log collectors, privileged pods, device plugins) on a node that has a whole machine to itself.
  * Each test runs on the sandbox runtime and on containerd, with the same expectations.
  */
+import { until } from '@flotilla/base/test/support/until';
 import { coverDirectory, onOwnMachine, sh as onMachine, standIn } from '@flotilla/linux/test/support/own-machine';
 import { existsSync, mkdirSync, readFileSync, readdirSync, readlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -19,7 +20,6 @@ import {
   testImage,
   withContainerd,
 } from '@flotilla/runtime/test/support/containerd-bench';
-import { until } from '@flotilla/runtime/test/support/runtime-bench';
 import { checkPluginCalls, createTestPlugin, untilCounted, widgets } from '../support/device-plugin.ts';
 import { type KubeletBench, isReady, openKubelet, sh } from '../support/kubelet-bench.ts';
 import { runPod, withHostPaths } from '../support/pod-output.ts';

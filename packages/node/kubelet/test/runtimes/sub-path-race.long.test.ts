@@ -6,6 +6,7 @@
  */
 import { chmodSync, existsSync, mkdirSync, readdirSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { until } from '@flotilla/base/test/support/until';
 import t, { type Test } from 'tap';
 import type { Container, Pod } from '@flotilla/api';
 import { errorMessageOf, systemClock } from '@flotilla/base';
@@ -14,7 +15,7 @@ import type { ContainerConfig, Mount, NodeRuntime } from '@flotilla/cri';
 import { exchangeLoop } from '@flotilla/linux/test/support/exchange-loop';
 import { openImageLibrary } from '@flotilla/oci';
 import { startContainerd, testImage, withContainerd } from '@flotilla/runtime/test/support/containerd-bench';
-import { containerConfig, logTexts, sandboxConfig, until } from '@flotilla/runtime/test/support/runtime-bench';
+import { containerConfig, logTexts, sandboxConfig } from '@flotilla/runtime/test/support/runtime-bench';
 import { openSandboxBench, whereAllowed } from '@flotilla/runtime/test/support/sandbox-bench';
 import { buildContainerMounts } from '../../dist/volume/mounts.js';
 
@@ -88,7 +89,7 @@ async function startRace(t: Test, { containers }: NodeRuntime, directory: string
       { container_path: '/shared', host_path: volume, readonly: false },
     ],
   });
-  await until(() => attacker.output() === 'exchanging');
+  await until(() => attacker.output(), { equals: 'exchanging' });
 
   const sources = {
     pod: { metadata: {}, spec: { volumes: [{ name: 'shared', emptyDir: {} }] } } as unknown as Pod,
@@ -110,9 +111,9 @@ async function startRace(t: Test, { containers }: NodeRuntime, directory: string
     async run(mounts) {
       const started = await start(['cat', '/part/word'], { mounts }).catch(errorMessageOf);
       if (typeof started === 'string') return `failed: ${started}`;
-      await until(
-        async () => (await containers.containerStatus(started.container)).status.state === 'CONTAINER_EXITED',
-      );
+      await until(async () => (await containers.containerStatus(started.container)).status.state, {
+        equals: 'CONTAINER_EXITED',
+      });
       return started.output();
     },
   };

@@ -1,9 +1,9 @@
 /** Tests the computation of CPU usage rates, and the kubelet's `/stats/summary` endpoint. */
+import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
 import type { StatsSummary } from '@flotilla/api';
 import { CpuRates } from '@flotilla/kubelet';
 import { isReady, main, openKubelet, sh } from '../support/kubelet-bench.ts';
-import { until } from '@flotilla/runtime/test/support/runtime-bench';
 
 t.test(
   'CpuRates averages CPU usage over at least five seconds, or over the whole lifetime of a container that is less than five seconds old',

@@ -7,11 +7,11 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Container, type PodSpec, nodes, pods } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
+import { until } from '@flotilla/base/test/support/until';
 import { connectIfListening, listenPrivately } from '@flotilla/linux';
 import { type Handlers, connectService, createRpcServer, openChannel } from '@flotilla/wire';
 import { devicePluginService, deviceRegistrationService } from '@flotilla/wire/device-plugin';
 import type { Test } from 'tap';
-import { until } from '@flotilla/runtime/test/support/runtime-bench';
 
 export const widgets = 'example.com/widget';
 
@@ -149,7 +149,7 @@ export async function checkPluginCalls(t: Test, node: PluginNode, kubelet: Kubel
       ...spec,
     } as PodSpec;
     await client.resource(pods).create({ apiVersion: 'v1', kind: 'Pod', metadata, spec: whole });
-    await until(async () => (await client.resource(pods).get(metadata)).status?.phase === 'Running');
+    await until(async () => (await client.resource(pods).get(metadata)).status?.phase, { equals: 'Running' });
   };
   const greeting = ['GetDevicePluginOptions', 'ListAndWatch'];
 

@@ -9,12 +9,13 @@ import { join } from 'node:path';
 import { pods, type Container, type Pod, type PodSpec } from '@flotilla/api';
 import { createMemoryServer, isNotFound, type ApiClient, type MemoryServer } from '@flotilla/api-client';
 import { endAfter, endAll, silentLogger, systemClock } from '@flotilla/base';
+import { until } from '@flotilla/base/test/support/until';
 import type { ImageService, NodeRuntime } from '@flotilla/cri';
 import { type Kubelet, type KubeletOptions, startKubelet } from '@flotilla/kubelet';
 import { openProcessRuntime } from '@flotilla/runtime';
 import type { Test } from 'tap';
 import { testCertificates, type KeyPair } from '@flotilla/oci/test/support/certificates';
-import { podCidrOfTest, until } from '@flotilla/runtime/test/support/runtime-bench';
+import { podCidrOfTest } from '@flotilla/runtime/test/support/runtime-bench';
 
 export interface KubeletBench {
   readonly directory: string;
@@ -117,7 +118,7 @@ export async function openKubelet(t: Pick<Test, 'teardown'>, more: BenchOptions 
         const waiting = (await read(name))?.status?.containerStatuses?.[0]?.state?.waiting;
         return waiting?.reason === 'CreateContainerConfigError' && waiting.message;
       }),
-    podGone: async (name) => void (await until(async () => (await read(name)) === undefined)),
+    podGone: (name) => until(async () => (await read(name)) === undefined),
     async deletePod(name, graceSeconds) {
       await resource.delete({ namespace: 'default', name }, { gracePeriodSeconds: graceSeconds });
     },

@@ -1,6 +1,6 @@
 /** Test helpers that run a pod to completion on a `KubeletBench`, and read its output and Events. */
 import { type Container, type PodSpec, events, isFinished } from '@flotilla/api';
-import { until } from '@flotilla/runtime/test/support/runtime-bench';
+import { until } from '@flotilla/base/test/support/until';
 import { type KubeletBench, readContainerLog } from './kubelet-bench.ts';
 
 /**

@@ -17,13 +17,13 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
+import { until } from '@flotilla/base/test/support/until';
 import fc from 'fast-check';
 import t from 'tap';
 import { configMaps, events, pods, secrets, type Container, type KubeObject, type Volume } from '@flotilla/api';
 import { clientOver, createMemoryServer, type ApiClient } from '@flotilla/api-client';
 import { writeFilesAtOnce, type VolumeFiles } from '@flotilla/kubelet';
 import { isReady, main, openKubelet, sh, type KubeletBench } from '../support/kubelet-bench.ts';
-import { until } from '@flotilla/runtime/test/support/runtime-bench';
 
 async function output(bench: KubeletBench, pod: string): Promise<string> {
   await bench.podUntil(pod, ({ status }) => status?.phase === 'Succeeded');
@@ -158,10 +158,10 @@ t.test(
     const merge = 'application/merge-patch+json';
     const at = { namespace: 'default', name: 'colours' };
     await maps.patch(at, { type: merge, body: { data: { sky: 'red' } } });
-    await until(() => read('of/sky') === 'red');
+    await until(() => read('of/sky'), { equals: 'red' });
     const metadata = { labels: { tier: 'two' } };
     await resource.patch({ ...at, name: 'follows' }, { type: merge, body: { metadata } });
-    await until(() => read('labels') === 'tier="two"');
+    await until(() => read('labels'), { equals: 'tier="two"' });
     const before = asked.length;
     await until(() => asked.length > before);
     await until(() => read('token') === `token ${asked.length}`);

@@ -4,7 +4,6 @@ import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { setTimeout } from 'node:timers/promises';
 import { type LogFields, type Logger, errorCodeOf, errorMessageOf } from '@flotilla/base';
 import type { Test } from 'tap';
 
@@ -40,11 +39,6 @@ export async function describeFailure(work: Promise<unknown> | (() => unknown)):
   } catch (error) {
     return `${errorCodeOf(error)}: ${errorMessageOf(error)}`;
   }
-}
-
-/** Polls until the condition is true. The only time limit is the test file's timeout. */
-export async function until(condition: () => unknown): Promise<void> {
-  while (!(await condition())) await setTimeout(2);
 }
 
 export type Child = ChildProcessWithoutNullStreams & { readonly pid: number };

@@ -2,6 +2,7 @@
  * Tests egress from a pod through a gateway namespace to the test's isolated machine, and how the egress provider is
  * chosen and restarted.
  */
+import { until } from '@flotilla/base/test/support/until';
 import { hideProgram, onOwnMachine, sh, standIn, withTunDevice } from '@flotilla/linux/test/support/own-machine';
 import { execFile } from 'node:child_process';
 import { createSocket } from 'node:dgram';
@@ -19,7 +20,6 @@ import {
   idleScript,
   override,
   startScript,
-  until,
 } from '@flotilla/linux/test/support/bench';
 import { type EgressOptions, defaultEgressLimits, startEgress } from '@flotilla/network';
 import { startChild } from '../../dist/egress/child.js';
@@ -226,7 +226,7 @@ t.test(
     const env = { ...process.env, TMPDIR: temporary };
     const owner = execFile(process.execPath, ['--input-type=module', '-e', program], { env });
     t.same(await once(owner, 'exit'), [null, 'SIGKILL']);
-    await until(() => readdirSync(temporary).length === 0);
+    await until(() => readdirSync(temporary).length, { equals: 0 });
   },
 );
 

@@ -2,12 +2,13 @@
  * Tests the pod network on a managed machine that has a firewall, against the real kernel.
  * test/e2e/machines/firewalls.long.test.ts tests with the real ufw and firewalld.
  */
+import { until } from '@flotilla/base/test/support/until';
 import { sh } from '@flotilla/linux/test/support/own-machine';
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import t, { type Test } from 'tap';
 import { type TableKeeper, firewallMarks } from '@flotilla/linux';
-import { createRecordingLogger, until } from '@flotilla/linux/test/support/bench';
+import { createRecordingLogger } from '@flotilla/linux/test/support/bench';
 import { hasZoneFor } from '../../dist/machine/firewalld.js';
 import { inputFilterTables } from '../../dist/machine/machine-firewall.js';
 import { createMachineNetwork } from '../../dist/machine/machine-network.js';

@@ -1,6 +1,7 @@
 /**
  * Tests the reconciliation passes that set up and repair a machine's part of the pod network, against the real kernel.
  */
+import { until } from '@flotilla/base/test/support/until';
 import { coverDirectory, sh, standIn } from '@flotilla/linux/test/support/own-machine';
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
@@ -13,7 +14,6 @@ import {
   createFiles,
   createRecordingLogger,
   describeFailure,
-  until,
 } from '@flotilla/linux/test/support/bench';
 import { removeMachineNetwork, writeCniConfig } from '@flotilla/network';
 import { applyCorrections } from '../../dist/machine/kernel-network.js';

@@ -1,9 +1,9 @@
 /** Test helpers for TCP servers and clients on real sockets, which are closed when their test ends. */
 import { once } from 'node:events';
 import { type AddressInfo, type Socket, connect, createServer } from 'node:net';
+import { until } from '@flotilla/base/test/support/until';
 import type { Test } from 'tap';
 import { errorCodeOf, connectionBudget, maxFileDescriptors } from '@flotilla/base';
-import { until } from '@flotilla/linux/test/support/bench';
 
 /**
  * Registers a socket to be destroyed after the test. An error on it is not thrown, but is available in
@@ -41,9 +41,7 @@ export async function connectTo(t: Test, port: number): Promise<Socket> {
 
 /** Resolves to the next `length` bytes as text. */
 export async function receive(socket: Socket, length: number): Promise<string> {
-  let bytes: unknown;
-  await until(() => (bytes = socket.read(length)));
-  return String(bytes);
+  return String(await until(() => socket.read(length) as Buffer | null));
 }
 
 /**

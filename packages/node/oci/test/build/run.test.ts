@@ -1,9 +1,9 @@
 /** Tests RUN with a fake sandbox: what is passed to a step, and how the overlay's upper directory becomes a layer. */
+import { until } from '@flotilla/base/test/support/until';
 import { onOwnMachine, sh, standIn } from '@flotilla/linux/test/support/own-machine';
 import { existsSync, readFileSync, readdirSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import t from 'tap';
-import { until } from '@flotilla/linux/test/support/bench';
 import type { RunStep } from '@flotilla/oci/build';
 import { listArchive } from '../../dist/build/files/archives.js';
 import { writeFiles } from '../support/build-files.ts';
@@ -180,7 +180,7 @@ t.test('a locked RUN cache mount makes other builds wait, and a shared one does 
   await run(line('shared'));
   const stop = new AbortController();
   const [impatient, patient] = [run(line('locked'), { signal: stop.signal }), run(line('private'))];
-  await until(() => clock.pending === 2);
+  await until(() => clock.pending, { equals: 2 });
   stop.abort();
   await t.rejects(impatient, { message: /: interrupted$/ });
   finish?.();

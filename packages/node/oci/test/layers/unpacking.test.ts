@@ -1,11 +1,12 @@
 /** Tests the unpacking of images for a runtime, the CRI ImageService, and the free disk space that pulls must leave. */
+import { until } from '@flotilla/base/test/support/until';
 import { onOwnMachine, sh, standIn } from '@flotilla/linux/test/support/own-machine';
 import { existsSync, mkdirSync, readFileSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import t, { type Test } from 'tap';
 import { createManualClock } from '@flotilla/base';
 import { type ContainerConfig, hostImage } from '@flotilla/cri';
-import { createFiles, describeFailure, until } from '@flotilla/linux/test/support/bench';
+import { createFiles, describeFailure } from '@flotilla/linux/test/support/bench';
 import { createImages, openImageLibrary } from '@flotilla/oci';
 import { createUnpacker } from '../../dist/layers/unpacking.js';
 import { draftPath } from '../../dist/store/drafts.js';
@@ -147,7 +148,7 @@ t.test('the unpacker waits for a layer that another process is already unpacking
   createFiles(draft, { 'files/theirs': '', 'summary.json': '{"bytes":0,"canOverlay":true}' });
   const stored = library.find(name)?.stored;
   const unpacking = stored && createUnpacker({ store, users: ownUser, clock }).unpack(stored);
-  await until(() => clock.pending === 1);
+  await until(() => clock.pending, { equals: 1 });
   sh(`mv '${draft}' '${path}'`);
   await clock.advance(100);
   t.strictSame(

@@ -6,9 +6,10 @@ import { PassThrough, Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { type IncomingMessage, request } from 'node:http';
 import { needs } from '@flotilla/base/test/support/machine-abilities';
+import { until } from '@flotilla/base/test/support/until';
 import t, { type Test } from 'tap';
 import { createManualClock } from '@flotilla/base';
-import { describeFailure, onLinux, until } from '@flotilla/linux/test/support/bench';
+import { describeFailure, onLinux } from '@flotilla/linux/test/support/bench';
 import { startRegistryServer } from '@flotilla/oci/server';
 import { createUploads } from '../../dist/server/uploads.js';
 import { createImage, createIndex, mediaTypes, openLibrary, sha256, signal } from '../support/library.ts';
@@ -254,7 +255,7 @@ t.test(
     const [id, slow] = [uploads.begin(), new PassThrough()];
     const appending = uploads.append(id, slow);
     slow.write('a');
-    await until(() => uploads.sizeOf(id) === 1);
+    await until(() => uploads.sizeOf(id), { equals: 1 });
     t.equal(
       await describeFailure(uploads.append(id, Readable.from([]))),
       'BLOB_UPLOAD_INVALID: another chunk is being uploaded',

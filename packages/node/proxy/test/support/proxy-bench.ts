@@ -118,14 +118,6 @@ export async function ask(address: string, port = testPort): Promise<string> {
   return endpoint;
 }
 
-export async function until<T>(probe: () => Promise<T | undefined | false> | T | undefined | false): Promise<T> {
-  for (;;) {
-    const result = await probe();
-    if (result !== undefined && result !== false) return result;
-    await new Promise((resolve) => setTimeout(resolve, 10));
-  }
-}
-
 export function closed(socket: Socket): Promise<void> {
   socket.on('error', () => socket.destroy());
   return new Promise((resolve) => (socket.destroyed ? resolve() : socket.once('close', () => resolve())));

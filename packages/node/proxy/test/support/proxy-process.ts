@@ -5,8 +5,8 @@
 import { endpointSlices, services } from '@flotilla/api';
 import { createMemoryServer } from '@flotilla/api-client';
 import { silentLogger } from '@flotilla/base';
+import { until } from '@flotilla/base/test/support/until';
 import { startProxy } from '@flotilla/proxy';
-import { until } from './proxy-bench.ts';
 
 const [, , clusterIP = '', endpoint = ''] = process.argv;
 const port = 20_000 + (process.ppid % 20_000);

@@ -1,6 +1,7 @@
 /** Tests opening and closing the containerd runtime, and the runtime calls that consist of several containerd calls. */
 import { readdirSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
 import { createAsyncQueue } from '@flotilla/base';
 import { Metrics } from '@flotilla/base/metrics';
@@ -11,7 +12,7 @@ import { openCriClient } from '../../dist/containerd/cri-client.js';
 import { stopSandbox } from '../../dist/containerd/stop-sandbox.js';
 import { type CriServer, podMetadata, refusal, startCriServer } from '../support/cri-server.ts';
 import { collect, directoryWith, emptyFiles, podConfig } from '../support/fixtures.ts';
-import { containerConfig, until } from '../support/runtime-bench.ts';
+import { containerConfig } from '../support/runtime-bench.ts';
 
 const [pod, container] = [{ pod_sandbox_id: 'p1' }, { container_id: 'c1' }];
 

@@ -8,6 +8,7 @@ import { createServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
+import { until } from '@flotilla/base/test/support/until';
 import t, { type Test } from 'tap';
 import { assert, createManualClock, systemClock } from '@flotilla/base';
 import type { ImageService, Mount, NodeRuntime } from '@flotilla/cri';
@@ -30,7 +31,7 @@ import {
   writeFiles,
 } from '../support/fixtures.ts';
 import { coverDirectory, enterPrivateMounts, replaceProgram } from '../support/private-mounts.ts';
-import { containerConfig, until } from '../support/runtime-bench.ts';
+import { containerConfig } from '../support/runtime-bench.ts';
 
 const privately = enterPrivateMounts();
 const [pod, container] = [{ pod_sandbox_id: 'p1' }, { container_id: 'c1' }];
@@ -419,7 +420,7 @@ t.test('importArchive waits up to 30 s for containerd to list the imported image
   const clock = createManualClock();
   let failure: unknown;
   importArchive(archive(), { ...options, id: 'other', clock }).catch((error: unknown) => (failure = error));
-  await until(() => clock.pending === 1);
+  await until(() => clock.pending, { equals: 1 });
   await clock.advance(29_999);
   t.equal(failure, undefined);
   await clock.advance(1);

@@ -7,11 +7,11 @@ import { type IncomingMessage, createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { text } from 'node:stream/consumers';
+import { until } from '@flotilla/base/test/support/until';
 import t, { type Test } from 'tap';
 import { type SpdyStream, spdySession } from '@flotilla/cri';
 import { startCriServer } from '../support/cri-server.ts';
 import { collect } from '../support/fixtures.ts';
-import { until } from '../support/runtime-bench.ts';
 
 const container = { container_id: 'c1' };
 

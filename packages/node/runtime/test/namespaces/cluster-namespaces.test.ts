@@ -6,6 +6,7 @@ import { spawn, spawnSync } from 'node:child_process';
 import { existsSync, readFileSync, readdirSync, readlinkSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { text } from 'node:stream/consumers';
+import { until } from '@flotilla/base/test/support/until';
 import t, { type Test } from 'tap';
 import { createManualClock, systemClock } from '@flotilla/base';
 import {
@@ -36,7 +37,6 @@ import {
 } from '@flotilla/runtime';
 import { makeClusterCgroup } from '../../dist/namespaces/cluster-cgroup.js';
 import { directoryWith, emptyFiles, onLinux, plainCgroup, readFiles } from '../support/fixtures.ts';
-import { until } from '../support/runtime-bench.ts';
 import { whereAllowed } from '../support/sandbox-bench.ts';
 
 async function openNamespaces(t: Test): Promise<OwnedNamespaces> {

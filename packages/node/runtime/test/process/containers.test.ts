@@ -5,13 +5,13 @@
 import { existsSync, mkdirSync, readFileSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { PassThrough } from 'node:stream';
+import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
 import { isRunning } from '@flotilla/linux';
 import type { ContainerCgroup } from '../../dist/process/container-cgroup.js';
 import { programStarted } from '../../dist/process/container-process.js';
 import { machine, openContainers } from '../support/containers-bench.ts';
 import { collect, onLinux, openDescriptors, secured, writeFiles } from '../support/fixtures.ts';
-import { until } from '../support/runtime-bench.ts';
 
 const idle = 'exec sleep 3600';
 const second = 1_000_000_000n;

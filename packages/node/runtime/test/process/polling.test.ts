@@ -6,6 +6,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { until } from '@flotilla/base/test/support/until';
 import t, { type Test } from 'tap';
 import { createManualClock, silentLogger, systemClock } from '@flotilla/base';
 import type { ContainerConfig } from '@flotilla/cri';
@@ -27,7 +28,7 @@ import {
   podRecord,
   recordingLogger,
 } from '../support/fixtures.ts';
-import { containerConfig, createContainer, openBench, until } from '../support/runtime-bench.ts';
+import { containerConfig, createContainer, openBench } from '../support/runtime-bench.ts';
 import { whereAllowed } from '../support/sandbox-bench.ts';
 
 const mebibyte = 1 << 20;

@@ -8,6 +8,7 @@ import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { get } from 'node:http';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { until } from '@flotilla/base/test/support/until';
 import t, { type Test } from 'tap';
 import { sized } from '@flotilla/base/test/support/test-run';
 import type { ContainerConfig, ContainerStatus, RuntimeService } from '@flotilla/cri';
@@ -19,7 +20,6 @@ import {
   openBench,
   processRuns,
   sandboxConfig,
-  until,
   type RuntimeBench,
 } from '../support/runtime-bench.ts';
 import { whereAllowed } from '../support/sandbox-bench.ts';

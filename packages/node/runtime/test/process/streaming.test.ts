@@ -4,11 +4,12 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { PassThrough, Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
+import { until } from '@flotilla/base/test/support/until';
 import t, { type Test } from 'tap';
 import { processStreaming } from '../../dist/process/process-streaming.js';
 import { openContainers } from '../support/containers-bench.ts';
 import { onLinux } from '../support/fixtures.ts';
-import { processRuns, until } from '../support/runtime-bench.ts';
+import { processRuns } from '../support/runtime-bench.ts';
 
 const sh = (script: string): readonly string[] => ['/bin/sh', '-c', script];
 const nextChunk = async (stream: Readable): Promise<string> => String((await once(stream, 'data'))[0]);
@@ -55,7 +56,7 @@ t.test('execSync kills a command and its children when it times out or is aborte
   await slow;
   const aborted = { code: 'EXEC_FAILED', message: 'the command was aborted' };
   const running = t.rejects(probe('sleep 3600', 60, stop.signal), aborted);
-  await until(() => manual.pending === 1);
+  await until(() => manual.pending, { equals: 1 });
   stop.abort();
   await running;
   await t.rejects(probe('sleep 3600', 0, stop.signal), aborted);
@@ -66,7 +67,7 @@ t.test('execSync kills a command and its children when it times out or is aborte
   });
 
   const leaving = probe('sleep 3600 & exit 3', 0);
-  await until(() => manual.pending === 1);
+  await until(() => manual.pending, { equals: 1 });
   await manual.advance(1000);
   t.equal((await leaving).exit_code, 3, 'a child that keeps the output open gets one second');
 });
@@ -83,7 +84,7 @@ t.test(
     t.equal(command.stdin, undefined);
     let code: number | undefined;
     void command.ended.then((value) => (code = value));
-    await until(() => manual.pending === 1);
+    await until(() => manual.pending, { equals: 1 });
     await manual.advance(1000);
     const heard = nextChunk(command.stdout);
     await (

@@ -7,6 +7,7 @@ import { existsSync, readFileSync, readdirSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
+import { until } from '@flotilla/base/test/support/until';
 import t, { type Test } from 'tap';
 import { type Clock, silentLogger, systemClock } from '@flotilla/base';
 import type { ContainerConfig, NodeRuntime, PodSandboxConfig } from '@flotilla/cri';
@@ -36,7 +37,7 @@ import {
   secured,
   withNamespaces,
 } from '../support/fixtures.ts';
-import { containerConfig, createContainer, until } from '../support/runtime-bench.ts';
+import { containerConfig, createContainer } from '../support/runtime-bench.ts';
 import { whereAllowed } from '../support/sandbox-bench.ts';
 
 function optionsIn(directory: string) {
@@ -129,7 +130,7 @@ t.test(
       linux: { resources: { cpu_quota: 1000 } },
     });
     const greeting = (target: typeof pod, port: number) =>
-      until(() => node.streaming.dialPod({ ...target, port }).then(text, () => false as const));
+      until(() => node.streaming.dialPod({ ...target, port }), { retryOn: () => true }).then(text);
     t.equal(await greeting(pod, 80), 'hello', 'a server on the loopback of the pod');
     const debug = await start(
       greeter('10.244.1.2:81'),

@@ -4,6 +4,7 @@
  */
 import { mkdirSync, readFileSync, readdirSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { until } from '@flotilla/base/test/support/until';
 import t, { type Test } from 'tap';
 import { closedLogFiles, parseEntry } from '@flotilla/cri';
 import {
@@ -13,7 +14,6 @@ import {
   openBench,
   processRuns,
   sandboxConfig,
-  until,
 } from '../support/runtime-bench.ts';
 
 /**
@@ -37,7 +37,7 @@ async function openPod(t: Test) {
       return id;
     },
     async exitCodeOf(id: string): Promise<number> {
-      await until(async () => (await statusOf(id)).state === 'CONTAINER_EXITED');
+      await until(async () => (await statusOf(id)).state, { equals: 'CONTAINER_EXITED' });
       return (await statusOf(id)).exit_code;
     },
     logProcesses: () => processesWith(join(bench.directory, 'runtime/log.sock')),
@@ -85,7 +85,7 @@ t.test('the log process loses no line across log rotations while a container wri
 t.test('a log process that dies is restarted, and its containers get no SIGPIPE and lose no output', async (t) => {
   const { start, exitCodeOf, logPath, logProcesses, open } = await openPod(t);
   const id = await start('set -e; echo 1; gate; seq 2 50000');
-  await until(() => logTexts(logPath).length === 1);
+  await until(() => logTexts(logPath).length, { equals: 1 });
   t.equal(logProcesses().length, 1);
   for (const pid of logProcesses()) process.kill(pid, 'SIGKILL');
   open();
@@ -99,10 +99,10 @@ t.test(
     const { bench, start, exitCodeOf, logPath, logProcesses, open } = await openPod(t);
     const wrote = join(bench.directory, 'wrote');
     const id = await start(`set -e; echo 1; gate; echo 2; : > ${wrote}; seq 3 50000`);
-    await until(() => logTexts(logPath).length === 1);
+    await until(() => logTexts(logPath).length, { equals: 1 });
     await bench.detach();
     for (const pid of logProcesses()) process.kill(pid, 'SIGKILL');
-    await until(() => logProcesses().length === 0);
+    await until(() => logProcesses().length, { equals: 0 });
     writeFileSync(logPath, '2026-11-2', { flag: 'a' });
     open();
     await until(() => statSync(wrote, { throwIfNoEntry: false }));
@@ -117,7 +117,7 @@ t.test(
   async (t) => {
     const { bench, start, logPath, logProcesses, open } = await openPod(t);
     await start('echo 1; gate; seq 2 50000');
-    await until(() => logTexts(logPath).length === 1);
+    await until(() => logTexts(logPath).length, { equals: 1 });
     const [pid = 0] = logProcesses();
     await bench.detach();
     bench.reopen();

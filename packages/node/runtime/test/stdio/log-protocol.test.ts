@@ -8,6 +8,7 @@ import { closeSync, mkdirSync, readFileSync, readSync, rmSync, writeFileSync, wr
 import { type Socket, createServer } from 'node:net';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
+import { until } from '@flotilla/base/test/support/until';
 import t, { type Test } from 'tap';
 import { createManualClock, systemClock } from '@flotilla/base';
 import { closedLogFiles } from '@flotilla/cri';
@@ -22,7 +23,7 @@ import {
   permissions,
   recordingLogger,
 } from '../support/fixtures.ts';
-import { logTexts, until } from '../support/runtime-bench.ts';
+import { logTexts } from '../support/runtime-bench.ts';
 
 const limits = { logMaxBytes: 1 << 20, logMaxFiles: 3 };
 /** The bytes that a log entry adds to its text: the timestamp, the stream name, the tag and the newline. */
@@ -236,14 +237,14 @@ t.test('LogClient retries every 2 s if the log process cannot be started', async
   t.intercept(process, 'execPath', { value: '/missing/node' });
   const client = new LogClient({ directory: directoryWith(t), clock, logger });
   client.open(log);
-  await until(() => clock.pending === 1);
+  await until(() => clock.pending, { equals: 1 });
   await clock.advance(1999);
   t.match(
     lines.splice(0),
     Object.assign([['error', 'failed to start the log process', { reason: 'ENOENT' }]], { length: 1 }),
   );
   await clock.advance(1);
-  await until(() => lines.length === 1);
+  await until(() => lines.length, { equals: 1 });
   await client.close();
 });
 

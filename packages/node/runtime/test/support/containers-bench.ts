@@ -3,6 +3,7 @@
  * replace individual methods of the `Isolation`.
  */
 import { join } from 'node:path';
+import { until } from '@flotilla/base/test/support/until';
 import type { Test } from 'tap';
 import { type Clock, createManualClock, systemClock } from '@flotilla/base';
 import type { ContainerConfig, PodSandboxConfig } from '@flotilla/cri';
@@ -10,7 +11,7 @@ import type { Isolation } from '../../dist/process/isolation.js';
 import { openMachine } from '../../dist/process/machine.js';
 import { ProcessContainers } from '../../dist/process/process-containers.js';
 import { directoryWith, keepAlive, podConfig, recordingLogger } from './fixtures.ts';
-import { containerConfig, logTexts, until } from './runtime-bench.ts';
+import { containerConfig, logTexts } from './runtime-bench.ts';
 
 export const machine = openMachine({ addresses: undefined, hostAddress: '127.0.0.1' });
 

@@ -5,6 +5,7 @@
 import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
+import { until } from '@flotilla/base/test/support/until';
 import type { Test } from 'tap';
 import { createManualClock } from '@flotilla/base';
 import { openContainerdRuntime } from '@flotilla/runtime';
@@ -12,7 +13,6 @@ import { type CallContext, type Handlers, RpcError, StatusCode, createRpcServer,
 import { containerdEventsService, imageService, runtimeService } from '@flotilla/wire/cri';
 import type { ContainerdRuntimeOptions } from '../../dist/containerd/containerd-runtime.js';
 import { directoryWith, recordingLogger } from './fixtures.ts';
-import { until } from './runtime-bench.ts';
 
 const methods = { ...runtimeService, ...imageService, ...containerdEventsService };
 type Method = keyof typeof methods;
@@ -84,7 +84,7 @@ export async function startCriServer(t: Test) {
     lines,
     requests,
     /** Resolves when no client is connected. */
-    abandoned: () => until(() => connections === 0),
+    abandoned: () => until(() => connections, { equals: 0 }),
     /** Makes the verbose `Status` call report `config` as the configuration of containerd's CRI plugin. */
     configure(config: unknown): void {
       answers.Status = ({ verbose }) => ({ info: verbose ? { config: JSON.stringify(config) } : {} });

@@ -111,15 +111,6 @@ export async function createContainer(
   return (await runtime.createContainer(request)).container_id;
 }
 
-/** Polls `probe` every 10 ms until it returns something other than undefined or false, and returns that value. */
-export async function until<T>(probe: () => T | undefined | false | Promise<T | undefined | false>): Promise<T> {
-  for (;;) {
-    const result = await probe();
-    if (result !== undefined && result !== false) return result;
-    await new Promise((resolve) => setTimeout(resolve, 10));
-  }
-}
-
 /** Returns the text of each entry in a CRI log file, without the timestamp, stream and tag. */
 export function logTexts(path: string): string[] {
   const lines = readFileSync(path, 'utf8').split('\n');

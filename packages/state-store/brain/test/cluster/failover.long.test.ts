@@ -6,6 +6,7 @@ import fs from 'node:fs/promises';
 import path from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
+import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
 import { type etcdserverpb, toSafeInteger } from '@flotilla/wire';
 import {
@@ -17,7 +18,6 @@ import {
   spawnMember,
   startMember,
   stopProcess,
-  until,
 } from '../support/cluster.ts';
 import { openWatch } from '../support/watch-client.ts';
 

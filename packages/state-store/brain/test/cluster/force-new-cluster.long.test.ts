@@ -5,6 +5,7 @@
 import { cp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { sampledTests } from '@flotilla/base/test/support/test-run';
+import { until } from '@flotilla/base/test/support/until';
 import t, { type Test } from 'tap';
 import { OperatingError, decodeUtf8 } from '@flotilla/base';
 import { type Files, brainSettings, createSystemFiles, startBrain } from '@flotilla/brain';
@@ -18,7 +19,6 @@ import {
   spawnMember,
   startMember,
   stopProcess,
-  until,
 } from '../support/cluster.ts';
 import { addMember, planNewcomer, whenHealthy } from '../support/growing.ts';
 

@@ -1,4 +1,5 @@
 /** Tests lease expiry across leader changes, with members as real processes whose leaders are killed or shut down. */
+import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
 import { checkpointStepMs } from '@flotilla/store';
 import type { etcdserverpb } from '@flotilla/wire';
@@ -10,7 +11,6 @@ import {
   planCluster,
   spawnMember,
   stopProcess,
-  until,
 } from '../support/cluster.ts';
 
 // Run both tests in parallel, because they spend most of their time waiting.
@@ -99,7 +99,7 @@ async function read(clients: readonly TestClient[], name: string): Promise<etcds
 async function observeLease(clients: readonly TestClient[], name: string, grantedMs: number) {
   const terms = new Set<number>();
   let [livedMs, answeredMs, stalledMs, lastChangeMs] = [0, 0, 0, 0];
-  await until(async () => {
+  const isGone = async (): Promise<boolean> => {
     const askedMs = performance.now() - grantedMs;
     const answer = await read(clients, name);
     if (!answer) return false;
@@ -112,7 +112,9 @@ async function observeLease(clients: readonly TestClient[], name: string, grante
     if (!terms.has(term)) lastChangeMs = answeredMs;
     terms.add(term);
     return false;
-  });
+  };
+  // A longer pause would be counted as a stall.
+  await until(isGone, { pauseMs: 5, maxPauseMs: 5 });
   return { livedMs, goneMs: answeredMs, stalledMs, lastChangeMs, changes: Math.max(...terms) - Math.min(...terms) };
 }
 
@@ -175,7 +177,7 @@ t.test(
       await changeLeader(processes, signal);
       if (!(await renew())) break;
     }
-    await until(async () => (await read(clients, 'kept'))?.kvs.length === 0);
+    await until(async () => (await read(clients, 'kept'))?.kvs.length, { equals: 0 });
     t.ok(performance.now() - renewedMs >= ttlSeconds * 1000, `after ${renewals} renewals`);
   },
 );

@@ -2,10 +2,11 @@
  * Tests membership changes with members as real processes. `membership-process.long.test.ts` adds longer scenarios and
  * kills members.
  */
+import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
 import { errorCodeOf } from '@flotilla/base';
 import { fromUnsignedId } from '@flotilla/wire';
-import { startMember, stopProcess, until } from '../support/cluster.ts';
+import { startMember, stopProcess } from '../support/cluster.ts';
 import { addMember, planNewcomer, whenHealthy } from '../support/growing.ts';
 import { key, findMissingKeys, openLive, startWriting } from '../support/live-cluster.ts';
 

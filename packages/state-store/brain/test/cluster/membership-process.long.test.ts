@@ -1,8 +1,9 @@
 /** Tests membership changes under write load and while members are killed, with members as real processes. */
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
+import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
 import { fromUnsignedId } from '@flotilla/wire';
-import { ignoreTransient, stopProcess, until } from '../support/cluster.ts';
+import { ignoreTransient, stopProcess } from '../support/cluster.ts';
 import { addMember, planNewcomer } from '../support/growing.ts';
 import { findMissingKeys, openLive, startWriting } from '../support/live-cluster.ts';
 

@@ -1,8 +1,9 @@
 /** Tests adding a member to a running cluster. */
 import { silentLogger } from '@flotilla/base';
+import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
 import { addMember, planNewcomer } from '../support/growing.ts';
-import { connect, planCluster, startMember, until } from '../support/cluster.ts';
+import { connect, planCluster, startMember } from '../support/cluster.ts';
 
 const key = (text: string): Buffer => Buffer.from(text);
 

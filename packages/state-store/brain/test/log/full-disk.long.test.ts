@@ -3,11 +3,12 @@
  * once there is space.
  */
 import { markHandled } from '@flotilla/base';
+import { until } from '@flotilla/base/test/support/until';
 import { type Brain, type Files, createSystemFiles } from '@flotilla/brain';
 import { type OpenDatabase, openDiskDatabase, stateSpentError } from '@flotilla/store';
 import { toId } from '@flotilla/wire';
 import t from 'tap';
-import { agreeOnNewLeader, connect, ignoreTransient, planCluster, startMember, until } from '../support/cluster.ts';
+import { agreeOnNewLeader, connect, ignoreTransient, planCluster, startMember } from '../support/cluster.ts';
 import { comparableLogContent, buildEntries, openLog } from '../support/log-harness.ts';
 import { type MemoryFiles, createMemoryFiles } from '../support/memory-files.ts';
 
@@ -153,7 +154,7 @@ t.test(
       1,
       'what had timed out was written in the end',
     );
-    await until(async () => (await fetch(`${url}/readyz`)).status === 200);
+    await until(async () => (await fetch(`${url}/readyz`)).status, { equals: 200 });
     disk.error = errorOf('ENOSPC');
     const last = client.kv.Put({ key: Buffer.from('d') });
     markHandled(last);

@@ -1,8 +1,9 @@
 /** Tests that the Raft log is compacted by size as well as by entry count. */
 import fs from 'node:fs/promises';
 import path from 'node:path';
+import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
-import { connect, planCluster, startAll, until } from '../support/cluster.ts';
+import { connect, planCluster, startAll } from '../support/cluster.ts';
 
 const mebibyte = 1024 ** 2;
 

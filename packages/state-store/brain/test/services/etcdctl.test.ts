@@ -3,8 +3,9 @@ import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { promisify } from 'node:util';
+import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
-import { planCluster, startAll, until } from '../support/cluster.ts';
+import { planCluster, startAll } from '../support/cluster.ts';
 
 const etcdctl = '/usr/bin/etcdctl';
 const env = { ...process.env, ETCDCTL_API: '3' };

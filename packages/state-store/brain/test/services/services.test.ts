@@ -1,10 +1,11 @@
 /** Tests the KV, Watch and Lease services and the HTTP endpoints of in-process clusters. */
 import { decodeUtf8, markHandled } from '@flotilla/base';
+import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
 import type { Brain, BrainOptionValues } from '@flotilla/brain';
 import { etcdserverpb, fromId, rpcServerKinds, toId, toSafeInteger } from '@flotilla/wire';
 import { reservePorts } from '@flotilla/wire/test/support/reserve-ports';
-import { type ClusterPlan, type TestClient, connect, planCluster, startAll, until } from '../support/cluster.ts';
+import { type ClusterPlan, type TestClient, connect, planCluster, startAll } from '../support/cluster.ts';
 import { openWatch } from '../support/watch-client.ts';
 
 const key = (text: string): Uint8Array => Buffer.from(text);
@@ -57,7 +58,7 @@ for (const kind of rpcServerKinds) {
         t.equal(decodeUtf8(txn?.responses[1]?.response_range?.kvs?.[0]?.value), 'v1');
         const deleted = await clients[2]?.kv.DeleteRange({ key: key('k'), range_end: key('l'), prev_kv: true });
         t.equal(toSafeInteger(deleted?.deleted), 3);
-        await until(() => new Set(brains.map((brain) => brain.status().revision)).size === 1);
+        await until(() => new Set(brains.map((brain) => brain.status().revision)).size, { equals: 1 });
         const compacted = await clients[0]?.kv.Compact({ revision });
         t.ok(compacted?.header);
         await t.rejects(Promise.resolve(clients[0]?.kv.Range({ key: key('k0'), revision: revision - 1 })), {
@@ -190,7 +191,7 @@ t.test(
       if (!follower) throw new Error('no follower');
       const shortest = await follower.lease.LeaseGrant({ TTL: 1 });
       t.equal(toSafeInteger(shortest.TTL), 2, 'the shortest TTL is one and a half election timeouts, rounded up');
-      await until(async () => (await follower.lease.LeaseLeases({})).leases.length === 0);
+      await until(async () => (await follower.lease.LeaseLeases({})).leases.length, { equals: 0 });
       // A TTL of 10 s keeps the lease alive through the next steps even if the disk stalls.
       const { ID: lease } = await follower.lease.LeaseGrant({ TTL: 10 });
       await follower.kv.Put({ key: key('a'), value: key('1'), lease });
@@ -208,7 +209,7 @@ t.test(
       t.equal(toSafeInteger(left.grantedTTL), 10);
       t.equal((await follower.lease.LeaseLeases({})).leases.length, 1);
       // The lease is no longer renewed, so it expires and its keys are deleted.
-      await until(async () => (await follower.kv.Range({ key: key('a') })).kvs.length === 0);
+      await until(async () => (await follower.kv.Range({ key: key('a') })).kvs.length, { equals: 0 });
       t.equal((await follower.kv.Range({ key: key('b') })).kvs.length, 0);
       t.equal((await follower.lease.LeaseTimeToLive({ ID: lease })).TTL.toString(), '-1');
     });

@@ -104,11 +104,6 @@ export async function startAll(
   return brains;
 }
 
-/** Polls `condition` every 5 ms, and resolves once it is true. */
-export async function until(condition: () => boolean | Promise<boolean>): Promise<void> {
-  while (!(await condition())) await new Promise((resolve) => setTimeout(resolve, 5));
-}
-
 /**
  * Returns true if all members follow one leader in one term, and that leader is not the member at `oldIndex`. Until they
  * all do, a member that is still campaigning can depose the new leader, which fails the writes in flight.

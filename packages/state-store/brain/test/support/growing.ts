@@ -3,9 +3,10 @@
  * through a client, then start it.
  */
 import path from 'node:path';
+import { until } from '@flotilla/base/test/support/until';
 import { RpcError, toId } from '@flotilla/wire';
 import { reservePorts } from '@flotilla/wire/test/support/reserve-ports';
-import { type ClusterPlan, type MemberPlan, type TestClient, until } from './cluster.ts';
+import type { ClusterPlan, MemberPlan, TestClient } from './cluster.ts';
 
 /** Reserves ports and builds the flags for a member that will join the planned cluster. */
 export async function planNewcomer(plan: ClusterPlan, name: string): Promise<MemberPlan> {

@@ -4,6 +4,7 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { sized } from '@flotilla/base/test/support/test-run';
+import { until } from '@flotilla/base/test/support/until';
 import type { Test } from 'tap';
 import type { BrainOptionValues } from '@flotilla/brain';
 import { fromUnsignedId, openChannel, toId, largestMessageBytes } from '@flotilla/wire';
@@ -17,7 +18,6 @@ import {
   planCluster,
   spawnMember,
   stopProcess,
-  until,
 } from './cluster.ts';
 import { addMember, planNewcomer, whenHealthy } from './growing.ts';
 

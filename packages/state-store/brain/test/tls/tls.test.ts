@@ -5,12 +5,13 @@
 import { readFileSync } from 'node:fs';
 import { copyFile, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { until } from '@flotilla/base/test/support/until';
 import t, { type Test } from 'tap';
 import { type Brain, type BrainOptionValues, brainSettings, startBrain } from '@flotilla/brain';
 import { connectService, kvService, openChannel, rpcServerKinds, watchService } from '@flotilla/wire';
 import { type PairFiles, createAuthority, writePair } from '@flotilla/wire/test/support/certificates';
 import { type CertificateFiles, certificateFiles } from '@flotilla/wire/test/support/certificate-files';
-import { type ClusterPlan, planCluster, until } from '../support/cluster.ts';
+import { type ClusterPlan, planCluster } from '../support/cluster.ts';
 import {
   get,
   recordingLogger,

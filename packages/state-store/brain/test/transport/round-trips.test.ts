@@ -1,7 +1,8 @@
 /** Tests the metric for round-trip times between members. */
+import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
 import { type Clock, systemClock } from '@flotilla/base';
-import { planCluster, startAll, until } from '../support/cluster.ts';
+import { planCluster, startAll } from '../support/cluster.ts';
 
 /** A clock that fires the 6 s round-trip timer one extra time after 500 ms, so that the test need not wait for it. */
 const hurried: Clock = {

@@ -7,6 +7,7 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { makeRamDirectory } from '@flotilla/base/test/support/ram-disk';
+import { until } from '@flotilla/base/test/support/until';
 import { reservePorts } from '@flotilla/wire/test/support/reserve-ports';
 
 const binary = process.env['ETCD_PATH'] ?? 'etcd';
@@ -92,7 +93,7 @@ function createMember(place: MemberPlace): EtcdMember {
       child?.kill('SIGSTOP');
       // Wait until the process is really stopped, because on a busy machine it may serve another request before the
       // signal takes effect.
-      while (!execFileSync('ps', ['-o', 'state=', '-p', String(child?.pid)]).includes('T')) await delay(5);
+      await until(() => execFileSync('ps', ['-o', 'state=', '-p', String(child?.pid)]).toString(), { includes: 'T' });
     },
     thaw: () => void child?.kill('SIGCONT'),
   };

@@ -7,6 +7,7 @@ import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { markHandled } from '@flotilla/base';
+import { until } from '@flotilla/base/test/support/until';
 import {
   type OpenDatabase,
   type OpenStateOptions,
@@ -147,10 +148,6 @@ function inMemory(_directory: string, disk: TestDisk): TestState {
   return { options, failures, generations };
 }
 
-async function settles(condition: () => boolean): Promise<void> {
-  while (!condition()) await nextTurn();
-}
-
 const kinds = { onLevel, inMemory };
 
 for (const [kind, stateIn] of Object.entries(kinds)) {
@@ -190,7 +187,7 @@ for (const [kind, stateIn] of Object.entries(kinds)) {
           t.equal(bytes, snapshot.sizeBytes, 'who reads a snapshot of before reads on');
           t.equal(snapshot.index, durable);
           await snapshot.close();
-          await settles(() => generations().length === 1);
+          await until(() => generations().length, { equals: 1 });
           const hash = await state.hash({ upTo: store.revision });
           t.ok(hash.ok, 'what is stored can be hashed');
         }
@@ -256,7 +253,7 @@ for (const [kind, stateIn] of Object.entries(kinds)) {
       await disk.waiting();
       const rejections = disk.rejections;
       const installed: Promise<OpenedState> = finished(incoming);
-      await settles(() => disk.rejections > rejections);
+      await until(() => disk.rejections > rejections);
       disk.makeSpace();
       while (!(await Promise.race([installed.then(() => true), nextTurn(false)]))) disk.retry();
       const received = await installed;

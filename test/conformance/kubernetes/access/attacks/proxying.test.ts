@@ -10,8 +10,8 @@ import { type TLSSocket, connect } from 'node:tls';
 import { createAuthority } from '@flotilla/apiserver/test/support/certificates';
 import { startCluster } from '@flotilla/apiserver/test/support/cluster';
 import { configMap, configMaps, pod, pods } from '@flotilla/apiserver/test/support/objects';
+import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
-import { until } from '../../../../e2e/support/until.ts';
 
 const kubelets = await createAuthority();
 const cluster = await startCluster({
@@ -132,7 +132,7 @@ t.test(
     await admin.create(pods, pod('twice', { nodeName: 'willing' }));
     const exec = (): Promise<string> => onOneConnection([`POST ${pods}/twice/exec?command=sh HTTP/1.1\r\n${upgrade}`]);
     await exec();
-    await until('a connection is prepared', () => kubelet.asked.includes('/healthz'));
+    await until('a connection is prepared', () => kubelet.asked, { includes: '/healthz' });
     t.match(await exec(), /^HTTP\/1.1 101/);
     const [first, prepared, second] = kubelet.from;
     t.not(prepared, first);

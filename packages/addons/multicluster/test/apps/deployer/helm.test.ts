@@ -6,12 +6,12 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync 
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { clusterRoles, configMaps, customResourceDefinitions, deployments, jobs, secrets } from '@flotilla/api';
+import { until } from '@flotilla/base/test/support/until';
 import { helmReleases, removeDeployedWork } from '@flotilla/multicluster/apps';
 import t, { type Test } from 'tap';
 import { commonFlags, deployFlags, withHelm } from '../../../dist/apps/deployer/helm.js';
 import { childNamespace, startDeployer, widgetDefinition } from '../../support/deployer.ts';
 import { merge, web, workload } from '../../support/fleet.ts';
-import { until } from '../../support/observe.ts';
 
 const digestLabel = 'multicluster.flotilla.dev/digest';
 const chart = { repo: 'https://charts.example', chart: 'nginx', targetNamespace: 'shop' };
