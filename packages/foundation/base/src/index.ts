@@ -26,6 +26,7 @@ export {
   type StringOption,
   describeOptions,
   environmentName,
+  parseBoolean,
   parseOptions,
 } from './config/options.ts';
 export { kubernetesYaml } from './config/kubernetes-yaml.ts';

@@ -69,6 +69,16 @@ t.test('in parseOptions, a flag overrides the environment variable, which overri
   t.end();
 });
 
+t.test('parseOptions treats an empty environment variable as unset', async (t) => {
+  const env = { ETCD_NAME: '', ETCD_ELECTION_TIMEOUT: '', ETCD_STRICT_RECONFIG_CHECK: '', ETCD_ISSUER: '' };
+  t.strictSame(parse([], env), parse([]));
+});
+
+t.test("parseOptions accepts Go's spellings of booleans", async (t) => {
+  const read = (text: string) => parse([`--strict-reconfig-check=${text}`])['strict-reconfig-check'];
+  t.strictSame(['1', 't', 'True', '0', 'F', 'FALSE'].map(read), [true, true, true, false, false, false]);
+});
+
 t.test('parseOptions reports all problems of a command line in one error', (t) => {
   try {
     parse(['--election-timeout=5', '--nope', 'stray', '--strict-reconfig-check=maybe', '--name']);

@@ -65,7 +65,7 @@ export interface ParseInput {
   readonly argv: readonly string[];
   /**
    * The environment variables. For example, the option `data-dir` is read from `${envPrefix}DATA_DIR`. A flag overrides
-   * the variable.
+   * the variable, and an empty variable counts as unset.
    */
   readonly env: Readonly<Record<string, string | undefined>>;
   /** The prefix of the environment variables, such as `ETCD_`. If it is omitted, the environment is not read. */
@@ -89,7 +89,7 @@ export function parseOptions<T extends OptionTable>(table: T, input: ParseInput)
   if (input.envPrefix !== undefined) {
     for (const name of Object.keys(table)) {
       const value = input.env[environmentName(input.envPrefix, name)];
-      if (value !== undefined) raw.set(name, [value]);
+      if (value !== undefined && value !== '') raw.set(name, [value]);
     }
   }
   for (const [name, texts] of readFlags(table, input.argv, problems)) raw.set(name, texts);
@@ -150,12 +150,20 @@ function parseValue(name: string, option: Option, texts: readonly string[], prob
       }
       return value;
     }
-    case 'boolean':
-      if (text !== 'true' && text !== 'false') problems.push(`--${name}: "${text}" is neither true nor false`);
-      return text === 'true';
+    case 'boolean': {
+      const value = parseBoolean(text);
+      if (value === undefined) problems.push(`--${name}: "${text}" is neither true nor false`);
+      return value;
+    }
     case 'list':
       return option.keepsCommas ? texts : texts.flatMap(entriesOf);
   }
+}
+
+/** Parses a boolean in any spelling that Go's flags accept. Returns undefined for other text. */
+export function parseBoolean(text: string): boolean | undefined {
+  if (/^(1|t|T|true|True|TRUE)$/.test(text)) return true;
+  return /^(0|f|F|false|False|FALSE)$/.test(text) ? false : undefined;
 }
 
 function entriesOf(list: string): readonly string[] {
