@@ -6,7 +6,7 @@
  * 3. It starts serving the other members.
  * 4. It starts serving clients, once the member has caught up.
  */
-import { type Running, endAfter, endAll, markHandled, silentLogger, systemClock } from '@flotilla/base';
+import { type Logger, type Running, endAfter, endAll, markHandled, silentLogger, systemClock } from '@flotilla/base';
 import { discoverMembers } from './bootstrap/discovery.ts';
 import { settleMembership } from './bootstrap/joining.ts';
 import { openDisk } from './disk.ts';
@@ -51,6 +51,15 @@ export interface Brain extends Running {
   kill(): Promise<void>;
 }
 
+function warnAboutSettings({ featureGates, idleFlags, exposedUrls }: BrainOptions['settings'], logger: Logger): void {
+  const gates = featureGates.idle;
+  if (gates.length > 0) logger.warn('ignoring feature gates that have no effect', { gates });
+  for (const idle of idleFlags) logger.warn('ignoring a flag that has no effect', { ...idle });
+  if (exposedUrls.length > 0) {
+    logger.warn('--allow-plaintext: traffic is not encrypted, and no certificates are checked', { urls: exposedUrls });
+  }
+}
+
 /**
  * Starts a member. Resolves once it is listening; {@link Brain.ready} resolves once it is serving.
  * @throws OperatingError if a port is in use, the cluster can't be joined, or the data directory is corrupt, in use, or
@@ -59,11 +68,9 @@ export interface Brain extends Running {
 export async function startBrain(given: BrainOptions): Promise<Brain> {
   const { logger = silentLogger } = given;
   const options = { ...openDisk(given, logger), ...given };
-  const { extensiveMetrics, featureGates, idleFlags } = options.settings;
-  const { on: gatesOn, idle } = featureGates;
-  if (idle.length > 0) logger.warn('ignoring feature gates that have no effect', { gates: idle });
-  if (idleFlags.length > 0) logger.warn('ignoring etcd flags that have no effect', { flags: idleFlags });
-  const metrics = createBrainMetrics({ extensive: extensiveMetrics, gatesOn });
+  warnAboutSettings(options.settings, logger);
+  const { extensiveMetrics, featureGates } = options.settings;
+  const metrics = createBrainMetrics({ extensive: extensiveMetrics, gatesOn: featureGates.on });
   const servers = createServers(options.settings, { metrics, logger });
   // This check comes first, because self-signed certificates are written to the data directory.
   await checkDataDirectory(options.files, options.settings.dataDir);
@@ -93,7 +100,7 @@ export async function startBrain(given: BrainOptions): Promise<Brain> {
       membership: () => member.machine.store.membership,
     });
     const maxMessageBytes = settings.maxRequestBytes + messageOverheadBytes;
-    const routes = createRoutes({ member, metrics, logger });
+    const routes = createRoutes({ member, metrics, logger, servesDebugVars: true });
     const gateway = createGateway({
       handlers,
       maxMessageBytes,
@@ -101,8 +108,14 @@ export async function startBrain(given: BrainOptions): Promise<Brain> {
       observe: (method) => countCalls(method, metrics),
     });
     const access = new Access({ settings, hasUsers: () => member.authentication.state.enabled });
-    const requests = clientRequests({ access, gateway, maxMessageBytes, routes, logger });
-    ports.serve(routes);
+    const requests = clientRequests({
+      access,
+      gateway: settings.servesGateway ? gateway : undefined,
+      maxMessageBytes,
+      routes,
+      logger,
+    });
+    ports.serve(createRoutes({ member, metrics, logger, servesDebugVars: false }));
     const { clientUrls } = ports;
     const ready = publishMemberAttributes({ member, environment, clientUrls, signal: stopping.signal }).then(() => {
       ports.serveClients(requests);

@@ -29,7 +29,7 @@ export function openDisk(
   { settings, clock = systemClock, segmentBytes = defaultSegmentBytes }: DiskOptions,
   logger: Logger,
 ): Disk {
-  const { unsafeNoFsync, dataDir, spareLogSegments: spares } = settings;
+  const { unsafeNoFsync, dataDir, walDir = dataDir, spareLogSegments: spares } = settings;
   const syncs = !unsafeNoFsync;
   if (!syncs) {
     logger.warn(
@@ -40,7 +40,7 @@ export function openDisk(
   }
   const files = createSystemFiles({ syncs });
   return {
-    files: spares > 0 ? reserveSegments(files, { directory: dataDir, spares, segmentBytes, clock, logger }) : files,
+    files: spares > 0 ? reserveSegments(files, { directory: walDir, spares, segmentBytes, clock, logger }) : files,
     openDatabase: (options) => openDiskDatabase({ ...options, syncs }),
     openStateDirectory: (path) => openStateDirectory(path, { syncs }),
   };

@@ -12,6 +12,7 @@ export {
   maintenanceGuards,
 } from './services/auth-guard.ts';
 export { type Brain, startBrain } from './brain.ts';
+export { serverVersion } from './cluster/version.ts';
 export { gatewayRoutes } from './gateway/routes.ts';
 export { type PortMux, type PortMuxOptions, openPortMux } from './http/port-mux.ts';
 export { startAutoCompaction } from './driver/auto-compaction.ts';

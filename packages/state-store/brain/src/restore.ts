@@ -76,7 +76,7 @@ type RestoreEnvironment = Pick<
 
 /** Like {@link restoreMember}, but takes the chunks of an exported state, and writes to any disk, such as a simulated one. */
 export function restoreFromContent(
-  { dataDir, membership }: BrainSettings,
+  { dataDir, walDir, membership }: BrainSettings,
   environment: RestoreEnvironment,
   { content, bumpRevisionBy = 0 }: { readonly content: AsyncIterable<Uint8Array>; readonly bumpRevisionBy?: number },
 ): Promise<RestoredState> {
@@ -96,7 +96,15 @@ export function restoreFromContent(
     return restored;
   };
   return restoreDataDirectory(
-    { ...environment, directory: dataDir, identity, openDatabase, openState: createState, onFailure: fail },
+    {
+      ...environment,
+      directory: dataDir,
+      walDirectory: walDir,
+      identity,
+      openDatabase,
+      openState: createState,
+      onFailure: fail,
+    },
     async ({ log, state: restored }) => {
       const { index, term } = restored;
       try {

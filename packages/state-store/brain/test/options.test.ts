@@ -133,7 +133,7 @@ t.test('parseBrainSettings combines the TLS flags into client and peer TLS setti
   t.match(parse(...client, '--cipher-suites=TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256', '--tls-max-version=TLS1.2'), {
     clientTls: { protocol: { maxVersion: 'TLSv1.2', ciphers: /:ECDHE-RSA-AES128-GCM-SHA256$/ } },
   });
-  t.strictSame(parse('--cert-file=c', '--peer-client-cert-auth').idleTlsFlags, ['cert-file', 'peer-client-cert-auth']);
+  t.strictSame(parse('--cert-file=c', '--peer-key-file=k').idleTlsFlags, ['cert-file', 'peer-key-file']);
   t.end();
 });
 
@@ -220,16 +220,12 @@ t.test('a member accepts Unix sockets as client URLs, but not as peer URLs', (t)
 
 t.test('etcd flags that have no effect on a member are validated, accepted and listed in idleFlags', (t) => {
   t.strictSame(parse().idleFlags, []);
-  const given = [
-    '--logger=zap',
-    '--log-outputs=stderr',
-    '--max-wals',
-    '7',
-    '--enable-pprof',
-    '--backend-batch-interval=100ms',
-  ];
-  const told = ['backend-batch-interval', 'enable-pprof', 'log-outputs', 'logger', 'max-wals'];
-  t.strictSame(parse(...given).idleFlags, told);
+  const given = ['--logger=zap', '--max-wals', '7', '--enable-pprof', '--backend-batch-interval=100ms'];
+  const told = ['backend-batch-interval', 'enable-pprof', 'logger', 'max-wals'];
+  t.strictSame(
+    parse(...given).idleFlags.map(({ flag }) => flag),
+    told,
+  );
   t.throws(() => parse('--max-wals=many', '--backend-batch-interval=soon'), {
     code: 'INVALID_OPTIONS',
     message: /batch-interval.*\n.*max-wals/,

@@ -80,6 +80,10 @@ export function urlToListenAddress(text: string): ListenAddress {
   return address.host === 'localhost' ? { ...address, host: '127.0.0.1' } : address;
 }
 
+export function isTlsUrl(text: string): boolean {
+  return /^(https|unixs):/i.test(text);
+}
+
 /** Returns true if the host is `localhost` or a loopback address. */
 export function isLoopback(host: string): boolean {
   if (host === 'localhost' || host === '::1') return true;

@@ -1,4 +1,5 @@
-/** Parses `--feature-gates`. All gates of etcd 3.7 are accepted, but only some of them have an effect in Flotilla. */
+/** Parses `--feature-gates`. All gates of etcd 3.7 are known, but only some of them have an effect in Flotilla. */
+import { parseBoolean } from '@flotilla/base';
 
 /** The feature gates that have an effect. All are alpha and off by default. */
 export const gates = ['InitialCorruptCheck', 'CompactHashCheck'] as const;
@@ -6,8 +7,8 @@ export type Gate = (typeof gates)[number];
 
 /**
  * The etcd feature gates that are accepted but have no effect. In Flotilla, members always checkpoint leases and answer
- * lease renewals immediately, defragmentation blocks no request, there is only one write transaction mode and one
- * request priority, and the operating system picks the source address of peer connections.
+ * lease renewals immediately, defragmentation blocks no request, and there is only one write transaction mode and one
+ * request priority. `SetMemberLocalAddr` is accepted only if it is off.
  */
 const idleGates: readonly string[] = [
   'FastLeaseKeepAlive',
@@ -27,16 +28,11 @@ const idleGates: readonly string[] = [
  */
 const allAlpha = 'AllAlpha';
 
-const booleans: ReadonlyMap<string, boolean> = new Map([
-  ...['1', 't', 'T', 'true', 'True', 'TRUE'].map((word) => [word, true] as const),
-  ...['0', 'f', 'F', 'false', 'False', 'FALSE'].map((word) => [word, false] as const),
-]);
-
 const known: readonly string[] = [...gates, ...idleGates, allAlpha];
 
 export const gatesHelp =
   `Feature gates, as NAME=true,… (all off by default): ${gates.join(', ')}, or ${allAlpha} for both; ` +
-  'the other gates of etcd 3.7 are accepted and ignored';
+  'the other gates of etcd 3.7 are ignored, except that SetMemberLocalAddr=true is refused';
 
 export interface FeatureGates {
   readonly on: ReadonlySet<Gate>;
@@ -53,9 +49,12 @@ export function parseGates(text: string): FeatureGates | string {
   for (const pair of text.split(',').filter((part) => part !== '')) {
     const [name = '', ...words] = pair.split('=').map((part) => part.trim());
     if (!known.includes(name)) return `"${name}" is not one of the feature gates ${known.join(', ')}`;
-    const value = booleans.get(words.join('='));
+    const value = parseBoolean(words.join('='));
     if (value === undefined) return `"${pair}" must be ${name}=true or ${name}=false`;
     given.set(name, value);
+  }
+  if (given.get('SetMemberLocalAddr') === true) {
+    return 'SetMemberLocalAddr is not supported: the route to a peer decides the source address, so set it there';
   }
   const isOn = (gate: Gate): boolean => given.get(gate) ?? given.get(allAlpha) ?? false;
   return { on: new Set(gates.filter(isOn)), idle: [...given.keys()].filter((name) => idleGates.includes(name)) };

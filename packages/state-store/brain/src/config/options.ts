@@ -15,10 +15,9 @@ import {
 import { type RpcServerKind, rpcServerKinds } from '@flotilla/wire';
 import { type Membership, buildMembership, parseInitialCluster } from '../cluster/membership.ts';
 import {
-  urlToAddress,
   clientUrlProblem,
   certificateHost,
-  isLoopback,
+  isTlsUrl,
   urlToListenAddress,
   parseUnixSocketUrl,
   urlProblem,
@@ -29,7 +28,8 @@ import { type ConnectionSettings, connectionOptionTable, connectionSettings } fr
 import { type CorruptionSettings, corruptionOptionTable, corruptionSettings } from './corruption-options.ts';
 import { type Discovery, parseDiscoveryOptions, discoveryOptionTable } from './discovery-options.ts';
 import { type FeatureGates, parseGates } from './feature-gates.ts';
-import { idleFlags, idleOptionTable } from './idle-options.ts';
+import { type IdleFlag, checkIdleFlags, idleOptionTable } from './idle-options.ts';
+import { checkPlaintext } from './plaintext.ts';
 import { type TokenSettings, parseTokenOptions } from './token-options.ts';
 
 export type AutoCompactionRule =
@@ -43,6 +43,11 @@ function oneOf(...values: readonly string[]): (value: string) => string | undefi
 export const brainOptionTable = {
   name: { kind: 'string', default: 'default', help: 'Human-readable name of this member' },
   'data-dir': { kind: 'string', help: 'Path of the data directory. Default: NAME.etcd', placeholder: 'PATH' },
+  'wal-dir': {
+    kind: 'string',
+    help: 'Directory for the Raft log, such as on a faster disk. Default: the data directory',
+    placeholder: 'PATH',
+  },
   'listen-client-urls': {
     kind: 'list',
     default: ['http://localhost:2379'],
@@ -79,6 +84,11 @@ export const brainOptionTable = {
     help: 'Additional URLs to serve metrics and health checks on',
     placeholder: 'URL,…',
   },
+  'allow-plaintext': {
+    kind: 'boolean',
+    default: false,
+    help: 'Allow http:// client and peer URLs beyond loopback; anyone who can reach them may be able to read and change all data',
+  },
   'initial-cluster': {
     kind: 'string',
     help: 'Initial cluster members as NAME=URL pairs, separated by commas. Default: only this member',
@@ -107,14 +117,14 @@ export const brainOptionTable = {
   'snapshot-count': {
     kind: 'integer',
     default: 10_000,
-    min: 1,
-    help: 'Number of applied entries between log truncations',
+    min: 0,
+    help: 'Number of applied entries between log truncations; 0 is the default',
   },
   'snapshot-catchup-entries': {
     kind: 'integer',
     default: 5000,
-    min: 1,
-    help: 'Number of entries retained for slow followers to catch up',
+    min: 0,
+    help: 'Number of entries retained for slow followers to catch up; 0 is the default',
   },
   'quota-backend-bytes': {
     kind: 'integer',
@@ -142,7 +152,7 @@ export const brainOptionTable = {
     default: '10m0s',
     check: durationProblem,
     placeholder: 'DURATION',
-    help: 'Interval between progress notifications on an idle watch, at least 100ms',
+    help: 'Interval between progress notifications on an idle watch, at least 100ms; 0 is the default',
   },
   'auto-compaction-mode': {
     kind: 'string',
@@ -218,6 +228,13 @@ export const brainOptionTable = {
     check: oneOf(...logLevels, 'panic', 'fatal'),
     help: `Minimum log level: ${logLevels.join(', ')}; etcd's panic and fatal log nothing`,
   },
+  'log-outputs': {
+    kind: 'list',
+    default: ['default'],
+    placeholder: 'OUTPUT,…',
+    help: 'Where to log: stderr, stdout, or files to append to; default and systemd/journal mean stderr',
+  },
+  'enable-grpc-gateway': { kind: 'boolean', default: true, help: 'Serve the JSON gateway under /v3/' },
   'host-whitelist': {
     kind: 'list',
     default: ['*'],
@@ -240,6 +257,8 @@ export type BrainOptionValues = OptionValues<typeof brainOptionTable>;
 export interface BrainSettings extends MemberTlsSettings {
   readonly name: string;
   readonly dataDir: string;
+  /** The directory that holds the Raft log, if `--wal-dir` is set. */
+  readonly walDir: string | undefined;
   /**
    * The cluster's members, initially as the flags list them. `settleMembership` updates this field for a member that
    * joins a cluster or has a data directory.
@@ -284,7 +303,10 @@ export interface BrainSettings extends MemberTlsSettings {
   readonly corruption: CorruptionSettings;
   readonly featureGates: FeatureGates;
   /** The etcd flags that were given but have no effect in Flotilla. */
-  readonly idleFlags: readonly string[];
+  readonly idleFlags: readonly IdleFlag[];
+  /** The client and peer URLs at which other machines can connect without TLS. */
+  readonly exposedUrls: readonly string[];
+  readonly servesGateway: boolean;
   /** If true, the metrics include gRPC latency histograms. */
   readonly extensiveMetrics: boolean;
   readonly authToken: TokenSettings;
@@ -303,9 +325,14 @@ export interface BrainSettings extends MemberTlsSettings {
  * @throws OperatingError code `INVALID_OPTIONS`, listing every problem.
  */
 export function brainSettings(given: Partial<BrainOptionValues>): BrainSettings {
-  const values: BrainOptionValues = { ...parseOptions(brainOptionTable, { argv: [], env: {} }), ...given };
+  const values: BrainOptionValues = {
+    ...parseOptions(brainOptionTable, { argv: [], env: {} }),
+    ...withoutUnset(given),
+  };
   const problems: string[] = [];
   checkUrls(values, problems);
+  const exposedUrls = problems.length === 0 ? checkPlaintext(values, problems) : [];
+  const idleFlags = [...checkIdleFlags(values, problems)];
   const dataDir = values['data-dir'] ?? `${values.name}.etcd`;
   const tls = tlsSettings(values, { ...tlsOfUrls(values), dataDir }, problems);
   checkTiming(values, problems);
@@ -317,7 +344,7 @@ export function brainSettings(given: Partial<BrainOptionValues>): BrainSettings 
     problems,
   );
   const peerUrlOverrides = parseInitialCluster(values['peer-url-overrides'], problems, 'peer-url-overrides');
-  const autoCompaction = autoCompactionOf(values, problems);
+  const autoCompaction = autoCompactionOf(values, { problems, idleFlags });
   const named = initialCluster.get(values.name);
   if (problems.length === 0 && named && [...named].sort().join() !== [...peerUrls].sort().join()) {
     const want = `--initial-cluster has ${values.name}=${named.join()}`;
@@ -332,6 +359,7 @@ export function brainSettings(given: Partial<BrainOptionValues>): BrainSettings 
   return {
     name: values.name,
     dataDir,
+    walDir: values['wal-dir'],
     membership: buildMembership({ name: values.name, initialCluster, token: initialClusterToken }),
     initialClusterState: values['initial-cluster-state'] === 'existing' ? 'existing' : 'new',
     initialClusterToken,
@@ -351,7 +379,7 @@ export function brainSettings(given: Partial<BrainOptionValues>): BrainSettings 
     electionTicks: Math.floor(values['election-timeout'] / heartbeatMs),
     snapshotCount: values['snapshot-count'],
     catchUpEntries: values['snapshot-catchup-entries'],
-    quotaBytes: quotaOf(values['quota-backend-bytes']),
+    quotaBytes: values['quota-backend-bytes'] < 0 ? Number.MAX_SAFE_INTEGER : values['quota-backend-bytes'],
     valueCacheBytes: values['value-cache-bytes'],
     spareLogSegments: values['spare-log-segments'],
     maxRequestBytes: values['max-request-bytes'],
@@ -359,7 +387,9 @@ export function brainSettings(given: Partial<BrainOptionValues>): BrainSettings 
     maxTxnOps: values['max-txn-ops'],
     watchProgressIntervalMs: Math.max(100, durationMs(values['watch-progress-notify-interval']) ?? 0),
     preVote: values['pre-vote'],
-    idleFlags: idleFlags(values),
+    idleFlags,
+    exposedUrls,
+    servesGateway: values['enable-grpc-gateway'],
     autoCompaction,
     grpcServer: rpcServerKinds.find((kind) => kind === values['grpc-server']) ?? 'flotilla',
     corruption: corruptionSettings(values),
@@ -375,9 +405,21 @@ export function brainSettings(given: Partial<BrainOptionValues>): BrainSettings 
   };
 }
 
-function quotaOf(bytes: number): number {
-  if (bytes < 0) return Number.MAX_SAFE_INTEGER;
-  return bytes === 0 ? brainOptionTable['quota-backend-bytes'].default : bytes;
+const defaultAtZero: ReadonlySet<string> = new Set<keyof BrainOptionValues>([
+  'quota-backend-bytes',
+  'snapshot-catchup-entries',
+  'snapshot-count',
+  'watch-progress-notify-interval',
+]);
+
+/** Drops the values that mean "not set" to etcd: an empty string for a flag without a default, and 0 for a few flags. */
+function withoutUnset(given: Partial<BrainOptionValues>): Partial<BrainOptionValues> {
+  const table: OptionTable = brainOptionTable;
+  const isUnset = (name: string, value: unknown): boolean => {
+    if (value === '') return table[name]?.default === undefined;
+    return defaultAtZero.has(name) && (typeof value === 'string' ? durationMs(value) : value) === 0;
+  };
+  return Object.fromEntries(Object.entries(given).filter(([name, value]) => !isUnset(name, value)));
 }
 
 function featureGatesOf(values: BrainOptionValues): FeatureGates {
@@ -389,9 +431,18 @@ function featureGatesOf(values: BrainOptionValues): FeatureGates {
  * Parses the auto-compaction flags. Returns undefined if auto-compaction is disabled. In periodic mode, a number
  * without a unit means hours, as in etcd.
  */
-function autoCompactionOf(values: BrainOptionValues, problems: string[]): AutoCompactionRule | undefined {
+function autoCompactionOf(
+  values: BrainOptionValues,
+  { problems, idleFlags }: { readonly problems: string[]; readonly idleFlags: IdleFlag[] },
+): AutoCompactionRule | undefined {
   const { 'auto-compaction-mode': mode, 'auto-compaction-retention': text } = values;
   const count = /^\d{1,15}$/.test(text) ? Number(text) : undefined;
+  if (mode === 'revision' && count === undefined && durationMs(text) !== undefined) {
+    // etcd retains one revision for each nanosecond of the duration, so in practice it never compacts either.
+    const reason = `nothing is compacted, because ${text} is not a number of revisions: use --auto-compaction-mode=periodic`;
+    idleFlags.push({ flag: 'auto-compaction-retention', reason });
+    return undefined;
+  }
   if (mode === 'revision') {
     if (count === undefined) problems.push(`--auto-compaction-retention: "${text}" is not a number of revisions`);
     return count === undefined || count === 0 ? undefined : { mode, retention: count };
@@ -415,12 +466,6 @@ function checkUrls(values: BrainOptionValues, problems: string[]): void {
     }
   }
   if (problems.length > 0) return;
-  for (const flag of listen) {
-    for (const url of values[flag]) {
-      const problem = openProblem(url);
-      if (problem !== undefined) problems.push(`--${flag}: ${problem}`);
-    }
-  }
   for (const url of values['listen-client-http-urls'].filter((http) => isAmong(values['listen-client-urls'], http))) {
     problems.push(`--listen-client-http-urls: ${url} is also in --listen-client-urls: use another port`);
   }
@@ -436,30 +481,18 @@ function isAmong(urls: readonly string[], url: string): boolean {
 }
 
 /**
- * Returns an error message if a listen URL would serve plaintext on a non-loopback address. This is refused because any
- * client that reaches a member over plaintext has full access.
- */
-function openProblem(url: string): string | undefined {
-  // A Unix socket is allowed because only processes on this machine can connect to it.
-  if (parseUnixSocketUrl(url)) return undefined;
-  const { host, tls } = urlToAddress(url);
-  if (tls || isLoopback(host)) return undefined;
-  return `${host} is not a loopback address, and plaintext listeners are limited to loopback: use 127.0.0.1, or https`;
-}
-
-/**
  * Works out from the URL schemes whether client traffic and peer traffic use TLS, and which host names their
  * certificates must cover.
  */
-function tlsOfUrls(values: BrainOptionValues): Pick<TlsContext, 'wanted' | 'hosts'> {
-  const isSecure = (url: string): boolean => /^(https|unixs):/i.test(url);
+function tlsOfUrls(values: BrainOptionValues): Pick<TlsContext, 'wanted' | 'listens' | 'hosts'> {
   const inCluster = (values['initial-cluster'] ?? '').split(',').map((pair) => pair.slice(pair.indexOf('=') + 1));
   const clientUrls = [...values['listen-client-urls'], ...values['listen-client-http-urls']];
   return {
     wanted: {
-      clients: [...clientUrls, ...values['listen-metrics-urls']].some(isSecure),
-      peers: [...values['listen-peer-urls'], ...inCluster].some(isSecure),
+      clients: [...clientUrls, ...values['listen-metrics-urls']].some(isTlsUrl),
+      peers: [...values['listen-peer-urls'], ...inCluster].some(isTlsUrl),
     },
+    listens: { clients: clientUrls.some(isTlsUrl), peers: values['listen-peer-urls'].some(isTlsUrl) },
     hosts: { clients: hostsOf(clientUrls), peers: hostsOf(values['listen-peer-urls']) },
   };
 }

@@ -33,6 +33,7 @@ const memorySegmentBytes = 4 * 1024 * 1024;
 const ownFlags = new Set<string>([
   'name',
   'data-dir',
+  'wal-dir',
   'listen-client-urls',
   'advertise-client-urls',
   'listen-peer-urls',
@@ -41,6 +42,8 @@ const ownFlags = new Set<string>([
   'initial-cluster-state',
   // This flag is disallowed because it would make each member form its own single-member cluster.
   'force-new-cluster',
+  // An embedded store does not log.
+  'log-outputs',
 ]);
 /**
  * Default Raft timing of an embedded store, in milliseconds. It is shorter than etcd's, because members in one process

@@ -12,7 +12,8 @@ import type { Access, Rejection } from './access.ts';
 
 export interface ClientRequestsOptions {
   readonly access: Access;
-  readonly gateway: Gateway;
+  /** Undefined if the gateway is disabled. */
+  readonly gateway: Gateway | undefined;
   /** Maximum size of a request message in bytes, measured in its protobuf encoding. */
   readonly maxMessageBytes: number;
   /** Handles all requests that are not for the JSON gateway. */
@@ -27,7 +28,7 @@ export interface ClientRequests {
 
 export function clientRequests(options: ClientRequestsOptions): ClientRequests {
   const { access, gateway, maxMessageBytes, routes, logger } = options;
-  const webSockets = createWebSockets({ maxTextBytes: maxJsonBytes(maxMessageBytes), answer: gateway });
+  const webSockets = gateway && createWebSockets({ maxTextBytes: maxJsonBytes(maxMessageBytes), answer: gateway });
 
   const warn = limitedWarnings(logger, systemClock);
   const rejected = (request: IncomingMessage, response: ServerResponse, { status, text }: Rejection): void => {
@@ -39,12 +40,13 @@ export function clientRequests(options: ClientRequestsOptions): ClientRequests {
     if (rejection) return rejected(request, response, rejection);
     access.allowOrigin(request, response);
     if (request.method === 'OPTIONS') response.writeHead(200).end();
-    else if (isGatewayPath(request.url)) gateway(new HttpExchange(request, response));
+    else if (gateway && isGatewayPath(request.url)) gateway(new HttpExchange(request, response));
     else routes(request, response);
   };
   return {
     onRequest,
     onUpgrade(request, socket, head) {
+      if (!webSockets) return false;
       if (!asksForWebSocket(request) || !isGatewayPath(request.url) || access.rejectionOf(request)) return false;
       socket.on('error', () => socket.destroy());
       webSockets(request, socket, head);

@@ -30,6 +30,8 @@ export interface RoutesOptions {
   readonly member: Member;
   readonly metrics: BrainMetrics;
   readonly logger: Logger;
+  /** True only for the client ports, because `/debug/vars` shows the command line, which may hold a password. */
+  readonly servesDebugVars: boolean;
 }
 
 /**
@@ -38,15 +40,15 @@ export interface RoutesOptions {
  */
 const metricsContentType = `${expositionType}; escaping=underscores`;
 
-export function createRoutes({ member, metrics, logger }: RoutesOptions): RequestListener {
+export function createRoutes({ member, metrics, logger, servesDebugVars }: RoutesOptions): RequestListener {
   const routes = new Map<string, Route>([
     ['/health', (url) => health(member, url, metrics.health)],
-    ['/debug/vars', () => json(debugVars(member), '; charset=utf-8')],
     ['/version', () => json({ etcdserver: serverVersion, etcdcluster: clusterVersion, storage: storageVersion })],
     [metricsPath, async () => ({ status: 200, contentType: metricsContentType, body: await metrics.registry.text() })],
     ...checkRoutes('livez', livenessChecks(member), metrics.health),
     ...checkRoutes('readyz', readinessChecks(member), metrics.health, () => diskChecks(member)),
   ]);
+  if (servesDebugVars) routes.set('/debug/vars', () => json(debugVars(member), '; charset=utf-8'));
   return (request, response) => {
     respond(routes, request)
       .catch((error: unknown) => {

@@ -25,11 +25,10 @@ import { type MemberIdentity, dataMissingError } from './startup-errors.ts';
 import { rejectOtherStores } from './other-stores.ts';
 import { rejectRemoved, removalMarkerName } from './removal.ts';
 import { restoreMarkerName, unfinishedRestoreError, whileMarked } from './restore-marker.ts';
+import { type LogPlace, logDirectoryOf, logName, prepareWalDirectory } from './wal-directory.ts';
 import { type Witness, createWitness, openWitness, witnessName, witnessOwner, witnessPath } from './witness.ts';
 
-export interface DataDirectoryOptions<State> {
-  readonly files: Files;
-  readonly directory: string;
+export interface DataDirectoryOptions<State> extends LogPlace {
   readonly identity: MemberIdentity;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -57,7 +56,6 @@ export interface DataDirectory<State> {
   readonly state: State;
 }
 
-export const logName = 'log';
 const stateName = 'state';
 /** Everything in a data directory that makes up a member. */
 const memberNames = [logName, stateName, witnessName, removalMarkerName];
@@ -96,6 +94,7 @@ export async function restoreDataDirectory<State, Result>(
     const what = `the data directory ${directory} is not empty: it holds a member's data (${found.join(', ')})`;
     throw new OperatingError('DATA_DIRECTORY', `${what}. Move that aside, or use another --data-dir`);
   }
+  await prepareWalDirectory(options);
   return await whileMarked(options, async () => {
     for (const name of memberNames) await files.remove(join(directory, name));
     const witness = await createWitness(files, directory, identity);
@@ -120,7 +119,7 @@ async function openBeside<State>(
   options: DataDirectoryOptions<State>,
   witness: Witness,
 ): Promise<DataDirectory<State>> {
-  const logDirectory = join(options.directory, logName);
+  const logDirectory = logDirectoryOf(options);
   let reading: Promise<ReadLog> | undefined;
   const read = (): Promise<ReadLog> =>
     (reading ??= readLog({ ...options, directory: logDirectory, witness: witness.state }));
@@ -146,13 +145,14 @@ async function makeBeside<State>(
   witness: Witness,
 ): Promise<DataDirectory<State>> {
   const { files, directory } = options;
-  const logDirectory = join(directory, logName);
+  const logDirectory = logDirectoryOf(options);
   const stateDirectory = join(directory, stateName);
   for (const path of [logDirectory, stateDirectory]) await files.makeDirectory(path);
   const [state, recovered] = await allEnded([
     options.openState({ directory: stateDirectory, isNew: true, onLocked: () => undefined }),
     makeLog({ ...options, directory: logDirectory, witness: witness.state }),
     files.syncDirectory(directory),
+    ...(options.walDirectory === undefined ? [] : [files.syncDirectory(options.walDirectory)]),
   ]);
   const log = await openDurableLog({ ...options, directory: logDirectory, witness, recovered });
   await witness.write({ ...witness.state, stage: 'complete' });
@@ -186,6 +186,7 @@ async function openOrCreate(
     logger.warn('the data directory was incompletely initialized; recreating it', { directory });
     await witness.close();
   }
+  await prepareWalDirectory(options);
   for (const name of [logName, stateName, witnessName])
     if (names.includes(name)) await files.remove(join(directory, name));
   return { witness: await createWitness(files, directory, identity), isNew: true };

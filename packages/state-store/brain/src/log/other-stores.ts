@@ -16,7 +16,7 @@ interface OtherStore {
 
 const importFromEtcd =
   'To import it, start etcd on it again, run `etcdctl snapshot save FILE`, and then run ' +
-  '`flotilla brain restore FILE` with the flags of this member and a new --data-dir';
+  '`flotilla brain restore FILE` with the flags of this member and a new --data-dir (and --wal-dir, if it has one)';
 const useAnother = 'Use another data directory';
 
 const otherStores: readonly OtherStore[] = [

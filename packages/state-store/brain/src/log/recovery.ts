@@ -156,7 +156,12 @@ export async function readLog(options: RecoveryOptions): Promise<ReadLog> {
     .sort((a, b) => a - b);
   const newest = numbers.at(-1);
   if (newest === undefined || newest < witness.segment) {
-    throw dataMissingError(join(directory, segmentName(witness.segment)), 'the witness records this log segment');
+    const hint =
+      newest === undefined ? '. If the member has or had a --wal-dir, first check that flag and its disk' : '';
+    throw dataMissingError(
+      join(directory, segmentName(witness.segment)),
+      `the witness records this log segment${hint}`,
+    );
   }
   const replay = new Replay();
   const repairs: Repair[] = [];

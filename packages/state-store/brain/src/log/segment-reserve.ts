@@ -21,11 +21,11 @@ import {
 import { dirname, join } from 'node:path';
 import { type Clock, type Logger, errorMessageOf, sleep } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
-import { logName } from './data-directory.ts';
 import type { Files } from './files.ts';
+import { logName } from './wal-directory.ts';
 
 export interface SegmentReserveOptions {
-  /** The member's data directory. */
+  /** The directory that holds `log/`. */
   readonly directory: string;
   /**
    * Number of spare files: empty files with preallocated space that become future log segments. Together they take at

@@ -52,6 +52,7 @@ export async function openData(
     const data = await openDataDirectory({
       files,
       directory: settings.dataDir,
+      walDirectory: settings.walDir,
       identity,
       clock,
       logger,

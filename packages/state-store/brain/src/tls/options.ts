@@ -68,9 +68,11 @@ export interface PeerTlsSettings extends TlsSettings {
 export interface TlsContext {
   /**
    * Whether the client URLs and the peer URLs use TLS. If either kind of URL does not, the TLS flags for that kind are
-   * ignored.
+   * ignored, or refused if they restrict access.
    */
   readonly wanted: { readonly clients: boolean; readonly peers: boolean };
+  /** Whether the member listens with TLS. TLS is also wanted for https metrics URLs, and for dialing https peers. */
+  readonly listens: { readonly clients: boolean; readonly peers: boolean };
   /** The hosts on which the member listens. */
   readonly hosts: { readonly clients: readonly string[]; readonly peers: readonly string[] };
   readonly dataDir: string;
@@ -91,6 +93,7 @@ export interface MemberTlsSettings {
 /** Converts the TLS flags to settings, and adds any validation errors to `problems`. */
 export function tlsSettings(values: TlsOptionValues, given: TlsContext, problems: string[]): MemberTlsSettings {
   const { wanted } = given;
+  checkRestrictions(values, given, problems);
   const context = { ...given, protocol: protocolOf(values, problems) };
   return {
     clientTls: wanted.clients ? clientTlsOf(values, context, problems) : undefined,
@@ -102,6 +105,7 @@ export function tlsSettings(values: TlsOptionValues, given: TlsContext, problems
     idleTlsFlags: [
       ...(wanted.clients ? [] : givenOf(values, clientFlags)),
       ...(wanted.peers ? [] : givenOf(values, peerFlags)),
+      ...(wanted.clients || wanted.peers ? [] : givenOf(values, ['cipher-suites'])),
     ],
   };
 }
@@ -110,22 +114,31 @@ interface Context extends TlsContext {
   readonly protocol: TlsProtocol;
 }
 
-const clientFlags = [
-  'cert-file',
-  'key-file',
-  'trusted-ca-file',
-  'client-cert-auth',
-  'client-crl-file',
-  'auto-tls',
-] as const;
+const clientFlags = ['cert-file', 'key-file', 'auto-tls'] as const;
 const peerFlags = [
   'peer-cert-file',
   'peer-key-file',
-  'peer-trusted-ca-file',
-  'peer-client-cert-auth',
-  'peer-crl-file',
+  'peer-client-cert-file',
+  'peer-client-key-file',
+  'peer-skip-client-san-verification',
   'peer-auto-tls',
 ] as const;
+
+/** Refuses the flags that restrict access by certificate if no connection would be checked against them. */
+function checkRestrictions(values: TlsOptionValues, { wanted, listens }: TlsContext, problems: string[]): void {
+  for (const [isChecked, urls, flags] of [
+    [listens.clients, 'client', ['client-cert-auth']],
+    [wanted.clients, 'client', ['trusted-ca-file', 'client-crl-file', 'client-cert-allowed-hostname']],
+    [listens.peers, 'peer', ['peer-client-cert-auth', 'peer-crl-file']],
+    [wanted.peers, 'peer', ['peer-trusted-ca-file', 'peer-cert-allowed-cn', 'peer-cert-allowed-hostname']],
+  ] as const) {
+    for (const flag of isChecked ? [] : givenOf(values, flags)) {
+      problems.push(
+        `--${flag} would keep nobody out, because none of --listen-${urls}-urls is https: use https, or remove the flag`,
+      );
+    }
+  }
+}
 
 /**
  * The flags that configure peer certificate verification. They conflict with `--peer-auto-tls`, which verifies nothing.

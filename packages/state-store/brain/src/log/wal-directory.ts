@@ -1,0 +1,47 @@
+/**
+ * Guards `--wal-dir`, which holds `log/` in place of the data directory. The two may be on different disks, so either can
+ * be missing or belong to someone else. Nothing is ever removed from it to make room for a new log, not even after an
+ * unfinished first start or restore, because the data directory can't show whose log it would be.
+ */
+import { dirname, join } from 'node:path';
+import { OperatingError, errorMessageOf } from '@flotilla/base';
+import type { Files } from './files.ts';
+import { rejectOtherStores } from './other-stores.ts';
+
+export const logName = 'log';
+
+export interface LogPlace {
+  readonly files: Files;
+  /** The data directory. */
+  readonly directory: string;
+  /** The directory that holds `log/`. Default: the data directory. */
+  readonly walDirectory?: string | undefined;
+}
+
+export function logDirectoryOf({ directory, walDirectory = directory }: LogPlace): string {
+  return join(walDirectory, logName);
+}
+
+/**
+ * Durably creates `--wal-dir` for a new log, if that flag is set.
+ * @throws OperatingError if it can't be created, or if it holds a member's log or another store's data.
+ */
+export async function prepareWalDirectory(place: LogPlace): Promise<void> {
+  const { files, directory, walDirectory } = place;
+  if (walDirectory === undefined) return;
+  const unusable = (cause: unknown): never => {
+    const text = `${walDirectory} can't hold the log: ${errorMessageOf(cause)}. Use another --wal-dir`;
+    throw new OperatingError('DATA_DIRECTORY', text, { cause });
+  };
+  const log = logDirectoryOf(place);
+  await rejectOtherStores(files, walDirectory, await files.list(walDirectory).catch(unusable));
+  if ((await files.list(log).catch(unusable)).length > 0) {
+    throw new OperatingError(
+      'DATA_DIRECTORY',
+      `${log} holds a log, but ${directory} holds no member. Check that --data-dir is right and mounted, and that no ` +
+        `other member has this --wal-dir. To start a new member or to restore one, move ${log} aside`,
+    );
+  }
+  await files.makeDirectory(walDirectory).catch(unusable);
+  await files.syncDirectory(dirname(walDirectory)).catch(unusable);
+}
