@@ -1,6 +1,6 @@
 /**
- * Runs a daemon in the current process. The daemon is started, its readiness is reported to the supervisor (if there is
- * one), and it is closed on SIGTERM, on SIGINT, or when the supervisor exits.
+ * Runs a daemon in the current process. The daemon is started, its readiness is reported to the supervisor or to
+ * systemd, and it is closed on SIGTERM, on SIGINT, or when the supervisor exits.
  */
 import {
   OperatingError,
@@ -11,6 +11,7 @@ import {
   sleep,
   systemClock,
 } from '@flotilla/base';
+import { runProgram } from '@flotilla/base/child-process';
 import { saveCodeCache } from '../code-cache.ts';
 import { type ComponentInput, type Daemon, type Started, startDaemon } from '../manager/component.ts';
 import { acceptFromSupervisor } from '../manager/hand-over.ts';
@@ -42,6 +43,10 @@ const closeDeadlineMs = 5000;
  * @returns the exit code for the process
  */
 export async function runDaemon(name: string, daemon: Daemon, argv: readonly string[]): Promise<number> {
+  if (daemon.version !== undefined && argv.some((word) => /^--?version(=true)?$/.test(word))) {
+    process.stdout.write(`${daemon.version}\n`);
+    return 0;
+  }
   const dismissed = untilDismissed();
   const stopRequested = Promise.race([untilSignaled(), dismissed]);
   let running: Started & Running;
@@ -111,6 +116,7 @@ async function serve(
   if (await Promise.race([isReady, stopped.then(() => false)])) {
     if (accept) acceptFromSupervisor(accept);
     await tellSupervisor({ type: 'ready' });
+    await Promise.race([notifySystemd(), stopped]);
     saveCodeCache();
     tuneProcess?.();
     return await stopped;
@@ -118,6 +124,22 @@ async function serve(
   // The daemon never became ready. Wait briefly for `stopped`, because its error is more informative than the readiness
   // error.
   return await Promise.race([stopped, sleep(systemClock, closeDeadlineMs).then(() => failedEarly)]);
+}
+
+/**
+ * Sends `READY=1` if this process is the service of a unit with `Type=notify`. Node.js has no Unix datagram sockets, so
+ * `systemd-notify` sends the message, and the unit needs `NotifyAccess=all` to accept it from that child process.
+ */
+async function notifySystemd(): Promise<void> {
+  if (process.send || (process.env['NOTIFY_SOCKET'] ?? '') === '') return;
+  const failure = await runProgram(['systemd-notify', '--ready']).then(
+    ({ code, stderr }) => (code === 0 ? undefined : stderr.trim()),
+    errorMessageOf,
+  );
+  if (failure === undefined) return;
+  process.stderr.write(
+    `flotilla: systemd-notify failed (${failure}); if the unit does not become active, set Type=exec\n`,
+  );
 }
 
 function untilSignaled(): Promise<undefined> {

@@ -37,6 +37,8 @@ export interface Daemon<Table extends OptionTable = OptionTable> {
   readonly flags: Table;
   /** Prefix of the environment variables that can be used instead of flags. Default: the environment is not read. */
   readonly envPrefix?: string;
+  /** What `--version` prints. Default: the daemon has no such flag. */
+  readonly version?: string;
   /**
    * Starts the daemon.
    * @throws OperatingError with advice for the user if the daemon cannot start

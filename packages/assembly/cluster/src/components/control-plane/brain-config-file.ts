@@ -9,7 +9,15 @@ import { parseDocument } from 'yaml';
 
 type Section = Readonly<Record<string, string>>;
 
-const sharedSecurity = ['cert-file', 'key-file', 'client-cert-auth', 'trusted-ca-file', 'auto-tls'] as const;
+const sharedSecurity = [
+  'cert-file',
+  'key-file',
+  'client-cert-auth',
+  'trusted-ca-file',
+  'auto-tls',
+  'client-cert-file',
+  'client-key-file',
+] as const;
 
 /** For each section of the config file, maps the section's keys to the corresponding flags. */
 const sections: Readonly<Record<string, Section>> = {
@@ -18,9 +26,7 @@ const sections: Readonly<Record<string, Section>> = {
     'allowed-hostname': 'client-cert-allowed-hostname',
   },
   'peer-transport-security': {
-    ...Object.fromEntries(
-      [...sharedSecurity, 'client-cert-file', 'client-key-file'].map((key) => [key, `peer-${key}`]),
-    ),
+    ...Object.fromEntries(sharedSecurity.map((key) => [key, `peer-${key}`])),
     'allowed-cn': 'peer-cert-allowed-cn',
     'allowed-hostname': 'peer-cert-allowed-hostname',
     'skip-client-san-verification': 'peer-skip-client-san-verification',
