@@ -119,7 +119,7 @@ function healthOf(part: Part, flags: readonly string[]): string {
 }
 
 /** Waits until `url` returns 200 on the host. Rejects with the output of `daemon` if that process exits first. */
-export async function untilHealthy(host: Host, daemon: Daemon, url: string): Promise<void> {
+async function untilHealthy(host: Host, daemon: Daemon, url: string): Promise<void> {
   const isHealthy = async (): Promise<boolean> => {
     if (daemon.hasExited()) throw new Error('the process has exited');
     return (await host.run(['curl', '--fail', '--insecure', '--max-time', '10', url])).code === 0;

@@ -6,13 +6,11 @@
 import { isDeepStrictEqual } from 'node:util';
 import { type KubeObject, daemonSets, deployments, leases, replicaSets, statefulSets } from '@flotilla/api';
 import { type ResourceType, discoverResources, unlessNotFound } from '@flotilla/api-client';
-import { until } from '@flotilla/base/test/support/until';
 import type { Test } from 'tap';
-import { type ControlPlane, type Maker, untilHealthy } from '../control-plane/control-plane.ts';
+import type { ControlPlane, Maker } from '../control-plane/control-plane.ts';
 import { staticContainer } from '../control-plane/kubeadm-files.ts';
 import { allOurs, allReal, withoutAddOns } from './cells.ts';
 import { type MixedCluster, componentFlags, startMixedCluster } from './cluster.ts';
-import { startProxy } from './network-parts.ts';
 import {
   checkRevisions,
   checkTraffic,
@@ -41,19 +39,12 @@ async function restoreSnapshot({ plane: { host } }: MixedCluster): Promise<void>
   await host.sh('flotilla brain restore /var/lib/etcd.db "$@"', ...flags, newDataDirectory);
 }
 
-async function mirror({ plane: { host } }: MixedCluster): Promise<void> {
-  const url = 'http://127.0.0.1:12379';
-  const urls = [`--listen-client-urls=${url}`, `--advertise-client-urls=${url}`];
-  const etcd = host.start(['etcd', newDataDirectory, ...urls, '--listen-peer-urls=http://127.0.0.1:12380']);
-  await untilHealthy(host, etcd, `${url}/health`);
-  const copying = host.start([...etcdctl, 'make-mirror', '--prefix=/registry/', url]);
-  const keysIn = (command: string): Promise<string> => host.sh(`${command} get --prefix /registry/ --keys-only`);
-  const hasAll = async () => (await keysIn(`etcdctl --endpoints=${url}`)) === (await keysIn(etcdctl.join(' ')));
-  await until('both stores have the same keys', hasAll, { pauseMs: 500 });
-  await copying.stop();
-  for (const leased of ['events', 'masterleases'])
-    await host.sh(`etcdctl --endpoints=${url} del --prefix /registry/${leased}/`);
-  await etcd.stop();
+async function restoreIntoEtcd({ plane: { host } }: MixedCluster): Promise<void> {
+  const stock = staticContainer(host, 'etcd').command ?? [];
+  const identity = stock.filter((flag) => /^--(name|initial-cluster|initial-advertise-peer-urls)=/.test(flag));
+  await host.sh(`${etcdctl.join(' ')} snapshot save /var/lib/flotilla.db`);
+  await host.sh('flotilla brain convert /var/lib/flotilla.db --to-etcd /var/lib/etcd.db');
+  await host.sh('etcdctl snapshot restore /var/lib/etcd.db "$@"', ...identity, newDataDirectory);
 }
 
 /**
@@ -108,7 +99,7 @@ export async function replaceApiServer(
 async function replaceStore(cluster: MixedCluster, maker: Maker, apiserver: Maker): Promise<void> {
   const { plane } = cluster;
   await plane.daemons.apiserver?.stop('SIGKILL');
-  await (maker === 'flotilla' ? restoreSnapshot(cluster) : mirror(cluster));
+  await (maker === 'flotilla' ? restoreSnapshot(cluster) : restoreIntoEtcd(cluster));
   await plane.daemons.store?.stop();
   await plane.start('store', maker, [newDataDirectory]);
   await plane.start('apiserver', apiserver, componentFlags('apiserver', apiserver));
@@ -171,16 +162,9 @@ async function moveIn(t: Test, cluster: MixedCluster): Promise<void> {
 }
 
 async function moveOut(t: Test, cluster: MixedCluster): Promise<void> {
-  const { cell, worker, network } = cluster;
   await replaceApiServer(t, cluster.plane, 'real');
-  // The new etcd's revisions start from the beginning, so every API client, including the kubelet and the proxy, must
-  // be restarted.
-  await worker.restart(async () => {
-    await network['proxy']?.stop();
-    await replaceStore(cluster, 'real', 'real');
-    await replaceLeaders(cluster, 'real');
-    network['proxy'] = await startProxy(cluster, cell.proxy);
-  });
+  await replaceStore(cluster, 'real', 'real');
+  await replaceLeaders(cluster, 'real');
 }
 
 export async function move(t: Test, direction: 'in' | 'out'): Promise<void> {

@@ -1,12 +1,13 @@
 /**
- * Implements `flotilla brain restore` and `flotilla brain snapshot status`, which are modeled on `etcdutl`. Each
- * function returns the text to print.
+ * Implements `flotilla brain restore` and `flotilla brain snapshot status`, which are modeled on `etcdutl`, and
+ * `flotilla brain convert`. Each function returns the text to print.
  */
 import { OperatingError, type OptionTable, createLogger, describeOptions, parseOptions } from '@flotilla/base';
 import {
   type SnapshotFileStatus,
   brainOptionTable,
   brainSettings,
+  convertSnapshotForEtcd,
   restoreMember,
   snapshotStatus,
 } from '@flotilla/brain';
@@ -68,6 +69,24 @@ const statusForms: Readonly<Record<string, (status: SnapshotFileStatus) => strin
     JSON.stringify({ hash, revision, totalKey: keyCount, totalSize: sizeBytes }),
 };
 
+const convertOptionTable = {
+  'to-etcd': { kind: 'string', help: 'New file to write, for `etcdutl snapshot restore`' },
+} as const satisfies OptionTable;
+
+/** Runs `flotilla brain convert FILE --to-etcd NEW_FILE`. */
+export async function convert(argv: readonly string[]): Promise<string> {
+  const [file, ...flags] = argv;
+  const misuse = new OperatingError(
+    'INVALID_OPTIONS',
+    `name both files: ${subcommands.convert.usage} --to-etcd NEW_FILE`,
+  );
+  if (file === undefined || file.startsWith('-')) throw misuse;
+  const { 'to-etcd': output } = parseOptions(convertOptionTable, { argv: flags });
+  if (!output) throw misuse;
+  const revision = await convertSnapshotForEtcd({ file, output });
+  return `wrote revision ${revision} to ${output}: restore it on each etcd member with \`etcdutl snapshot restore\``;
+}
+
 /** The subcommands of `flotilla brain`, for the help and for the command reference. */
 export const subcommands = {
   restore: {
@@ -80,6 +99,12 @@ export const subcommands = {
     usage: 'flotilla brain snapshot status FILE',
     summary: 'verify a snapshot and print its status',
     flags: snapshotOptionTable,
+    envPrefix: undefined,
+  },
+  convert: {
+    usage: 'flotilla brain convert FILE',
+    summary: "convert a snapshot to etcd's format, with its keys, revisions, leases, users and roles",
+    flags: convertOptionTable,
     envPrefix: undefined,
   },
 };

@@ -6,7 +6,7 @@ import { home, write } from '../support/home.ts';
 import { existsSync } from 'node:fs';
 import t from 'tap';
 
-const { describeSubcommand, restore, snapshot } = await import('../../dist/brain/brain.js');
+const { convert, describeSubcommand, restore, snapshot } = await import('../../dist/brain/brain.js');
 
 void t.test(
   'brain restore and brain snapshot status reject a missing file argument, invalid flags and a corrupt snapshot',
@@ -36,3 +36,15 @@ void t.test('the help of brain restore and brain snapshot status describes their
   );
   t.match(describeSubcommand('snapshot'), /^flotilla brain snapshot status FILE: [^]*--write-out[^]*simple or json/);
 });
+
+void t.test(
+  'brain convert needs both files, overwrites nothing, and writes nothing for a corrupt snapshot',
+  async (t) => {
+    for (const argv of [[], ['file'], ['--to-etcd', 'new']])
+      await t.rejects(convert(argv), { message: /^name both files/ });
+    const file = write('corrupt', 'nonsense');
+    await t.rejects(convert([file, '--to-etcd', file]), { code: 'FILE_EXISTS' });
+    await t.rejects(convert([file, '--to-etcd', `${home}/new`]), { code: 'SNAPSHOT_DAMAGED' });
+    t.equal(existsSync(`${home}/new`), false);
+  },
+);

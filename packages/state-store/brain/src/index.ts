@@ -47,7 +47,7 @@ export {
   brainSettings,
 } from './config/options.ts';
 export { restoreFromContent, restoreMember, saveKeys, saveSurvivor } from './restore.ts';
-export { type SnapshotFileStatus, snapshotStatus } from './member/snapshot-file.ts';
+export { type SnapshotFileStatus, convertSnapshotForEtcd, snapshotStatus } from './member/snapshot-file.ts';
 export { publishMemberAttributes } from './publishing.ts';
 export { authHandlers } from './services/auth.ts';
 export { clusterHandlers } from './services/cluster.ts';

@@ -1,6 +1,7 @@
 /** The public API of the store package: the replicated state machine behind the etcd API, and its persistence. */
 export type { Alarm } from './alarms.ts';
 export { costAtMost, entryQuotaCost } from './requests/quota.ts';
+export { toEtcdDatabase } from './persistence/etcd-export.ts';
 export { convertEtcdSnapshot } from './persistence/etcd-snapshot.ts';
 export { type RestoredState, restoreState } from './persistence/restore-state.ts';
 export type { StoredHash } from './persistence/stored-hash.ts';

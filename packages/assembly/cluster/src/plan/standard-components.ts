@@ -43,7 +43,8 @@ export const standardComponents = {
   brain: defineCatalogEntry({
     kind: 'brain',
     load: async () => (await import('../components/control-plane/brain.ts')).brain,
-    summary: "run one member of the replicated store; takes etcd's flags (also: brain restore, brain snapshot status)",
+    summary:
+      "run one member of the replicated store; takes etcd's flags (also: brain restore, brain convert, brain snapshot status)",
     plan: controlPlane.planMember,
   }),
   memoryBrain: defineCatalogEntry({

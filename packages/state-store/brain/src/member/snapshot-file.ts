@@ -3,10 +3,16 @@
  * consists of the state, zero padding up to a multiple of 512 bytes, and the SHA-256 of both.
  */
 import { createHash } from 'node:crypto';
-import { createReadStream } from 'node:fs';
+import { createReadStream, existsSync } from 'node:fs';
 import { open, stat } from 'node:fs/promises';
-import { OperatingError, errorMessageOf } from '@flotilla/base';
-import { type OpenedState, type SnapshotSummary, convertEtcdSnapshot, summarizeSnapshot } from '@flotilla/store';
+import { OperatingError, errorMessageOf, writeFileDurably } from '@flotilla/base';
+import {
+  type OpenedState,
+  type SnapshotSummary,
+  convertEtcdSnapshot,
+  summarizeSnapshot,
+  toEtcdDatabase,
+} from '@flotilla/store';
 
 const hashBytes = 32;
 const sectorBytes = 512;
@@ -53,6 +59,33 @@ export interface SnapshotFileStatus extends SnapshotSummary {
 export async function snapshotStatus(file: string): Promise<SnapshotFileStatus> {
   const sizeBytes = await checkSnapshotFile(file);
   return { ...(await summarizeSnapshot(snapshotContent(file, sizeBytes))), sizeBytes };
+}
+
+/**
+ * Converts the snapshot `file` to one that `etcdutl snapshot restore` accepts, and returns its revision.
+ * @throws OperatingError `SNAPSHOT_DAMAGED` if `file` is not a complete snapshot, or `FILE_EXISTS` if `output` exists.
+ */
+export async function convertSnapshotForEtcd({
+  file,
+  output,
+}: {
+  readonly file: string;
+  readonly output: string;
+}): Promise<number> {
+  if (existsSync(output)) throw new OperatingError('FILE_EXISTS', `${output} exists already: name a new file`);
+  const contentBytes = await checkSnapshotFile(file);
+  const { revision, chunks } = await toEtcdDatabase(() => snapshotContent(file, contentBytes));
+  await writeFileDurably(output, withHash(chunks), { temporary: `${output}.part` });
+  return revision;
+}
+
+async function* withHash(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void> {
+  const hash = createHash('sha256');
+  for await (const chunk of chunks) {
+    hash.update(chunk);
+    yield chunk;
+  }
+  yield hash.digest();
 }
 
 /**

@@ -7,7 +7,7 @@
  * The head row gives the number of rows and their totals, so the stream needs no end marker. The sender's member ID is
  * not included, because the receiver writes its own.
  */
-import { OperatingError } from '@flotilla/base';
+import { OperatingError, assert } from '@flotilla/base';
 import { readUint32, writeUint32 } from '../encoding/bytes.ts';
 import { RowLedger } from './row-ledger.ts';
 import { type Head, decodeHead, encodeHead, headBytes, headKey, openRow, sealRow } from './format/rows.ts';
@@ -75,6 +75,12 @@ export class SnapshotReader {
 
   constructor(options: SnapshotReaderOptions) {
     this.#options = options;
+  }
+
+  /** The snapshot's head, which is known once `read` has returned a row. */
+  get head(): Head {
+    assert(this.#head !== undefined, 'the prelude has been read');
+    return this.#head;
   }
 
   /**

@@ -1,9 +1,10 @@
 /** Starts a real etcd for tests, on free ports and in a temporary directory, if etcd is installed on this machine. */
-import { spawn } from 'node:child_process';
+import { execFile, spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
+import { promisify } from 'node:util';
 import { connectService, maintenanceService, openChannel, largestMessageBytes } from '@flotilla/wire';
 import { reservePort } from '@flotilla/wire/test/support/reserve-ports';
 
@@ -23,18 +24,29 @@ export interface RealEtcd {
   stop(): Promise<void>;
 }
 
-export async function startEtcd(extraFlags: readonly string[] = []): Promise<RealEtcd> {
+/** Runs the `etcdutl` that belongs to the etcd binary. etcd 3.4 has none, and its `etcdctl` does the same work. */
+export async function runEtcdutl(...args: readonly string[]): Promise<void> {
+  const etcdutl = join(dirname(binary), 'etcdutl');
+  await promisify(execFile)(existsSync(etcdutl) ? etcdutl : 'etcdctl', args);
+}
+
+/** @param snapshot a snapshot file to restore. Default: etcd starts empty. */
+export async function startEtcd(extraFlags: readonly string[] = [], snapshot?: string): Promise<RealEtcd> {
   const directory = await mkdtemp(join(tmpdir(), 'flotilla-etcd-'));
   const [clientPort, peerPort] = [await reservePort(), await reservePort()];
   const target = `127.0.0.1:${clientPort}`;
   const peer = `http://127.0.0.1:${peerPort}`;
-  const flags = [
+  const identity = [
     ['--data-dir', join(directory, 'data')],
+    ['--initial-advertise-peer-urls', peer],
+    ['--initial-cluster', `default=${peer}`],
+  ];
+  if (snapshot !== undefined) await runEtcdutl('snapshot', 'restore', snapshot, ...identity.flat());
+  const flags = [
+    ...identity,
     ['--listen-client-urls', `http://${target}`],
     ['--advertise-client-urls', `http://${target}`],
     ['--listen-peer-urls', peer],
-    ['--initial-advertise-peer-urls', peer],
-    ['--initial-cluster', `default=${peer}`],
     ['--logger', 'zap'],
     ['--log-outputs', '/dev/null'],
   ];

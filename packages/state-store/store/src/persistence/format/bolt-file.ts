@@ -7,16 +7,17 @@
  *   leaf element    u32 flags   u32 offset from this element   u32 key length   u32 value length
  *   bucket          u64 root page   u64 sequence; without a root page, its only leaf follows inline
  *   meta page       after the page header: u32 magic   u32 version   u32 page size   u32 flags   the root bucket
+ *                   u64 freelist page   u64 page count   u64 transaction ID   u64 FNV-1a of these fields
  */
 import type { FileHandle } from 'node:fs/promises';
 import { OperatingError } from '@flotilla/base';
 
-const magic = 0xed0c_daed;
-const headerBytes = 16;
-const elementBytes = 16;
-const bucketBytes = 16;
+export const magic = 0xed0c_daed;
+export const headerBytes = 16;
+export const elementBytes = 16;
+export const bucketBytes = 16;
 const metaBytes = headerBytes + 16 + bucketBytes;
-const branchFlag = 1;
+export const pageFlags = { branch: 0x01, leaf: 0x02, meta: 0x04, freelist: 0x10 } as const;
 
 export interface BoltEntry {
   readonly key: Buffer;
@@ -47,7 +48,7 @@ export async function openBolt(file: FileHandle): Promise<BoltFile | undefined> 
     const first = await read(id * pageBytes, pageBytes);
     const overflow = first.readUInt32LE(12);
     const page = overflow === 0 ? first : await read(id * pageBytes, (1 + overflow) * pageBytes);
-    if ((page.readUInt16LE(8) & branchFlag) === 0) yield* leafEntries(page);
+    if ((page.readUInt16LE(8) & pageFlags.branch) === 0) yield* leafEntries(page);
     else for (const at of elementsOf(page)) yield* below(Number(page.readBigUInt64LE(at + 8)), seen);
   }
   async function* inBucket(bucket: Buffer): AsyncGenerator<BoltEntry, void> {
