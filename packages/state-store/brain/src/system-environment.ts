@@ -2,6 +2,7 @@
  * Builds the environment of a real (not simulated) member: the system clock, randomness and file system, and gRPC
  * between members.
  */
+import { randomUUID } from 'node:crypto';
 import type { Server } from 'node:net';
 import {
   type Clock,
@@ -76,11 +77,9 @@ export function createSystemEnvironment(
       const sent = talliesOf((peer) => metrics.peerSentBytes.with(peer));
       const failures = talliesOf((peer) => metrics.peerSendFailures.with(peer));
       const onReceived = (from: bigint, bytes: number): void => received(from).add(bytes);
-      servePeers(servers, peerHandlers({ clusterId, self: self.id, receiver, onReceived }));
-      return startGrpcTransport({
-        clusterId,
-        self: self.id,
-        receiver,
+      const member = { clusterId, self: self.id, runId: randomUUID(), receiver };
+      const transport = startGrpcTransport({
+        ...member,
         tls: callerTls,
         clock,
         randomness,
@@ -91,6 +90,8 @@ export function createSystemEnvironment(
         onConnected: (to) => metrics.peerConnections.begun(self.id, to),
         onDisconnected: (to, how) => metrics.peerConnections.ended(self.id, to, how),
       });
+      servePeers(servers, peerHandlers({ ...member, onReceived, onGreeted: transport.greeted }));
+      return transport;
     },
   };
   return {

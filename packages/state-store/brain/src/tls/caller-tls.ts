@@ -6,6 +6,7 @@ import { isIP } from 'node:net';
 import { type TLSSocket, checkServerIdentity, connect } from 'node:tls';
 import type { Logger } from '@flotilla/base';
 import type { ChannelContext } from '@flotilla/wire';
+import { limitDialing } from '../transport/dial-timeout.ts';
 import { serverNameProblem } from './certificate-check.ts';
 import { type CredentialSource, type Credentials, openCredentials } from './credentials.ts';
 import type { PeerTlsSettings } from './options.ts';
@@ -59,6 +60,7 @@ export class CallerTls {
         checkServerIdentity: (_, certificate) => this.#check(host, certificate),
         rejectUnauthorized: this.#verifies,
       });
+      limitDialing(socket);
       const leave = (): void => {
         signal.removeEventListener('abort', abort);
         socket.setTimeout(0).off('timeout', silent).off('close', closed).off('error', fail);

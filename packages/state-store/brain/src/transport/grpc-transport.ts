@@ -8,11 +8,13 @@ import { urlToAddress } from '../cluster/urls.ts';
 import type { CallerTls } from '../tls/caller-tls.ts';
 import { createFrameEncoder } from './frame.ts';
 import { type Disconnection, type PeerAddress, PeerLink } from './peer-link.ts';
+import type { Hello } from './peer-service.ts';
 import type { Peer, PeerReceiver, PeerTransport } from './transport.ts';
 
 export interface GrpcTransportOptions {
   readonly clusterId: bigint;
   readonly self: NodeId;
+  readonly runId: string;
   readonly receiver: PeerReceiver;
   /** The TLS configuration for dialing members whose peer URL is https. */
   readonly tls?: CallerTls | undefined;
@@ -27,7 +29,12 @@ export interface GrpcTransportOptions {
   readonly onDisconnected: (to: NodeId, how: Disconnection) => void;
 }
 
-export function startGrpcTransport(options: GrpcTransportOptions): PeerTransport {
+interface GrpcTransport extends PeerTransport {
+  /** Tells the link to a peer that the peer has connected to this member. */
+  readonly greeted: (hello: Hello) => void;
+}
+
+export function startGrpcTransport(options: GrpcTransportOptions): GrpcTransport {
   const { receiver } = options;
   const tasks = createTaskGroup();
   const links = new Map<NodeId, OpenLink>();
@@ -85,6 +92,7 @@ export function startGrpcTransport(options: GrpcTransportOptions): PeerTransport
     sendSnapshot: (transfer, signal) => linkTo(transfer.message.to).sendSnapshot(transfer, signal),
     ask: (to, question, signal) => linkTo(to).ask(question, signal),
     connected: (to) => links.get(to)?.link.connected ?? false,
+    greeted: ({ from, runId }) => links.get(from)?.link.greeted(runId),
     close: () => tasks.close(),
   };
 }

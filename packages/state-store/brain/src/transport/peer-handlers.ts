@@ -12,7 +12,10 @@ import type { PeerReceiver } from './transport.ts';
 export interface PeerHandlersOptions {
   readonly clusterId: bigint;
   readonly self: NodeId;
+  readonly runId: string;
   readonly receiver: PeerReceiver;
+  /** Called when a peer's stream has been accepted. */
+  readonly onGreeted: (hello: Hello) => void;
   /** Called with the size in bytes of each received frame. */
   readonly onReceived: (from: NodeId, bytes: number) => void;
 }
@@ -32,7 +35,8 @@ export function peerHandlers(options: PeerHandlersOptions): Handlers<typeof peer
       const hello = greet(options, context);
       const reason = receiver.admit(hello.from, hello.lastIndex);
       if (reason !== undefined) throw new RpcError(StatusCode.DATA_LOSS, reason);
-      sink.write(encodeValue({ lastIndex: receiver.lastSyncedIndex() }));
+      sink.write(encodeValue({ lastIndex: receiver.lastSyncedIndex(), runId: options.runId }));
+      options.onGreeted(hello);
       const route = { from: hello.from, to: hello.to };
       await requests.forEach((frame) => {
         onReceived(hello.from, frame.length);

@@ -17,6 +17,7 @@ import {
 import type { NodeId } from '@flotilla/raft';
 import { type ClientStream, StatusCode, connectService, isRpcError, openStream } from '@flotilla/wire';
 import type { CallerTls } from '../tls/caller-tls.ts';
+import { limitDialing } from './dial-timeout.ts';
 import { decodeValue, encodeFrames } from './frame.ts';
 import { PeerDialer } from './peer-dialer.ts';
 import { helloMetadata, peerService, removedText } from './peer-service.ts';
@@ -36,6 +37,7 @@ export interface PeerAddress {
 export interface PeerLinkOptions {
   readonly clusterId: bigint;
   readonly self: NodeId;
+  readonly runId: string;
   readonly peer: PeerAddress;
   readonly receiver: PeerReceiver;
   /** The TLS configuration, needed if the peer's URL is https. */
@@ -60,6 +62,10 @@ export class PeerLink {
   #stream: ClientStream<Uint8Array> | undefined;
   #welcome = false;
   #logged = '';
+  /** The peer's run ID in the latest handshake, in either direction. */
+  #peerRunId: unknown;
+  /** Ends the current connection or the wait for the next one. */
+  #attempt = new AbortController();
 
   constructor(options: PeerLinkOptions) {
     this.#options = options;
@@ -119,20 +125,34 @@ export class PeerLink {
     }
   }
 
+  /**
+   * Reconnects at once if the peer has restarted. A host that vanishes closes no connection, so this link would otherwise
+   * keep sending to the peer's old address until a keepalive ping times out.
+   */
+  greeted(runId: string): void {
+    if (runId === this.#peerRunId) return;
+    this.#peerRunId = runId;
+    this.#backoff.reset();
+    this.#attempt.abort();
+  }
+
   /** Keeps the stream to the peer open, reconnecting with backoff, until the signal is aborted. */
   async run(signal: AbortSignal): Promise<void> {
     const { receiver, clock, peer } = this.#options;
     let wasConnected = false;
+    signal.addEventListener('abort', () => this.#attempt.abort(), { once: true });
     while (!signal.aborted) {
-      await this.#connection(signal);
+      this.#attempt = new AbortController();
+      const attempt = this.#attempt.signal;
+      await this.#connection(attempt);
       if (this.#welcome) {
         wasConnected = true;
         this.#options.onDisconnected(signal.aborted ? 'closed' : 'lost');
       }
       this.#welcome = false;
       if (signal.aborted) return;
-      if (wasConnected && (await probePort(peer, signal)) === 'refused') receiver.dead(peer.id);
-      await sleep(clock, this.#backoff.nextMs(), signal);
+      if (wasConnected && (await probePort(peer, attempt)) === 'refused') receiver.dead(peer.id);
+      await sleep(clock, this.#backoff.nextMs(), attempt);
     }
   }
 
@@ -158,7 +178,7 @@ export class PeerLink {
       this.#stream = openStream({
         host,
         port,
-        ...(socket && { socket }),
+        socket: socket ?? limitDialing(net.connect({ host, port, noDelay: true })),
         method: peerService.Exchange,
         metadata: this.#metadata(),
         signal,
@@ -171,6 +191,7 @@ export class PeerLink {
   #welcomed(welcome: Uint8Array): void {
     const { receiver, peer } = this.#options;
     this.#check(welcome);
+    this.#peerRunId = decodeValue(welcome)['runId'];
     this.#welcome = true;
     this.#options.onConnected();
     this.#logged = '';
@@ -211,9 +232,9 @@ export class PeerLink {
   }
 
   #metadata(): Readonly<Record<string, string>> {
-    const { clusterId, self, peer, receiver } = this.#options;
+    const { clusterId, self, runId, peer, receiver } = this.#options;
     const [lastIndex, peerUrls] = [receiver.lastSyncedIndex(), receiver.peerUrls()];
-    return helloMetadata({ clusterId, from: self, to: peer.id, lastIndex, peerUrls });
+    return helloMetadata({ clusterId, from: self, to: peer.id, lastIndex, peerUrls, runId });
   }
 }
 

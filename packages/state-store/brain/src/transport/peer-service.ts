@@ -43,6 +43,8 @@ export interface Hello {
   readonly lastIndex: number;
   /** The URLs at which the caller can be reached. */
   readonly peerUrls: readonly string[];
+  /** A random ID that the caller chooses whenever it starts. */
+  readonly runId: string;
 }
 
 const protocolVersion = '1';
@@ -55,6 +57,7 @@ export function helloMetadata(hello: Hello): Readonly<Record<string, string>> {
     'flotilla-to': hello.to.toString(16),
     'flotilla-last-index': String(hello.lastIndex),
     'flotilla-peer-urls': hello.peerUrls.join(','),
+    'flotilla-run': hello.runId,
   };
 }
 
@@ -82,7 +85,7 @@ export function readHello(context: CallContext): Hello | string {
   }
   const peerUrls = (context.metadata('flotilla-peer-urls') ?? '').split(',');
   if (peerUrls.some((url) => urlProblem(url) !== undefined)) return 'the peer sent no peer URLs';
-  return { clusterId, from, to, lastIndex, peerUrls };
+  return { clusterId, from, to, lastIndex, peerUrls, runId: context.metadata('flotilla-run') ?? '' };
 }
 
 /** Maximum size in bytes of a gRPC message between members. */

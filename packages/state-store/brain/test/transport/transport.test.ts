@@ -1,4 +1,7 @@
 /** Tests the gRPC peer transport between two endpoints with fake receivers. */
+import { randomUUID } from 'node:crypto';
+import { once } from 'node:events';
+import net from 'node:net';
 import t from 'tap';
 import { silentLogger, systemClock, systemRandomness } from '@flotilla/base';
 import {
@@ -65,7 +68,11 @@ async function openEnd(options: {
     answer: (_from, question) => Promise.resolve(Buffer.from(question).reverse()),
   };
   const grpc = createRpcServer('flotilla', { maxReceiveBytes: largestMessageBytes });
-  grpc.add(peerService, peerHandlers({ clusterId, self: id, receiver, onReceived: () => undefined }));
+  const member = { clusterId, self: id, runId: randomUUID(), receiver };
+  grpc.add(
+    peerService,
+    peerHandlers({ ...member, onReceived: () => undefined, onGreeted: (hello) => transport.greeted(hello) }),
+  );
   const front: PortMux = await openPortMux({
     place: { host: '127.0.0.1', port },
     flag: 'listen-peer-urls',
@@ -74,9 +81,7 @@ async function openEnd(options: {
   });
   front.serve();
   const transport = startGrpcTransport({
-    clusterId,
-    self: id,
-    receiver,
+    ...member,
     clock: systemClock,
     randomness: systemRandomness,
     logger: silentLogger,
@@ -230,4 +235,28 @@ t.test('listening on a peer port that is in use fails with LISTEN_FAILED and a r
     message: `127.0.0.1:${port} is in use by another program: stop it, or change --listen-peer-urls`,
   });
   await a.close();
+});
+
+t.test('a link leaves a connection that is still open when its peer connects from a new process', async (t) => {
+  const [portA = 0, oldPort = 0, newPort = 0, namePort = 0] = await reservePorts(4);
+  // The relay stands for a DNS name: a change affects only new connections.
+  let resolved = oldPort;
+  const relay = net.createServer((from) => {
+    const to = net.connect(resolved, '127.0.0.1');
+    from.on('error', () => to.destroy()).pipe(to);
+    to.on('error', () => from.destroy()).pipe(from);
+  });
+  await once(relay.listen(namePort, '127.0.0.1'), 'listening');
+  const a = await openEnd({ id: 1n, peer: 2n, port: portA, peerPort: namePort });
+  const old = await openEnd({ id: 2n, peer: 1n, port: oldPort, peerPort: portA });
+  await Promise.all([a.until(() => a.transport.connected(2n)), old.until(() => old.transport.connected(1n))]);
+  a.events.length = 0;
+  resolved = newPort;
+  const returned = await openEnd({ id: 2n, peer: 1n, port: newPort, peerPort: portA });
+  await a.until(() => a.events.includes('alive'));
+  a.transport.send([heartbeat(1n, 2n, 1)]);
+  await returned.until(() => returned.received.length === 1);
+  t.strictSame(a.events, ['unreachable', 'alive'], 'it reconnects once, and does not report the peer as dead');
+  await Promise.all([a, old, returned].map((end) => end.close()));
+  relay.close();
 });
