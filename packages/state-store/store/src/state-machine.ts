@@ -19,7 +19,7 @@ import { type RangeResponse, type ReadView, readRange } from './mvcc/range.ts';
 import { type SliceLimits, type SlicedRange, slicedRange } from './mvcc/sliced-range.ts';
 import { type TxnResponse, applyReadOnlyTxn, applyTxn, rejectedSinglePut } from './mvcc/txn.ts';
 import { WriteTxn } from './mvcc/write-txn.ts';
-import { type AuthEntryType, type Caller, type EntryType, decodeEntry } from './requests/entry.ts';
+import { type AuthEntryType, type Caller, type EntryType, decodeEntry, isAuthEntry } from './requests/entry.ts';
 import { type Outcome, type StoreErrorCode, storeRejection } from './requests/errors.ts';
 import { decodeLeaseCheckpoint } from './requests/lease-checkpoint.ts';
 import { maxLeaseTtlSeconds } from './requests/request-checks.ts';
@@ -123,6 +123,16 @@ export class StateMachine implements Store {
     this.#revision = position.revision;
     this.#compactRevision = position.compactRevision;
     this.#appliedTo(position.appliedIndex, position.appliedTerm);
+  }
+
+  replayLogins(entries: readonly CommittedEntry[]): void {
+    if (!this.auth.enabled) return;
+    for (const { index, data } of entries.toReversed()) {
+      if (data.length === 0) continue;
+      const { type, body } = decodeEntry(data);
+      if (type === 'put' || type === 'deleteRange' || type === 'txn' || isAuthEntry(type)) return;
+      if (type === 'authenticate') this.#authenticate(etcdserverpb.InternalAuthenticateRequest.decode(body), index);
+    }
   }
 
   apply(entries: readonly CommittedEntry[]): readonly Applied[] {

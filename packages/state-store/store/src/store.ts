@@ -75,6 +75,12 @@ export interface Store {
    */
   apply(entries: readonly CommittedEntry[]): readonly Applied[];
   /**
+   * Issues the tokens of the latest logins again after a restart. As in etcd, these are the logins that no write to
+   * keys, users or roles has followed. Going back further would revive more tokens that have expired, or were revoked.
+   * @param entries the normal entries of the log, up to the last applied one
+   */
+  replayLogins(entries: readonly CommittedEntry[]): void;
+  /**
    * Applies a committed Raft configuration change, in log order with the other entries.
    * @param entry its data is the membership entry embedded in the configuration change, or is empty if Raft generated
    *   the change itself.

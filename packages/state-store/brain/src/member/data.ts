@@ -126,6 +126,7 @@ export async function recoverMember(
   const given = { clock, randomness, endOfTurn, metrics, onFailure: fail };
   const options = { ...given, watchProgressIntervalMs, authTokenTtlMs };
   const machine = new StateMachine(opened, options);
+  store.replayLogins(entries.filter(({ type, index }) => type === 'normal' && index <= store.appliedIndex));
   const lastIndex = entries.at(-1)?.index ?? base.index;
   const known = store.membership.config;
   const config = known ? decodeConfig(known) : newcomer;

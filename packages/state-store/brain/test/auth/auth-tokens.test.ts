@@ -96,6 +96,29 @@ t.test('a restarted member keeps its users and still requires a login', async (t
   await second?.close();
 });
 
+t.test('a simple auth token survives restarts until a write follows it, and a revoked token never does', async (t) => {
+  const plan = await planCluster(1, { 'bcrypt-cost': 4 });
+  const open = async () => ({ brains: await startAll(plan), ...connect(plan.endpoints[0] ?? '') });
+  let member = await open();
+  const close = async (): Promise<void> => {
+    member.close();
+    await member.brains[0]?.close();
+  };
+  t.teardown(() => close().then(() => plan.clean()));
+  await enable(member);
+  const revoked = await login(member);
+  await member.auth.UserChangePassword({ name: 'root', password: 'root' }, revoked);
+  const token = await login(member);
+  await member.lease.LeaseGrant({ TTL: 600 }, token);
+  for (const restart of ['first', 'second']) {
+    member = await close().then(open);
+    t.strictSame([await read(member, token), await read(member, revoked)], ['ok', badToken], `${restart} restart`);
+  }
+  await put(member, token);
+  member = await close().then(open);
+  t.equal(await read(member, token), badToken);
+});
+
 t.test('a member serves other calls while it hashes a password', async (t) => {
   const client = await startOne(t, { 'bcrypt-cost': 12 });
   const order: string[] = [];
