@@ -1,0 +1,16 @@
+/** Tests the time limit for dialing a peer by its name. */
+import { once } from 'node:events';
+import { Socket } from 'node:net';
+import t from 'tap';
+import { limitDialing } from '../../dist/transport/dial-timeout.js';
+
+void t.test('dialing a peer times out only between the DNS answer and the TCP connection', async (t) => {
+  const socketAfter = (...events: readonly string[]): Socket => {
+    const socket = limitDialing(new Socket());
+    for (const event of events) socket.emit(event);
+    return socket;
+  };
+  const [resolving, connected] = [socketAfter(), socketAfter('lookup', 'connect')];
+  await t.rejects(once(socketAfter('lookup'), 'close'), { message: /timed out/ });
+  t.strictSame([resolving.destroyed, connected.destroyed], [false, false]);
+});
