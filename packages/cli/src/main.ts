@@ -19,7 +19,10 @@ async function main(): Promise<number> {
   const args = withHelpFlagLast(process.argv.slice(2));
   const [word, ...rest] = args;
   const wantsHelp = rest.includes('--help') || rest.includes('-h');
-  if (word === 'brain' && (rest[0] === 'restore' || rest[0] === 'snapshot' || rest[0] === 'convert')) {
+  if (
+    word === 'brain' &&
+    (rest[0] === 'restore' || rest[0] === 'recover' || rest[0] === 'snapshot' || rest[0] === 'convert')
+  ) {
     const commands = await import('./brain/brain.ts');
     process.stdout.write(
       `${wantsHelp ? commands.describeSubcommand(rest[0]) : await commands[rest[0]](rest.slice(1))}\n`,

@@ -139,6 +139,7 @@ export {
   replaceFile,
   stateDirectory,
   stateDirectoryAt,
+  hasMemberLostData,
 } from './state/state-directory.ts';
 export { ownerProblem } from './state/ownership.ts';
 export { projectsDirectory, stateHome } from './state/state-home.ts';

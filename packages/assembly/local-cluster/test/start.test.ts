@@ -9,7 +9,14 @@ import { createServer } from 'node:net';
 import { leases } from '@flotilla/api';
 import { createMemoryServer } from '@flotilla/api-client';
 import { createManualClock } from '@flotilla/base';
-import { type AdminClients, markAsOriginal, processIdentity, stateDirectory, writeRunning } from '@flotilla/cluster';
+import {
+  type AdminClients,
+  markAsOriginal,
+  prepareStateDirectory,
+  processIdentity,
+  stateDirectory,
+  writeRunning,
+} from '@flotilla/cluster';
 import { createHurriedClock, createReadyNode, setNodeReady } from '@flotilla/cluster/test/support/bench';
 import { createDirectory, createFiles, describeFailure } from '@flotilla/linux/test/support/bench';
 import t, { type Test } from 'tap';
@@ -47,6 +54,18 @@ function setUp(t: Test) {
     portUses(await prepare(...args)).map(({ port }) => port - 20_000);
   return { base, clock, prepare, ports, portLocks, state: stateDirectory('c', base) };
 }
+
+void t.test(
+  'a cluster whose store members have lost their data does not start, and says what can be done',
+  async (t) => {
+    const { prepare, state } = setUp(t);
+    prepareStateDirectory(state);
+    createFiles(state.root, { 'founded/brain-1': '' });
+    t.match(await describeFailure(prepare()), /^DATA_LOST: .* of brain-1 in .* move .* aside/);
+    createFiles(state.root, { 'founded/brain-2': '', 'brain/brain-2/witness': '', 'brain/brain-1/lost+found/': '' });
+    t.match(await describeFailure(prepare()), /^DATA_LOST: .* of brain-1 in .*`flotilla brain recover .*brain`$/);
+  },
+);
 
 void t.test(
   'randomly chosen ports are reused at each start until another program takes them, and a copied cluster chooses new ports',

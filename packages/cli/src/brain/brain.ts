@@ -1,6 +1,6 @@
 /**
  * Implements `flotilla brain restore` and `flotilla brain snapshot status`, which are modeled on `etcdutl`, and
- * `flotilla brain convert`. Each function returns the text to print.
+ * `flotilla brain convert` and `flotilla brain recover`. Each function returns the text to print.
  */
 import { OperatingError, type OptionTable, createLogger, describeOptions, parseOptions } from '@flotilla/base';
 import {
@@ -8,6 +8,7 @@ import {
   brainOptionTable,
   brainSettings,
   convertSnapshotForEtcd,
+  recoverStore,
   restoreMember,
   snapshotStatus,
 } from '@flotilla/brain';
@@ -87,6 +88,13 @@ export async function convert(argv: readonly string[]): Promise<string> {
   return `wrote revision ${revision} to ${output}: restore it on each etcd member with \`etcdutl snapshot restore\``;
 }
 
+/** Runs `flotilla brain recover DIRECTORY`. */
+export async function recover([directory, ...flags]: readonly string[]): Promise<string> {
+  if (directory === undefined || directory.startsWith('-') || flags.length > 0)
+    throw new OperatingError('INVALID_OPTIONS', `name only the directory: ${subcommands.recover.usage}`);
+  return (await recoverStore(directory)).join('\n');
+}
+
 /** The subcommands of `flotilla brain`, for the help and for the command reference. */
 export const subcommands = {
   restore: {
@@ -94,6 +102,13 @@ export const subcommands = {
     summary: 'restore a snapshot into --data-dir',
     flags: restoreOptionTable,
     envPrefix: environment.envPrefix,
+  },
+  recover: {
+    usage: 'flotilla brain recover DIRECTORY',
+    summary:
+      'rebuild the stopped store of a local cluster, or an embedded store, from the members that still have their data',
+    flags: {},
+    envPrefix: undefined,
   },
   snapshot: {
     usage: 'flotilla brain snapshot status FILE',

@@ -8,6 +8,7 @@
  */
 import { type Logger, type Running, endAfter, endAll, markHandled, silentLogger, systemClock } from '@flotilla/base';
 import { discoverMembers } from './bootstrap/discovery.ts';
+import { rejectLostData } from './bootstrap/founded-marker.ts';
 import { settleMembership } from './bootstrap/joining.ts';
 import { openDisk } from './disk.ts';
 import { createShutdown } from './shutdown.ts';
@@ -72,8 +73,9 @@ export async function startBrain(given: BrainOptions): Promise<Brain> {
   const { extensiveMetrics, featureGates } = options.settings;
   const metrics = createBrainMetrics({ extensive: extensiveMetrics, gatesOn: featureGates.on });
   const servers = createServers(options.settings, { metrics, logger });
-  // This check comes first, because self-signed certificates are written to the data directory.
+  // These checks come first, because self-signed certificates are written to the data directory.
   await checkDataDirectory(options.files, options.settings.dataDir);
+  await rejectLostData(options.settings, options.files);
   const tls = await openMemberTls(options.settings, logger);
   const ports = await openPorts(options.settings, { servers, tls, peerListeners: options.peerListeners });
   try {

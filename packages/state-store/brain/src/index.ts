@@ -46,6 +46,7 @@ export {
   brainOptionTable,
   brainSettings,
 } from './config/options.ts';
+export { recoverStore } from './recover.ts';
 export { restoreFromContent, restoreMember, saveKeys, saveSurvivor } from './restore.ts';
 export { type SnapshotFileStatus, convertSnapshotForEtcd, snapshotStatus } from './member/snapshot-file.ts';
 export { publishMemberAttributes } from './publishing.ts';

@@ -128,6 +128,21 @@ export async function saveSurvivor(
   given: BrainSettings,
   { file, logger }: Pick<RestoreMemberOptions, 'file' | 'logger'>,
 ): Promise<void> {
+  const { settings, environment, data, opened } = await openSurvivor(given, logger);
+  const closeLog = () => data.log.close();
+  const { machine } = await recoverMember(settings, environment, { data, opened, fail }).catch((error: unknown) =>
+    endAfter(error, [() => opened.state.close(), closeLog]),
+  );
+  try {
+    await machine.state.flush();
+    await writeSnapshot(machine, file);
+  } finally {
+    await endAll([() => machine.close(), closeLog]);
+  }
+}
+
+/** Opens the log and the state of a stopped member, whatever its identity. The caller closes both. */
+export async function openSurvivor(given: BrainSettings, logger: Logger) {
   const settings = { ...(await settleAlone(given, systemFiles)), forceNewCluster: true };
   const environment = {
     files: systemFiles,
@@ -138,15 +153,7 @@ export async function saveSurvivor(
     logger,
   };
   const { data, opened } = await openData(settings, environment, fail);
-  const closeLog = () => data.log.close();
-  const { machine } = await recoverMember(settings, environment, { data, opened, fail }).catch((error: unknown) =>
-    endAfter(error, [() => opened.state.close(), closeLog]),
-  );
-  try {
-    await writeSnapshot(machine, file);
-  } finally {
-    await endAll([() => machine.close(), closeLog]);
-  }
+  return { settings, environment, data, opened };
 }
 
 /**

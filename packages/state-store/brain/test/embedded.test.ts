@@ -1,9 +1,11 @@
 /** Tests the embedded store, which the npm package exports as `flotilla/brain`. */
-import { existsSync, rmSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { until } from '@flotilla/base/test/support/until';
+import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { makeRamDirectory } from '@flotilla/base/test/support/ram-disk';
+import { recoverStore } from '@flotilla/brain';
 import { type Brain, startBrain } from '@flotilla/brain/embedded';
 import { StatusCode } from '@flotilla/wire';
 import { type TestClient, connect } from './support/cluster.ts';
@@ -120,7 +122,7 @@ t.test('startBrain rejects invalid options with one error that lists all the pro
 t.test('startBrain rejects a dataDir that is in use or was created for a different number of members', async (t) => {
   const dataDir = t.testdir();
   const brain = await startBrain({ dataDir });
-  await t.rejects(startBrain({ dataDir }), { code: 'LISTEN_FAILED' });
+  await t.rejects(startBrain({ dataDir }), { code: 'STATE_LOCKED' });
   await brain.close();
   await t.rejects(startBrain({ dataDir, members: 3 }), { code: 'DATA_DIRECTORY', message: /1 members, not of 3/ });
   const again = await startBrain({ dataDir });
@@ -128,17 +130,82 @@ t.test('startBrain rejects a dataDir that is in use or was created for a differe
 });
 
 t.test(
-  'startBrain fails and names the port if a peer port recorded in the dataDir is used by another program',
+  'an embedded store reopens when its first peer ports are taken, and when their record is empty or gone',
   async (t) => {
-    const dataDir = t.testdir();
-    const server = createServer();
-    await new Promise<void>((resolve) => void server.listen(0, '127.0.0.1', resolve));
-    t.teardown(() => new Promise((resolve) => void server.close(resolve)));
-    const { port } = server.address() as { port: number };
-    t.testdir({ 'peer-ports.json': `[${port}]` });
-    await t.rejects(startBrain({ dataDir }), { code: 'LISTEN_FAILED', message: new RegExp(`127.0.0.1:${port}`) });
+    const options = { members: 3, dataDir: ramDirectory(t) };
+    const first = await startBrain(options);
+    await write(first, 0, 'a', '1');
+    await first.close();
+    const file = join(options.dataDir, 'peer-ports.json');
+    for (const port of JSON.parse(readFileSync(file, 'utf8')) as number[]) {
+      const server = createServer()
+        .on('error', () => 'taken already')
+        .listen(port, '127.0.0.1');
+      t.teardown(() => void server.close());
+    }
+    for (const damage of [() => undefined, () => writeFileSync(file, ''), () => rmSync(file)]) {
+      damage();
+      await t.rejects(startBrain({ ...options, members: 1 }), { message: /3 members, not of 1/ });
+      const again = await startBrain(options);
+      t.equal(await read(again, 2, 'a'), '1');
+      await again.close();
+    }
   },
 );
+
+t.test("startBrain refuses etcd's directory and that of a single member, and leaves them unchanged", async (t) => {
+  const root = t.testdir({ etcd: { member: { snap: { db: '' } } }, single: { witness: '' } });
+  for (const dataDir of [join(root, 'etcd'), join(root, 'single')]) {
+    await t.rejects(startBrain({ dataDir }), { code: 'DATA_FOREIGN' });
+    t.equal(readdirSync(dataDir).length, 1);
+  }
+});
+
+t.test('an embedded store whose only member has lost its data is not founded again', async (t) => {
+  const dataDir = ramDirectory(t);
+  const brain = await startBrain({ dataDir });
+  const member = await brain.leader();
+  await member.kill();
+  rmSync(join(dataDir, 'm1'), { recursive: true });
+  const refusal = { code: 'DATA_LOST', message: /m1 has lost its data.*move .* aside/ };
+  await t.rejects(member.restart(), refusal);
+  await brain.close();
+  await t.rejects(startBrain({ dataDir }), refusal);
+  await t.rejects(recoverStore(dataDir), { message: /none of its subdirectories/ });
+});
+
+for (const [lost, outcome] of [
+  [['m2'], /No acknowledged write is lost/],
+  [['m1', 'm2'], /A majority had lost/],
+] as const) {
+  t.test(
+    `after the loss of ${lost.join(' and ')}, recoverStore rebuilds the store from the most recent survivor`,
+    async (t) => {
+      const dataDir = ramDirectory(t);
+      const first = await startBrain({ members: 3, dataDir });
+      await first.members[0]?.close();
+      await first.leader();
+      await write(first, 2, 'a', 'm1 never saw this');
+      await t.rejects(recoverStore(dataDir), { message: /m2 is running/ });
+      await first.close();
+      await t.rejects(recoverStore(dataDir), { message: /no member has lost its data/ });
+      for (const name of lost) rmSync(join(dataDir, name), { recursive: true });
+      await t.rejects(startBrain({ members: 3, dataDir }), { code: 'DATA_LOST', message: `brain recover ${dataDir}` });
+      t.match((await recoverStore(dataDir))[0], outcome);
+      t.ok(existsSync(join(dataDir, 'm3.before-1', 'witness')));
+
+      // This is what a recovery leaves if it is killed before its last rename.
+      mkdirSync(join(dataDir, '.recovered'));
+      renameSync(join(dataDir, 'm2'), join(dataDir, '.recovered', 'm2'));
+      await t.rejects(startBrain({ members: 3, dataDir }), { code: 'DATA_LOST' });
+      await recoverStore(dataDir);
+
+      const second = await startBrain({ members: 3, dataDir });
+      for (const member of [0, 1, 2]) t.equal(await read(second, member, 'a'), 'm1 never saw this');
+      await second.close();
+    },
+  );
+}
 
 for (const place of ['in memory', 'on a directory']) {
   t.test(

@@ -52,6 +52,7 @@ export function planMember(input: PlanInput): readonly Planned<PlannedMemberOpti
   const options: PlannedMemberOptions = {
     name,
     'data-dir': state.brain(name),
+    'founded-marker': state.founded(name),
     'listen-client-urls': [memberUrl(spec, machine, clientPort)],
     'advertise-client-urls': [memberUrl(spec, machine, clientPort)],
     'listen-peer-urls': [memberUrl(spec, machine, peerPort)],

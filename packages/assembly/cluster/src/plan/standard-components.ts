@@ -44,7 +44,7 @@ export const standardComponents = {
     kind: 'brain',
     load: async () => (await import('../components/control-plane/brain.ts')).brain,
     summary:
-      "run one member of the replicated store; takes etcd's flags (also: brain restore, brain convert, brain snapshot status)",
+      "run one member of the replicated store; takes etcd's flags (also: brain restore, brain recover, brain convert, brain snapshot status)",
     plan: controlPlane.planMember,
   }),
   memoryBrain: defineCatalogEntry({

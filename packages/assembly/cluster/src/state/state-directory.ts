@@ -9,6 +9,7 @@
  *   pki/store/           the CA of the store, and the certificates of its members and clients, if they use TLS
  *   kubeconfigs/<id>     the components' credentials
  *   brain/<member>/      the data of a store member
+ *   founded/<member>     records that a store member has had data, so that it never founds the store again
  *   nodes/<node>/        a kubelet's root directory
  *   volumes/<volume>/    the data of a local PersistentVolume
  *   shared-images/       a server's copy of the images that administrators loaded
@@ -79,6 +80,7 @@ export interface StateDirectory {
   readonly volumes: string;
   readonly sharedImages: string;
   brain(member: string): string;
+  founded(member: string): string;
   node(name: string): string;
   log(process: string): string;
   /** Returns the path of the kubeconfig for a component's credential. */
@@ -148,6 +150,7 @@ export function stateDirectoryAt(root: string): StateDirectory {
     volumes: join(root, 'volumes'),
     sharedImages: join(root, 'shared-images'),
     brain: (member) => join(root, 'brain', member),
+    founded: (member) => join(root, 'founded', member),
     node: (name) => join(root, 'nodes', name),
     log: (process) => join(root, 'logs', `${process}.log`),
     kubeconfigOf: (credential) => join(root, 'kubeconfigs', credential),
@@ -216,4 +219,9 @@ export function replaceFile(file: string, content: string, { mode = 0o600, flush
   const hasMode = ((statSync(file, { throwIfNoEntry: false })?.mode ?? 0) & 0o777) === mode;
   if (hasMode && readFileSync(file, 'utf8') === content) return;
   writeFileAtomically(file, content, { mode, flush });
+}
+
+/** Returns true if a store member has had data in this state directory, and now has none. */
+export function hasMemberLostData(state: StateDirectory, member: string): boolean {
+  return existsSync(state.founded(member)) && !existsSync(join(state.brain(member), 'witness'));
 }

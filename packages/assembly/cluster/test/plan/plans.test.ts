@@ -115,6 +115,7 @@ void t.test(
 const plainMember = {
   name: 'm1',
   'data-dir': '/s/brain/m1',
+  'founded-marker': '/s/founded/m1',
   'listen-client-urls': ['http://10.0.0.1:2379'],
   'advertise-client-urls': ['http://10.0.0.1:2379'],
   'listen-peer-urls': ['http://10.0.0.1:2380'],

@@ -1,8 +1,8 @@
-/** Maintains `members.json`, which lists the members with which the store of a local cluster was bootstrapped. */
+/** Maintains `members.json`, which lists the members with which the store of a local cluster was bootstrapped, and notices when one of them has lost its data. */
 import { existsSync, readdirSync } from 'node:fs';
 import { OperatingError } from '@flotilla/base';
 import { anyList, anyText } from '@flotilla/base/schema';
-import type { StateDirectory } from '@flotilla/cluster';
+import { type StateDirectory, hasMemberLostData } from '@flotilla/cluster';
 import { readRecord, writeRecord } from './records.ts';
 
 /**
@@ -26,4 +26,19 @@ export function pinMembers(state: StateDirectory, members: readonly { readonly n
     );
   }
   writeRecord(state.members, wanted);
+}
+
+/** Says which members have lost their data and what to do, or returns undefined if none has. */
+export function describeLostMembers(state: StateDirectory): string | undefined {
+  const founders = existsSync(state.founded('')) ? readdirSync(state.founded('')) : [];
+  const lost = founders.filter((name) => hasMemberLostData(state, name));
+  if (lost.length === 0) return undefined;
+  const remedy =
+    lost.length < founders.length
+      ? `rebuild the store from the other members with \`flotilla brain recover ${state.brain('')}\``
+      : `move ${state.root} aside to start over with an empty cluster; the files of its volumes stay in it`;
+  return (
+    `the store has lost the data of ${lost.join(', ')} in ${state.brain('')}. If it was moved or its disk is not mounted, ` +
+    `put it back. Otherwise, while the cluster is down, ${remedy}`
+  );
 }

@@ -44,6 +44,7 @@ import { localSpec } from '../plan/local-spec.ts';
 import type { LocalSpec } from '../spec.ts';
 import { kubeconfigContextName } from '../state/context-name.ts';
 import { failWhenMoved } from '../state/moved-state.ts';
+import { describeLostMembers } from '../state/store-members.ts';
 import { removeNodeCopy } from '../machine/installation.ts';
 import { settleRuntime } from './choose-runtime.ts';
 import { prepareStart } from './prepare.ts';
@@ -184,7 +185,10 @@ async function launchCluster(
   const assembly: Assembly<LocalSpec> = assembleCluster(currentSpec(), localCatalog, {
     ...options,
     logger: createLogger({ component: 'supervisor', level: 'info', fd }),
-    onEvent: (event, serves) => status.report({ type: 'process', event, serves }),
+    onEvent(event, serves) {
+      status.report({ type: 'process', event, serves });
+      status.onProblem('lost members', describeLostMembers(state));
+    },
     onProblem: status.onProblem,
     onDemandChanged: status.save,
   });

@@ -14,7 +14,7 @@ import { type ClusterConfig, controlPlanePorts, kubeletPorts } from '../config/c
 import { type PortOptions, checkPortsFree, settlePorts } from '../config/ports.ts';
 import { disownRanges } from '../config/ranges.ts';
 import { disownPods } from '../state/moved-state.ts';
-import { pinMembers } from '../state/store-members.ts';
+import { describeLostMembers, pinMembers } from '../state/store-members.ts';
 
 export interface Preparation extends PortOptions {
   readonly config: ClusterConfig;
@@ -40,6 +40,8 @@ export async function prepareStart(options: Preparation, state: StateDirectory):
     throw new OperatingError('STATE_UNUSABLE', text);
   }
   prepareStateDirectory(state);
+  const loss = describeLostMembers(state);
+  if (loss !== undefined) throw new OperatingError('DATA_LOST', loss);
   pinMembers(state, options.config.brain.members);
   const config = await settlePorts(options.config, state, options);
   if (isCopy(state)) {

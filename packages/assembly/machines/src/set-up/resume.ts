@@ -20,7 +20,7 @@ import { type ClusterClients, findServer, withClients } from '../clients/clients
 import { type CheckedConfig, acceptConfig } from '../config/accepted-config.ts';
 import { type MachineContext, requireRecord } from '../context.ts';
 import { listMembers } from '../membership/members.ts';
-import { isMemberRemoved } from '../supervisor/read-spec.ts';
+import { describeLostData, isMemberRemoved } from '../supervisor/read-spec.ts';
 import { awaitProcesses } from '../supervisor/readiness.ts';
 import type { MachineService } from '../supervisor/service.ts';
 import { enrollNode } from '../trust/enrollment.ts';
@@ -52,6 +52,8 @@ export async function resumeMachine(record: MachineRecord, request: MachineReque
   const hasChanged = !isDeepStrictEqual(record, requireRecord(state));
   if (hasChanged) writeMachineRecord(state, record);
   report(`resuming ${record.role} ${record.nodeName}`);
+  const loss = describeLostData(state, record);
+  if (loss) report(`${loss.cause}: ${loss.remedy}`);
   const hasNewConfig = acceptConfig(state, context.config);
   await service.start({
     restart: hasChanged || hasNewConfig || readApiServers(state.apiServers).length > known.length,

@@ -6,6 +6,7 @@ import {
   type MachineRecord,
   type StateDirectory,
   cidrsOverlap,
+  hasMemberLostData,
   readApiServers,
   splitHostPort,
 } from '@flotilla/cluster';
@@ -53,6 +54,21 @@ export function resumedCluster(record: Pick<MachineRecord, 'nodeName' | 'address
 /** Returns true once this machine's store member has recorded that it was removed from the store. */
 export function isMemberRemoved(state: StateDirectory, { nodeName }: MachineRecord): boolean {
   return existsSync(join(state.brain(nodeName), 'removed'));
+}
+
+/** Says what has happened and what to do if this machine's store member has lost its data. */
+export function describeLostData(
+  state: StateDirectory,
+  { nodeName }: MachineRecord,
+): { readonly cause: string; readonly remedy: string } | undefined {
+  if (!hasMemberLostData(state, nodeName)) return undefined;
+  return {
+    cause: `the store's member has lost its data in ${state.brain(nodeName)}`,
+    remedy:
+      `if its disk is not mounted, mount it. If the other servers have a quorum, run \`flotilla node remove ${nodeName}\` on one of them ` +
+      'and `flotilla leave --force` here, and join again. Otherwise run `flotilla recover` on a server that has its data or, ' +
+      'if none has, `flotilla recover --snapshot FILE` with a file from `flotilla snapshot list`',
+  };
 }
 
 /**

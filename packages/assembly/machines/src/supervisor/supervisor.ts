@@ -27,7 +27,7 @@ import { machineCatalog } from '../plan/catalog.ts';
 import { noteForwarding } from '../system/forwarding.ts';
 import { startShutdownUnit } from '../system/systemd-units.ts';
 import { type AddressFollower, createAddressFollower } from './follow-address.ts';
-import { isMemberRemoved, readMachineSpec } from './read-spec.ts';
+import { describeLostData, isMemberRemoved, readMachineSpec } from './read-spec.ts';
 import { refreshConfig } from './refresh-config.ts';
 
 export type { MachineContext };
@@ -107,6 +107,8 @@ async function runAtAddress(record: MachineRecord, context: SupervisorContext): 
     if (event.type === 'ended' && isMemberRemoved(state, record)) return retire();
     if (event.type === 'ended') lastExits.set(event.name, event.how);
     publish();
+    const loss = event.type === 'ended' && event.name === record.nodeName && describeLostData(state, record);
+    if (loss) return report(`${loss.cause}: ${loss.remedy}`);
     const text =
       event.type === 'ready' ? `is ${event.restarts === 0 ? 'ready' : 'back'}` : `${event.how}; restarting it`;
     report(`${processTitle(record, event.name)} ${text}`);

@@ -282,6 +282,10 @@ t.test(
     t.strictSame(await hear(2), ['the agent is back', 'the agent was killed (SIGKILL); restarting it']);
     t.hasStrict(processNamed('agent'), { state: 'ready', restarts: 1, lastExit: 'was killed (SIGKILL)' });
 
+    createFiles(state.root, { 'founded/one': '' });
+    killProcess('one');
+    t.match(await hear(2), [/member has lost its data .*`flotilla node remove one`.*`flotilla recover`/, /is back/]);
+
     sh('ip address add 192.0.2.100/32 dev eth0');
     await until(() => readFileSync(state.addresses, 'utf8'), { includes: '192.0.2.100' });
     sh('ip address flush dev eth0 to 192.0.2.0/28');

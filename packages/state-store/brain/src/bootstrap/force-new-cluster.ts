@@ -117,7 +117,7 @@ function changesTo({ self, store, randomness }: ForcedMember): readonly ConfChan
 }
 
 /** Applies entries to the store as a running member does, but without responding to any client. */
-function applyAll(store: Store, entries: readonly Entry[]): void {
+export function applyAll(store: Store, entries: readonly Entry[]): void {
   for (const entry of entries) {
     if (entry.type === 'normal') {
       store.apply([entry]);

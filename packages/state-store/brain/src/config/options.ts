@@ -181,6 +181,11 @@ export const brainOptionTable = {
     default: false,
     help: 'Dial each member at the --initial-advertise-peer-urls with which it connects, even before `member update`; set it on all members',
   },
+  'founded-marker': {
+    kind: 'string',
+    placeholder: 'PATH',
+    help: 'File outside the data directory that the member creates at its first start; while it exists, the member refuses to start without data',
+  },
   'peer-url-overrides': {
     kind: 'string',
     default: '',
@@ -259,6 +264,7 @@ export interface BrainSettings extends MemberTlsSettings {
   readonly dataDir: string;
   /** The directory that holds the Raft log, if `--wal-dir` is set. */
   readonly walDir: string | undefined;
+  readonly foundedMarker: string | undefined;
   /**
    * The cluster's members, initially as the flags list them. `settleMembership` updates this field for a member that
    * joins a cluster or has a data directory.
@@ -360,6 +366,7 @@ export function brainSettings(given: Partial<BrainOptionValues>): BrainSettings 
     name: values.name,
     dataDir,
     walDir: values['wal-dir'],
+    foundedMarker: values['founded-marker'] || undefined,
     membership: buildMembership({ name: values.name, initialCluster, token: initialClusterToken }),
     initialClusterState: values['initial-cluster-state'] === 'existing' ? 'existing' : 'new',
     initialClusterToken,

@@ -1,8 +1,10 @@
 /** Wraps a member of an embedded store so that it can be stopped and then restarted with the same data and ports. */
+import { dirname } from 'node:path';
 import { OperatingError, endAfter } from '@flotilla/base';
 import { type Brain as Member, startBrain as startMember } from '../brain.ts';
 import type { BrainOptions } from '../system-environment.ts';
 import type { BrainMember } from './options.ts';
+import { withLostDataRemedy } from './store-directory.ts';
 
 export interface RestartableMember {
   readonly member: BrainMember;
@@ -38,7 +40,9 @@ export function restartableMember(first: Member, options: BrainOptions): Restart
   };
   const reopen = async (): Promise<void> => {
     await current.close();
-    current = await startMember({ ...options, settings, peerListeners: [] });
+    current = await startMember({ ...options, settings, peerListeners: [] }).catch((error: unknown) => {
+      throw withLostDataRemedy(error, dirname(settings.dataDir));
+    });
     isRunning = true;
   };
   const restart = async (): Promise<void> => {

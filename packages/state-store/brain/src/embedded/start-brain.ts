@@ -2,7 +2,6 @@
  * Embeds the store in a program; this is `flotilla/brain` in the npm package. One or more members run in this process
  * and talk to each other and to clients over real sockets. Their data is kept in a directory or in memory.
  */
-import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import {
   OperatingError,
@@ -22,6 +21,13 @@ import type { BrainOptions } from '../system-environment.ts';
 import type { Brain, BrainMember, StartBrainOptions } from './options.ts';
 import { type PeerPort, closePeerPorts, openPeerPorts } from './peer-ports.ts';
 import { type RestartableMember, restartableMember } from './restartable-member.ts';
+import {
+  type StoreDirectory,
+  foundedDirectory,
+  memberName,
+  openStoreDirectory,
+  withLostDataRemedy,
+} from './store-directory.ts';
 
 export type { Brain, BrainMember, FlagValue, StartBrainOptions } from './options.ts';
 
@@ -40,6 +46,8 @@ const ownFlags = new Set<string>([
   'initial-advertise-peer-urls',
   'initial-cluster',
   'initial-cluster-state',
+  'founded-marker',
+  'peer-url-overrides',
   // This flag is disallowed because it would make each member form its own single-member cluster.
   'force-new-cluster',
   // An embedded store does not log.
@@ -55,7 +63,7 @@ const nearTiming = { 'heartbeat-interval': 50, 'election-timeout': 500 };
  * Starts an embedded store. Resolves when the store is serving: a leader is elected, and each member has had a write
  * acknowledged. If the start fails, no member is left running.
  * @throws OperatingError `INVALID_OPTIONS`, listing every problem; or the member's own error if a data directory is
- *   corrupt, in use or belongs to another cluster.
+ *   lost, corrupt, in use or belongs to another cluster.
  */
 export async function startBrain(asked: StartBrainOptions = {}): Promise<Brain> {
   const { members: count = 1, dataDir, flags = {} } = asked;
@@ -63,9 +71,23 @@ export async function startBrain(asked: StartBrainOptions = {}): Promise<Brain> 
   if (dataDir === undefined && values['auto-tls'] === true) {
     throw new OperatingError('INVALID_OPTIONS', 'flags: auto-tls needs a dataDir in which to store the certificate');
   }
-  if (dataDir !== undefined) await mkdir(dataDir, { recursive: true, mode: 0o700 });
-  const ports = await openPeerPorts(count, dataDir);
-  const options = ports.map((_, index) => memberOptions({ index, ports, dataDir, values }));
+  const ports = await openPeerPorts(count);
+  const numbers = ports.map(({ port }) => port);
+  let directory: StoreDirectory | undefined;
+  try {
+    if (dataDir !== undefined) directory = await openStoreDirectory(dataDir, numbers);
+    const firstPorts = directory?.firstPorts ?? numbers;
+    return await startMembers(
+      ports.map((_, index) => memberOptions({ index, ports, firstPorts, dataDir, values })),
+      directory,
+    );
+  } catch (error) {
+    const explained = dataDir === undefined ? error : withLostDataRemedy(error, dataDir);
+    return await endAfter(explained, [() => closePeerPorts(ports), () => directory?.close()]);
+  }
+}
+
+async function startMembers(options: readonly BrainOptions[], directory: StoreDirectory | undefined): Promise<Brain> {
   const started = await Promise.allSettled(
     onOneDisk(options).map(async (own) => {
       const first = await startMember(own);
@@ -78,13 +100,14 @@ export async function startBrain(asked: StartBrainOptions = {}): Promise<Brain> 
     closed.abort();
     // Close all members at once and wait for each, so that nothing stays open even if one fails.
     const results = await Promise.allSettled(members.map((member) => member.closeForGood()));
+    await directory?.close();
     for (const result of results) if (result.status === 'rejected') throw result.reason;
   };
   try {
     for (const result of started) if (result.status === 'rejected') throw result.reason;
     await Promise.all(members.map(({ first }) => Promise.race([first.ready, first.stopped])));
   } catch (error) {
-    return await endAfter(error, [close, () => closePeerPorts(ports)]);
+    return await endAfter(error, [close]);
   }
   return {
     members: members.map(({ member }) => member),
@@ -93,10 +116,6 @@ export async function startBrain(asked: StartBrainOptions = {}): Promise<Brain> 
     close,
     [Symbol.asyncDispose]: close,
   };
-}
-
-function nameOf(index: number): string {
-  return `m${index + 1}`;
 }
 
 /**
@@ -120,22 +139,26 @@ function flagValues(count: number, flags: NonNullable<StartBrainOptions['flags']
 function memberOptions(given: {
   readonly index: number;
   readonly ports: readonly PeerPort[];
+  readonly firstPorts: readonly number[];
   readonly dataDir: string | undefined;
   readonly values: Partial<BrainOptionValues>;
 }): BrainOptions {
-  const { index, ports, dataDir, values } = given;
+  const { index, ports, firstPorts, dataDir, values } = given;
   const peerUrls = ports.map(({ port }) => `http://127.0.0.1:${port}`);
-  const peerUrl = peerUrls.slice(index, index + 1);
+  const firstUrls = firstPorts.map((port) => `http://127.0.0.1:${port}`);
+  const withNames = (urls: readonly string[]): string => urls.map((url, i) => `${memberName(i)}=${url}`).join(',');
   const clientUrl = `${values['cert-file'] === undefined && values['auto-tls'] !== true ? 'http' : 'https'}://127.0.0.1:0`;
   const settings = brainSettings({
     ...values,
-    name: nameOf(index),
-    'data-dir': join(dataDir ?? '/memory', nameOf(index)),
+    name: memberName(index),
+    'data-dir': join(dataDir ?? '/memory', memberName(index)),
     'listen-client-urls': [clientUrl],
     'advertise-client-urls': [clientUrl],
-    'listen-peer-urls': peerUrl,
-    'initial-advertise-peer-urls': peerUrl,
-    'initial-cluster': peerUrls.map((url, i) => `${nameOf(i)}=${url}`).join(','),
+    'listen-peer-urls': peerUrls.slice(index, index + 1),
+    'peer-url-overrides': withNames(peerUrls),
+    'initial-advertise-peer-urls': firstUrls.slice(index, index + 1),
+    'initial-cluster': withNames(firstUrls),
+    ...(dataDir !== undefined && { 'founded-marker': join(foundedDirectory(dataDir), memberName(index)) }),
   });
   const peerListeners = ports.slice(index, index + 1).map(({ listener }) => listener);
   return { settings, peerListeners, ...(dataDir === undefined && inMemory()) };

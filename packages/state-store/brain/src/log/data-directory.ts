@@ -88,7 +88,7 @@ export async function restoreDataDirectory<State, Result>(
   const { files, directory, identity } = options;
   await makeDirectory(files, directory);
   const names = await readable(files, directory);
-  await rejectOtherStores(files, directory, names);
+  await rejectOtherStores(files, directory, { names, expected: 'a single member' });
   const found = memberNames.filter((name) => names.includes(name));
   if (found.length > 0 && !names.includes(restoreMarkerName)) {
     const what = `the data directory ${directory} is not empty: it holds a member's data (${found.join(', ')})`;
@@ -110,7 +110,7 @@ export async function restoreDataDirectory<State, Result>(
  */
 export async function checkDataDirectory(files: Files, directory: string): Promise<readonly string[]> {
   const names = await readable(files, directory);
-  await rejectOtherStores(files, directory, names);
+  await rejectOtherStores(files, directory, { names, expected: 'a single member' });
   if (names.includes(restoreMarkerName)) throw unfinishedRestoreError(directory);
   return names;
 }

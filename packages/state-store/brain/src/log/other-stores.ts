@@ -22,6 +22,8 @@ const useAnother = 'Use another data directory';
 const otherStores: readonly OtherStore[] = [
   { owner: 'etcd', places: ['member/snap', 'snap'], fileName: /^db$|\.snap$/, remedy: importFromEtcd },
   { owner: 'etcd', places: ['member/wal', 'wal', ''], fileName: /^\w{16}-\w{16}\.wal$/, remedy: importFromEtcd },
+  { owner: 'a single member', places: [''], fileName: /^witness$/, remedy: 'Open it with `flotilla brain`' },
+  { owner: 'an embedded store', places: [''], fileName: /^peer-ports\.json$/, remedy: 'Open it with `startBrain`' },
   { owner: 'kine', places: [''], fileName: /^state\.db$/, remedy: useAnother },
   { owner: 'Consul, Nomad or Vault', places: ['raft'], fileName: /^(raft\.db|wal)$/, remedy: useAnother },
   { owner: 'ZooKeeper', places: ['version-2'], fileName: /^(log|snapshot)\./, remedy: useAnother },
@@ -29,21 +31,29 @@ const otherStores: readonly OtherStore[] = [
 
 /**
  * Checks that a directory holds no other store's data.
- * @param names the names in the directory
+ * @param options.names the names in the directory
+ * @param options.expected whose data the caller can open
  * @throws OperatingError `DATA_FOREIGN` if it does.
  */
-export async function rejectOtherStores(files: Files, directory: string, names: readonly string[]): Promise<void> {
+export async function rejectOtherStores(
+  files: Files,
+  directory: string,
+  {
+    names,
+    expected,
+  }: { readonly names: readonly string[]; readonly expected: 'a single member' | 'an embedded store' },
+): Promise<void> {
   const listPlace = async (place: string): Promise<readonly string[]> => {
     if (place === '') return names;
     return names.some((name) => `${place}/`.startsWith(`${name}/`))
       ? await listUnlessFile(files, join(directory, place))
       : [];
   };
-  for (const { owner, places, fileName, remedy } of otherStores) {
+  for (const { owner, places, fileName, remedy } of otherStores.filter((store) => store.owner !== expected)) {
     for (const place of places) {
       const found = (await listPlace(place)).find((name) => fileName.test(name));
       if (found === undefined) continue;
-      const what = `${directory} holds the data of ${owner} (${join(place, found)}), which Flotilla can't open`;
+      const what = `${directory} holds the data of ${owner} (${join(place, found)})`;
       throw new OperatingError('DATA_FOREIGN', `${what}. Nothing was changed. ${remedy}`);
     }
   }

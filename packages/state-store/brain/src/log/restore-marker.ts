@@ -4,9 +4,10 @@
  * directory may be a mount point.
  */
 import { join } from 'node:path';
-import { OperatingError, errorCodeOf } from '@flotilla/base';
-import type { OpenDatabase, StateDatabase } from '@flotilla/store';
+import { OperatingError } from '@flotilla/base';
+import type { OpenDatabase } from '@flotilla/store';
 import type { Files } from './files.ts';
+import { acquireLock } from './process-lock.ts';
 
 export const restoreMarkerName = 'restoring';
 const lockName = 'restore-lock';
@@ -30,7 +31,7 @@ export async function whileMarked<T>(place: RestorePlace, restore: () => Promise
     await files.syncDirectory(directory);
   };
   await mark();
-  const lock = await acquireLock(place);
+  const lock = await acquireLock(join(directory, lockName), place);
   try {
     // The previous holder of the lock may have removed the marker in the meantime.
     await mark();
@@ -41,18 +42,6 @@ export async function whileMarked<T>(place: RestorePlace, restore: () => Promise
   } finally {
     await lock.close();
     await files.remove(join(directory, lockName));
-  }
-}
-
-/** Opens an empty database for its lock, which ends with the process. Node.js has no file locks of its own. */
-async function acquireLock({ files, openDatabase, directory }: RestorePlace): Promise<StateDatabase> {
-  const place = { directory: join(directory, lockName), createIfMissing: true };
-  try {
-    return await openDatabase(place);
-  } catch (error) {
-    if (errorCodeOf(error) !== 'STATE_DAMAGED') throw error;
-    await files.remove(place.directory);
-    return await openDatabase(place);
   }
 }
 

@@ -34,7 +34,8 @@ export async function prepareWalDirectory(place: LogPlace): Promise<void> {
     throw new OperatingError('DATA_DIRECTORY', text, { cause });
   };
   const log = logDirectoryOf(place);
-  await rejectOtherStores(files, walDirectory, await files.list(walDirectory).catch(unusable));
+  const names = await files.list(walDirectory).catch(unusable);
+  await rejectOtherStores(files, walDirectory, { names, expected: 'a single member' });
   if ((await files.list(log).catch(unusable)).length > 0) {
     throw new OperatingError(
       'DATA_DIRECTORY',

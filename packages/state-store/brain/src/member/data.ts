@@ -2,12 +2,13 @@
  * Loads a member from disk: opens its files, checks that the log and the applied state are consistent, and creates the
  * Raft core and the state machine from them.
  */
-import { OperatingError, errorMessageOf } from '@flotilla/base';
+import { OperatingError, endAfter, errorMessageOf } from '@flotilla/base';
 import { type Config, type Raft, createRaft, decodeConfig } from '@flotilla/raft';
 import { type OpenedState, isDiskFull, openDiskDatabase, openState } from '@flotilla/store';
 import { StateMachine } from '../driver/state-machine.ts';
 import { type DataDirectory, openDataDirectory } from '../log/data-directory.ts';
 import { type FittingLog, forceNewCluster } from '../bootstrap/force-new-cluster.ts';
+import { recordFounding } from '../bootstrap/founded-marker.ts';
 import { toInitialMembership } from '../cluster/membership.ts';
 import { dataCorruptError, dataMissingError } from '../log/startup-errors.ts';
 import type { BrainSettings } from '../config/options.ts';
@@ -87,6 +88,7 @@ export async function openData(
       },
       onFailure: fail,
     });
+    await recordFounding(settings, files).catch((error: unknown) => endAfter(error, [() => data.log.close()]));
     return { data, opened: data.state, heldState };
   } catch (error) {
     await opened?.state.close();
