@@ -1,5 +1,5 @@
 /** Builds the npm package of one commit in a fresh clone, so that nothing of the working tree gets into it. */
-import { execFileSync, spawnSync } from 'node:child_process';
+import { execFileSync } from 'node:child_process';
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -10,11 +10,9 @@ const repository = fileURLToPath(new URL('../../', import.meta.url));
  * Clones the repository into `directory`, checks out `commit`, installs the locked dependencies, bundles and packs.
  * @param env variables that are added to the environment of the build
  * @returns the path of the tarball, which is in `directory`
- * @throws Error if the repository lacks the commit, or if a step fails
+ * @throws Error if a step fails
  */
 export function packCommit(commit: string, directory: string, env: NodeJS.ProcessEnv = {}): string {
-  if (spawnSync('git', ['cat-file', '-e', `${commit}^{commit}`], { cwd: repository }).status !== 0)
-    throw new Error(`this clone lacks commit ${commit}: fetch the whole history with \`git fetch --unshallow\``);
   // The variables of a calling `make`, such as its flags, must not reach the build.
   const environment = { ...process.env, MAKEFLAGS: undefined, MAKELEVEL: undefined, ...env };
   const run = (cwd: string, command: string, ...args: readonly string[]): void =>
@@ -30,10 +28,9 @@ export function packCommit(commit: string, directory: string, env: NodeJS.Proces
     '.',
     directory,
   );
-  // Set the umask, because it determines the file modes that npm records in the tarball. Fall back to `make build` for
-  // older commits, whose Makefile has no `bundle` target.
+  // Set the umask, because it determines the file modes that npm records in the tarball.
   const steps = `umask 022; git checkout --quiet --detach "$0"
-    if grep -q '^bundle:' Makefile; then make bundle; else make build; fi
+    make bundle
     npm pack --ignore-scripts --loglevel=error`;
   run(directory, 'sh', '-ec', steps, commit);
   const tarball = readdirSync(directory).find((name) => name.endsWith('.tgz'));

@@ -296,11 +296,11 @@ export const allowedSkips: readonly AllowedSkips[] = [
       ],
       'interop/kubectl.long.test.ts': ['everyday commands work with each kubectl release installed on this machine'],
       'upgrade/local-cluster.long.test.ts': [
-        'a local cluster that runs a database can be upgraded from the previous release',
+        'upgrading a local cluster restarts each pod once, gracefully, and loses no data',
         'a local cluster with the keepPods setting is upgraded without restarting any pod',
       ],
       'upgrade/machines.long.test.ts': [
-        'three machines of the previous release are upgraded one at a time, under load',
+        'three machines are upgraded one at a time under load, lose no data and restart no pod',
       ],
       'swap/swap.long.test.ts': [
         "a cluster that mixes Flotilla and upstream components accepts a new ServiceCIDR, and garbage-collects a deleted Deployment's pods",

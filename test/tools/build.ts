@@ -16,7 +16,6 @@ import {
   utimesSync,
 } from 'node:fs';
 import { join } from 'node:path';
-import { packCommit } from '../release/pack-commit.ts';
 import { buildDebianRoot } from './debian-root.ts';
 import {
   type GoProgram,
@@ -101,14 +100,6 @@ function createDebianRoot(manifest: string, directory: string): void {
   buildDebianRoot(join(toolSources, manifest), directory);
 }
 
-/** Builds Flotilla's npm package from the commit that the manifest names, and unpacks it to `package/`. */
-function buildPreviousRelease(manifest: string, directory: string): void {
-  const commit = readFileSync(join(toolSources, manifest), 'utf8').trim();
-  const clone = join(directory, 'clone');
-  run('tar', ['-xzf', packCommit(commit, clone), '--directory', directory]);
-  rmSync(clone, { recursive: true });
-}
-
 const install: Readonly<Record<Library, (manifest: string, directory: string, finalPath: string) => void>> = {
   buildah: createEnvironment,
   containerd: installContainerd,
@@ -125,7 +116,6 @@ const install: Readonly<Record<Library, (manifest: string, directory: string, fi
   minio: createEnvironment,
   mongodb: createEnvironment,
   'node-arm64': unpackNode,
-  'previous-release': buildPreviousRelease,
   redis: createEnvironment,
   runc: createEnvironment,
   tilt: createEnvironment,

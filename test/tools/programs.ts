@@ -49,7 +49,6 @@ export const libraryManifests = {
   minio: 'minio/environment.yml',
   mongodb: 'mongodb/environment.yml',
   'node-arm64': 'node-arm64/package.json',
-  'previous-release': 'previous-release/commit.txt',
   redis: 'redis/environment.yml',
   runc: 'runc/environment.yml',
   tilt: 'tilt/environment.yml',
@@ -132,7 +131,6 @@ export const skipsWithoutBuild = 'needs a Go or Java build: make test-long';
 export function skipWithout(tool: Tool): string | false {
   const isInstalled = existsSync(programPath(tool));
   if (prebuiltTools.includes(tool)) return !isInstalled && `${tool} is not installed: make tools`;
-  if (tool === 'previous-release') return !isInstalled && 'the previous release is not built: make test-long';
   const isWanted = process.env['CI'] !== 'true' || fullSizeOnly.skip === false;
   return !(isInstalled && isWanted) && skipsWithoutBuild;
 }

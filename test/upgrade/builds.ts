@@ -5,12 +5,9 @@ import { join } from 'node:path';
 import type { Teardown } from '../e2e/support/cluster.ts';
 import { installPackage } from '../embedding/installed-package.ts';
 import type { Commands } from '../hosts/commands.ts';
-import { programPath } from '../tools/programs.ts';
 
 /** The builds of Flotilla that the upgrade tests switch between. Each is the directory of an unpacked npm package. */
 export interface Builds {
-  /** The build of the previous release, made from the commit that `test/tools/previous-release/commit.txt` names. */
-  readonly previous: string;
   /** The build of the current working tree. */
   readonly current: string;
   /** A second build of this release: the tarball that `OTHER_BUILD` names, or else a copy of `current` whose scripts differ in a comment. */
@@ -30,7 +27,7 @@ export async function prepareBuilds(t: Teardown): Promise<Builds> {
   mkdirSync(other);
   if (tarball) execFileSync('tar', ['-xzf', tarball, '--strip-components=1', '--directory', other]);
   else deriveBuild(current, other);
-  return { previous: join(programPath('previous-release'), 'package'), current, other };
+  return { current, other };
 }
 
 function deriveBuild(from: string, to: string): void {

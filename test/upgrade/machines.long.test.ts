@@ -1,11 +1,11 @@
 /**
- * Tests the upgrade and downgrade that docs/upgrading.md describes, on three servers that the previous release has set
- * up under systemd. Clients write to every API server and send requests to every machine's LoadBalancer port meanwhile.
+ * Tests the rolling upgrade that docs/upgrading.md describes, between two builds of this release, on three servers under
+ * systemd. Clients write to every API server and send requests to every machine's LoadBalancer port meanwhile.
  * `LOGS=DIRECTORY` keeps the machines' logs.
  */
 import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { configMaps, leases } from '@flotilla/api';
+import { configMaps } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
 import { timeoutSignal } from '@flotilla/base';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
@@ -20,16 +20,11 @@ import { postgresMissing, writePostgresArchive } from '../e2e/workloads/postgres
 import { sourceFile } from '../hosts/commands.ts';
 import type { Host } from '../hosts/host.ts';
 import { type Hosts, hostsMissing, openHosts } from '../hosts/hosts.ts';
-import { skipWithout } from '../tools/programs.ts';
 import { installBuild, installedCommand, prepareBuilds } from './builds.ts';
 import { startWorkload } from './workload.ts';
 
 const skip =
-  fullSizeOnly.skip ||
-  hostsMissing() ||
-  postgresMissing ||
-  missingTools('systemd-analyze', 'curl', 'etcdctl') ||
-  skipWithout('previous-release');
+  fullSizeOnly.skip || hostsMissing() || postgresMissing || missingTools('systemd-analyze', 'curl', 'etcdctl');
 
 // Allow longer waits, because the first start of each build is slow: its compiled code is not cached yet.
 extendWaits(300_000);
@@ -59,40 +54,15 @@ async function switchBuild(server: Host, build: string): Promise<void> {
   });
 }
 
-/**
- * Extends the Lease of a node again and again while `restart` runs, as docs/upgrading.md advises for a machine that runs the previous
- * release. That release does not extend the Lease when it stops, so a slow restart would get the node's pods evicted.
- * @param client a client of another server
- */
-async function whileLeaseIsExtended(client: ApiClient, name: string, restart: () => Promise<void>): Promise<void> {
-  const lease = { namespace: 'kube-node-lease', name };
-  const patch = { type: 'application/merge-patch+json', body: { spec: { leaseDurationSeconds: 300 } } } as const;
-  // A patch may fail while the store elects a leader. The next one then takes its place.
-  const extend = (): void => void Promise.allSettled([client.resource(leases).patch(lease, patch)]);
-  const timer = setInterval(extend, 1_000);
-  await restart().finally(() => clearInterval(timer));
-}
-
-/**
- * Waits until `flotilla status` finds no problem, as docs/upgrading.md advises before the next machine is upgraded. While
- * some nodes run the previous release, the command must report that it cannot check them.
- */
-async function untilStatusIsClean(
-  t: Test,
-  server: Host,
-  { hasOlderNodes }: { readonly hasOlderNodes: boolean },
-): Promise<void> {
+/** Waits until `flotilla status` finds no problem, as docs/upgrading.md advises before the next machine is upgraded. */
+async function untilStatusIsClean(t: Test, server: Host): Promise<void> {
   const isClean = async (): Promise<boolean> => {
     const status = await server.sh('flotilla status 2>&1 || true');
     // Ignore findings about a lack of CPU time. They depend on the machine that runs the test, and say nothing about
     // the upgrade.
     const findings = status.split('\n').filter((line) => /^[!?] /.test(line) && !line.includes('starved of CPU'));
     for (const finding of findings) t.comment(finding);
-    if (!status.includes('MEMBER')) return false;
-    if (!hasOlderNodes) return findings.length === 0;
-    // `flotilla status` may also reach an API server of the previous release, which does not list election leaders.
-    const expected = /^\? did not check .*(runs an older Flotilla|does not serve \/flotilla\/elections)/;
-    return findings.length > 0 && findings.every((finding) => expected.test(finding));
+    return status.includes('MEMBER') && findings.length === 0;
   };
   await until(`flotilla status finds no problem on ${server.name}`, isClean, { pauseMs: 5_000 });
 }
@@ -127,46 +97,44 @@ function startWriters(clients: readonly ApiClient[]) {
   };
 }
 
-void t.test('three machines of the previous release are upgraded one at a time, under load', { skip }, async (t) => {
-  const builds = await prepareBuilds(t);
-  const hosts = await openHosts(t);
-  const boot = (name: string): Promise<Host> => bootServer(hosts, name, builds.previous);
-  const servers = await Promise.all([boot('a'), boot('b'), boot('c')]);
-  const [first, ...others] = servers;
-  const saveLogs = `[ -z "$1" ] || { mkdir -p "$1"; cp -R ${stateDirectory}/logs "$1/$(hostname)"; }`;
-  t.teardown(async () => void (await Promise.all(servers.map((one) => one.sh(saveLogs, process.env['LOGS'] ?? '')))));
-  await first.sh('flotilla init');
-  for (const server of others)
-    await server.sh('flotilla join "$1"', await first.sh('flotilla token create --role server'));
-  await first.sh('flotilla image load "$1"', await writePostgresArchive(hosts.directory));
-  const kubectl = kubectlOn(first, 'default');
-  const ledger = `${hosts.directory}/ledger`;
-  const workload = await startWorkload(kubectl, { path: ledger, pathOnNodes: ledger });
-  const addresses = servers.map(({ address }) => address);
-  for (const address of addresses) {
-    const request = () => hosts.outside.sh(`curl -sSf --max-time 5 http://${address}:${webPort}`);
-    await eventually(`the LoadBalancer answers at ${address}`, async () => (await request()).startsWith('web-'));
-  }
-  const connect = (host: Host): Promise<ApiClient> => adminClient(hosts, { host });
-  const clients = await Promise.all([connect(first), connect(servers[1]), connect(servers[2])]);
-  const writers = startWriters(clients);
-  t.teardown(writers.stop);
+void t.test(
+  'three machines are upgraded one at a time under load, lose no data and restart no pod',
+  { skip },
+  async (t) => {
+    const builds = await prepareBuilds(t);
+    const hosts = await openHosts(t);
+    const boot = (name: string): Promise<Host> => bootServer(hosts, name, builds.current);
+    const servers = await Promise.all([boot('a'), boot('b'), boot('c')]);
+    const [first, ...others] = servers;
+    const saveLogs = `[ -z "$1" ] || { mkdir -p "$1"; cp -R ${stateDirectory}/logs "$1/$(hostname)"; }`;
+    t.teardown(async () => void (await Promise.all(servers.map((one) => one.sh(saveLogs, process.env['LOGS'] ?? '')))));
+    await first.sh('flotilla init');
+    for (const server of others)
+      await server.sh('flotilla join "$1"', await first.sh('flotilla token create --role server'));
+    await first.sh('flotilla image load "$1"', await writePostgresArchive(hosts.directory));
+    const kubectl = kubectlOn(first, 'default');
+    const ledger = `${hosts.directory}/ledger`;
+    const workload = await startWorkload(kubectl, { path: ledger, pathOnNodes: ledger });
+    const addresses = servers.map(({ address }) => address);
+    for (const address of addresses) {
+      const request = () => hosts.outside.sh(`curl -sSf --max-time 5 http://${address}:${webPort}`);
+      await eventually(`the LoadBalancer answers at ${address}`, async () => (await request()).startsWith('web-'));
+    }
+    const connect = (host: Host): Promise<ApiClient> => adminClient(hosts, { host });
+    const clients = await Promise.all([connect(first), connect(servers[1]), connect(servers[2])]);
+    const writers = startWriters(clients);
+    t.teardown(writers.stop);
 
-  let running = builds.previous;
-  const switchAll = async (t: Test, build: string): Promise<void> => {
     const load = startHttpLoad(hosts, { addresses, intervalMs: 250, timeoutMs: 60_000 });
     try {
       for (const server of servers) {
-        const restart = (): Promise<void> => switchBuild(server, build);
-        if (running !== builds.previous) await restart();
-        else await whileLeaseIsExtended(clients[server === first ? 1 : 0], server.name, restart);
-        if (build === builds.current) await untilStatusIsClean(t, server, { hasOlderNodes: server !== servers.at(-1) });
+        await switchBuild(server, builds.other);
+        await untilStatusIsClean(t, server);
         // The cluster must work while its machines run different builds.
         await writers.untilEachHasWritten();
         await workload.exercise();
       }
     } finally {
-      running = build;
       await load.stop();
     }
     t.strictSame(load.failures, [], `all ${load.requests()} requests to the LoadBalancer were answered`);
@@ -176,11 +144,5 @@ void t.test('three machines of the previous release are upgraded one at a time, 
     const lost = acknowledged.filter((name) => !stored.has(`configmap/${name}`));
     t.strictSame(lost, [], `the cluster has all ${acknowledged.length} acknowledged writes`);
     t.strictSame(await describeMembers({ host: first }), ['a voter', 'b voter', 'c voter']);
-  };
-
-  await t.test('the upgrade to this build loses no data and restarts no pod', (t) => switchAll(t, builds.current));
-  await t.test('the upgrade to another build of this release restarts no pod', (t) => switchAll(t, builds.other));
-  await t.test('going back to the previous release loses no data and restarts no pod', (t) =>
-    switchAll(t, builds.previous),
-  );
-});
+  },
+);

@@ -1,6 +1,6 @@
 /**
  * Tests `stopOlderCluster`, which stops a cluster that an older version started. Real processes stand in for the
- * supervisor and the containers. `test/upgrade/` tests the function on a real cluster.
+ * supervisor and the containers.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
