@@ -3,6 +3,8 @@
  * protocol version in the request headers before it reads any frame. After valid headers, it must reject data that is
  * not a valid frame.
  */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
 import { seededRandomness } from '@flotilla/base';
@@ -22,8 +24,13 @@ function greetingTo({ plan }: Victim) {
   const { membership } = brainSettings(plan.members[0]?.options ?? {});
   const other = membership.members.find((member) => member !== membership.self);
   if (!other) throw new Error('no other member');
+  const identity = readFileSync(join(plan.members[0]?.dataDir ?? '', 'identity'), 'utf8');
+  const { history } = JSON.parse(/\{.*/.exec(identity)?.[0] ?? '') as { history: { id: string } };
   return {
     'flotilla-protocol': '1',
+    'flotilla-history': history.id,
+    'flotilla-revision': '1',
+    'flotilla-term': '999999999',
     'flotilla-cluster': membership.clusterId.toString(16),
     'flotilla-from': other.id.toString(16),
     'flotilla-to': membership.self.id.toString(16),
@@ -42,6 +49,7 @@ t.test(
     const strangers: Readonly<Record<string, Readonly<Record<string, string>>>> = {
       'nobody at all': {},
       'another cluster': { ...right, 'flotilla-cluster': 'abc' },
+      'another history': { ...right, 'flotilla-history': '0123456789abcdef' },
       'the member itself': { ...right, 'flotilla-from': right['flotilla-to'] },
       'one who looks for another': { ...right, 'flotilla-to': '1' },
       'another version': { ...right, 'flotilla-protocol': '2' },
@@ -68,7 +76,7 @@ t.test(
       t.equal((await callRaw(session, call)).grpcStatus, INVALID_ARGUMENT, `a newcomer: ${method}`);
     }
     for (let i = 0; i < 50; i++) {
-      for (const method of methods) {
+      for (const method of [...methods, 'Introduce']) {
         const call = { path: `/flotilla.v1.Peer/${method}`, body: garbage(), headers: right, timeoutMs: 10_000 };
         const { grpcStatus, message } = await callRaw(session, call);
         const expected =

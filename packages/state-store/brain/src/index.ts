@@ -67,4 +67,10 @@ export { type GrpcTransportOptions, startGrpcTransport } from './transport/grpc-
 export { type PeerAddress } from './transport/peer-link.ts';
 export { type PeerHandlersOptions, peerHandlers } from './transport/peer-handlers.ts';
 export { peerService } from './transport/peer-service.ts';
-export type { Peer, PeerReceiver, PeerTransport, SnapshotTransfer } from './transport/transport.ts';
+export {
+  type Peer,
+  type PeerReceiver,
+  type PeerTransport,
+  type SnapshotTransfer,
+  introductionTimeoutMs,
+} from './transport/transport.ts';

@@ -3,8 +3,9 @@
  *
  * `restoreMember` creates the data directory for a member of a new cluster from a snapshot file. The file comes from
  * `etcdctl snapshot save` or the Snapshot call, against either a Flotilla member or etcd. Every member of the new
- * cluster is restored from the same file, with the flags that it will later be started with.
+ * cluster is restored from the same file, with the same `--initial-cluster` and revision bump.
  */
+import { createHash } from 'node:crypto';
 import {
   type Logger,
   atTurnEnd,
@@ -27,9 +28,11 @@ import {
 import { etcdserverpb } from '@flotilla/wire';
 import { settleAlone } from './bootstrap/force-new-cluster.ts';
 import { toInitialMembership } from './cluster/membership.ts';
+import { createIdentityFile } from './identity/identity-file.ts';
+import { createIdentity } from './identity/identity.ts';
 import { type StatePlace, restoreDataDirectory } from './log/data-directory.ts';
 import { createSystemFiles } from './log/system-files.ts';
-import type { BrainSettings } from './config/options.ts';
+import { type BrainSettings, checkInitialCluster } from './config/options.ts';
 import { openData, recoverMember } from './member/data.ts';
 import type { MemberEnvironment } from './member/environment.ts';
 import { checkSnapshotFile, snapshotBlobs, snapshotContent } from './member/snapshot-file.ts';
@@ -61,6 +64,7 @@ export function restoreMember(
   settings: BrainSettings,
   { file, logger, bumpRevisionBy = 0 }: RestoreMemberOptions,
 ): Promise<RestoredState> {
+  checkInitialCluster(settings);
   // The file is verified only once the directory is marked, because that takes long enough to be interrupted.
   async function* content(): AsyncGenerator<Uint8Array> {
     yield* snapshotContent(file, await checkSnapshotFile(file));
@@ -84,12 +88,26 @@ export function restoreFromContent(
     openDatabase = openDiskDatabase,
     openStateDirectory: openDirectory = openStateDirectory,
     clock,
+    files,
+    randomness,
   } = environment;
   const identity = { clusterId: membership.clusterId, memberId: membership.self.id };
+  const hash = createHash('sha256');
+  async function* hashed(): AsyncGenerator<Uint8Array> {
+    for await (const chunk of content) {
+      hash.update(chunk);
+      yield chunk;
+    }
+  }
   const createState = async ({ directory }: StatePlace): Promise<RestoredState> => {
     const place = { ...identity, directory, openDatabase, openDirectory };
     const initialMembership = toInitialMembership(membership);
-    const restored = await restoreState({ ...place, initialMembership, bumpRevisionBy }, content);
+    const restored = await restoreState({ ...place, initialMembership, bumpRevisionBy }, hashed());
+    const origin = `snapshot ${hash.digest('hex').slice(0, 16)} with a revision bump of ${bumpRevisionBy}`;
+    await createIdentityFile(
+      { files, directory: dataDir },
+      createIdentity(membership, { origin, mayFound: true, randomness }),
+    );
     // Loading the state once shows that a member can start from it.
     const { state } = await openState({ ...place, clock, onFailure: fail });
     await state.close();
@@ -128,10 +146,10 @@ export async function saveSurvivor(
   given: BrainSettings,
   { file, logger }: Pick<RestoreMemberOptions, 'file' | 'logger'>,
 ): Promise<void> {
-  const { settings, environment, data, opened } = await openSurvivor(given, logger);
+  const { settings, environment, data, opened, identityFile } = await openSurvivor(given, logger);
   const closeLog = () => data.log.close();
-  const { machine } = await recoverMember(settings, environment, { data, opened, fail }).catch((error: unknown) =>
-    endAfter(error, [() => opened.state.close(), closeLog]),
+  const { machine } = await recoverMember(settings, environment, { data, opened, identityFile, fail }).catch(
+    (error: unknown) => endAfter(error, [() => opened.state.close(), closeLog]),
   );
   try {
     await machine.state.flush();
@@ -152,8 +170,8 @@ export async function openSurvivor(given: BrainSettings, logger: Logger) {
     metrics: createBrainMetrics(),
     logger,
   };
-  const { data, opened } = await openData(settings, environment, fail);
-  return { settings, environment, data, opened };
+  const { data, opened, identityFile } = await openData(settings, environment, fail);
+  return { settings, environment, data, opened, identityFile };
 }
 
 /**

@@ -178,7 +178,7 @@ t.test(
     const rolledBack = await startMember(planned);
     await t.rejects(rolledBack.stopped, {
       code: 'DISK_ROLLED_BACK',
-      message: /its disk was rolled back\. Remove it from the cluster/,
+      message: /its disk was rolled back\. .*`etcdctl member remove \w+`/,
     });
     brains[victim] = undefined;
   },

@@ -92,8 +92,8 @@ t.test('parseBrainSettings reports all invalid options in one error, naming the 
       /--listen-client-urls: 0\.0\.0\.0 is not a loopback address, and plaintext listeners are limited to loopback[^]*10\.1\.2\.3/,
   });
   t.throws(() => parse('--election-timeout=400'), { message: /at least five times/ });
-  t.throws(() => parse('--initial-cluster=other=http://localhost:2380'), { message: /does not list this member/ });
-  t.throws(() => parse('--initial-cluster=default=http://localhost:1'), { message: /they must be the same/ });
+  t.match(parse('--initial-cluster=other=http://localhost:2380').initialClusterMismatch, /does not list this member/);
+  t.match(parse('--initial-cluster=default=http://localhost:1').initialClusterMismatch, /they must be the same/);
   t.throws(() => parse('--listen-client-http-urls=http://127.0.0.1:2379'), {
     message: /--listen-client-http-urls: http:\/\/127\.0\.0\.1:2379 is also in --listen-client-urls/,
   });

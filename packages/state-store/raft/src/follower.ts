@@ -2,17 +2,28 @@
  * The follower's side of log replication (Raft paper 5.3 and 7): handles appends, heartbeats and snapshots from the
  * current leader.
  */
+import type { EntryId } from './entry.ts';
 import { invariant } from './invariant.ts';
 import type { Member } from './member.ts';
 import { adoptSnapshot } from './membership.ts';
 import type { AppendMessage, HeartbeatMessage, SnapshotMessage } from './message.ts';
 
+/**
+ * Thrown when the leader's log contradicts an entry that this member knows to be committed. That is possible only after
+ * some member has forgotten a promise. This member must stop, because it may have the last copy of the entry.
+ */
+export class CommittedEntryConflict extends Error {
+  override readonly name = 'CommittedEntryConflict';
+}
+
 export function handleAppend(member: Member, message: AppendMessage): void {
   const { log } = member;
   const { prevIndex, prevTerm, entries } = message;
+  defendCommitted(member, { index: prevIndex, term: prevTerm });
   // This append is delayed or duplicated. Committed entries always match the leader's log, so acknowledge up to the
   // commit index.
   if (prevIndex < log.committed) {
+    for (const entry of entries) defendCommitted(member, entry);
     acknowledge(member, log.committed);
     return;
   }
@@ -38,6 +49,7 @@ export function handleHeartbeat(member: Member, { commit, round }: HeartbeatMess
 /** Replaces the log with the snapshot, unless the log already holds everything that the snapshot covers. */
 export function handleSnapshot(member: Member, { snapshot }: SnapshotMessage): void {
   const { log } = member;
+  defendCommitted(member, snapshot);
   if (log.termAt(snapshot.index) === snapshot.term) log.commitTo(snapshot.index);
   if (snapshot.index > log.committed) {
     log.restore(snapshot);
@@ -45,6 +57,14 @@ export function handleSnapshot(member: Member, { snapshot }: SnapshotMessage): v
     member.installing = snapshot;
   }
   acknowledge(member, log.committed);
+}
+
+/** Throws if an entry of the leader's log differs from this member's committed entry at the same index. */
+function defendCommitted({ log }: Member, { index, term }: EntryId): void {
+  if (index > log.committed) return;
+  // Terms never decrease along a log, which gives a bound for the term of a compacted entry.
+  if (index < log.compacted.index ? term <= log.compacted.term : term === log.termAt(index)) return;
+  throw new CommittedEntryConflict(`the leader's entry ${index} of term ${term} contradicts a committed entry`);
 }
 
 /**

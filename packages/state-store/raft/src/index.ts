@@ -29,6 +29,7 @@ export type {
   VoteMessage,
   VoteResponse,
 } from './message.ts';
+export { CommittedEntryConflict } from './follower.ts';
 export { InvariantFailure } from './invariant.ts';
 export type { InitialState, RaftOptions } from './options.ts';
 export { isVoter, allMemberIds, quorumIndex, voteResult } from './quorum.ts';

@@ -26,13 +26,9 @@ t.test(
   (t) => {
     const raft = solo({ initial: { snapshot } });
     const append = { type: 'append', ...message, prevIndex: 5, commit: 5 } as const;
-    raft.step({ ...append, prevTerm: 1, entries: [] });
+    t.throws(() => raft.step({ ...append, prevTerm: 1, entries: [] }), /entry 5 of term 1 contradicts/);
     raft.step({ ...append, prevTerm: 2, entries: [entry({ term: 3, index: 6 })] });
-    t.match(
-      ofType(settle(raft).sent, 'appendResponse').map(({ rejected }) => rejected),
-      [true, false],
-      'an append after another entry 5 is refused',
-    );
+    t.match(ofType(settle(raft).sent, 'appendResponse'), [{ rejected: false }]);
     t.equal(raft.status().lastIndex, 6);
     t.end();
   },
@@ -107,7 +103,7 @@ t.test(
 );
 
 t.test('7: a follower ignores a snapshot older than its commit index and responds with its commit index', (t) => {
-  const raft = solo({ entries: log(1, 1, 1, 1, 1, 1), hardState: { term: 3, vote: 0n, commit: 6 } });
+  const raft = solo({ entries: log(1, 1, 1, 1, 2, 2), hardState: { term: 3, vote: 0n, commit: 6 } });
   raft.step({ type: 'snapshot', ...message, snapshot });
   t.match(settle(raft).sent, [{ type: 'appendResponse', index: 6, rejected: false }]);
   t.match(raft.status(), { lastIndex: 6, compactedIndex: 0 });

@@ -252,8 +252,10 @@ t.test('5.3: a leader never overwrites or deletes its own entries', (t) => {
 
 t.test('a follower never truncates committed entries', (t) => {
   const raft = solo({ entries: log(1, 1), hardState: { term: 1, vote: 0n, commit: 2 } });
-  raft.step(append({ prevIndex: 1, prevTerm: 1, entries: [entry({ term: 2, index: 2 })] }));
-  t.match(settle(raft).sent, [{ type: 'appendResponse', rejected: false, index: 2 }], 'a late append is not looked at');
+  raft.step(append({ prevIndex: 0, prevTerm: 0, entries: log(1) }));
+  t.match(settle(raft).sent, [{ type: 'appendResponse', rejected: false, index: 2 }], 'a late append changes nothing');
+  const conflicting = append({ prevIndex: 1, prevTerm: 1, entries: [entry({ term: 2, index: 2 })] });
+  t.throws(() => raft.step(conflicting), /contradicts a committed entry/);
   t.throws(
     () => solo({ entries: log(1), hardState: { term: 1, vote: 0n, commit: 2 } }),
     /commit 2 is beyond the last entry 1/,

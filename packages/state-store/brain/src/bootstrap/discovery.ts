@@ -30,7 +30,7 @@ export async function discoverMembers(
   const { discovery, dataDir, name, initialClusterToken } = settings;
   if (!discovery || settings.forceNewCluster) return settings;
   // An existing data directory already records this member's identity, so discovery is not needed.
-  if (await directoryOwner(files, dataDir)) return { ...settings, initialClusterState: 'existing' };
+  if (await directoryOwner(files, dataDir)) return settings;
   const { self } = settings.membership;
   const found =
     discovery.kind === 'domain'

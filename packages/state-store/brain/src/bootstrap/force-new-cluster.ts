@@ -1,7 +1,7 @@
 /**
  * Implements `--force-new-cluster`: the surviving member of a cluster that has permanently lost its quorum continues as
  * a single-member cluster with its own data. The member id, cluster id, keys, revisions, leases and users are
- * preserved.
+ * preserved. It begins a new history, so that the former members and this one refuse each other.
  *
  * Log entries that are not known to be committed are kept, because the commit index on disk is only a hint and an
  * acknowledged write may come after it. The member then appends conf changes that make it a voter and remove all other
@@ -9,8 +9,8 @@
  * this member had been elected in that term and all other members had accepted the entries.
  *
  * The conf changes must be durable in the log before they reach the state on disk. An interrupted start then leaves
- * either a member of the old cluster, or a member with uncommitted conf changes that it cannot commit alone. The next
- * start with the flag commits those changes.
+ * either a member of the old cluster, or a member with a new history that cannot commit anything alone. The next start
+ * with the flag finishes the work.
  */
 import { type Logger, OperatingError, type Randomness, assert } from '@flotilla/base';
 import {
@@ -28,23 +28,23 @@ import {
 } from '@flotilla/raft';
 import { type MembershipEntryType, type Store, encodeEntry, buildEntrySource } from '@flotilla/store';
 import { etcdserverpb, fromUnsignedId } from '@flotilla/wire';
+import type { IdentityFile } from '../identity/identity-file.ts';
+import { foundAlone } from '../identity/identity.ts';
 import type { DurableLog } from '../log/durable-log.ts';
 import type { Files } from '../log/files.ts';
-import { directoryOwner } from '../log/data-directory.ts';
 import type { RecoveredLog } from '../log/recovery.ts';
 import { idText } from '../log/startup-errors.ts';
 import type { BrainSettings } from '../config/options.ts';
+import { readStoredMembership } from './stored-membership.ts';
 
 /**
- * Returns the settings with this member as the only member, using the member id and cluster id from its data directory.
+ * Returns the settings with the membership from the data directory.
  * @throws OperatingError `FORCE_REFUSED` if the member has no data.
  */
 export async function settleAlone(settings: BrainSettings, files: Files): Promise<BrainSettings> {
-  const { dataDir, membership } = settings;
-  const owner = await directoryOwner(files, dataDir);
-  if (!owner) throw rejected(`${dataDir} contains no member data`);
-  const self = { ...membership.self, id: owner.memberId };
-  return { ...settings, membership: { clusterId: owner.clusterId, members: [self], self, isInitial: false } };
+  const membership = await readStoredMembership(settings, files);
+  if (!membership) throw rejected(`${settings.dataDir} contains no member data`);
+  return { ...settings, membership };
 }
 
 /** The part of a recovered Raft log that is consistent with the applied state and continues it. */
@@ -55,6 +55,7 @@ export interface ForcedMember {
   readonly directory: string;
   readonly store: Store;
   readonly log: DurableLog;
+  readonly identityFile: IdentityFile;
   readonly randomness: Randomness;
   readonly logger: Logger;
 }
@@ -65,13 +66,14 @@ export interface ForcedMember {
  * @throws OperatingError `FORCE_REFUSED` if the member was removed, or has not yet received the membership.
  */
 export async function forceNewCluster(found: FittingLog, member: ForcedMember): Promise<FittingLog> {
-  const { self, directory, store, log, logger } = member;
+  const { self, directory, store, log, identityFile, randomness, logger } = member;
+  const { identity } = identityFile;
   const { base, entries, hardState } = found;
   const first = entries.findIndex(({ index }) => index > store.appliedIndex);
   if (first >= 0) applyAll(store, entries.slice(first));
   const { members, removed } = store.membership;
   if (removed.has(self)) throw rejected(`the member ${idText(self)} in ${directory} was removed from its cluster`);
-  if (!members.has(self))
+  if (!members.has(self) || (!identity.history && identity.origin === ''))
     throw rejected(`the member ${idText(self)} in ${directory} never received the cluster's data`);
   const others = [...members.keys()].filter((id) => id !== self);
   const term = hardState.term + 1;
@@ -84,6 +86,7 @@ export async function forceNewCluster(found: FittingLog, member: ForcedMember): 
       'flag on later starts',
     { directory, member: idText(self), removed: others.map(idText), lastIndex: last },
   );
+  await identityFile.write(foundAlone(identity, randomness));
   // The entries and the new commit index are written in two separate appends. A crash may persist an append's hard
   // state but lose its entries, so the first append must not advance the commit index.
   await log.append({ hardState: { term, vote: self, commit: hardState.commit }, entries: forced });

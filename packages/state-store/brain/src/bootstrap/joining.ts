@@ -14,11 +14,13 @@
  */
 import { type Clock, OperatingError, errorMessageOf } from '@flotilla/base';
 import type { Files } from '../log/files.ts';
-import { directoryOwner } from '../log/data-directory.ts';
-import type { BrainSettings } from '../config/options.ts';
+import { dataLostError } from '../identity/remedies.ts';
+import { idText, lostQuorumRemedy } from '../log/startup-errors.ts';
+import { type BrainSettings, checkInitialCluster } from '../config/options.ts';
 import type { KnownMember } from '../transport/transport.ts';
 import { settleAlone } from './force-new-cluster.ts';
-import { type ClusterMember, type Membership, byId } from '../cluster/membership.ts';
+import { type ClusterMember, type Membership, byId, clusterIdOf } from '../cluster/membership.ts';
+import { readStoredMembership } from './stored-membership.ts';
 
 /** A member's response to a membership query: the cluster id and the members, as that member knows them. */
 export interface KnownCluster {
@@ -51,46 +53,58 @@ const pauseMs = 250;
 /**
  * Returns the settings with the membership that the member starts with.
  * @throws OperatingError `FORCE_REFUSED` for `--force-new-cluster` without data; `JOIN_FAILED` if no peer is reachable,
- * or the cluster and the flags disagree.
+ * or the cluster and the flags disagree; `DATA_LOST` if the member has run before with data that it no longer has.
  */
 export async function settleMembership(settings: BrainSettings, options: JoiningOptions): Promise<BrainSettings> {
   if (settings.forceNewCluster) return await settleAlone(settings, options.files);
-  // Nothing to check here for a new cluster: this member's flags are compared with its data directory when the
-  // directory is opened.
+  const stored = await readStoredMembership(settings, options.files);
+  if (stored) return { ...settings, membership: stored };
+  checkInitialCluster(settings);
   if (settings.initialClusterState === 'new') return settings;
-  const { membership, dataDir } = settings;
-  const owner = await directoryOwner(options.files, dataDir);
-  if (!owner) return { ...settings, membership: await join(membership, options) };
-  if (owner.clusterId === membership.clusterId && owner.memberId === membership.self.id) return settings;
-  const self = { ...membership.self, id: owner.memberId };
-  return { ...settings, membership: { clusterId: owner.clusterId, members: [self], self, isInitial: false } };
+  return { ...settings, membership: await join(settings, options) };
 }
 
 /**
  * Queries the other members for the membership, and retries until the timeout. Retries are needed because all members
  * may be starting at the same time, and then do not respond or have not applied their logs yet.
  */
-async function join(flags: Membership, { ask, timeout }: JoiningOptions): Promise<Membership> {
+async function join(settings: BrainSettings, { ask, timeout }: JoiningOptions): Promise<Membership> {
+  const flags = settings.membership;
   const urls = flags.members.filter(({ id }) => id !== flags.self.id).flatMap(({ peerUrls }) => peerUrls);
   if (urls.length === 0) throw joinFailed('it lists no other member');
   const sinceMs = timeout?.clock.monotonicMs() ?? 0;
   for (;;) {
     const found = await askEach(flags, urls, ask);
-    if (typeof found !== 'string') return found;
-    if (!timeout || timeout.clock.monotonicMs() - sinceMs >= timeout.ms) throw joinFailed(found);
+    if (!('problems' in found)) return found;
+    if (!timeout || timeout.clock.monotonicMs() - sinceMs >= timeout.ms) throw explain(settings, found);
     await new Promise<void>((resolve) => void timeout.clock.after(pauseMs, resolve));
   }
 }
 
-/**
- * Queries each peer URL once. Returns the membership on which enough voters agree, or else a string that describes the
- * problems.
- */
+/** The reasons why a member cannot join yet, and the responses that it has received. */
+interface Obstacles {
+  readonly problems: readonly string[];
+  readonly heard: readonly KnownCluster[];
+}
+
+/** Reports lost data if every peer that knows the members lists one that has already run at this member's URLs. */
+function explain(settings: BrainSettings, { problems, heard }: Obstacles): OperatingError {
+  const { peerUrls } = settings.membership.self;
+  const listed = heard
+    .filter(({ members }) => members.length > 0)
+    .map(({ members }) => members.find((member) => member.name !== '' && sameUrls(member.peerUrls, peerUrls)));
+  const [before] = listed;
+  if (!before || listed.some((member) => member?.id !== before.id)) return joinFailed(problems.join('; '));
+  const evidence = `its peers know it as ${before.name}, but its data directory is empty`;
+  return dataLostError(settings, { id: idText(before.id), evidence });
+}
+
+/** Queries each peer URL once. Returns the membership on which enough voters agree, or else the obstacles. */
 async function askEach(
   flags: Membership,
   urls: readonly string[],
   ask: JoiningOptions['ask'],
-): Promise<Membership | string> {
+): Promise<Membership | Obstacles> {
   const problems: string[] = [];
   const heard: KnownCluster[] = [];
   const agreements = new Map<string, Agreement>();
@@ -106,7 +120,7 @@ async function askEach(
     if (problem === undefined) return agreement.membership;
     problems.push(problem);
   }
-  return problems.join('; ');
+  return { problems, heard };
 }
 
 function agree(agreements: Map<string, Agreement>, membership: Membership, answer: KnownCluster): void {
@@ -152,7 +166,7 @@ function joinFailed(why: string): OperatingError {
   return new OperatingError(
     'JOIN_FAILED',
     `the cluster that --initial-cluster describes can't be joined (${why}): add this member first (etcdctl member add), and ` +
-      'set --initial-cluster to the full member list that it prints',
+      `set --initial-cluster to the full member list that it prints. ${lostQuorumRemedy}`,
   );
 }
 
@@ -173,7 +187,9 @@ function match(flags: Membership, { clusterId, members }: KnownCluster): Members
   }
   const self = matched.find(({ name }) => name === flags.self.name);
   if (!self) return 'the flags do not list this member';
-  return { clusterId, members: matched.sort((a, b) => byId(a.id, b.id)), self, isInitial: false };
+  // An initial member that starts late may receive the log from its first entry, and no snapshot that lists the members.
+  const isInitial = clusterId === clusterIdOf(matched.map(({ id }) => id));
+  return { clusterId, members: matched.sort((a, b) => byId(a.id, b.id)), self, isInitial };
 }
 
 function sameUrls(a: readonly string[], b: readonly string[]): boolean {

@@ -4,7 +4,7 @@
  * once a member runs, its replicated state defines the membership.
  */
 import { createHash } from 'node:crypto';
-import { OperatingError } from '@flotilla/base';
+import { assert } from '@flotilla/base';
 import { encodeConfig } from '@flotilla/raft';
 import type { InitialMembership } from '@flotilla/store';
 import { urlProblem } from './urls.ts';
@@ -64,7 +64,7 @@ export function addedMemberId(peerUrls: readonly string[], wallMs: number): bigi
 }
 
 /** Returns a cluster's id: the first 8 bytes of the SHA-1 hash of the sorted member ids. */
-function clusterIdOf(ids: readonly bigint[]): bigint {
+export function clusterIdOf(ids: readonly bigint[]): bigint {
   const bytes = Buffer.alloc(8 * ids.length);
   for (const [i, id] of [...ids].sort(byId).entries()) bytes.writeBigUInt64BE(id, 8 * i);
   return createHash('sha1').update(bytes).digest().readBigUInt64BE(0);
@@ -74,10 +74,7 @@ export function byId(a: bigint, b: bigint): number {
   return a < b ? -1 : a > b ? 1 : 0;
 }
 
-/**
- * Builds the membership of a new cluster from the parsed `--initial-cluster` flag.
- * @throws OperatingError `INVALID_OPTIONS` if the flag does not list `name`.
- */
+/** Builds the membership of a new cluster from the parsed `--initial-cluster` flag, which must list `name`. */
 export function buildMembership(options: {
   readonly name: string;
   readonly initialCluster: ReadonlyMap<string, readonly string[]>;
@@ -92,9 +89,7 @@ export function buildMembership(options: {
     }))
     .sort((a, b) => byId(a.id, b.id));
   const self = members.find((member) => member.name === options.name);
-  if (!self) {
-    throw new OperatingError('INVALID_OPTIONS', `--initial-cluster does not list this member ("${options.name}")`);
-  }
+  assert(self !== undefined, 'the initial cluster lists this member');
   return { clusterId: clusterIdOf(members.map((member) => member.id)), members, self, isInitial: true };
 }
 

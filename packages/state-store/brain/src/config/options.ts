@@ -270,6 +270,8 @@ export interface BrainSettings extends MemberTlsSettings {
    * joins a cluster or has a data directory.
    */
   readonly membership: Membership;
+  /** Why `--initial-cluster` does not fit this member. That is an error only when a data directory is created. */
+  readonly initialClusterMismatch: string | undefined;
   readonly initialClusterState: 'new' | 'existing';
   readonly initialClusterToken: string;
   /** How the members of a new cluster are discovered. Absent if the flags list them. */
@@ -351,11 +353,8 @@ export function brainSettings(given: Partial<BrainOptionValues>): BrainSettings 
   );
   const peerUrlOverrides = parseInitialCluster(values['peer-url-overrides'], problems, 'peer-url-overrides');
   const autoCompaction = autoCompactionOf(values, { problems, idleFlags });
-  const named = initialCluster.get(values.name);
-  if (problems.length === 0 && named && [...named].sort().join() !== [...peerUrls].sort().join()) {
-    const want = `--initial-cluster has ${values.name}=${named.join()}`;
-    problems.push(`${want}, but --initial-advertise-peer-urls is ${peerUrls.join()}: they must be the same`);
-  }
+  const mismatch = findMismatch(values, initialCluster);
+  const listed = mismatch === undefined ? initialCluster : new Map([[values.name, peerUrls]]);
   const authToken = parseTokenOptions(values['auth-token'], durationMs);
   if (typeof authToken === 'string') problems.push(`--auth-token: ${authToken}`);
   if (problems.length > 0 || typeof authToken === 'string') {
@@ -367,7 +366,8 @@ export function brainSettings(given: Partial<BrainOptionValues>): BrainSettings 
     dataDir,
     walDir: values['wal-dir'],
     foundedMarker: values['founded-marker'] || undefined,
-    membership: buildMembership({ name: values.name, initialCluster, token: initialClusterToken }),
+    membership: buildMembership({ name: values.name, initialCluster: listed, token: initialClusterToken }),
+    initialClusterMismatch: mismatch,
     initialClusterState: values['initial-cluster-state'] === 'existing' ? 'existing' : 'new',
     initialClusterToken,
     discovery,
@@ -410,6 +410,21 @@ export function brainSettings(given: Partial<BrainOptionValues>): BrainSettings 
     hostAllowList: orAny(values['host-whitelist']),
     corsOrigins: values.cors,
   };
+}
+
+function findMismatch(
+  { name, 'initial-advertise-peer-urls': peerUrls }: BrainOptionValues,
+  initialCluster: ReadonlyMap<string, readonly string[]>,
+): string | undefined {
+  const named = initialCluster.get(name);
+  if (!named) return `--initial-cluster does not list this member ("${name}")`;
+  if (named.toSorted().join() === peerUrls.toSorted().join()) return undefined;
+  return `--initial-cluster has ${name}=${named.join()}, but --initial-advertise-peer-urls is ${peerUrls.join()}: they must be the same`;
+}
+
+/** Call this before creating a data directory. @throws OperatingError `INVALID_OPTIONS` */
+export function checkInitialCluster({ initialClusterMismatch }: BrainSettings): void {
+  if (initialClusterMismatch !== undefined) throw new OperatingError('INVALID_OPTIONS', initialClusterMismatch);
 }
 
 const defaultAtZero: ReadonlySet<string> = new Set<keyof BrainOptionValues>([

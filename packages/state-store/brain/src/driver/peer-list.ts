@@ -25,7 +25,7 @@ export interface PeerListOptions {
   readonly membership: Membership;
   readonly machine: StateMachine;
   readonly raft: Pick<Raft, 'config'>;
-  readonly transport: PeerTransport;
+  readonly transport: Pick<PeerTransport, 'setPeers' | 'connected'>;
   readonly leadership: Leadership;
   readonly clock: Clock;
   readonly electionTimeoutMs: number;
@@ -72,6 +72,11 @@ export class PeerList {
     const { config, members } = machine.store.membership;
     if (!config) return membership.members;
     return [...members].map(([id, { name, peerUrls, isLearner }]) => ({ id, name, peerUrls, isLearner }));
+  }
+
+  /** All peers, with the URLs at which they are dialed. */
+  get peers(): readonly Peer[] {
+    return [...this.#peers.values()];
   }
 
   /** The ids of all other members. */

@@ -18,6 +18,7 @@ import {
   errorMessageOf,
 } from '@flotilla/base';
 import type { OpenDatabase } from '@flotilla/store';
+import { identityNames } from '../identity/identity-file.ts';
 import { type DurableLog, createLog, openDurableLog } from './durable-log.ts';
 import type { Files } from './files.ts';
 import { type ReadLog, type RecoveredLog, type RecoveryOptions, readLog } from './recovery.ts';
@@ -58,7 +59,7 @@ export interface DataDirectory<State> {
 
 const stateName = 'state';
 /** Everything in a data directory that makes up a member. */
-const memberNames = [logName, stateName, witnessName, removalMarkerName];
+const memberNames = [logName, stateName, witnessName, ...identityNames, removalMarkerName];
 
 /**
  * Opens a member's data directory, or creates it if it does not exist.
@@ -187,7 +188,7 @@ async function openOrCreate(
     await witness.close();
   }
   await prepareWalDirectory(options);
-  for (const name of [logName, stateName, witnessName])
+  for (const name of [logName, stateName, ...identityNames, witnessName])
     if (names.includes(name)) await files.remove(join(directory, name));
   return { witness: await createWitness(files, directory, identity), isNew: true };
 }

@@ -15,9 +15,13 @@ export function idText(id: bigint): string {
   return id.toString(16);
 }
 
+export const lostQuorumRemedy =
+  'If the quorum is lost for good, stop all members, start the one with the newest data once with --force-new-cluster, ' +
+  'move the data directories of the others aside, and add them again one by one. If no member has the data, restore a backup';
+
 const remedy =
   'Nothing was changed. If the other members are healthy, replace this member: remove it from the cluster, move its data ' +
-  'directory away and add it again; otherwise restore the directory from a backup';
+  `directory away and add it again. ${lostQuorumRemedy}`;
 
 /** Returns the error for data that was durable but is now corrupt or lost. */
 export function dataCorruptError(path: string, offset: number, what: string): OperatingError {
@@ -37,9 +41,7 @@ export function foreignDirectoryError(path: string, found: MemberIdentity, wante
       : ['cluster', found.clusterId, wanted.clusterId];
   return new OperatingError(
     'DATA_FOREIGN',
-    `${path} belongs to ${subject} ${idText(foundId)}, but the flags describe ${subject} ${idText(wantedId)}: ` +
-      'use another --data-dir, or correct --initial-cluster, --initial-cluster-token and --initial-advertise-peer-urls; a ' +
-      'member that was added later, or whose peer URLs were changed, starts with --initial-cluster-state=existing',
+    `${path} belongs to ${subject} ${idText(foundId)}, not to ${subject} ${idText(wantedId)}: use another --data-dir, or put the right file back`,
   );
 }
 

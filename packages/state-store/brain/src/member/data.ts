@@ -2,14 +2,16 @@
  * Loads a member from disk: opens its files, checks that the log and the applied state are consistent, and creates the
  * Raft core and the state machine from them.
  */
-import { OperatingError, endAfter, errorMessageOf } from '@flotilla/base';
+import { OperatingError, allEnded, assert, endAfter, errorMessageOf } from '@flotilla/base';
 import { type Config, type Raft, createRaft, decodeConfig } from '@flotilla/raft';
 import { type OpenedState, isDiskFull, openDiskDatabase, openState } from '@flotilla/store';
 import { StateMachine } from '../driver/state-machine.ts';
-import { type DataDirectory, openDataDirectory } from '../log/data-directory.ts';
+import { type DataDirectory, type StatePlace, openDataDirectory } from '../log/data-directory.ts';
 import { type FittingLog, forceNewCluster } from '../bootstrap/force-new-cluster.ts';
 import { recordFounding } from '../bootstrap/founded-marker.ts';
 import { toInitialMembership } from '../cluster/membership.ts';
+import { type IdentityFile, createIdentityFile, openIdentityFile } from '../identity/identity-file.ts';
+import { type Identity, createIdentity } from '../identity/identity.ts';
 import { dataCorruptError, dataMissingError } from '../log/startup-errors.ts';
 import type { BrainSettings } from '../config/options.ts';
 import { HeldState } from './held-state.ts';
@@ -30,6 +32,7 @@ const compactionPauseShare = 3;
 export interface OpenedData {
   readonly data: DataDirectory<OpenedState>;
   readonly opened: OpenedState;
+  readonly identityFile: IdentityFile;
   readonly heldState: HeldState;
 }
 
@@ -49,36 +52,43 @@ export async function openData(
   const openDatabase = heldState.holding(environment.openDatabase ?? openDiskDatabase);
   const identity = { clusterId: settings.membership.clusterId, memberId: settings.membership.self.id };
   let opened: OpenedState | undefined;
+  let identityFile: IdentityFile | undefined;
+  const loadState = async ({ directory, isNew, onLocked }: StatePlace): Promise<OpenedState> => {
+    if (!isNew && (await files.list(directory)).length === 0) throw dataMissingError(directory, 'the log exists');
+    opened = await openState({
+      directory,
+      ...identity,
+      initialMembership: toInitialMembership(settings.membership),
+      valueCacheBytes: settings.valueCacheBytes,
+      clock,
+      onWrite: (durationMs) => metrics.stateWriteSeconds.observe(durationMs / 1000),
+      onLocked,
+      onFailure: fail,
+      defer(slice, tookMs) {
+        const pauseMs = Math.max(compactionPauseMs, compactionPauseShare * tookMs);
+        clock.after(pauseMs, slice, { unref: true });
+      },
+      ...(lag && { lagMs: lag.stateMs }),
+      openDatabase,
+      diskSpace: heldState.diskSpace,
+      ...(openStateDirectory && { openDirectory: openStateDirectory }),
+    });
+    if (!settings.forceNewCluster) rejectSwapped(settings, opened);
+    return opened;
+  };
+  const home = { files, directory: settings.dataDir };
   try {
     const data = await openDataDirectory({
-      files,
-      directory: settings.dataDir,
+      ...home,
       walDirectory: settings.walDir,
       identity,
       clock,
       logger,
-      openState: async ({ directory, isNew, onLocked }) => {
-        if (!isNew && (await files.list(directory)).length === 0) throw dataMissingError(directory, 'the log exists');
-        const onWrite = (durationMs: number): void => metrics.stateWriteSeconds.observe(durationMs / 1000);
-        opened = await openState({
-          directory,
-          ...identity,
-          initialMembership: toInitialMembership(settings.membership),
-          valueCacheBytes: settings.valueCacheBytes,
-          clock,
-          onWrite,
-          onLocked,
-          onFailure: fail,
-          defer(slice, tookMs) {
-            const pauseMs = Math.max(compactionPauseMs, compactionPauseShare * tookMs);
-            clock.after(pauseMs, slice, { unref: true });
-          },
-          ...(lag && { lagMs: lag.stateMs }),
-          openDatabase,
-          diskSpace: heldState.diskSpace,
-          ...(openStateDirectory && { openDirectory: openStateDirectory }),
-        });
-        return opened;
+      async openState(place) {
+        const creating = place.isNew ? createIdentityFile(home, emptyIdentity(settings, environment)) : undefined;
+        const [state, created] = await allEnded([loadState(place), Promise.resolve(creating)]);
+        identityFile = created ?? (await openIdentityFile(home));
+        return state;
       },
       ...(segmentBytes !== undefined && { segmentBytes }),
       ...(lag && { witnessLagMs: lag.witnessMs }),
@@ -89,11 +99,27 @@ export async function openData(
       onFailure: fail,
     });
     await recordFounding(settings, files).catch((error: unknown) => endAfter(error, [() => data.log.close()]));
-    return { data, opened: data.state, heldState };
+    assert(identityFile !== undefined, 'the identity is opened with the state');
+    return { data, opened: data.state, identityFile, heldState };
   } catch (error) {
     await opened?.state.close();
     throw clearly(settings.dataDir, error);
   }
+}
+
+function emptyIdentity({ membership, initialClusterState }: BrainSettings, { randomness }: DataEnvironment): Identity {
+  return createIdentity(membership, { origin: '', mayFound: initialClusterState === 'new', randomness });
+}
+
+/** Refuses a data directory whose own member list gives this member's name to another member. */
+function rejectSwapped({ name, dataDir, membership }: BrainSettings, { store }: OpenedState): void {
+  const { members } = store.membership;
+  const owner = members.get(membership.self.id)?.name ?? '';
+  if (owner === '' || owner === name || ![...members.values()].some((member) => member.name === name)) return;
+  throw new OperatingError(
+    'DATA_FOREIGN',
+    `${dataDir} belongs to member ${owner}, but --name is ${name}, another member of the same cluster: give each member its own data directory back, or correct --name or --data-dir`,
+  );
 }
 
 /**
@@ -113,7 +139,7 @@ function clearly(directory: string, error: unknown): unknown {
 export async function recoverMember(
   settings: BrainSettings,
   environment: DataEnvironment,
-  { data, opened, fail }: Omit<OpenedData, 'heldState'> & { readonly fail: (error: unknown) => void },
+  { data, opened, identityFile, fail }: Omit<OpenedData, 'heldState'> & { readonly fail: (error: unknown) => void },
 ): Promise<{ readonly machine: StateMachine; readonly raft: Raft }> {
   const { log } = data;
   const { store, state } = opened;
@@ -121,7 +147,15 @@ export async function recoverMember(
   const { watchProgressIntervalMs, authTokenTtlMs, membership, dataDir: directory } = settings;
   const fitting = await fitTogether(directory, { data, opened });
   const recovered = settings.forceNewCluster
-    ? await forceNewCluster(fitting, { self: membership.self.id, directory, store, log, randomness, logger })
+    ? await forceNewCluster(fitting, {
+        self: membership.self.id,
+        directory,
+        store,
+        log,
+        identityFile,
+        randomness,
+        logger,
+      })
     : fitting;
   const { base, entries } = recovered;
   state.logSyncedTo(log.synced.index);
@@ -161,7 +195,10 @@ const newcomer: Config = { voters: [], votersOutgoing: [], learners: [] };
  * Checks that the log and the applied state are consistent, and returns the log to start Raft with.
  * @throws OperatingError if they are inconsistent, such as when they date from different times.
  */
-async function fitTogether(directory: string, { data, opened }: Omit<OpenedData, 'heldState'>): Promise<FittingLog> {
+async function fitTogether(
+  directory: string,
+  { data, opened }: Pick<OpenedData, 'data' | 'opened'>,
+): Promise<FittingLog> {
   const { log, recovered } = data;
   const { base, entries, hardState } = recovered;
   const { appliedIndex, appliedTerm } = opened.store;

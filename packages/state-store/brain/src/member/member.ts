@@ -43,6 +43,8 @@ export interface Member {
   readonly authentication: Authentication;
   readonly requestTimeoutMs: number;
   readonly electionTimeoutMs: number;
+  /** False until the member's peers have confirmed that it has not run before with other data. */
+  readonly isAdmitted: boolean;
   /** True while a received snapshot is being installed. */
   readonly installsSnapshot: boolean;
   /** True while the log or the applied state is waiting for disk space. */
@@ -57,11 +59,16 @@ export interface Member {
 export async function startMember(settings: BrainSettings, environment: MemberEnvironment): Promise<Member> {
   const failure = createFailure(environment);
   const jwtKeys = settings.authToken.kind === 'jwt' ? loadJwtKeys(settings.authToken) : undefined;
-  const { data, opened, heldState } = await openData(settings, environment, failure.fail);
+  const { data, opened, identityFile, heldState } = await openData(settings, environment, failure.fail);
   let running: Running;
   try {
-    const { machine, raft } = await recoverMember(settings, environment, { data, opened, fail: failure.fail });
-    running = run({ settings, environment, log: data.log, heldState, machine, raft, failure }, jwtKeys);
+    const { machine, raft } = await recoverMember(settings, environment, {
+      data,
+      opened,
+      identityFile,
+      fail: failure.fail,
+    });
+    running = run({ settings, environment, log: data.log, identityFile, heldState, machine, raft, failure }, jwtKeys);
   } catch (error) {
     return await endAfter(error, [() => opened.state.close(), () => data.log.close()]);
   }
@@ -90,6 +97,7 @@ function run(core: MemberCore, jwtKeys: JwtKeys | undefined): Running {
   const ticking = tick(core, parts);
   parts.driver.start({ ...parts, raft, ticking });
   const autoCompaction = compactAutomatically(core, parts);
+  parts.admission.consider();
   parts.campaigning.consider();
   parts.compaction.applied(machine.store.appliedIndex, []);
 
@@ -114,6 +122,9 @@ function run(core: MemberCore, jwtKeys: JwtKeys | undefined): Running {
     requestTimeoutMs: parts.requestTimeoutMs,
     electionTimeoutMs,
     metrics: environment.metrics,
+    get isAdmitted() {
+      return parts.admission.isAdmitted;
+    },
     get installsSnapshot() {
       return parts.applier.isPaused;
     },
@@ -159,7 +170,7 @@ function followLeadership(
 
 function tick({ settings, environment, raft }: MemberCore, parts: MemberParts): Ticking {
   const { clock } = environment;
-  const { proposals, reads, leases, handover, campaigning, departure, driver } = parts;
+  const { proposals, reads, leases, handover, campaigning, admission, departure, driver } = parts;
   return startTicking({
     clock,
     raft,
@@ -167,7 +178,7 @@ function tick({ settings, environment, raft }: MemberCore, parts: MemberParts): 
     electionTicks: settings.electionTicks,
     afterPoll: environment.endOfTurn,
     onLateHeartbeats: () => environment.metrics.heartbeatFailures.add(parts.peerList.others.length),
-    isResting: () => campaigning.isBackingOff,
+    isResting: () => !admission.isAdmitted || campaigning.isBackingOff,
     onTick() {
       const nowMs = clock.monotonicMs();
       proposals.expire(nowMs);
@@ -175,6 +186,7 @@ function tick({ settings, environment, raft }: MemberCore, parts: MemberParts): 
       leases.look(nowMs);
       handover.considerDisk();
       campaigning.consider();
+      admission.consider();
       departure.consider();
       driver.schedule();
     },

@@ -2,8 +2,8 @@
  * Creates the parts of a running member and wires them together. Each part receives its dependencies by name; this is
  * the only file that knows all of them.
  */
-import { OperatingError, type TaskGroup, assert, createTaskGroup } from '@flotilla/base';
-import { type NodeId, type Raft, encodeConfig } from '@flotilla/raft';
+import { type TaskGroup, assert, createTaskGroup } from '@flotilla/base';
+import { CommittedEntryConflict, type NodeId, type Raft, encodeConfig } from '@flotilla/raft';
 import type { BrainSettings } from '../config/options.ts';
 import { CorruptionChecks } from '../corruption/corruption-checks.ts';
 import { Applier } from '../driver/applier.ts';
@@ -24,6 +24,10 @@ import { Reconfiguration } from '../driver/reconfiguration.ts';
 import { SnapshotReceiver, SnapshotSender } from '../driver/snapshots.ts';
 import { SpaceQuota } from '../driver/space-quota.ts';
 import type { StateMachine } from '../driver/state-machine.ts';
+import { Admission } from '../identity/admission.ts';
+import type { IdentityFile } from '../identity/identity-file.ts';
+import { divergedError, rolledBackError } from '../identity/remedies.ts';
+import { Rollbacks } from '../identity/rollbacks.ts';
 import type { DurableLog } from '../log/durable-log.ts';
 import { recordRemoval, removedError } from '../log/removal.ts';
 import type { PeerReceiver, PeerTransport } from '../transport/transport.ts';
@@ -40,6 +44,7 @@ export interface MemberCore {
   readonly settings: BrainSettings;
   readonly environment: MemberEnvironment;
   readonly log: DurableLog;
+  readonly identityFile: IdentityFile;
   readonly heldState: HeldState;
   readonly machine: StateMachine;
   readonly raft: Raft;
@@ -55,6 +60,7 @@ export interface MemberParts {
   readonly peerList: PeerList;
   readonly reconfiguration: Reconfiguration;
   readonly rules: ReconfigurationRules;
+  readonly admission: Admission;
   readonly departure: Departure;
   readonly leases: Leases;
   readonly corruption: CorruptionChecks;
@@ -78,7 +84,11 @@ export function createParts(core: MemberCore): MemberParts {
   const electionTimeoutMs = settings.electionTicks * settings.heartbeatMs;
   const requestTimeoutMs = 5000 + 2 * electionTimeoutMs;
   const tasks = createTaskGroup();
-  const driver = new Driver({ ...environment, onFailure: failure.fail });
+  const driver = new Driver({
+    ...environment,
+    onFailure: (error) =>
+      failure.fail(error instanceof CommittedEntryConflict ? divergedError(settings, error) : error),
+  });
   const { schedule, hurry } = driver;
   const leadership = new Leadership({ clock, self });
   const snapshotReceiver = new SnapshotReceiver({ machine, logger, receive: (messages) => driver.receive(messages) });
@@ -103,15 +113,10 @@ export function createParts(core: MemberCore): MemberParts {
     onFailure: failure.fail,
   };
   const shared = { self, raft, machine, leadership, proposals, reads, transport, ...waits, ...around };
-  const peerList = new PeerList({
-    ...shared,
-    membership: settings.membership,
-    followsUrls: settings.followsPeerUrls,
-    urlOverrides: settings.peerUrlOverrides,
-  });
+  const { peerList, admission } = createPeers(core, { ...shared, tasks, onRemoved: () => departure.leave() });
   const rules = new ReconfigurationRules({ settings, machine, peerList, clock });
   const reconfiguration = new Reconfiguration({ ...shared, rules, metrics: environment.metrics });
-  const departure = new Departure({ ...shared, peerList, leave: () => leaveForGood(core) });
+  const departure: Departure = new Departure({ ...shared, peerList, leave: () => leaveForGood(core) });
   const checkpoints = new LeaseCheckpoints(shared);
   const leases = new Leases({ ...shared, checkpoints, metrics: environment.metrics.leases });
   const corruption = new CorruptionChecks({ ...shared, others: () => peerList.others });
@@ -129,6 +134,7 @@ export function createParts(core: MemberCore): MemberParts {
     peerList,
     reconfiguration,
     rules,
+    admission,
     departure,
     leases,
     corruption,
@@ -146,6 +152,36 @@ export function createParts(core: MemberCore): MemberParts {
   return parts;
 }
 
+/** Creates the parts that decide with which peers this member talks. It opens no link until it is admitted. */
+function createPeers(
+  core: MemberCore,
+  given: Pick<MemberParts, 'transport' | 'leadership' | 'tasks' | 'electionTimeoutMs'> & {
+    readonly onRemoved: () => void;
+  },
+): Pick<MemberParts, 'peerList' | 'admission'> {
+  const { settings, environment, identityFile: file, heldState, failure } = core;
+  const { transport } = given;
+  const shared = { ...environment, ...core, ...given };
+  const peerList: PeerList = new PeerList({
+    ...shared,
+    transport: {
+      setPeers: (peers) => transport.setPeers(peers.filter(({ id }) => admission.mayLink(id))),
+      connected: (id) => transport.connected(id),
+    },
+    membership: settings.membership,
+    followsUrls: settings.followsPeerUrls,
+    urlOverrides: settings.peerUrlOverrides,
+  });
+  const admission = new Admission({
+    ...shared,
+    file,
+    peerList,
+    diskSpace: heldState.diskSpace,
+    onFailure: failure.fail,
+  });
+  return { peerList, admission };
+}
+
 /** Durably records that this member was removed, so that it cannot start again, and then stops the member. */
 function leaveForGood({ settings, environment, heldState, failure }: MemberCore): void {
   const { dataDir, membership } = settings;
@@ -157,14 +193,26 @@ function leaveForGood({ settings, environment, heldState, failure }: MemberCore)
 }
 
 /** Returns the callbacks through which the peer transport delivers messages and connection events to the member. */
-function receiverOf({ raft, log, machine, failure }: MemberCore, parts: () => MemberParts): PeerReceiver {
+function receiverOf(core: MemberCore, parts: () => MemberParts): PeerReceiver {
+  const { settings, raft, log, identityFile, machine, failure } = core;
+  const rollbacks = new Rollbacks();
   return {
-    lastSyncedIndex: () => log.synced.index,
+    greeting() {
+      const { history } = identityFile.identity;
+      assert(history !== undefined, 'only an admitted member has links');
+      return { history: history.id, revision: machine.store.revision, term: raft.term, lastIndex: log.synced.index };
+    },
+    introduce: (introduction) => parts().admission.answer(introduction),
+    refusal: (caller) => parts().admission.refusal(caller),
     peerUrls: () => parts().peerList.peerUrls,
-    members: () => (machine.store.membership.config ? parts().peerList.members : []),
+    members: () => (parts().admission.isAdmitted && machine.store.membership.config ? parts().peerList.members : []),
     isChanging: () => raft.status().confChangePending,
     standing: (peer) => parts().peerList.standing(peer),
-    receive: (messages) => parts().driver.receive(parts().peerList.taken(messages)),
+    receive(messages) {
+      const taken = parts().peerList.taken(messages);
+      rollbacks.observe(taken);
+      parts().driver.receive(taken);
+    },
     unreachable(id) {
       raft.reportUnreachable(id);
     },
@@ -174,8 +222,8 @@ function receiverOf({ raft, log, machine, failure }: MemberCore, parts: () => Me
       parts().campaigning.consider();
       parts().driver.schedule();
     },
-    admit: (from, lastIndex) => rolledBackText(raft, { from, lastIndex }),
-    expelled: (reason) => failure.fail(new OperatingError('DISK_ROLLED_BACK', reason)),
+    admit: (from, position) => rollbacks.check(from, position),
+    expelled: (reason) => failure.fail(rolledBackError(settings, reason)),
     removed: () => parts().departure.leave(),
     receiveSnapshot: (transfer) => parts().snapshotReceiver.receive(transfer),
     answer: (from, question) => answerQuery(parts(), { from, question }),
@@ -269,22 +317,4 @@ function createWriter(
     },
     onFailure: failure.fail,
   });
-}
-
-/**
- * Detects a member whose disk was rolled back. A connecting member reports its last log index, and the leader compares
- * it with the index that the member had acknowledged. Returns an error message if the log is shorter, and otherwise
- * undefined.
- */
-function rolledBackText(
-  raft: Pick<Raft, 'role' | 'status'>,
-  { from, lastIndex }: { readonly from: NodeId; readonly lastIndex: number },
-): string | undefined {
-  if (raft.role !== 'leader') return undefined;
-  const match = raft.status().progress.get(from)?.match ?? 0;
-  if (match <= lastIndex) return undefined;
-  return (
-    `the log of member ${from.toString(16)} ends with entry ${lastIndex}, but it had acknowledged entry ${match}: ` +
-    'its disk was rolled back. Remove it from the cluster, move its data directory away and add it again'
-  );
 }

@@ -4,12 +4,14 @@
  */
 import { type Clock, type Logger, type Randomness, createTaskGroup } from '@flotilla/base';
 import type { Message, NodeId } from '@flotilla/raft';
+import { connectService } from '@flotilla/wire';
 import { urlToAddress } from '../cluster/urls.ts';
 import type { CallerTls } from '../tls/caller-tls.ts';
 import { createFrameEncoder } from './frame.ts';
 import { type Disconnection, type PeerAddress, PeerLink } from './peer-link.ts';
-import type { Hello } from './peer-service.ts';
-import type { Peer, PeerReceiver, PeerTransport } from './transport.ts';
+import { PeerDialer } from './peer-dialer.ts';
+import { type Hello, peerService } from './peer-service.ts';
+import { type Peer, type PeerReceiver, type PeerTransport, introductionTimeoutMs } from './transport.ts';
 
 export interface GrpcTransportOptions {
   readonly clusterId: bigint;
@@ -91,6 +93,17 @@ export function startGrpcTransport(options: GrpcTransportOptions): GrpcTransport
     },
     sendSnapshot: (transfer, signal) => linkTo(transfer.message.to).sendSnapshot(transfer, signal),
     ask: (to, question, signal) => linkTo(to).ask(question, signal),
+    async introduce(peer, introduction, signal) {
+      const channel = new PeerDialer(addressOfPeer(peer), options.tls).openChannel();
+      try {
+        return await connectService(channel, peerService).Introduce(introduction, {
+          signal,
+          timeoutMs: introductionTimeoutMs,
+        });
+      } finally {
+        channel.close();
+      }
+    },
     connected: (to) => links.get(to)?.link.connected ?? false,
     greeted: ({ from, runId }) => links.get(from)?.link.greeted(runId),
     close: () => tasks.close(),

@@ -33,9 +33,9 @@ export function peerHandlers(options: PeerHandlersOptions): Handlers<typeof peer
   return {
     Exchange: pushStreamHandler(async (requests, sink, context) => {
       const hello = greet(options, context);
-      const reason = receiver.admit(hello.from, hello.lastIndex);
+      const reason = receiver.admit(hello.from, hello);
       if (reason !== undefined) throw new RpcError(StatusCode.DATA_LOSS, reason);
-      sink.write(encodeValue({ lastIndex: receiver.lastSyncedIndex(), runId: options.runId }));
+      sink.write(encodeValue({ ...receiver.greeting(), runId: options.runId }));
       options.onGreeted(hello);
       const route = { from: hello.from, to: hello.to };
       await requests.forEach((frame) => {
@@ -60,6 +60,13 @@ export function peerHandlers(options: PeerHandlersOptions): Handlers<typeof peer
     Ask(question, context) {
       return receiver.answer(identify(options, context).from, question);
     },
+    Introduce(introduction) {
+      try {
+        return receiver.introduce(introduction);
+      } catch (error) {
+        throw new RpcError(StatusCode.INVALID_ARGUMENT, 'malformed introduction', { cause: error });
+      }
+    },
     Members() {
       const list = receiver.members().map((member) => ({ ...member, id: member.id.toString(16) }));
       const [from, clusterId] = [options.self, options.clusterId].map((id) => id.toString(16));
@@ -76,17 +83,22 @@ function greet(options: PeerHandlersOptions, context: CallContext): Hello {
   return hello;
 }
 
-function identify({ clusterId, self }: PeerHandlersOptions, context: CallContext): Hello {
+function identify({ clusterId, self, receiver }: PeerHandlersOptions, context: CallContext): Hello {
   const hello = readHello(context);
   if (typeof hello === 'string') throw new RpcError(StatusCode.FAILED_PRECONDITION, hello);
+  const reasons: string[] = [];
   if (hello.clusterId !== clusterId) {
-    const text = `cluster ID mismatch: this member is in cluster ${clusterId.toString(16)}, the peer in ${hello.clusterId.toString(16)}`;
-    throw new RpcError(StatusCode.FAILED_PRECONDITION, text);
+    reasons.push(
+      `cluster ID mismatch: this member is in cluster ${clusterId.toString(16)}, the peer in ${hello.clusterId.toString(16)}`,
+    );
+  } else if (hello.to !== self || hello.from === self) {
+    reasons.push(
+      `member ${hello.from.toString(16)} expects member ${hello.to.toString(16)} here, this is ${self.toString(16)}`,
+    );
   }
-  if (hello.to !== self || hello.from === self) {
-    const text = `member ${hello.from.toString(16)} expects member ${hello.to.toString(16)} here, this is ${self.toString(16)}`;
-    throw new RpcError(StatusCode.FAILED_PRECONDITION, text);
-  }
+  const refusal = receiver.refusal({ ...hello, id: hello.from });
+  if (refusal !== undefined) reasons.push(refusal);
+  if (reasons.length > 0) throw new RpcError(StatusCode.FAILED_PRECONDITION, reasons.join('; '));
   return hello;
 }
 

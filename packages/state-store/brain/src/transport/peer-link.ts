@@ -205,9 +205,11 @@ export class PeerLink {
    */
   #check(welcome: Uint8Array): void {
     const { receiver, peer } = this.#options;
-    const { lastIndex } = decodeValue(welcome);
+    const { term, lastIndex } = decodeValue(welcome);
     const reason =
-      typeof lastIndex === 'number' ? receiver.admit(peer.id, lastIndex) : 'unrecognized handshake response';
+      typeof term === 'number' && typeof lastIndex === 'number'
+        ? receiver.admit(peer.id, { term, lastIndex })
+        : 'unrecognized handshake response';
     if (reason !== undefined) throw new Error(reason);
   }
 
@@ -233,8 +235,14 @@ export class PeerLink {
 
   #metadata(): Readonly<Record<string, string>> {
     const { clusterId, self, runId, peer, receiver } = this.#options;
-    const [lastIndex, peerUrls] = [receiver.lastSyncedIndex(), receiver.peerUrls()];
-    return helloMetadata({ clusterId, from: self, to: peer.id, lastIndex, peerUrls, runId });
+    return helloMetadata({
+      ...receiver.greeting(),
+      clusterId,
+      from: self,
+      to: peer.id,
+      runId,
+      peerUrls: receiver.peerUrls(),
+    });
   }
 }
 

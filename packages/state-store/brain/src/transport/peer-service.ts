@@ -5,6 +5,7 @@
  */
 import { urlProblem } from '../cluster/urls.ts';
 import type { BidiMethod, CallContext, Codec, UnaryMethod } from '@flotilla/wire';
+import type { Greeting } from './transport.ts';
 
 type Bytes = Codec<Uint8Array, Uint8Array>;
 const bytes: Bytes = { encode: (message) => message, decode: (message) => message };
@@ -15,6 +16,7 @@ type BytesUnary = UnaryMethod<Uint8Array, Uint8Array, Uint8Array, Uint8Array>;
 const exchange: BytesBidi = { kind: 'bidi', path: '/flotilla.v1.Peer/Exchange', request: bytes, response: bytes };
 const snapshot: BytesBidi = { kind: 'bidi', path: '/flotilla.v1.Peer/Snapshot', request: bytes, response: bytes };
 const members: BytesUnary = { kind: 'unary', path: '/flotilla.v1.Peer/Members', request: bytes, response: bytes };
+const introduce: BytesUnary = { kind: 'unary', path: '/flotilla.v1.Peer/Introduce', request: bytes, response: bytes };
 const ask: BytesUnary = { kind: 'unary', path: '/flotilla.v1.Peer/Ask', request: bytes, response: bytes };
 
 export const peerService = {
@@ -32,15 +34,15 @@ export const peerService = {
   Ask: ask,
   /** Returns the cluster id and the members, for a joining member that has no id yet. */
   Members: members,
+  /** Exchanges the identities of two data directories. Members use it before they are admitted to a cluster. */
+  Introduce: introduce,
 } as const;
 
 /** The metadata that a member sends with each peer call, to identify itself and the member that it expects to reach. */
-export interface Hello {
+export interface Hello extends Greeting {
   readonly clusterId: bigint;
   readonly from: bigint;
   readonly to: bigint;
-  /** The index of the last log entry that the caller has synced. */
-  readonly lastIndex: number;
   /** The URLs at which the caller can be reached. */
   readonly peerUrls: readonly string[];
   /** A random ID that the caller chooses whenever it starts. */
@@ -55,6 +57,9 @@ export function helloMetadata(hello: Hello): Readonly<Record<string, string>> {
     'flotilla-cluster': hello.clusterId.toString(16),
     'flotilla-from': hello.from.toString(16),
     'flotilla-to': hello.to.toString(16),
+    'flotilla-history': hello.history,
+    'flotilla-revision': String(hello.revision),
+    'flotilla-term': String(hello.term),
     'flotilla-last-index': String(hello.lastIndex),
     'flotilla-peer-urls': hello.peerUrls.join(','),
     'flotilla-run': hello.runId,
@@ -80,12 +85,26 @@ export function readHello(context: CallContext): Hello | string {
   });
   const [clusterId, from, to] = ids;
   const lastIndex = Number(context.metadata('flotilla-last-index'));
-  if (clusterId === undefined || from === undefined || to === undefined || !Number.isSafeInteger(lastIndex)) {
+  const term = Number(context.metadata('flotilla-term'));
+  const revision = Number(context.metadata('flotilla-revision'));
+  const history = context.metadata('flotilla-history') ?? '';
+  const hasGreeting = /^[0-9a-f]{16}$/.test(history) && [lastIndex, term, revision].every(Number.isSafeInteger);
+  if (clusterId === undefined || from === undefined || to === undefined || !hasGreeting) {
     return 'the peer sent no identity';
   }
   const peerUrls = (context.metadata('flotilla-peer-urls') ?? '').split(',');
   if (peerUrls.some((url) => urlProblem(url) !== undefined)) return 'the peer sent no peer URLs';
-  return { clusterId, from, to, lastIndex, peerUrls, runId: context.metadata('flotilla-run') ?? '' };
+  return {
+    clusterId,
+    from,
+    to,
+    history,
+    revision,
+    term,
+    lastIndex,
+    peerUrls,
+    runId: context.metadata('flotilla-run') ?? '',
+  };
 }
 
 /** Maximum size in bytes of a gRPC message between members. */

@@ -16,6 +16,26 @@ export interface Peer {
   readonly peerUrls: readonly string[];
 }
 
+/** A member's current term, and the index of its last synced entry. */
+export interface LogPosition {
+  readonly term: number;
+  readonly lastIndex: number;
+}
+
+/** What a member announces about its data on every connection. */
+export interface Greeting extends LogPosition {
+  /** The id of the history to which the member is admitted. */
+  readonly history: string;
+  readonly revision: number;
+}
+
+export interface Caller extends Peer, Greeting {
+  readonly clusterId: bigint;
+}
+
+/** Milliseconds after which a peer that has not answered an introduction counts as unreachable. */
+export const introductionTimeoutMs = 2000;
+
 export interface PeerTransport {
   /**
    * Sets the list of other members. The transport connects to new members, disconnects from removed ones, and
@@ -34,6 +54,8 @@ export interface PeerTransport {
    * query, such as a lease query when it is not the leader.
    */
   ask(to: NodeId, question: Uint8Array, signal: AbortSignal): Promise<Uint8Array>;
+  /** Sends an introduction to whichever member listens at the peer's URL, and returns that member's. Needs no link. */
+  introduce(peer: Peer, introduction: Uint8Array, signal: AbortSignal): Promise<Uint8Array>;
   /** Whether messages to a member can be sent now. */
   connected(to: NodeId): boolean;
   close(): Promise<void>;
@@ -50,8 +72,11 @@ export interface KnownMember extends Peer {
 export interface PeerReceiver {
   /** Returns this member's peer URLs, which are announced on every connection. */
   peerUrls(): readonly string[];
-  /** Returns the index of this member's last synced entry, which is announced on every connection. */
-  lastSyncedIndex(): number;
+  greeting(): Greeting;
+  /** Takes a peer's introduction, and returns this member's. Throws if the introduction is malformed. */
+  introduce(introduction: Uint8Array): Uint8Array;
+  /** Returns the reason for refusing a peer, unless both members are admitted to one history. Call this first. */
+  refusal(caller: Caller): string | undefined;
   receive(messages: readonly Message[]): void;
   /** Called when messages to a member were dropped. */
   unreachable(id: NodeId): void;
@@ -65,10 +90,10 @@ export interface PeerReceiver {
    */
   standing(peer: Peer): 'member' | 'removed';
   /**
-   * Checks the last log index that a connecting member reports. If that member has lost acknowledged entries, returns
+   * Checks the log position that a connecting member reports. If that member has lost acknowledged entries, returns
    * the reason why it must stop.
    */
-  admit(from: NodeId, lastIndex: number): string | undefined;
+  admit(from: NodeId, position: LogPosition): string | undefined;
   /** Called when another member reports that this member has lost acknowledged entries and must stop. */
   expelled(reason: string): void;
   /** Called when another member reports that this one was removed from the cluster. */

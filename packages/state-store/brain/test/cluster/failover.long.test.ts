@@ -328,38 +328,34 @@ t.test(
   },
 );
 
-t.test(
-  "a member refuses to start with another cluster's data directory, a port in use, or a corrupt log",
-  async (t) => {
-    const plan = await planCluster(1);
-    t.teardown(() => plan.clean());
-    const [member] = plan.members;
-    if (!member) throw new Error('no member');
-    const first = await startMember(member);
-    await first.ready;
-    const client = connect(plan.endpoints[0] ?? '');
-    for (let i = 0; i < 20; i++) await client.kv.Put({ key: key(`k${i}`), value: key('v') });
-    client.close();
+t.test('a member refuses to start with a data directory in use, a port in use, or a corrupt log', async (t) => {
+  const plan = await planCluster(1);
+  t.teardown(() => plan.clean());
+  const [member] = plan.members;
+  if (!member) throw new Error('no member');
+  const first = await startMember(member);
+  await first.ready;
+  const client = connect(plan.endpoints[0] ?? '');
+  for (let i = 0; i < 20; i++) await client.kv.Put({ key: key(`k${i}`), value: key('v') });
+  client.close();
 
-    const other = await planCluster(1);
-    t.teardown(() => other.clean());
-    const [stranger] = other.members;
-    if (!stranger) throw new Error('no member');
-    await t.rejects(startMember({ ...stranger, options: { ...stranger.options, 'data-dir': member.dataDir } }), {
-      code: 'DATA_FOREIGN',
-      message: /belongs to cluster .*use another --data-dir/,
-    });
-    await t.rejects(startMember(member), { code: 'LISTEN_FAILED', message: /is in use by another program/ });
-    await first.close();
+  const other = await planCluster(1);
+  t.teardown(() => other.clean());
+  const [stranger] = other.members;
+  if (!stranger) throw new Error('no member');
+  await t.rejects(startMember({ ...stranger, options: { ...stranger.options, 'data-dir': member.dataDir } }), {
+    code: 'STATE_LOCKED',
+  });
+  await t.rejects(startMember(member), { code: 'LISTEN_FAILED', message: /is in use by another program/ });
+  await first.close();
 
-    const log = path.join(member.dataDir, 'log', '0000000000000001.log');
-    const bytes = await fs.readFile(log);
-    // Flip a bit in the first log record. Records begin at offset 12,288.
-    bytes[12_300] = (bytes[12_300] ?? 0) ^ 4;
-    await fs.writeFile(log, bytes);
-    await t.rejects(startMember(member), {
-      code: 'DATA_CORRUPT',
-      message: /0001\.log, offset \d+: .*replace this member/,
-    });
-  },
-);
+  const log = path.join(member.dataDir, 'log', '0000000000000001.log');
+  const bytes = await fs.readFile(log);
+  // Flip a bit in the first log record. Records begin at offset 12,288.
+  bytes[12_300] = (bytes[12_300] ?? 0) ^ 4;
+  await fs.writeFile(log, bytes);
+  await t.rejects(startMember(member), {
+    code: 'DATA_CORRUPT',
+    message: /0001\.log, offset \d+: .*replace this member/,
+  });
+});

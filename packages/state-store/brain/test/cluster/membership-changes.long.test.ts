@@ -97,11 +97,7 @@ t.test("after MemberUpdate changes a member's peer URL, the other members reach 
     'initial-advertise-peer-urls': [url],
     'initial-cluster': initial,
   };
-  await t.rejects(startMember({ ...moving.plan, options }), {
-    code: 'DATA_FOREIGN',
-    message: /--initial-cluster-state=existing/,
-  });
-  live.start({ ...moving.plan, options: { ...options, 'initial-cluster-state': 'existing' } });
+  live.start({ ...moving.plan, options });
   await moving.process.ready;
   await moving.client.kv.Put({ key: key('moved') });
   t.equal((await live.get('m1').client.kv.Range({ key: key('moved') })).kvs.length, 1);
@@ -131,7 +127,7 @@ t.test('a member that cannot join a cluster fails with an error that names the r
   await live.get('n1').process.ready;
   await stopProcess(live.get('n1').process);
   await t.rejects(startMember({ ...member, options: { ...member.options, 'data-dir': `${member.dataDir}-lost` } }), {
-    code: 'JOIN_FAILED',
-    message: /has already been started, and has lost its data directory/,
+    code: 'DATA_LOST',
+    message: /has already been started, and has lost its data.*etcdctl member remove/,
   });
 });

@@ -47,7 +47,9 @@ async function openEnd(options: {
     for (const look of waiting) look();
   };
   const receiver: PeerReceiver = {
-    lastSyncedIndex: () => lastIndex,
+    greeting: () => ({ history: '0123456789abcdef', revision: 1, term: 1, lastIndex }),
+    introduce: (introduction) => introduction,
+    refusal: () => undefined,
     peerUrls: () => [`http://127.0.0.1:${port}`],
     standing: () => end.standing,
     removed: () => told('removed'),
@@ -60,7 +62,7 @@ async function openEnd(options: {
     unreachable: () => told('unreachable'),
     dead: () => told('dead'),
     alive: () => told('alive'),
-    admit: (_from, last) => end.admit(last),
+    admit: (_from, position) => end.admit(position.lastIndex),
     expelled: (reason) => told(`expelled: ${reason}`),
     async receiveSnapshot({ chunks }) {
       for await (const chunk of chunks) end.snapshotBytes = Buffer.concat([end.snapshotBytes, chunk]);

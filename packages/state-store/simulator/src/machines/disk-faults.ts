@@ -106,9 +106,9 @@ export class DiskFaults {
    * Returns true if a member's error code shows that it detected the injected disk fault. The disk then counts as lost.
    */
   isNoticed(code: string, { isSettled }: { readonly isSettled: boolean }): boolean {
-    // JOIN_FAILED counts too, because a member that has lost its witness file, which records its identity, believes
+    // A failed join counts too, because a member that has lost its witness file, which records its identity, believes
     // that it is new, and the other members refuse to let it join.
-    const isRejected = rejections.has(code) || (isSettled && code === 'JOIN_FAILED');
+    const isRejected = rejections.has(code) || (isSettled && (code === 'JOIN_FAILED' || code === 'DATA_LOST'));
     if (this.#isDamaged && isRejected) return this.#lose('damage refused');
     return this.#isRolledBack && code === 'DISK_ROLLED_BACK' && this.#lose('rolled back disk found');
   }

@@ -248,7 +248,8 @@ export class Machine {
     if (this.#fate.isNoticed(code, { isSettled: this.isSettled })) return this.kill();
     if (code === 'MEMBER_REMOVED' && this.#leaves()) return this.kill();
     // The join is retried later, because the cluster may not know this member yet, or no peer was reachable.
-    if (code === 'JOIN_FAILED' && this.#flags) {
+    // A lagging peer may also take it for the member that had its URL before.
+    if ((code === 'JOIN_FAILED' || (code === 'DATA_LOST' && how === 'refuses to start')) && this.#flags) {
       if (this.isSettled && this.#runContext.ledger.membership.removed.has(this.id)) this.#leavesBlank();
       this.#notBeforeMs = this.#runContext.scheduler.nowMs + joinAgainMs;
       return this.kill();
@@ -384,7 +385,7 @@ export class Machine {
   #environmentOf(run: MemberRun): MemberEnvironment {
     return createMemberEnvironment(run, {
       name: this.name,
-      id: () => this.id,
+      membership: () => this.settings.membership,
       volume: this.volume,
       drive: this.drive,
       chance: this.#chance,

@@ -3,7 +3,7 @@
  * instance that reports to the simulator's invariant checks.
  */
 import { type LogFields, type Logger, errorMessageOf } from '@flotilla/base';
-import type { MemberEnvironment } from '@flotilla/brain';
+import type { MemberEnvironment, Membership } from '@flotilla/brain';
 import { ObservedRaft } from '../checks/observed-raft.ts';
 import type { Drive } from '../disk/drive.ts';
 import { createSimulatedFiles } from '../disk/volume-files.ts';
@@ -27,10 +27,10 @@ const prompt = { witnessMs: 100, stateMs: 50, newsMs: 1 };
 export interface MachineContext {
   readonly name: string;
   /**
-   * Returns the member's ID. This is a function because a new member learns its ID only when it joins, before its
+   * Returns the member's IDs. This is a function because a new member learns its ID only when it joins, before its
    * transport starts.
    */
-  readonly id: () => bigint;
+  readonly membership: () => Membership;
   readonly volume: Volume;
   readonly drive: Drive;
   readonly chance: Chance;
@@ -131,9 +131,12 @@ function startTransport(
       }
     },
   };
-  const end = { process: run.process, receiver: watched };
-  const self = host.id();
-  ports.listen(self, end);
+  const {
+    clusterId,
+    self: { id: self },
+  } = host.membership();
+  const end = { process: run.process, id: self, clusterId, receiver: watched };
+  ports.listen(end);
   return startVirtualTransport({ self, end, ports, marks });
 }
 

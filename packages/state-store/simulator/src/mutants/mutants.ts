@@ -295,8 +295,8 @@ export const mutants: readonly Mutant[] = [
   },
   {
     name: 'a disk that was rolled back is let in',
-    file: 'brain/dist/member/parts.js',
-    find: 'if (match <= lastIndex)',
+    file: 'brain/dist/identity/rollbacks.js',
+    find: 'if (!known || !isBefore(position, known))',
     replace: 'if (true)',
   },
   {

@@ -10,6 +10,8 @@ import type { Network } from './network.ts';
 export interface PeerEnd {
   /** The member's process. Its name is the name of its machine. */
   readonly process: Process;
+  readonly id: NodeId;
+  readonly clusterId: bigint;
   readonly receiver: PeerReceiver;
 }
 
@@ -20,14 +22,13 @@ export class PeerPorts {
   readonly network: Network;
   /** The name of the machine behind each peer URL. */
   readonly #hosts = new Map<string, string>();
-  readonly #ends = new Map<NodeId, PeerEnd>();
+  /** The listening member of each machine. */
+  readonly #ends = new Map<string, PeerEnd>();
   /** The names of the machines without power. Connections to them time out instead of being refused. */
   readonly dark = new Set<string>();
-  readonly #clusterId: bigint;
 
-  constructor(network: Network, clusterId: bigint) {
+  constructor(network: Network) {
     this.network = network;
-    this.#clusterId = clusterId;
   }
 
   /** Assigns a URL to a machine. */
@@ -35,15 +36,16 @@ export class PeerPorts {
     this.#hosts.set(url, machine);
   }
 
-  listen(id: NodeId, end: PeerEnd): void {
-    this.#ends.set(id, end);
+  listen(end: PeerEnd): void {
+    const { name } = end.process;
+    this.#ends.set(name, end);
     end.process.onDeath(() => {
-      if (this.#ends.get(id) === end) this.#ends.delete(id);
+      if (this.#ends.get(name) === end) this.#ends.delete(name);
     });
   }
 
-  end(id: NodeId): PeerEnd | undefined {
-    return this.#ends.get(id);
+  end(machine: string): PeerEnd | undefined {
+    return this.#ends.get(machine);
   }
 
   /** Returns the name of the machine behind the first URL, or an empty string if there is none. */
@@ -53,9 +55,23 @@ export class PeerPorts {
 
   /** Requests the cluster's member list from the member at `url`. */
   ask(process: Process, url: string): Promise<KnownCluster> {
-    const there = this.host([url]);
+    return this.call(process, { urls: [url], timeoutMs: askTimeoutMs }, ({ id, clusterId, receiver }) => ({
+      from: id,
+      clusterId,
+      members: receiver.members(),
+      isChanging: receiver.isChanging(),
+    }));
+  }
+
+  /** Makes one call, without a link, to whichever member listens at the URLs. `serve` runs in that member's process. */
+  call<T>(
+    process: Process,
+    { urls, timeoutMs }: { readonly urls: readonly string[]; readonly timeoutMs: number },
+    serve: (end: PeerEnd) => T,
+  ): Promise<T> {
+    const there = this.host(urls);
     return new Promise((resolve, reject) => {
-      const timeout = process.after(askTimeoutMs, () => reject(new Error('nobody answers')));
+      const timeout = process.after(timeoutMs, () => reject(new Error('nobody answers')));
       const reply = (act: () => void): void =>
         this.network.throwAt(there, process.name, () =>
           process.take(() => {
@@ -64,12 +80,11 @@ export class PeerPorts {
           }),
         );
       this.network.throwAt(process.name, there, () => {
-        const [from, end] = [...this.#ends].find(([, one]) => one.process.name === there) ?? [];
-        if (from === undefined || !end) return reply(() => reject(new Error('nobody listens')));
+        const end = this.end(there);
+        if (!end) return reply(() => reject(new Error('nobody listens')));
         end.process.take(() => {
-          const members = end.receiver.members();
-          const isChanging = end.receiver.isChanging();
-          reply(() => resolve({ from, clusterId: this.#clusterId, members, isChanging }));
+          const answer = serve(end);
+          reply(() => resolve(answer));
         });
       });
     });

@@ -2,13 +2,20 @@
  * The store's peer transport, implemented on the simulated network. Like the real transport, it maintains a link to
  * each other member:
  *
- * - When a link connects, the two members exchange their last synced log indexes.
+ * - When a link connects, the two members compare their histories and exchange their log positions.
  * - Messages that are sent while the link is down are dropped.
  * - A broken connection followed by a refused port is evidence that the peer's process has died.
  * - Messages are encoded as real frames.
  */
 import { createAsyncQueue, markHandled, errorMessageOf } from '@flotilla/base';
-import { type Peer, type PeerTransport, type SnapshotTransfer, decodeFrame, encodeFrames } from '@flotilla/brain';
+import {
+  type Peer,
+  type PeerTransport,
+  type SnapshotTransfer,
+  decodeFrame,
+  encodeFrames,
+  introductionTimeoutMs,
+} from '@flotilla/brain';
 import type { Message, NodeId } from '@flotilla/raft';
 import type { Marks } from '../environment/marks.ts';
 import { Connection } from './network.ts';
@@ -55,6 +62,10 @@ export function startVirtualTransport(options: VirtualTransportOptions): PeerTra
     },
     sendSnapshot: (transfer, signal) => over(transfer.message.to, (link) => link.sendSnapshot(transfer, signal)),
     ask: (to, question, signal) => over(to, (link) => link.ask(question, signal)),
+    introduce: ({ peerUrls: urls }, introduction) =>
+      options.ports.call(options.end.process, { urls, timeoutMs: introductionTimeoutMs }, ({ receiver }) =>
+        receiver.introduce(introduction),
+      ),
     connected: (to) => links.get(to)?.isOpen ?? false,
     close() {
       for (const link of links.values()) link.close();
@@ -68,6 +79,8 @@ class Link {
   readonly #peer: NodeId;
   readonly #peerUrls: readonly string[];
   #connection: Connection | undefined;
+  /** The member at the other end of the connection. */
+  #other: PeerEnd | undefined;
   #isWelcome = false;
   #wasConnected = false;
   #retryMs = firstRetryMs;
@@ -110,20 +123,21 @@ class Link {
       process.after(ports.network.latencyMs(here, there), () => over(true));
       return;
     }
-    const [lastIndex, peerUrls] = [receiver.lastSyncedIndex(), receiver.peerUrls()];
+    const [greeting, peerUrls] = [receiver.greeting(), receiver.peerUrls()];
     ports.network.throwAt(here, there, () => {
-      const other = ports.end(this.#peer);
+      const other = ports.end(there);
       if (!other) {
         if (!ports.dark.has(there)) ports.network.throwAt(there, here, () => process.take(() => over(true)));
         return;
       }
       other.process.take(() => {
+        if (this.#isRefusedBy(other)) return ports.network.throwAt(there, here, () => process.take(() => over(false)));
         const connection = new Connection(ports.network, [process, other.process], [here, there]);
         const caller = { id: this.#options.self, peerUrls };
         const isRemoved = other.receiver.standing(caller) === 'removed';
         if (isRemoved) marks.hit('removed member refused by the others');
-        const rejection = isRemoved ? undefined : other.receiver.admit(caller.id, lastIndex);
-        const othersLast = other.receiver.lastSyncedIndex();
+        const rejection = isRemoved ? undefined : other.receiver.admit(caller.id, greeting);
+        const welcome = other.receiver.greeting();
         connection.send(
           1,
           () => {
@@ -132,7 +146,7 @@ class Link {
             timeout.cancel();
             if (isRemoved) receiver.removed();
             else if (rejection !== undefined) receiver.expelled(rejection);
-            else if (receiver.admit(this.#peer, othersLast) === undefined) return this.#opened(connection);
+            else if (receiver.admit(this.#peer, welcome) === undefined) return this.#opened(connection, other);
             connection.break();
             this.#retry(false);
           },
@@ -142,9 +156,16 @@ class Link {
     });
   }
 
-  #opened(connection: Connection): void {
+  #isRefusedBy(other: PeerEnd): boolean {
+    const { id, clusterId, receiver } = this.#options.end;
+    const refusal = other.receiver.refusal({ ...receiver.greeting(), id, clusterId, peerUrls: receiver.peerUrls() });
+    return refusal !== undefined || other.clusterId !== clusterId || other.id !== this.#peer;
+  }
+
+  #opened(connection: Connection, other: PeerEnd): void {
     const { receiver, process } = this.#options.end;
     this.#connection = connection;
+    this.#other = other;
     this.#isWelcome = true;
     this.#wasConnected = true;
     this.#retryMs = firstRetryMs;
@@ -173,7 +194,7 @@ class Link {
 
   send(messages: readonly Message[]): boolean {
     const connection = this.#connection;
-    const other = this.#options.ports.end(this.#peer);
+    const other = this.#other;
     if (!connection || !this.#isWelcome) return false;
     const route = { from: this.#options.self, to: this.#peer };
     for (const frame of encodeFrames(messages)) {
@@ -184,7 +205,7 @@ class Link {
 
   ask(question: Uint8Array, signal: AbortSignal): Promise<Uint8Array> {
     const connection = this.#connection;
-    const other = this.#options.ports.end(this.#peer);
+    const other = this.#other;
     let abort: () => void = () => undefined;
     const answered = new Promise<Uint8Array>((resolve, reject) => {
       if (!connection || !other) return reject(new Error('the member is not connected'));
@@ -213,9 +234,10 @@ class Link {
   /** Sends a snapshot over a separate connection, chunk by chunk and in order. */
   async sendSnapshot({ message, chunks }: SnapshotTransfer, signal: AbortSignal): Promise<void> {
     const { end, ports, self, marks } = this.#options;
-    const other = ports.end(this.#peer);
     const [here, there] = [end.process.name, ports.host(this.#peerUrls)];
-    if (!other || ports.network.isCut(here, there)) throw new Error('the member cannot be reached');
+    const other = ports.end(there);
+    if (!other || ports.network.isCut(here, there) || this.#isRefusedBy(other))
+      throw new Error('the member cannot be reached');
     marks.hit('snapshot sent');
     const queue = createAsyncQueue<Uint8Array>(Infinity);
     let isBroken = false;

@@ -121,7 +121,7 @@ class Run {
       ledger: this.#ledger,
       checks: this.#checks,
       durable: new DurableLogs(verdict),
-      ports: new PeerPorts(this.#network, initial.clusterId),
+      ports: new PeerPorts(this.#network),
       metrics: (metrics ??= createBrainMetrics()),
       transition: plan.membership?.transition ?? 'auto',
       stateHashes: new Map<number, number>(),

@@ -1,0 +1,62 @@
+/** Tells the operator why a member does not take part, and what to do. No remedy deletes anything. */
+import { OperatingError } from '@flotilla/base';
+import type { BrainSettings } from '../config/options.ts';
+import { idText, lostQuorumRemedy } from '../log/startup-errors.ts';
+import type { Introduction } from './identity.ts';
+
+type Self = Pick<BrainSettings, 'dataDir' | 'walDir' | 'foundedMarker' | 'membership'>;
+
+/** Returns the commands that replace this member, which its cluster knows as `id`. */
+function replacement({ dataDir, walDir, foundedMarker, membership: { self } }: Self, id = idText(self.id)): string {
+  const paths = [foundedMarker, walDir, dataDir].flatMap((path) => path?.replace(/\/+$/, '') ?? []);
+  const moves = paths.map((path) => `\`mv ${path} ${path}.${id}\``).join(', ');
+  return (
+    `To replace this member, run \`etcdctl member remove ${id}\`, ${moves} (of a mount ` +
+    `point, move the contents) and \`etcdctl member add ${self.name} --peer-urls=${self.peerUrls.join()}\`, and ` +
+    `start it with the settings that the last command prints. ${lostQuorumRemedy}`
+  );
+}
+
+/** @param lost.evidence says how the loss is known */
+export function dataLostError(self: Self, lost: { readonly id: string; readonly evidence: string }): OperatingError {
+  return new OperatingError(
+    'DATA_LOST',
+    `member ${lost.id} has already been started, and has lost its data: ${lost.evidence}. If its data still exists, ` +
+      `for example on a disk that is not mounted, put it back at ${self.dataDir}. ${replacement(self, lost.id)}`,
+  );
+}
+
+export function rolledBackError(self: Self, reason: string): OperatingError {
+  const copy = 'If this is a copy of a member that is still running, leave the copy stopped';
+  return new OperatingError('DISK_ROLLED_BACK', `${reason}. ${copy}. ${replacement(self)}`);
+}
+
+export function divergedError({ dataDir }: Self, cause: Error): OperatingError {
+  return new OperatingError(
+    'LOG_DIVERGED',
+    `${cause.message}. Another member's data directory was probably rolled back or copied, so ${dataDir} may hold ` +
+      `the only copy of acknowledged writes. ${choiceRemedy}`,
+    { cause },
+  );
+}
+
+export const choiceRemedy =
+  'Both sides keep their data: decide which side to continue with. If that side has a quorum, replace each member of ' +
+  'the other side: stop it, run `etcdctl member remove`, move its data directory aside, and run `etcdctl member add`. ' +
+  lostQuorumRemedy;
+
+/** Returns the advice for a member that is not admitted yet. */
+export function waitingRemedy(self: Self): string {
+  return (
+    'A new cluster needs a majority of its members, all empty or all restored from one snapshot, and no running member ' +
+    'with older data. An existing cluster must confirm this member through a majority of its other voters. Start the ' +
+    'members that do not answer. To restore a backup or to begin anew, first stop every member and move each data ' +
+    `directory aside. ${replacement(self)}`
+  );
+}
+
+export function describeData({ id, clusterId, revision, identity: { history, origin } }: Introduction): string {
+  const who = `member ${id} of cluster ${clusterId}`;
+  if (history) return `${who} has history ${history.id} up to revision ${revision}`;
+  return origin === '' ? `${who} is empty` : `${who} was restored to revision ${revision} from ${origin}`;
+}
