@@ -4,11 +4,15 @@
  */
 import { availableParallelism } from 'node:os';
 import { runSeeds, seedsFrom } from './farm/farm.ts';
-import { type RunReport, runSeed } from './run/run-seed.ts';
-import { Marks, markNames } from './environment/marks.ts';
+import type { RunReport } from './run/run-report.ts';
+import { runSeed } from './run/run-seed.ts';
+import { Marks, carelessMarkNames, markNames } from './environment/marks.ts';
 
 const seeds = Number(process.env['SEEDS'] ?? 100);
 const from = Number(process.env['FROM'] ?? 1);
+const operator = process.env['OPERATOR'] ?? 'careful';
+if (operator !== 'careful' && operator !== 'careless') throw new Error('OPERATOR must be careful or careless');
+const expectedMarks = operator === 'careless' ? carelessMarkNames : markNames;
 const threads = Number(process.env['JOBS'] ?? availableParallelism());
 /**
  * If at least this many seeds had enough activity to be meaningful, `make sim` fails unless together they reach every
@@ -45,27 +49,29 @@ function add(report: RunReport): void {
     tell(report);
   }
   print(`FAILED: ${report.violation}`);
-  print(`replay: make sim SEEDS=1 FROM=${report.seed}`);
+  print(`replay: make sim OPERATOR=${operator} SEEDS=1 FROM=${report.seed}`);
 }
 
 if (seeds === 1) {
-  const report = await runSeed(from, { keepsTrace: true });
+  const report = await runSeed(from, { keepsTrace: true, operator });
   for (const line of report.trace) print(line);
   tell(report);
   add(report);
 } else {
-  await runSeeds({ seeds: seedsFrom(from, seeds), threads, onReport: add });
+  await runSeeds({ seeds: seedsFrom(from, seeds), operator, threads, onReport: add });
 }
 
 const { user, system } = process.cpuUsage(began);
 print('');
-for (const name of markNames) print(`${String(marks.count(name)).padStart(9)}  ${name}`);
+for (const name of expectedMarks) print(`${String(marks.count(name)).padStart(9)}  ${name}`);
+if (operator === 'careless')
+  print(`${marks.count('violation excused by an unseen rollback')} runs ended with the excused violation`);
 print('');
 print(
   `${seeds} seeds from ${from}: ${totals.failed} failed, ${totals.counted} counted, ${totals.undecided} undecided; ` +
     `${totals.acknowledged} operations, ${totals.leaderChanges} leader changes, ${(totals.virtualMs / 3.6e6).toFixed(2)} hours, ` +
     `${((user + system) / 1000 / seeds).toFixed(0)} ms of CPU per seed`,
 );
-const missed = totals.counted >= seedsForAllMarks ? marks.missed : [];
+const missed = totals.counted >= seedsForAllMarks ? expectedMarks.filter((name) => marks.count(name) === 0) : [];
 if (missed.length > 0) print(`FAILED: never hit in ${totals.counted} seeds: ${missed.join('; ')}`);
 process.exitCode = totals.failed > 0 || missed.length > 0 ? 1 : 0;

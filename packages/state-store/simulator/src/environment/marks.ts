@@ -103,7 +103,25 @@ export const markNames = [
   'fence kept a deposed leader out',
 ] as const;
 
-export type MarkName = (typeof markNames)[number];
+/** The marks of the runs with a careless operator. */
+export const carelessMarkNames = [
+  'emptied member refused',
+  'swapped directory refused',
+  'copied directory refused',
+  'removed member refused',
+  'unfinished restore refused',
+  'join refused',
+  'forced start refused',
+  'different histories refused each other',
+  'rollback unseen',
+  'remedy: member replaced',
+  'remedy: new cluster forced',
+  'remedy: all members restored or begun anew',
+] as const;
+
+export type MarkName =
+  | (typeof markNames | typeof carelessMarkNames)[number]
+  | 'violation excused by an unseen rollback';
 
 /** The number of times that each coverage mark was reached. Marks that were never reached are absent. */
 export type MarkCounts = ReadonlyMap<MarkName, number>;

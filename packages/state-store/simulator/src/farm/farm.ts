@@ -5,10 +5,12 @@
 import { once } from 'node:events';
 import { availableParallelism } from 'node:os';
 import { Worker } from 'node:worker_threads';
-import type { RunReport } from '../run/run-seed.ts';
+import type { Operator, RunReport } from '../run/run-report.ts';
 
 export interface FarmOptions {
   readonly seeds: readonly number[];
+  /** Default: careful. */
+  readonly operator?: Operator;
   /** The number of worker threads. Default: one per CPU. */
   readonly threads?: number;
   /** Called with the report of each seed, in the order of `seeds`. */
@@ -24,7 +26,12 @@ const resourceLimits = { maxYoungGenerationSizeMb: 96 };
  * Runs the given seeds on worker threads. A seed that is listed twice runs twice.
  * @throws the uncaught error of a worker thread, if one crashes
  */
-export async function runSeeds({ seeds, threads = availableParallelism(), onReport }: FarmOptions): Promise<void> {
+export async function runSeeds({
+  seeds,
+  operator = 'careful',
+  threads = availableParallelism(),
+  onReport,
+}: FarmOptions): Promise<void> {
   const left = [...seeds.entries()];
   const early = new Map<number, RunReport>();
   let told = 0;
@@ -36,7 +43,7 @@ export async function runSeeds({ seeds, threads = availableParallelism(), onRepo
     }
   };
   const runThread = async (): Promise<void> => {
-    const thread = startThread();
+    const thread = startThread(operator);
     try {
       for (let next = left.shift(); next; next = left.shift()) tell(next[0], await thread.run(next[1]));
     } finally {
@@ -46,7 +53,7 @@ export async function runSeeds({ seeds, threads = availableParallelism(), onRepo
   await Promise.all(Array.from({ length: Math.min(threads, seeds.length) }, runThread));
 }
 
-function startThread(): { run(seed: number): Promise<RunReport>; close(): Promise<unknown> } {
+function startThread(operator: Operator): { run(seed: number): Promise<RunReport>; close(): Promise<unknown> } {
   // The empty `execArgv` turns source maps off. The worker does not need them, because it does not capture stack
   // traces.
   const worker = new Worker(new URL('worker.js', import.meta.url), { resourceLimits, execArgv: [] });
@@ -54,7 +61,7 @@ function startThread(): { run(seed: number): Promise<RunReport>; close(): Promis
   worker.on('exit', (code) => ended.abort(`a worker thread exited unexpectedly with ${code}`));
   return {
     async run(seed) {
-      worker.postMessage(seed, []);
+      worker.postMessage({ seed, operator }, []);
       const [report] = (await once(worker, 'message', { signal: ended.signal })) as [RunReport];
       return report;
     },

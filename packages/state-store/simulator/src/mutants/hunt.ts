@@ -10,6 +10,7 @@ import { spawn } from '@flotilla/base/child-process';
 import { seedsFrom } from '../farm/farm.ts';
 import { type Plan, drawPlan } from '../plan/plan.ts';
 import { Chance } from '../environment/chance.ts';
+import type { Operator } from '../run/run-report.ts';
 import { bodyAround } from './dormant.ts';
 import type { Mutant, SeedTrait } from './mutants.ts';
 
@@ -39,6 +40,7 @@ export interface Hunter {
 /** A request to the child process: run these seeds with the named mutant active. */
 export interface Task {
   readonly name: string | undefined;
+  readonly operator: Operator;
   readonly seeds: readonly number[];
 }
 
@@ -82,7 +84,7 @@ export function startHunter(): Hunter {
   child.on('exit', (code, signal) => ended.abort(`the process that runs mutants ended with ${code ?? signal}`));
   return {
     async hunt(mutant, seeds) {
-      child.send({ name: mutant?.name, seeds } satisfies Task);
+      child.send({ name: mutant?.name, operator: mutant?.operator ?? 'careful', seeds } satisfies Task);
       const [{ caught }] = (await once(child, 'message', { signal: ended.signal })) as [Outcome];
       return caught;
     },

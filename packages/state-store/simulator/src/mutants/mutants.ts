@@ -4,6 +4,7 @@
  */
 import type { ScenarioName } from '../plan/scenario-names.ts';
 import type { ProfileName } from '../plan/profiles.ts';
+import type { Operator } from '../run/run-report.ts';
 
 export interface Mutant {
   readonly name: string;
@@ -12,6 +13,8 @@ export interface Mutant {
   /** The code to replace. It must occur exactly once in `file`, inside a function. */
   readonly find: string;
   readonly replace: string;
+  /** The operator of the runs that can catch the mutant. Default: careful. */
+  readonly operator?: Operator;
   /** Seeds with this fault profile are tried first. */
   readonly profile?: ProfileName;
   /** The seeds that have this trait are tried first. */
@@ -439,5 +442,26 @@ export const mutants: readonly Mutant[] = [
     find: 'sort_order: SortOrder.ASCEND',
     replace: 'sort_order: SortOrder.DESCEND',
     needs: 'elections',
+  },
+  {
+    name: 'an emptied member is admitted under its old id',
+    file: 'brain/dist/identity/admission-rules.js',
+    find: 'founders.includes(identity.incarnation)',
+    replace: 'true',
+    operator: 'careless',
+  },
+  {
+    name: 'a member starts from an unfinished restore',
+    file: 'brain/dist/log/data-directory.js',
+    find: 'throw unfinishedRestoreError(directory);',
+    replace: ';',
+    operator: 'careless',
+  },
+  {
+    name: 'members with different histories accept each other',
+    file: 'brain/dist/identity/admission.js',
+    find: 'history === file.identity.history?.id',
+    replace: 'this.isAdmitted',
+    operator: 'careless',
   },
 ];

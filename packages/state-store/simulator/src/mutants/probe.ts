@@ -14,10 +14,10 @@ register('./hooks.js', import.meta.url);
 // registered get mutants.
 const { runSeed } = await import('../run/run-seed.ts');
 
-async function outcomeOf({ name, seeds }: Task): Promise<Outcome> {
+async function outcomeOf({ name, operator, seeds }: Task): Promise<Outcome> {
   activateMutant(name);
   for (const seed of seeds) {
-    const [violation] = (await runSeed(seed)).violation?.split('\n') ?? [];
+    const [violation] = (await runSeed(seed, { operator })).violation?.split('\n') ?? [];
     if (violation !== undefined) return { caught: { seed, violation } };
   }
   return {};

@@ -3,7 +3,7 @@
  * reach another's.
  */
 import type { KnownCluster, PeerReceiver } from '@flotilla/brain';
-import type { NodeId } from '@flotilla/raft';
+import type { Message, NodeId } from '@flotilla/raft';
 import type { Process } from '../environment/process.ts';
 import type { Network } from './network.ts';
 
@@ -13,6 +13,8 @@ export interface PeerEnd {
   readonly id: NodeId;
   readonly clusterId: bigint;
   readonly receiver: PeerReceiver;
+  /** Called before the member receives Raft messages. */
+  readonly onDelivery?: (sender: PeerEnd, messages: readonly Message[]) => void;
 }
 
 /** The timeout for a joining member's request for the cluster's member list, in milliseconds. */

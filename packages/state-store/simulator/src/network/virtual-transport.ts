@@ -198,7 +198,11 @@ class Link {
     if (!connection || !this.#isWelcome) return false;
     const route = { from: this.#options.self, to: this.#peer };
     for (const frame of encodeFrames(messages)) {
-      connection.send(0, () => other?.receiver.receive(decodeFrame(frame, route)));
+      connection.send(0, () => {
+        const decoded = decodeFrame(frame, route);
+        other?.onDelivery?.(this.#options.end, decoded);
+        other?.receiver.receive(decoded);
+      });
     }
     return true;
   }

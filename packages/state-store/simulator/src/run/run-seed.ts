@@ -7,6 +7,7 @@
  */
 import { seededRandomness } from '@flotilla/base';
 import { type BrainMetrics, createBrainMetrics } from '@flotilla/brain';
+import { CarelessRun } from '../careless/careless-run.ts';
 import { CommitPace } from '../checks/commit-pace.ts';
 import { DurableLogs } from '../checks/durable-logs.ts';
 import { Ledger } from '../checks/ledger.ts';
@@ -26,7 +27,7 @@ import { SpaceClient } from '../clients/space-client.ts';
 import { WatchClient } from '../clients/watch-client.ts';
 import type { DriveSpeed } from '../disk/drive.ts';
 import { Chance } from '../environment/chance.ts';
-import { type MarkCounts, Marks } from '../environment/marks.ts';
+import { Marks } from '../environment/marks.ts';
 import { Scheduler } from '../environment/scheduler.ts';
 import { Trace } from '../environment/trace.ts';
 import { checkEtcdHistory } from '../linearizability/etcd-check.ts';
@@ -36,40 +37,25 @@ import type { RunContext } from '../machines/run-context.ts';
 import { Network } from '../network/network.ts';
 import { PeerPorts } from '../network/peers.ts';
 import { type Plan, drawPlan } from '../plan/plan.ts';
-import type { ProfileName } from '../plan/profiles.ts';
 import { CatchingUp, healingBounds } from './healing.ts';
 import { Nemesis } from './nemesis.ts';
+import type { Operator, RunReport } from './run-report.ts';
 import { Scenarios } from './scenarios.ts';
-
-/** The result of running one seed. It is plain data, so that it can be passed between threads. */
-export interface RunReport {
-  readonly seed: number;
-  readonly profile: ProfileName;
-  /** A description of the first violated property, or undefined if the run passed. */
-  readonly violation: string | undefined;
-  /** True if the run had enough operations, leader changes and kinds of fault to be a meaningful test. */
-  readonly counts: boolean;
-  readonly members: number;
-  readonly acknowledged: number;
-  readonly leaderChanges: number;
-  readonly faultKinds: number;
-  readonly virtualMs: number;
-  readonly happened: number;
-  /** True if the linearizability check gave up without a verdict. */
-  readonly undecided: boolean;
-  readonly marks: MarkCounts;
-  readonly traceHash: string;
-  readonly trace: readonly string[];
-}
 
 const longestSafetyMs = 120_000;
 
 // All runs in a process share these metrics, because no result depends on their values.
 let metrics: BrainMetrics | undefined;
 
-export async function runSeed(seed: number, options: { readonly keepsTrace?: boolean } = {}): Promise<RunReport> {
+export async function runSeed(
+  seed: number,
+  { keepsTrace = false, operator = 'careful' }: { readonly keepsTrace?: boolean; readonly operator?: Operator } = {},
+): Promise<RunReport> {
   const chance = new Chance(seededRandomness(seed));
-  const run = new Run(drawPlan(seed, chance.fork()), chance, options.keepsTrace ?? false);
+  const run =
+    operator === 'careless'
+      ? new CarelessRun(seed, { keepsTrace, metrics: (metrics ??= createBrainMetrics()) })
+      : new Run(drawPlan(seed, chance.fork()), chance, keepsTrace);
   const rejected = (error: unknown): void => run.rejected(error);
   process.on('unhandledRejection', rejected);
   try {

@@ -1,0 +1,148 @@
+/** The mistakes of the careless operator, and the faults that happen meanwhile. */
+import { Host } from './host.ts';
+import type { Site } from './site.ts';
+
+/** @param host a random host */
+export type Mishap = (site: Site, host: Host) => void | Promise<void>;
+
+export const mistakes: Readonly<Record<string, Mishap>> = {
+  'wipes a disk': wipe,
+  'wipes disks during an outage'(site) {
+    for (const host of site.hosts) crash(site, host);
+    for (const host of someHosts(site)) wipe(site, host);
+  },
+  async 'wipes a disk while another member lags'(site, host) {
+    const lagging = pickOther(site, host);
+    keepDown(site, lagging, 2000);
+    await site.wait(1500);
+    for (const one of site.hosts) if (one !== lagging) keepDown(site, one, one === host ? 500 : 3000);
+    wipe(site, host);
+  },
+  async 'interrupts a first start'(site, host) {
+    wipe(site, host);
+    host.start();
+    await interrupt(site, host);
+  },
+  'swaps two directories'(site, host) {
+    const other = pickOther(site, host);
+    const { directory } = host;
+    host.mount(other.directory);
+    other.mount(directory);
+  },
+  'starts a copy beside the original'({ world, twins }, { name, url, flags, directory }) {
+    const twin = new Host(world, { name: `${name}-copy${twins.length + 1}`, url, flags });
+    twin.mount(directory.copy());
+    twin.downUntilMs = world.scheduler.nowMs + world.chance.between(0, 1000);
+    twins.push(twin);
+  },
+  async 'rolls a directory back'(site, host) {
+    const { directory } = host;
+    const copy = directory.copy();
+    await site.wait(site.world.chance.magnitude(50, 2000));
+    copy.isRolledBack ||= copy.version < directory.version;
+    host.mount(copy);
+    site.world.invariant.destroy(directory);
+  },
+  async 'restores some members, and interrupts some restores'(site, host) {
+    const { chance } = site.world;
+    await site.saveBackup(site.leaders[0] ?? host);
+    const latest = site.backups.at(-1);
+    if (!latest) return;
+    if (chance.happens(0.5)) for (const one of site.hosts) crash(site, one);
+    for (const one of someHosts(site)) {
+      one.mount();
+      one.flags = { ...one.flags, ...site.foundingFlags };
+      one.restore(chance.happens(0.8) ? latest : chance.pick(site.backups), chance.happens(0.9) ? 0 : 1000);
+      if (chance.happens(0.3)) await interrupt(site, one);
+    }
+  },
+  async 'removes a member, and lets it restart'(site, host) {
+    await site.remove(host, { via: pickOther(site, host) });
+  },
+  async 'replaces a member, and may skip a step'(site, host) {
+    const { chance } = site.world;
+    const via = pickOther(site, host);
+    if (!(await site.remove(host, { via }))) return;
+    const flags = await site.add(host, { via });
+    if (chance.happens(0.85)) host.mount();
+    if (chance.happens(0.85)) host.flags = { ...host.flags, ...flags };
+  },
+  'changes the initial flags'(site) {
+    const { chance } = site.world;
+    for (const host of someHosts(site)) {
+      const flags = chance.pick<Host['flags']>([
+        site.foundingFlags,
+        { 'initial-cluster-state': 'existing' },
+        { 'initial-cluster-state': 'new' },
+        { 'initial-cluster': `${host.name}=${host.url}` },
+      ]);
+      host.flags = { ...host.flags, ...flags };
+      host.kill();
+    }
+  },
+  async 'forces a new cluster beside the old one'(site, host) {
+    host.start({ 'force-new-cluster': true });
+    if (site.world.chance.happens(0.3)) await interrupt(site, host);
+  },
+};
+
+/** Each of these faults has ended when its function returns, except that a crashed host stays down for a while. */
+export const faults: Readonly<Record<string, Mishap>> = {
+  crash,
+  'crash of a leader': (site, host) => crash(site, site.leaders[0] ?? host),
+  async partition(site) {
+    const { ports, chance } = site.world;
+    const side = someHosts(site);
+    for (const { name } of site.hosts.filter((host) => !side.includes(host))) {
+      for (const host of side) {
+        ports.network.cut(name, host.name);
+        if (chance.happens(0.8)) ports.network.cut(host.name, name);
+      }
+    }
+    await site.wait(chance.magnitude(100, 4000));
+    ports.network.heal();
+  },
+  async pause(site, { process }) {
+    process?.pause();
+    await site.wait(site.world.chance.magnitude(50, 2500));
+    process?.resume();
+  },
+  async 'disk trouble'(site, { drive }) {
+    const { chance } = site.world;
+    const forMs = chance.magnitude(50, 1500);
+    chance.pick([() => drive.fill(), () => drive.stall(forMs), () => void (drive.failsNextSync = true)])();
+    await site.wait(forMs);
+    drive.makeSpace();
+    drive.failsNextSync = false;
+  },
+};
+
+function wipe({ world }: Site, host: Host): void {
+  world.trace.note(host.name, 'is wiped');
+  world.invariant.destroy(host.directory);
+  host.mount();
+}
+
+function crash(site: Site, host: Host): void {
+  keepDown(site, host, site.world.chance.magnitude(20, 3000));
+}
+
+function keepDown({ world: { chance, scheduler } }: Site, host: Host, forMs: number): void {
+  host.kill({ losesPower: chance.happens(0.5) });
+  host.downUntilMs = scheduler.nowMs + forMs;
+}
+
+/** Crashes a host within the next few disk operations. */
+export async function interrupt(site: Site, host: Host): Promise<void> {
+  const { syncMs, writeMs } = host.drive.speed;
+  await site.wait(site.world.chance.between(0, 25 * (syncMs + writeMs)));
+  crash(site, host);
+}
+
+function someHosts({ world: { chance }, hosts }: Site): readonly Host[] {
+  return chance.shuffle(hosts).slice(0, chance.within(1, hosts.length));
+}
+
+function pickOther({ world, hosts }: Site, host: Host): Host {
+  return world.chance.pick(hosts.filter((other) => other !== host));
+}
