@@ -1,6 +1,6 @@
 /**
  * Flotilla's own lint rules, as an oxlint plugin. They reject assertions that cannot fail, tests that silently do not
- * run in CI, and code that reads input without a size limit.
+ * run in CI, code that reads input without a size limit, and removals that could cross a mount point.
  */
 
 const isString = (node) => node.type === 'TemplateLiteral' || typeof node.value === 'string';
@@ -220,6 +220,38 @@ const hiddenScenarios = {
   },
 };
 
+/** Matches a recursive removal in a command line, a shell script or a Perl script. */
+const removalCommand =
+  /\brm\s(?:[^\n;&|]*\s)?(?:-[dfv]*[rR]|--recursive)|\bfind\s.*\s-delete\b|\b(?:rmtree|remove_tree)\b/;
+
+/** The rule `no-recursive-removal`. The options of Node's `rm` must be written out, so that the rule can read them. */
+const recursiveRemovals = {
+  create(context) {
+    const message = 'This removal could cross a mount point. Use removeOwnTree, removeTree or removeTreeScript.';
+    const names = new Set(['rm', 'rmSync', 'rmdir', 'rmdirSync']);
+    const mayRecurse = ({ key, computed }) => !key || computed || (key.name ?? key.value) === 'recursive';
+    const wordsOf = (node) => node?.elements?.flatMap(wordsOf) ?? (/^\S+$/.test(node?.value ?? '') ? node.value : '_');
+    const checkText = (node, text) => {
+      if (removalCommand.test(text)) context.report({ node, message });
+    };
+    return {
+      ImportSpecifier({ imported, local }) {
+        if (names.has(imported.name)) names.add(local.name);
+      },
+      CallExpression(node) {
+        const [first, options] = node.arguments;
+        if (typeof first?.value === 'string' && options?.elements)
+          checkText(node, node.arguments.flatMap(wordsOf).join(' '));
+        if (names.has(lastName(node.callee)) && options && (options.properties?.some(mayRecurse) ?? true))
+          context.report({ node, message });
+      },
+      ArrayExpression: (node) => checkText(node, wordsOf(node).join(' ')),
+      Literal: (node) => checkText(node, String(node.value)),
+      TemplateLiteral: (node) => checkText(node, node.quasis.map(({ value }) => value.cooked).join('_')),
+    };
+  },
+};
+
 export default {
   meta: { name: 'flotilla' },
   rules: {
@@ -230,6 +262,7 @@ export default {
     'expected-error': callRule('This assertion passes for any error. Pass the expected error.', withoutExpectedError),
     'no-empty-pattern': callRule('This matches any string or array. Use /^$/ or t.strictSame.', emptyPatterns),
     'no-hidden-scenario': hiddenScenarios,
+    'no-recursive-removal': recursiveRemovals,
     'finite-limit': infiniteLimits,
     'bounded-decompression': callRule(
       'Pass maxOutputLength. For a stream, disable this rule with a comment that says what bounds the output.',

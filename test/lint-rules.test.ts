@@ -1,6 +1,6 @@
-/** Tests the lint rule `no-hidden-scenario` by running oxlint on small sample programs. */
+/** Tests Flotilla's lint rules by running oxlint on small sample programs. */
 import { spawnSync } from 'node:child_process';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import * as testRun from '@flotilla/base/test/support/test-run';
@@ -52,10 +52,10 @@ const accepted = {
 };
 
 /** Returns the indexes of the programs that the rule reports. */
-function findRefused(programs: readonly string[]): ReadonlySet<number> {
+function findRefused(rule: string, programs: readonly string[]): ReadonlySet<number> {
   const directory = mkdtempSync(join(tmpdir(), 'flotilla-lint-'));
   t.teardown(() => rmSync(directory, { recursive: true }));
-  const config = { jsPlugins: [join(root, 'test/lint-rules.js')], rules: { 'flotilla/no-hidden-scenario': 'error' } };
+  const config = { jsPlugins: [join(root, 'test/lint-rules.js')], rules: { [`flotilla/${rule}`]: 'error' } };
   writeFileSync(join(directory, '.oxlintrc.json'), JSON.stringify(config));
   for (const [index, program] of programs.entries()) writeFileSync(join(directory, `${index}.ts`), program);
   const { stdout } = spawnSync(join(root, 'node_modules/.bin/oxlint'), ['--format=json'], {
@@ -63,7 +63,7 @@ function findRefused(programs: readonly string[]): ReadonlySet<number> {
     encoding: 'utf8',
   });
   const { diagnostics } = JSON.parse(stdout) as { diagnostics: { code?: string; filename: string }[] };
-  const reported = diagnostics.filter(({ code }) => code === 'flotilla(no-hidden-scenario)');
+  const reported = diagnostics.filter(({ code }) => code === `flotilla(${rule})`);
   return new Set(reported.map(({ filename }) => Number(basename(filename, '.ts'))));
 }
 
@@ -71,7 +71,10 @@ t.test(
   'the lint rule no-hidden-scenario reports code that silently omits a test, and allows explicit skips and scaled-down inputs',
   async (t) => {
     const cases = Object.entries({ ...refused, ...accepted });
-    const found = findRefused(cases.map(([, program]) => program));
+    const found = findRefused(
+      'no-hidden-scenario',
+      cases.map(([, program]) => program),
+    );
     t.strictSame(
       cases.filter((_, index) => found.has(index)).map(([title]) => title),
       Object.keys(refused),
@@ -88,3 +91,43 @@ t.test(
     );
   },
 );
+
+t.test('the lint rule no-recursive-removal reports recursive removals by Node and by other programs', async (t) => {
+  const recursive = [
+    'rmSync(path, { recursive: true });',
+    "fs.promises.rmdir(path, { 'recursive': true });",
+    'rm(path, options);',
+    'rm(path, { ...options });',
+    "import { rm as erase } from 'node:fs/promises'; erase(path, { recursive });",
+    "run(['unshare', ...flags, 'rm', '-rf', path]);",
+    "spawn('/bin/rm', ['-f', '--recursive', path]);",
+    'run(`rm ${path} -fR`);',
+    "run('find . -type f -delete');",
+  ];
+  const programs = [
+    ...recursive,
+    'rm(path, { force: true });',
+    'mkdir(path, { recursive });',
+    "run('rm -f a; ls -r');",
+  ];
+  const found = findRefused('no-recursive-removal', programs);
+  t.strictSame(
+    programs.filter((_, index) => found.has(index)),
+    recursive,
+  );
+});
+
+t.test('of the scripts that oxlint does not read, only two that meet no mount point remove recursively', async (t) => {
+  const { workspaces } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as { workspaces: string[] };
+  const scripts = workspaces
+    .map((workspace) => join(root, workspace, 'src'))
+    .flatMap((source) => readdirSync(source, { recursive: true, encoding: 'utf8' }).map((name) => join(source, name)))
+    .filter((file) => /\.(sh|pl|cjs)$/.test(file));
+  const programs = scripts.map((file) => {
+    const text = readFileSync(file, 'utf8');
+    return file.endsWith('.cjs') ? text : `run(${JSON.stringify(text)});`;
+  });
+  const found = findRefused('no-recursive-removal', programs);
+  const names = scripts.filter((_, index) => found.has(index)).map((file) => basename(file));
+  t.strictSame(names.sort(), ['copy-layers.sh', 'remove-tree.sh']);
+});

@@ -219,7 +219,7 @@ function addLifecycleCommands(group: Command, { inSessionByName: inSession }: Ac
     .option('-s, --stop', 'stop the services first')
     .option('-v, --volumes', "also delete the services' anonymous volumes, with their data");
   withCluster(rm).action((services: string[], flags: RmFlags & ClusterFlags) =>
-    inSession(services, flags, async (session) => (await import('./down.ts')).rm(session, flags)),
+    inSession(services, flags, async (session) => (await import('./down.ts')).removeContainers(session, flags)),
   );
 }
 

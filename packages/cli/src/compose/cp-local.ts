@@ -14,12 +14,12 @@ import {
   readdirSync,
   readlinkSync,
   renameSync,
-  rmSync,
   symlinkSync,
 } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
+import { removeOwnTree } from '@flotilla/base';
 import { type Entry, copyFailure } from './cp-entries.ts';
 
 /**
@@ -81,7 +81,7 @@ export async function writeEntries(
       lutimesSync(file, mtime, mtime);
     }
   } finally {
-    rmSync(temporary, { recursive: true, force: true });
+    await removeOwnTree(temporary);
   }
 }
 

@@ -107,7 +107,7 @@ export interface RmFlags {
 /**
  * Runs `compose rm`, which removes stopped services and stopped one-off containers. It never deletes a named volume.
  */
-export async function rm(session: Session, flags: RmFlags): Promise<void> {
+export async function removeContainers(session: Session, flags: RmFlags): Promise<void> {
   if (flags.stop) await stop(session, {});
   const chosen = chosenServices(session);
   const stoppedIn = (state: ProjectState): readonly string[] =>

@@ -194,6 +194,7 @@ async function syncSteps(session: Session, trigger: Trigger) {
   const { command, environment = {}, working_dir: workdir } = trigger.exec ?? {};
   const env = Object.entries(environment).map(([key, value]) => (value === null ? key : `${key}=${value}`));
   const steps: { command: readonly string[]; input?: Buffer }[] = [];
+  // oxlint-disable-next-line flotilla/no-recursive-removal -- This repeats the user's own deletion inside their container.
   if (removed.length > 0) steps.push({ command: ['rm', '-rf', '--', ...removed] });
   if (entryCount > 0) steps.push({ command: ['tar', '-xmf', '-', '-C', '/'], input: await buffer(archive) });
   if (trigger.action === 'sync+exec' && command)

@@ -5,7 +5,7 @@
  */
 import { appendFileSync, existsSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
-import { OperatingError, endAfter, sleep, systemClock } from '@flotilla/base';
+import { OperatingError, endAfter, removeOwnTree, sleep, systemClock } from '@flotilla/base';
 import {
   type StateDirectory,
   packageFiles,
@@ -94,7 +94,7 @@ export async function upAsService(state: StateDirectory, flags: StartFlags, opti
   const wasInstalled = existsSync(service.file);
   const undo = () => (wasInstalled ? undefined : service.uninstall());
   await installService(serviceSpec(state, env)).catch((error: unknown) =>
-    endAfter(error, [undo, () => (isNew ? rmSync(state.root, { recursive: true }) : undefined)]),
+    endAfter(error, [undo, () => (isNew ? removeOwnTree(state.root) : undefined)]),
   );
   if (!isUp) {
     writeFileSync(flagsFile(state), given);

@@ -56,7 +56,7 @@ export {
   processUsage,
   readBootId,
 } from './process-table.ts';
-export { removeTree } from './remove-tree.ts';
+export { removeTree, removeTreeScript } from './remove-tree.ts';
 export { type ServiceOptions, outsideService } from './service-cgroup.ts';
 export {
   exitCodeOfSignal,

@@ -54,11 +54,11 @@ export function findContainingMount(path: string): MachineMount | undefined {
 }
 
 /**
- * Lazily unmounts everything at and below a directory, so that deleting the directory cannot delete files in those
- * mounts.
+ * Lazily unmounts everything at and below a directory, so that the directory can be removed.
+ * @param onUnmounted is called with each mount point
  * @throws OperatingError `UNMOUNT_FAILED` if `umount` fails
  */
-export async function unmountBelow(directory: string): Promise<void> {
+export async function unmountBelow(directory: string, onUnmounted?: (point: string) => void): Promise<void> {
   if (!existsSync(directory) || !existsSync('/proc/self/mountinfo')) return;
   const real = realpathSync(directory);
   const last = (): MachineMount | undefined => machineMounts().findLast(({ point }) => isBelow(point, real));
@@ -66,6 +66,7 @@ export async function unmountBelow(directory: string): Promise<void> {
   for (let mount = last(); mount; mount = last()) {
     const { code, stderr } = await runProgram(['umount', '--lazy', mount.point], { env: toolEnvironment() });
     if (code !== 0) throw new OperatingError('UNMOUNT_FAILED', `${mount.point} can't be unmounted: ${stderr.trim()}`);
+    onUnmounted?.(mount.point);
   }
 }
 

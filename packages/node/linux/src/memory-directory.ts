@@ -7,7 +7,7 @@
 import { createHash } from 'node:crypto';
 import { chmodSync, existsSync, lstatSync, mkdtempSync, readdirSync, readlinkSync, rmSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { isRecord, markHandled } from '@flotilla/base';
+import { isRecord, markHandled, removeIfEmpty } from '@flotilla/base';
 import { readJson, writeJson } from './atomic-file.ts';
 import { type ProcessIdentity, identifyChild, isRunning } from './process-table.ts';
 import { removeTree } from './remove-tree.ts';
@@ -81,7 +81,9 @@ export function openMemoryDirectory(onDisk: string, mode = 0o700): MemoryDirecto
     entries,
     removeIfEmpty() {
       const path = existing();
-      if (path !== undefined && entries().size === 0) rmSync(path, { recursive: true, force: true });
+      if (path === undefined || entries().size > 0) return;
+      rmSync(join(path, ownerFile), { force: true });
+      removeIfEmpty(path);
     },
   };
 }

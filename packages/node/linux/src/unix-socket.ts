@@ -3,7 +3,17 @@
  * bytes as a socket path.
  */
 import { once } from 'node:events';
-import { chmodSync, closeSync, existsSync, mkdtempSync, openSync, rmSync, symlinkSync } from 'node:fs';
+import {
+  chmodSync,
+  closeSync,
+  existsSync,
+  mkdtempSync,
+  openSync,
+  rmSync,
+  rmdirSync,
+  symlinkSync,
+  unlinkSync,
+} from 'node:fs';
 import { type Socket, connect, createServer } from 'node:net';
 import { basename, dirname, join, resolve } from 'node:path';
 import { errorCodeOf } from '@flotilla/base';
@@ -23,7 +33,13 @@ export function shortenSocketPath(path: string): { readonly path: string; releas
   const directory = mkdtempSync('/tmp/flotilla-');
   const link = join(directory, 'link');
   symlinkSync(resolve(dirname(path)), link);
-  return { path: join(link, basename(path)), release: () => rmSync(directory, { recursive: true }) };
+  return {
+    path: join(link, basename(path)),
+    release() {
+      unlinkSync(link);
+      rmdirSync(directory);
+    },
+  };
 }
 
 /** Connects to a Unix socket. Resolves to undefined if the socket does not exist or no process listens on it. */

@@ -265,9 +265,9 @@ t.test('measureDirectoryUsage agrees with du for a tree whose paths exceed PATH_
 
 t.test('removeTree names the path in its error if a tree cannot be removed', options, async (t) => {
   sh('mkdir -p /run/stuck/mounted; mount -t tmpfs none /run/stuck/mounted');
-  await t.rejects(removeTree('/run/stuck'), { code: 'EBUSY', message: 'failed to remove /run/stuck: EBUSY' });
   sh('touch /run/stuck/mounted/file; mount -o remount,bind,ro /run/stuck/mounted');
-  await t.rejects(removeTree('/run/stuck'), { code: 'EROFS' });
+  const file = '/run/stuck/mounted/file';
+  await t.rejects(removeTree(file), { code: 'EROFS', message: `failed to remove ${file}: EROFS` });
 });
 
 t.test(

@@ -38,7 +38,8 @@ function placeSocket(wanted: string): { readonly socketPath: string; readonly cl
   );
   if (socketPath !== undefined) return { socketPath };
   const directory = mkdtempSync('/tmp/flotilla-');
-  return { socketPath: join(directory, basename(wanted)), cleanup: registerCleanupHook('rm -r "$1"', [directory]) };
+  const shortPath = join(directory, basename(wanted));
+  return { socketPath: shortPath, cleanup: registerCleanupHook('rm -f "$1"; rmdir "$2"', [shortPath, directory]) };
 }
 
 export async function startConnectProxy({ dial, logger, ...options }: ConnectProxyOptions): Promise<ConnectProxy> {

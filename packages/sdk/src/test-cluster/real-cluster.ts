@@ -5,10 +5,17 @@
  */
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { mkdtemp, readFile, readdir, rm } from 'node:fs/promises';
+import { mkdtemp, readFile, readdir } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { OperatingError, errorCodeOf, errorMessageOf, systemClock, systemRandomness } from '@flotilla/base';
+import {
+  OperatingError,
+  errorCodeOf,
+  errorMessageOf,
+  removeOwnTree,
+  systemClock,
+  systemRandomness,
+} from '@flotilla/base';
 import { stateDirectory } from '@flotilla/cluster';
 import { saveCodeCache } from '@flotilla/cluster/code-cache';
 import {
@@ -99,11 +106,11 @@ async function run(wanted: RealClusterOptions, signal: AbortSignal): Promise<voi
       await once(signal, 'abort');
     });
   } finally {
-    // `destroyState` runs first, because volumes may contain files that belong to subordinate IDs, which a plain `rm`
-    // cannot remove.
+    // `destroyState` runs first, because volumes may contain files that belong to subordinate IDs, which
+    // `removeOwnTree` cannot remove.
     for (const entry of await readdir(stateBase, { withFileTypes: true }))
       if (entry.isDirectory()) await destroyState(stateDirectory(entry.name, stateBase), systemClock);
-    await rm(stateBase, { recursive: true, force: true, maxRetries: 3 });
+    await removeOwnTree(stateBase);
   }
 }
 

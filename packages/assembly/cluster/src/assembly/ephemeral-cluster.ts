@@ -3,10 +3,10 @@
  * components communicate over sockets, as in any other cluster. Other users of the machine cannot access the cluster,
  * because its credentials are generated at each start.
  */
-import { mkdtemp, readFile, rm } from 'node:fs/promises';
+import { mkdtemp, readFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { type Logger, endAfter, silentLogger, systemClock, systemRandomness } from '@flotilla/base';
+import { type Logger, endAfter, removeOwnTree, silentLogger, systemClock, systemRandomness } from '@flotilla/base';
 import { type AdminClients, requireProvided } from '../manager/component.ts';
 import type { Catalog } from '../plan/catalog.ts';
 import { standardComponents } from '../plan/standard-components.ts';
@@ -85,6 +85,6 @@ export async function startEphemeralCluster(options: EphemeralClusterOptions): P
   } finally {
     // The components have already read their files. Deleting the state directory now means that a killed test leaves no
     // files behind.
-    await rm(state.root, { recursive: true, force: true });
+    await removeOwnTree(state.root);
   }
 }

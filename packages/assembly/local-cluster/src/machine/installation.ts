@@ -2,9 +2,9 @@
  * Detects when the Node.js or Flotilla installation that started a cluster is removed or replaced while the cluster is
  * running.
  */
-import { existsSync, readFileSync, rmSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { type Clock, errorMessageOf, followFile, sleep } from '@flotilla/base';
+import { type Clock, errorMessageOf, followFile, removeOwnTree, sleep } from '@flotilla/base';
 import { findNodeProgram, runProgram } from '@flotilla/base/child-process';
 import { type StateDirectory, packageFiles } from '@flotilla/cluster';
 import { toolEnvironment } from '@flotilla/linux';
@@ -84,6 +84,6 @@ async function findNodeProblem(missing: string, signal: AbortSignal): Promise<st
 }
 
 /** Removes the copy of Node.js, if one was made. No process of the cluster may be running. */
-export function removeNodeCopy(state: StateDirectory): void {
-  rmSync(dirname(state.nodeCopy), { recursive: true, force: true });
+export async function removeNodeCopy(state: StateDirectory): Promise<void> {
+  await removeOwnTree(dirname(state.nodeCopy));
 }

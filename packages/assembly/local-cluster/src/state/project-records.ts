@@ -12,7 +12,7 @@
 import { randomBytes } from 'node:crypto';
 import { existsSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { errorCodeOf } from '@flotilla/base';
+import { errorCodeOf, removeIfEmpty } from '@flotilla/base';
 import { anyText, openRecord, optional } from '@flotilla/base/schema';
 import { type StateDirectory, makeDirectory, projectMarker, projectsDirectory } from '@flotilla/cluster';
 import { readRecord, writeRecord } from './records.ts';
@@ -112,12 +112,16 @@ export function hasUnfinishedMigration(project: Project): boolean {
   return existsSync(migrationDirectory(project));
 }
 
+const isRecordFile = (name: string): boolean => name.startsWith(recordName);
+
 /** Returns true if the project has any state besides its record, that is, a cluster or an unfinished migration. */
 export function hasState({ base }: Project): boolean {
-  return entriesIn(base).some((name) => !name.startsWith(recordName));
+  return entriesIn(base).some((name) => !isRecordFile(name));
 }
 
 /** Removes a project's record, unless the project still has a cluster or an unfinished migration. */
 export function forgetEmptyProject(project: Project): void {
-  if (!hasState(project)) rmSync(project.base, { recursive: true, force: true });
+  if (hasState(project)) return;
+  for (const name of entriesIn(project.base).filter(isRecordFile)) rmSync(join(project.base, name), { force: true });
+  removeIfEmpty(project.base);
 }

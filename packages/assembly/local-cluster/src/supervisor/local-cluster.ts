@@ -157,7 +157,7 @@ async function launchCluster(
   const requested = withNodes(options.config, nodeChanges.added);
   const config = await prepareStart({ ...options, portLocks, config: requested }, state);
   // A cluster that was killed may have left behind its copy of the Node.js executable, possibly of a different version.
-  removeNodeCopy(state);
+  await removeNodeCopy(state);
   if (resetsNodes) writeNodeChanges(state, nodeChanges);
   const startConfig = { ...config, kubelets: config.kubelets.slice(0, options.config.kubelets.length) };
   const { ranges, notices, release } = await claimRanges(config, state, options.randomness);

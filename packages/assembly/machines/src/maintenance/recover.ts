@@ -62,7 +62,7 @@ export async function recoverCluster({ snapshot, force }: RecoverRequest, contex
   if (keptIn !== undefined) renameSync(data, keptIn);
   renameSync(`${data}.new`, data);
   await syncDirectory(dirname(data));
-  if (keptIn !== undefined) removeSpareSegments(keptIn);
+  if (keptIn !== undefined) await removeSpareSegments(keptIn);
   report(`made a new store of revision ${revision}, with this server as its only member`);
   await service.start();
   await awaitProcesses(context);

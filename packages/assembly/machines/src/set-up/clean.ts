@@ -2,9 +2,9 @@
  * Removes everything that Flotilla has put on a machine, except the data of PersistentVolumes. The machine's supervisor
  * must already have stopped.
  */
-import { existsSync, readdirSync, rmSync, rmdirSync } from 'node:fs';
+import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { errorCodeOf, sleep } from '@flotilla/base';
+import { errorCodeOf, errorMessageOf, removeIfEmpty, sleep } from '@flotilla/base';
 import { type MachineRecord, type StateDirectory, machineRunDirectory } from '@flotilla/cluster';
 import { endPods } from '@flotilla/cluster/kubelet';
 import { csiRecordsIn, removeLogsOfKubelet } from '@flotilla/kubelet';
@@ -49,26 +49,27 @@ export async function cleanMachine(context: MachineContext, record: MachineRecor
   const { nodeName, runtime } = record;
   const { root, kubeconfig, etcdctl, apiServers, running, volumes, machine, generation, origin } = state;
   const node = state.node(nodeName);
+  const remove = (path: string): Promise<void> => reportKeptMounts(removeTree(path), report);
   if (hasNodeRun(state)) {
     await (runtime.type === 'containerd' ? removeContainerdPods(runtime.endpoint, report) : endPods(node));
     // The CSI directories are only unmounted if Flotilla's kubelet has used CSI volumes, because they may otherwise
     // belong to another kubelet.
     const csi = existsSync(csiRecordsIn(node)) ? ['pods', 'plugins'].map((name) => join(csiDirectory, name)) : [];
-    // Volumes are unmounted first, because a volume may be a bind mount of the user's files, which must not be deleted.
-    for (const directory of [node, ...csi]) await unmountBelow(directory);
-    await cleanNodeNetwork();
-    removeLogsOfKubelet({ logDirectory: nodeLogDirectory, dataDirectory: node });
+    // The mounts of pods are in these directories. A mount anywhere else is the administrator's, and stays.
+    for (const directory of [node, ...csi]) await unmountBelow(directory, (point) => report(`unmounted ${point}`));
+    await reportKeptMounts(cleanNodeNetwork(), report);
+    await removeLogsOfKubelet({ logDirectory: nodeLogDirectory, dataDirectory: node, remove });
     for (const name of ['pods', 'containers']) removeIfEmpty(join(nodeLogDirectory, name));
     removePluginSockets();
   }
   const forwarding = restoreForwarding();
   if (forwarding !== undefined) report(forwarding);
-  for (const directory of [...ownDirectories(state), restoreScratch(state)]) await removeTree(directory);
+  for (const directory of [...ownDirectories(state), restoreScratch(state)]) await remove(directory);
   await removeImages(context, record);
   if (hasSystemd()) await removeCgroupOfPods(context);
   // The machine record is removed last, so that an interrupted cleanup can be repeated.
   const files = [kubeconfig, etcdctl, apiServers, generation, origin, running, join(root, '.gitignore'), machine];
-  for (const file of [state.restoreProgress, state.addresses, ...files]) await removeTree(file);
+  for (const file of [state.restoreProgress, state.addresses, ...files]) await remove(file);
   if (existsSync(volumes) && readdirSync(volumes).length > 0) report(`the data of the volumes is kept in ${volumes}`);
   for (const directory of [volumes, root, machineRunDirectory]) removeIfEmpty(directory);
 }
@@ -89,7 +90,7 @@ async function removeImages({ state, clock, report }: MachineContext, record: Ma
   for (const { id } of pulled) await remove(id);
   const isNeeded = store.heldImages().size > 0 || list().length > 0;
   if (isNeeded) report(`the images in ${directory} are kept: \`flotilla image rm\` removes them`);
-  else await removeTree(directory);
+  else await reportKeptMounts(removeTree(directory), report);
 }
 
 /**
@@ -120,10 +121,12 @@ async function removeContainerdPods(endpoint: string, report: MachineContext['re
     report(`a pod is left in containerd (\`crictl rmp\` removes it): ${error}`);
 }
 
-function removeIfEmpty(directory: string): void {
+/** Waits for a removal. A mount point that it has kept is reported, and does not stop the cleanup. */
+async function reportKeptMounts(removal: Promise<void>, report: MachineContext['report']): Promise<void> {
   try {
-    rmdirSync(directory);
+    await removal;
   } catch (error) {
-    if (!['ENOENT', 'ENOTEMPTY', 'EBUSY', 'ENOTDIR'].includes(errorCodeOf(error) ?? '')) throw error;
+    if (errorCodeOf(error) !== 'MOUNT_POINT_KEPT') throw error;
+    report(errorMessageOf(error));
   }
 }

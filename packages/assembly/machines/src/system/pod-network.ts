@@ -130,6 +130,6 @@ function blocked(nodeName: string, silent: readonly Node[]): string {
  * Idempotent.
  */
 export async function cleanNodeNetwork(): Promise<void> {
-  await removeMachineNetwork(cniDirectory);
   for (const file of [nodeVolumesPath, policiesLoadedFile]) rmSync(file, { force: true });
+  await removeMachineNetwork(cniDirectory);
 }

@@ -383,7 +383,10 @@ t.test(
     done
     perl -MSocket -e 'socket my $s, AF_UNIX, SOCK_STREAM, 0; bind $s, pack_sockaddr_un "${plugins}/kubelet.sock" or die $!'`);
     await cleanMachine(context, { ...serverRecord, runtime });
-    t.match(context.said().join('\n'), /^its pods were not removed, because containerd does not answer.*$/);
+    t.match(
+      context.said().join('\n'),
+      /^its pods were not removed, because containerd does not answer.*(\nunmounted \S+){3}$/,
+    );
     const paths = [
       '/run/user-files/photo',
       context.state.root,
@@ -403,6 +406,22 @@ t.test(
     await cleanMachine(context, { ...serverRecord, runtime });
     t.notOk(existsSync(plugins), "the plugins' directory goes once it is empty");
     t.ok(existsSync(foreignLog), "the log of another kubelet's pod stays");
+  },
+);
+
+t.test(
+  "cleanMachine keeps and reports the administrator's mounts, and finishes the cleanup",
+  onOwnSystem,
+  async (t) => {
+    const context = createContext(t, { 'snapshots/': '', 'logs/archive/': '', 'logs/node.log': '', 'pki/ca.key': '' });
+    const { snapshots, logs, pki } = context.state;
+    createFiles('/run/share', { backup: '' });
+    sh(`mount --bind /run/share ${snapshots}; mount --bind /run/share ${logs}/archive`);
+    await cleanMachine(context, serverRecord);
+    const kept = [`${snapshots}/backup`, `${logs}/archive/backup`];
+    t.strictSame([...kept, `${logs}/node.log`, pki].filter(existsSync), kept);
+    t.match(context.said(), [`mounted at ${logs}/archive are kept`, `mounted at ${snapshots} are kept`]);
+    sh(`umount ${snapshots} ${logs}/archive`);
   },
 );
 

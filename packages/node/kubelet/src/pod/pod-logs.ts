@@ -20,7 +20,7 @@ import {
   symlinkSync,
 } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
-import { type Logger, errorCodeOf, errorMessageOf } from '@flotilla/base';
+import { type Logger, errorCodeOf, errorMessageOf, removeOwnTree } from '@flotilla/base';
 import { type RuntimeService, removeLog } from '@flotilla/cri';
 import { type PodIdentity, podLogDirectory, podsDirectoryIn } from './pod-identity.ts';
 
@@ -40,8 +40,8 @@ export interface PodLogs {
   /** Creates the log symlinks for the containers that an earlier kubelet process has started. */
   linkAll(runtime: RuntimeService): Promise<void>;
   removeContainer(pod: PodIdentity, container: LoggedContainer): void;
-  removePod(pod: PodIdentity): void;
-  removeOrphans(isOrphan: (uid: string) => boolean): void;
+  removePod(pod: PodIdentity): Promise<void>;
+  removeOrphans(isOrphan: (uid: string) => boolean): Promise<void>;
 }
 
 export interface PodLogsOptions {
@@ -99,14 +99,13 @@ export function openPodLogs({ directory, pathInPods, formerDirectory, logger }: 
       rmSync(linkOf(pod, container), { force: true });
       removeLog(fileOf(pods, pod, container));
     },
-    removePod(pod) {
-      for (const root of [pods, formerDirectory])
-        rmSync(podLogDirectory(root, { metadata: pod }), { recursive: true, force: true });
+    async removePod(pod) {
+      for (const root of [pods, formerDirectory]) await removeOwnTree(podLogDirectory(root, { metadata: pod }));
       removeDanglingLinks(directory, `${pod.name}_`.slice(0, maxStemLength));
     },
-    removeOrphans(isOrphan) {
-      removePodLogs(directory, isOrphan);
-      removePodDirectories(formerDirectory, isOrphan);
+    async removeOrphans(isOrphan) {
+      await removePodLogs(directory, isOrphan);
+      await removePodDirectories(formerDirectory, isOrphan);
     },
   };
 }
@@ -115,28 +114,39 @@ export function openPodLogs({ directory, pathInPods, formerDirectory, logger }: 
  * Removes the logs and log symlinks of all pods of a stopped kubelet from its node's /var/log. The logs of other
  * kubelets are kept.
  */
-export function removeLogsOfKubelet({
+export async function removeLogsOfKubelet({
   logDirectory,
   dataDirectory,
+  remove,
 }: {
   readonly logDirectory: string;
   readonly dataDirectory: string;
-}): void {
+  /** Removes the log directory of one pod. */
+  readonly remove: (directory: string) => Promise<void>;
+}): Promise<void> {
   const own = new Set(namesIn(podsDirectoryIn(dataDirectory)));
-  removePodLogs(logDirectory, (uid) => own.has(uid));
+  await removePodLogs(logDirectory, (uid) => own.has(uid), remove);
 }
 
-function removePodLogs(directory: string, isChosen: (uid: string) => boolean): void {
-  if (removePodDirectories(join(directory, 'pods'), isChosen) > 0) removeDanglingLinks(directory);
+async function removePodLogs(
+  directory: string,
+  isChosen: (uid: string) => boolean,
+  remove = removeOwnTree,
+): Promise<void> {
+  if ((await removePodDirectories(join(directory, 'pods'), isChosen, remove)) > 0) removeDanglingLinks(directory);
 }
 
 /** Removes the log directories of the pods whose UID `isChosen` accepts. Returns the number of removed directories. */
-function removePodDirectories(root: string, isChosen: (uid: string) => boolean): number {
+async function removePodDirectories(
+  root: string,
+  isChosen: (uid: string) => boolean,
+  remove = removeOwnTree,
+): Promise<number> {
   const chosen = namesIn(root).filter((name) => {
     const [, , uid] = name.split('_');
     return uid !== undefined && isChosen(uid);
   });
-  for (const name of chosen) rmSync(join(root, name), { recursive: true, force: true });
+  for (const name of chosen) await remove(join(root, name));
   return chosen.length;
 }
 

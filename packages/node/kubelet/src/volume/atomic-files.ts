@@ -21,7 +21,6 @@ import {
   readdirSync,
   readlinkSync,
   renameSync,
-  rmSync,
   symlinkSync,
   writeFileSync,
 } from 'node:fs';
@@ -63,9 +62,9 @@ export async function writeFilesAtOnce(
   }
   await prepare?.(draft);
   const next = join(directory, '..data_tmp');
-  rmSync(next, { recursive: true, force: true });
+  await removeTree(next);
   if (linkTarget(join(directory, dataLink)) === undefined) {
-    rmSync(join(directory, dataLink), { recursive: true, force: true });
+    await removeTree(join(directory, dataLink));
   }
   symlinkSync(draft.slice(directory.length + 1), next);
   renameSync(next, join(directory, dataLink));

@@ -71,7 +71,7 @@ export function createPodCleanup({
       const { uid } = podIdentityOf(pod);
       const { sandboxes } = await readPodView(runtime, uid);
       for (const { id } of sandboxes) await runtime.removePodSandbox({ pod_sandbox_id: id });
-      logs.removePod(podIdentityOf(pod));
+      await logs.removePod(podIdentityOf(pod));
       await directories.remove(uid);
     },
     async removeOrphanedFiles(isOrphan) {
@@ -80,7 +80,7 @@ export function createPodCleanup({
       // Logs of a pod without a pod directory are assumed to belong to another kubelet, and are never removed. So a
       // pod's logs must be removed before its directory, here and in `removePod`.
       const orphans = new Set(directories.uids().filter(isOrphan));
-      logs.removeOrphans((uid) => orphans.has(uid));
+      await logs.removeOrphans((uid) => orphans.has(uid));
       for (const uid of orphans) if (isOrphan(uid) && !mounted.has(uid)) await directories.remove(uid);
       await keptLayers.removeUnwanted();
     },

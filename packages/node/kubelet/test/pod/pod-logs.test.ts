@@ -30,7 +30,7 @@ async function checkUpgrade(t: Test, directory: string): Promise<void> {
     readFileSync(join(directory, `containers/web_shop_main-${'0'.repeat(61)}abc.log`), 'utf8'),
     'before\nafter\n',
   );
-  logs.removePod(pod);
+  await logs.removePod(pod);
   t.strictSame(
     [former, join(directory, 'pods'), join(directory, 'containers')].flatMap((one) => readdirSync(one)),
     [],
@@ -65,7 +65,7 @@ t.test('a log symlink is removed with its container or pod, and the files of oth
   for (const attempt of [0, 1]) logs.link(pod, { id: `c${attempt}`, name: 'main', attempt });
   logs.link({ ...pod, name: 'db', uid: 'u2' }, { id: 'c2', name: 'main', attempt: 0 });
   logs.removeContainer(pod, { id: 'c0', name: 'main', attempt: 0 });
-  logs.removeOrphans((uid) => uid !== 'u1');
+  await logs.removeOrphans((uid) => uid !== 'u1');
   t.strictSame(links(), ['foreign.log', 'own.log', 'web_shop_main-c1.log']);
   t.strictSame(readdirSync(join(directory, 'pods')), ['notes', 'shop_web_u1']);
   t.notOk(existsSync(join(directory, 'pods/shop_web_u1/main/0.log')));

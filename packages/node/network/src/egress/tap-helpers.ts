@@ -12,7 +12,7 @@ import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { assert, endAfter, sleep, systemClock, timeoutSignal, findTemporaryDirectory } from '@flotilla/base';
 import { readScript } from '@flotilla/base/child-process';
-import { isInstalled, registerCleanupHook } from '@flotilla/linux';
+import { isInstalled, registerCleanupHook, removeTreeScript } from '@flotilla/linux';
 import { type ProviderChild, startChild } from './child.ts';
 import type { GatewayNamespace, Provider, ProviderContext } from './provider.ts';
 
@@ -56,7 +56,7 @@ export const startSlirp: Provider = async (context) => {
 export const startPasta: Provider = async (context) => {
   // Register the cleanup before making the directory, so that a kill at any moment leaves no directory behind.
   const directory = join(findTemporaryDirectory(), `flotilla-pasta-${randomUUID()}`);
-  const cleanup = registerCleanupHook('rm -rf "$1"', [directory]);
+  const cleanup = registerCleanupHook(removeTreeScript, [directory]);
   const pidFile = join(directory, 'pid');
   try {
     mkdirSync(directory, { mode: 0o700 });

@@ -6,6 +6,7 @@
 import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { probeAddressIn } from '@flotilla/api';
+import { removeOwnTree } from '@flotilla/base';
 import { readScript } from '@flotilla/base/child-process';
 import { runNft, writeJson } from '@flotilla/linux';
 import { admissionTable } from './admission-rules.ts';
@@ -24,6 +25,9 @@ import { arpTable, linkTable } from './link-rules.ts';
 import { hasFirewall } from './machine-firewall.ts';
 import { nodeTable } from './node-rules.ts';
 import { runScript, runTool } from './run-tool.ts';
+
+/** The directory in which the CNI plugin `host-local` records the addresses of pods. */
+const cniDataDirectory = '/run/flotilla/cni';
 
 /** A shell script that removes the kubelet's routes, its tunnel and its tables. */
 export const routesRemoval = `ip -4 route flush proto ${routeProtocol}
@@ -88,7 +92,7 @@ export async function writeCniConfig(directory: string, { nodeAddress, ownRanges
   const { mtu } = findUplink(await readKernelNetwork(ownRanges), nodeAddress);
   const ipam = {
     type: 'host-local',
-    dataDir: '/run/flotilla/cni',
+    dataDir: cniDataDirectory,
     ranges: ownRanges.map((subnet) => [{ subnet }]),
     routes: [{ dst: '0.0.0.0/0' }],
   };
@@ -103,4 +107,5 @@ export async function removeMachineNetwork(cniDirectory: string): Promise<void> 
   await runTool(['sh', '-c', `${routesRemoval}\ntrue`]);
   await runScript(new URL('./remove-network.sh', import.meta.url));
   await distrustInFirewalld();
+  await removeOwnTree(cniDataDirectory);
 }

@@ -5,7 +5,6 @@ nft list tables | grep ' flotilla-' | while read -r table; do nft delete $table;
 iptables -w -S | grep -F flotilla-pods | while read -r _ rule; do iptables -w -D $rule; done
 ip link delete flotilla-probe
 ip netns delete flotilla-probe
-rm -rf /run/flotilla/cni
 # `ip netns` bind-mounts /run/netns onto itself. The mount can be removed safely, because `ip netns` recreates it when
 # needed.
 if [ -z "$(ls -A /run/netns)" ] && grep -q ' /netns /run/netns ' /proc/self/mountinfo; then umount /run/netns && rmdir /run/netns; fi

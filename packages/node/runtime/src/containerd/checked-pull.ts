@@ -6,10 +6,18 @@
  * Images from a registry that an administrator has configured in containerd are still pulled by containerd, because
  * only containerd knows that registry's mirrors and certificates.
  */
-import { existsSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
-import { rm } from 'node:fs/promises';
+import { existsSync, mkdirSync, mkdtempSync } from 'node:fs';
 import { join } from 'node:path';
-import { OperatingError, type TargetCheck, checkName, errorCodeOf, isRecord, errorMessageOf } from '@flotilla/base';
+import {
+  OperatingError,
+  type TargetCheck,
+  checkName,
+  errorCodeOf,
+  isRecord,
+  errorMessageOf,
+  markHandled,
+  removeOwnTree,
+} from '@flotilla/base';
 import type { ImageService, PullImageRequest } from '@flotilla/cri';
 import {
   type RegistrySettings,
@@ -34,7 +42,9 @@ interface CheckedPullOptions extends ImageImportOptions {
 export function withCheckedPulls(images: ImageService, options: CheckedPullOptions): ImageService {
   const { client, registries, clock } = options;
   const parent = join(options.importDirectory, 'pulls');
-  rmSync(parent, { recursive: true, force: true });
+  // Remove what an earlier process has left. If that fails, each download tries again, and reports the error.
+  let cleared = removeOwnTree(parent);
+  markHandled(cleared);
   /**
    * Maps each image name to its most recent pull. Pulls of the same name run one after another, so that the replicas of
    * a Deployment download the image only once.
@@ -43,6 +53,7 @@ export function withCheckedPulls(images: ImageService, options: CheckedPullOptio
 
   const download = async (name: string, { auth, check }: PullImageRequest, signal: AbortSignal): Promise<string> => {
     signal.throwIfAborted();
+    await (cleared = cleared.catch(() => removeOwnTree(parent)));
     mkdirSync(parent, { recursive: true, mode: 0o700 });
     const directory = mkdtempSync(join(parent, 'pull-'));
     const library = openImageLibrary({ directory, registries, clock });
@@ -59,7 +70,7 @@ export function withCheckedPulls(images: ImageService, options: CheckedPullOptio
       throw new OperatingError('REGISTRY_UNAVAILABLE', message, { cause: error });
     } finally {
       await library.close();
-      await rm(directory, { recursive: true, force: true });
+      await removeOwnTree(directory);
     }
   };
 

@@ -3,7 +3,7 @@
  * on the pod's cgroup, as Kubernetes does. runc creates this cgroup in every hierarchy together with the sandbox, but
  * does not remove it.
  */
-import { rmSync } from 'node:fs';
+import { removeOwnTree } from '@flotilla/base';
 import type { PodSandboxMetadata } from '@flotilla/cri';
 import {
   type Cgroup,
@@ -99,7 +99,7 @@ export const systemdDriver: CgroupDriver = {
     if (isShuttingDown) return;
     await systemctl('stop', sliceOf(pod));
     // The slice's drop-in files are deleted directly, because `systemctl revert` would reload all units.
-    rmSync(`/run/systemd/system.control/${sliceOf(pod)}.d`, { recursive: true, force: true });
+    await removeOwnTree(`/run/systemd/system.control/${sliceOf(pod)}.d`);
     // On cgroup v1, runc also creates the pod's cgroup in hierarchies that systemd does not manage, so those
     // directories are removed here.
     removeCgroup(locatePodCgroup(systemdDriver, pod));

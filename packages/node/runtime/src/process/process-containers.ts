@@ -7,7 +7,7 @@
  * adopts or kills it.
  */
 import { randomBytes } from 'node:crypto';
-import { mkdirSync, rmSync } from 'node:fs';
+import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import {
   type AsyncQueue,
@@ -177,7 +177,7 @@ export class ProcessContainers implements RuntimeService {
     for (const { record } of sandbox.containers) await this.removeContainer({ container_id: record.id });
     // A concurrent call may have removed the sandbox in the meantime.
     if (!this.#sandboxes.delete(id)) return;
-    rmSync(this.#sandboxStore.directoryOf(id), { recursive: true, force: true });
+    await removeTree(this.#sandboxStore.directoryOf(id));
   }
 
   async podSandboxStatus({ pod_sandbox_id: id }: { readonly pod_sandbox_id: string }): Promise<{

@@ -16,7 +16,7 @@ import {
   findTemporaryDirectory,
 } from '@flotilla/base';
 import { hostImage, type RuntimeService } from '@flotilla/cri';
-import { missingPackages, registerCleanupHook } from '@flotilla/linux';
+import { missingPackages, registerCleanupHook, removeTreeScript } from '@flotilla/linux';
 import { abisOfMachine } from './init/syscalls.ts';
 import { openSandboxRuntime } from './sandbox-runtime.ts';
 import { openClusterNamespaces, type OwnedNamespaces } from '../namespaces/cluster-namespaces.ts';
@@ -87,7 +87,7 @@ async function openTestedNamespaces(): Promise<OwnedNamespaces> {
  * A shell script that removes the directory of the trial pod, which checks that the sandbox runtime works. It retries
  * because the pod may keep writing for a moment after the process that owns its namespaces has died.
  */
-const removal = 'for attempt in 1 2 3 4 5; do rm -rf "$1" && break; sleep 1; done';
+const removal = `for attempt in 1 2 3 4 5; do (${removeTreeScript}) && break; sleep 1; done`;
 
 async function startTrialPod(namespaces: OwnedNamespaces): Promise<void> {
   // Register the cleanup before making the directory, so that a kill at any moment leaves no directory behind.

@@ -19,7 +19,7 @@ import {
   statfsSync,
 } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { type Clock, type Logger, errorMessageOf, sleep } from '@flotilla/base';
+import { type Clock, type Logger, errorMessageOf, removeOwnTree, sleep } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
 import type { Files } from './files.ts';
 import { logName } from './wal-directory.ts';
@@ -84,8 +84,8 @@ export function reserveSegments(files: Files, options: SegmentReserveOptions): F
 }
 
 /** Deletes the spare segment files of a data directory. Call this when no member will use the directory again. */
-export function removeSpareSegments(directory: string): void {
-  rmSync(spareDirectory({ directory }), { recursive: true, force: true });
+export async function removeSpareSegments(directory: string): Promise<void> {
+  await removeOwnTree(spareDirectory({ directory }));
 }
 
 const spareDirectory = ({ directory }: { readonly directory: string }): string => join(directory, 'reserve');

@@ -7,9 +7,8 @@
  * to the thread. If such a write stalls, it blocks the whole process once, and later writes use the thread again.
  */
 import { closeSync, constants, mkdirSync, openSync, readFile, readdirSync } from 'node:fs';
-import { rm } from 'node:fs/promises';
 import { promisify } from 'node:util';
-import { errorCodeOf } from '@flotilla/base';
+import { errorCodeOf, removeOwnTree } from '@flotilla/base';
 import { DiskLatency } from './disk-latency.ts';
 import { FileRequests } from './file-requests.ts';
 import type { FileWrite, Files, OpenFile } from './files.ts';
@@ -63,7 +62,7 @@ export function createSystemFiles(options: SystemFilesOptions = {}): Files {
       }
     },
     async remove(path) {
-      await rm(path, { recursive: true, force: true });
+      await removeOwnTree(path);
     },
     async syncDirectory(path) {
       if (!syncs) return;

@@ -7,10 +7,10 @@
  * same before and after the linking.
  */
 import { constants } from 'node:fs';
-import { copyFile, link, mkdir, open, readdir, rm, stat } from 'node:fs/promises';
+import { copyFile, link, mkdir, open, readdir, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { errorCodeOf, syncDirectory } from '@flotilla/base';
+import { errorCodeOf, removeOwnTree, syncDirectory } from '@flotilla/base';
 
 const attempts = 50;
 const pauseMs = 20;
@@ -29,11 +29,11 @@ const noLinks = new Set(['EPERM', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS', 'EMLINK', '
  */
 export async function copyAtRest(from: string, to: string): Promise<boolean> {
   for (let attempt = 0; attempt < attempts; attempt++) {
-    await rm(to, { recursive: true, force: true });
+    await removeOwnTree(to);
     if (await copyUnlessChanged(from, to)) return true;
     await sleep(pauseMs);
   }
-  await rm(to, { recursive: true, force: true });
+  await removeOwnTree(to);
   return false;
 }
 

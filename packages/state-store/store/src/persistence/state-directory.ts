@@ -9,9 +9,9 @@
  * busy.
  */
 import { type Dirent, mkdirSync, readFileSync, readdirSync } from 'node:fs';
-import { readdir, rm, stat } from 'node:fs/promises';
+import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { errorCodeOf, writeFileAtomically, writeFileDurably } from '@flotilla/base';
+import { errorCodeOf, removeOwnTree, writeFileAtomically, writeFileDurably } from '@flotilla/base';
 import { copyAtRest } from './generation-copy.ts';
 import type { MemoryDatabases } from './database/memory-database.ts';
 import type { SyncOptions } from './database/state-database.ts';
@@ -66,7 +66,7 @@ export function openStateDirectory(path: string, { syncs = true }: SyncOptions =
         throw error;
       }
     },
-    removeGeneration: (name) => rm(join(path, name), { recursive: true, force: true }),
+    removeGeneration: (name) => removeOwnTree(join(path, name)),
     copyGeneration: (name, copy) => copyAtRest(join(path, name), join(path, copy)),
     async sizeOf(name) {
       const entries = await entriesIn(join(path, name));

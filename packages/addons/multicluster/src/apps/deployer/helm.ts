@@ -2,9 +2,9 @@
  * This file runs Helm (3.13 or later) in a private temporary directory that holds its credentials. Passwords are never
  * passed as command-line arguments.
  */
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { mkdtemp, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { OperatingError, errorMessageOf, redact, findTemporaryDirectory } from '@flotilla/base';
+import { OperatingError, errorMessageOf, redact, findTemporaryDirectory, removeOwnTree } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
 import type { ChartSpec } from '../kinds/objects.ts';
 
@@ -86,7 +86,7 @@ export async function withHelm<T>(
     await save(files.KUBECONFIG, await kubeconfig());
     return await use({ run, locate });
   } finally {
-    await rm(cwd, { recursive: true, force: true });
+    await removeOwnTree(cwd);
   }
 }
 

@@ -3,12 +3,12 @@
  * as arguments. Secrets are redacted from restic's error output.
  */
 import { once } from 'node:events';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, writeFileSync } from 'node:fs';
 import { homedir, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { text } from 'node:stream/consumers';
-import { type Clock, OperatingError, errorCodeOf } from '@flotilla/base';
+import { type Clock, OperatingError, errorCodeOf, removeOwnTree } from '@flotilla/base';
 import { spawn } from '@flotilla/base/child-process';
 import { adjustOomScore } from '@flotilla/linux';
 import { toolEnvironment } from '@flotilla/linux';
@@ -66,7 +66,7 @@ export async function withRestic<T>(
     const { clock, env, report, signal } = context;
     return await use({ clock, env, report, signal, location: access.location, run, stream });
   } finally {
-    if (directory !== undefined) rmSync(directory, { recursive: true, force: true });
+    if (directory !== undefined) await removeOwnTree(directory);
   }
 }
 

@@ -4,7 +4,7 @@
 # first.
 #
 # Before a layer is copied, the paths that it deletes or replaces are removed. The removal follows no symlinks, because
-# they could point outside the copy.
+# they could point outside the copy. It meets no mount point, because volumes are mounted only after the copy is made.
 set -e
 exec 2>&1
 whiteouts=$1
