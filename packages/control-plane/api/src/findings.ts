@@ -36,6 +36,7 @@ export const findingCodes = [
   'claim-unreachable',
   'claim-held',
   'workload-down',
+  'ingress-blocked',
   'disk-low',
   'certificate-expiring',
   'snapshot-failing',

@@ -140,6 +140,8 @@ export { networkPolicies } from './kinds/networking/network-policy.ts';
 export { ipAddresses, serviceCidrs } from './kinds/networking/service-addresses.ts';
 export { flowSchemas } from './kinds/flowcontrol/flow-schema.ts';
 export { priorityLevelConfigurations } from './kinds/flowcontrol/priority-level.ts';
+export { explainIngressBlock, judgeIngressAnnotations } from './ingress/annotations.ts';
+export { explainUnservedIngress, findIngressClass, isOwnIngressClass, ownIngresses } from './ingress/classes.ts';
 export { ingressClasses } from './kinds/networking/ingress-class.ts';
 export { runtimeClasses } from './kinds/node/runtime-class.ts';
 export { priorityClasses, userPriorityMax } from './kinds/scheduling/priority-class.ts';

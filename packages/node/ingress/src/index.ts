@@ -4,7 +4,6 @@
  */
 export { ingressOptions } from './options.ts';
 export type { Accept } from './proxy/listeners.ts';
-export { controllerName } from './routes/classes.ts';
+export { ingressControllerName as controllerName } from '@flotilla/api';
 export { type Backend, type Destination, type RouteTable, routeTable } from './routes/table.ts';
 export { type IngressController, type IngressOptions, startIngress } from './start.ts';
-export { ownIngresses } from './routes/classes.ts';

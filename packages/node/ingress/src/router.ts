@@ -36,6 +36,7 @@ export function createRouter(
   const proxy = createHttpProxy({
     find(destination) {
       const backend = table.find(destination);
+      if (backend?.isBlocked) return 'blocked';
       return backend && (() => backends.targetsOf(backend));
     },
     clock,

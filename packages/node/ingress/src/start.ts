@@ -6,7 +6,7 @@
  * continues if the API server becomes unreachable.
  */
 import type { Socket } from 'node:net';
-import { type Service, ingressClasses, ingresses } from '@flotilla/api';
+import { type Service, ingressClasses, ingresses, isOwnIngressClass, ownIngresses } from '@flotilla/api';
 import { type ApiClient, createEventRecorder, createInformer, keyOf } from '@flotilla/api-client';
 import {
   type Clock,
@@ -24,7 +24,6 @@ import { hostOwners, readSharedHosts } from './hosts/owners.ts';
 import { createRecordStore } from './hosts/records.ts';
 import type { Accept, Listening } from './proxy/listeners.ts';
 import { createRouter } from './router.ts';
-import { isOwnClass, ownIngresses } from './routes/classes.ts';
 import { type EntryPoints, createReporter } from './status.ts';
 import { createSyncLoop } from './sync-loop.ts';
 
@@ -108,7 +107,7 @@ export function startIngress(options: IngressOptions): Promise<IngressController
     const own = ownIngresses(now.all, now.classes);
     const { records, replace } = hostRecords.read();
     const claims = orderedClaims(own, records);
-    const shared = readSharedHosts(now.classes.filter(isOwnClass));
+    const shared = readSharedHosts(now.classes.filter(isOwnIngressClass));
     const owners = hostOwners(claims, shared.namespaces);
     if (following) await router.update(own, owners);
     if (isWorker) return false;

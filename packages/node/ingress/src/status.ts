@@ -2,7 +2,17 @@
  * Reports the state of Ingresses to users. It publishes addresses in their status, and records Events that explain why
  * an Ingress is not served as specified.
  */
-import { type Ingress, type IngressClass, deepEqual, ingresses } from '@flotilla/api';
+import {
+  type Ingress,
+  type IngressClass,
+  deepEqual,
+  explainIngressBlock,
+  explainUnservedIngress,
+  findIngressClass,
+  ingresses,
+  judgeIngressAnnotations,
+  ownIngresses,
+} from '@flotilla/api';
 import {
   type ApiClient,
   type EventDraft,
@@ -14,8 +24,7 @@ import {
 import { ingressUrls } from '@flotilla/api/urls';
 import { type Clock, errorMessageOf } from '@flotilla/base';
 import type { HostOwners, SharedHosts } from './hosts/owners.ts';
-import { findIngressClass, ownIngresses, unservedMessage } from './routes/classes.ts';
-import { type Backend, findRouteConflicts } from './routes/table.ts';
+import { type Backend, findRouteConflicts, isIngressBlocked } from './routes/table.ts';
 
 export type EntryPoints = NonNullable<NonNullable<NonNullable<Ingress['status']>['loadBalancer']>['ingress']>;
 
@@ -115,9 +124,9 @@ export function createReporter({ client, events, clock }: ReporterOptions): Repo
       await publish(ingress, conflict?.isTotal ? [] : entryPoints);
       for (const event of conflict?.events ?? []) warn(ingress, event);
       for (const message of problems) warn(ingress, { reason: 'ListenFailed', message });
-      const ignored = Object.keys(ingress.metadata.annotations ?? {}).filter((key) =>
-        key.includes('.ingress.kubernetes.io/'),
-      );
+      const block = conflict?.isTotal ? undefined : explainIngressBlock(ingress);
+      if (block) warn(ingress, { reason: 'IngressBlocked', message: `${block.cause}: ${block.remedy}` });
+      const { ignored } = judgeIngressAnnotations(ingress);
       const message = `Flotilla's ingress controller ignores ${ignored.join(', ')}`;
       if (ignored.length > 0) warn(ingress, { reason: 'AnnotationsIgnored', message });
     }
@@ -125,9 +134,10 @@ export function createReporter({ client, events, clock }: ReporterOptions): Repo
     for (const ingress of unserved) {
       const isYoung = clock.wallMs() - Date.parse(ingress.metadata.creationTimestamp ?? '') < foreignGraceMs;
       if (isYoung && findIngressClass(ingress, classes)) continue;
-      warn(ingress, { reason: 'IngressClassNotServed', message: unservedMessage(ingress, classes) });
+      warn(ingress, { reason: 'IngressClassNotServed', message: explainUnservedIngress(ingress, classes) });
     }
-    return hasFailedWrites || unserved.length + problems.length + conflicts.size > 0;
+    const hasBlocks = [...own].some(isIngressBlocked);
+    return hasFailedWrites || hasBlocks || unserved.length + problems.length + conflicts.size > 0;
   };
 
   return {

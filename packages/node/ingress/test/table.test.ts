@@ -114,3 +114,28 @@ t.test(
       t.equal(serviceFor(path), undefined, path);
   },
 );
+
+t.test('no spelling of a blocked path falls through to an open route', async (t) => {
+  const cases = [
+    {
+      rule: '- /admin Prefix web',
+      blocked: `/admin/x //admin /%61dmin /%2561dmin /ADMIN /%2Fadmin /admin%2fx /\\admin /admin;x /;a%2Fb/admin /admin.
+        /admin%20 /admin%00 /admin%3F /.%2Fadmin //host/admin /x/..;/admin /%ff%3F/..%2Fadmin /admin/public/..%5Cx`,
+      open: '/ /administrator /x/admin /a%2Fb /% /admin/public/x',
+    },
+    { rule: '- /metrics Exact web', blocked: '/metrics //metrics /metrics/', open: '/metrics/x' },
+    { rule: '- /café Prefix web', blocked: '/caf%C3%A9', open: '/cafe' },
+    { rule: '- /admin(/|$)(.*) ImplementationSpecific web', blocked: '/admin /admin/x', open: '/ /admin/public' },
+    { rule: '- /admin/* ImplementationSpecific web', blocked: '/admin/x', open: '/x' },
+    { rule: '- /a|/b ImplementationSpecific web', blocked: '/a /b', open: '/admin/public' },
+    { rule: 'default web', others: '- /public Prefix web', blocked: '/ /public/..%2Fx', open: '/public/x' },
+  ];
+  for (const { rule, others = '- / Prefix web\n- /admin/public Prefix web', blocked, open } of cases) {
+    const guarded = ingress('guarded', rule);
+    const metadata = { ...guarded.metadata, annotations: { 'haproxy.org/auth-type': 'basic-auth' } };
+    const table = routeTable([ingress('open', others), { ...guarded, metadata }]);
+    const isBlocked = (path: string) => table.find({ host: 'shop.example', path })?.isBlocked;
+    for (const path of blocked.split(/\s+/u)) t.equal(isBlocked(path), true, `${rule} blocks ${path}`);
+    for (const path of open.split(' ')) t.equal(isBlocked(path), false, `${rule} leaves ${path} open`);
+  }
+});

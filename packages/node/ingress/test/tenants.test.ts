@@ -115,9 +115,9 @@ async function openCluster(t: Test, beforeDial?: () => Promise<void>) {
       /**
        * Sends a request. Returns the response body, which identifies the backend, or the status code if it is not 200.
        */
-      async ask(url: string): Promise<string> {
+      async ask(url: string, headers = {}): Promise<string> {
         const { host, pathname: path } = new URL(`http://${url}`);
-        const asked = request({ host: '127.0.0.1', port: http, path, headers: { host } }).end();
+        const asked = request({ host: '127.0.0.1', port: http, path, headers: { host, ...headers } }).end();
         const [answer] = (await once(asked, 'response')) as [IncomingMessage];
         const body = await text(answer);
         return answer.statusCode === 200 ? body : String(answer.statusCode);
@@ -141,8 +141,8 @@ async function openCluster(t: Test, beforeDial?: () => Promise<void>) {
     addService,
     addEndpoint,
     /** Creates an Ingress and advances the clock, so that each Ingress is one second newer than the previous one. */
-    async create(namespace: Name, name: string, spec: Ingress['spec']): Promise<void> {
-      const metadata = { name, namespace };
+    async create(namespace: Name, name: string, spec: Ingress['spec'], annotations = {}): Promise<void> {
+      const metadata = { name, namespace, annotations };
       await resource.create({ apiVersion, kind: 'Ingress', metadata, spec: { ingressClassName: 'ours', ...spec } });
       await clock.advance(1_000);
     },
@@ -347,3 +347,64 @@ t.test(
     t.match(await told('BackendRefused', /case-0:/u), "10.244.0.2 is an address of the cluster's pods or Services");
   },
 );
+
+const password = { 'nginx.ingress.kubernetes.io/auth-type': 'basic' };
+
+t.test('an Ingress that asks for a password answers 503 until its owner waives the annotation', async (t) => {
+  const { client, create, start, told } = await openCluster(t);
+  await create('shop', 'open', { rules: [rule('shop.example')], defaultBackend: backendOf('web') });
+  await create('shop', 'admin', { rules: [rule('shop.example', '/admin')] }, password);
+  const { ask } = await start();
+  t.equal(await ask('shop.example/'), 'shop');
+  for (const path of ['/admin', '//admin', '/%61dmin']) t.equal(await ask(`shop.example${path}`), '503', path);
+  for (const host of ['SHOP.example.', 'shop.example:', 'shop.example:x', 'shop.example.localhost'])
+    t.equal(await ask('shop.example/admin', { host }), '503', host);
+  t.equal(await ask('shop.example/admin', { connection: 'Upgrade', upgrade: 'websocket' }), '503');
+  t.match(await told('IngressBlocked'), /kubernetes.io\/auth-type.*Traefik/u);
+  const name = { namespace: 'shop', name: 'admin' };
+  const annotations = { ...password, 'flotilla.dev/ignore-annotations': Object.keys(password).join() };
+  const resource = client.resource(ingresses);
+  await resource.update({ ...(await resource.get(name)), metadata: { ...name, annotations } });
+  await told('AnnotationsIgnored');
+  t.equal(await ask('shop.example/admin'), 'shop');
+});
+
+t.test('a blocked Ingress closes no route that it would not have been given', async (t) => {
+  const { create, share, start, told } = await openCluster(t);
+  await share('shared.example=*');
+  await create('shop', 'shop', {
+    rules: [rule('shop.example'), rule('shared.example'), rule('shared.example', '/api')],
+  });
+  await create('shop', 'twin', { rules: [rule('shop.example')] }, password);
+  const shared = ['/', '/.*', '/API', '/evil'].map((path) => rule('shared.example', path));
+  await create('evil', 'evil', { rules: [rule('shop.example', '/cart'), ...shared] }, password);
+  const { ask } = await start();
+  for (const host of ['shop.example', 'shared.example'])
+    for (const path of ['/cart', '/api', '/a/..%2Fb']) t.equal(await ask(host + path), 'shop', host + path);
+  t.equal(await ask('shared.example/evil'), '503');
+  t.match(await told('RouteConflict', /shop.example/u), 'The older Ingress shop/shop');
+});
+
+t.test("cert-manager's solver Ingress is served, even on a host whose own Ingress is blocked", async (t) => {
+  const { addEndpoint, addService, create, start } = await openCluster(t);
+  const name = 'cm-acme-http-solver-x7k2p';
+  await addService('admin', name, { ports: [{ port: 8089 }] });
+  await addEndpoint('admin', name, '10.244.0.89');
+  const path = '/.well-known/acme-challenge/Xq3_v-9TokeN';
+  const backend = { service: { name, port: { number: 8089 } } };
+  const annotations = { 'nginx.ingress.kubernetes.io/whitelist-source-range': '0.0.0.0/0,::/0' };
+  // These are the annotations and the rule of cert-manager 1.21. A feature gate chooses the path type.
+  const pathTypes = { 'a.example': 'Exact', 'b.example': 'ImplementationSpecific' };
+  for (const [host, pathType] of Object.entries(pathTypes)) {
+    await create('admin', host, { rules: [rule(host), rule(host, '/(.*)')] }, password);
+    await create(
+      'admin',
+      `solver.${host}`,
+      { rules: [{ host, http: { paths: [{ path, pathType, backend }] } }] },
+      annotations,
+    );
+  }
+  const { ask } = await start();
+  for (const host of Object.keys(pathTypes))
+    t.strictSame([await ask(host + path), await ask(host)], ['10.244.0.89', '503']);
+});

@@ -6,13 +6,19 @@ import {
   type ElectionReport,
   type ElectionStatus,
   type Finding,
+  type Ingress,
+  type IngressClass,
   type Node,
   type StoreMember,
   type StoreMembers,
   builtinElections,
   electionProblem,
+  explainIngressBlock,
+  ingressClasses,
+  ingresses,
   isBuiltinElection,
   nodes,
+  ownIngresses,
 } from '@flotilla/api';
 import { volumeFindings } from '../volumes/volume-findings.ts';
 import { type CheckContext, type Checks, limitFindings, runChecks, sortFindings } from './checks.ts';
@@ -21,10 +27,10 @@ import { nodeFindings } from './node-findings.ts';
 import { surveyNodes } from './survey-nodes.ts';
 import { checkWorkloads } from './workload-findings.ts';
 
-const maxListed = { nodes: 100, claims: 50, elections: 20 };
+const maxListed = { nodes: 100, claims: 50, elections: 20, ingresses: 20 };
 
 /**
- * Returns the checks of leader elections, nodes, PersistentVolumeClaims and workloads.
+ * Returns the checks of leader elections, nodes, PersistentVolumeClaims, workloads and Ingresses.
  * @param checkNodes derives additional findings from the list of Nodes
  */
 export function commonChecks(
@@ -47,7 +53,24 @@ export function commonChecks(
     'the claims': async (signal) =>
       limitFindings(await volumeFindings({ api, clock, signal }), maxListed.claims, 'claims'),
     'the workloads': (signal) => checkWorkloads({ ...context, signal }),
+    'the Ingresses': async (signal) => {
+      const [all, classes] = await Promise.all([
+        api.resource(ingresses).list({ signal }),
+        api.resource(ingressClasses).list({ signal }),
+      ]);
+      return ingressFindings(all.items, classes.items);
+    },
   };
+}
+
+/** Returns a finding for each Ingress that Flotilla's ingress controller blocks because of its annotations. */
+export function ingressFindings(all: readonly Ingress[], classes: readonly IngressClass[]): readonly Finding[] {
+  const findings = ownIngresses(all, classes).flatMap((ingress): Finding | [] => {
+    const { namespace, name } = ingress.metadata;
+    const block = explainIngressBlock(ingress);
+    return block ? { code: 'ingress-blocked', subject: `ingress/${namespace}/${name}`, ...block } : [];
+  });
+  return limitFindings(findings, maxListed.ingresses, 'Ingresses');
 }
 
 async function readDocument(access: CheckContext['access'], path: string, signal: AbortSignal): Promise<unknown> {

@@ -1,11 +1,11 @@
 /**
  * Tests how health checks are run, and which findings are derived from leader elections, store members and workloads.
  */
-import type { ElectionStatus, Finding, Pod } from '@flotilla/api';
+import type { ElectionStatus, Finding, Ingress, Pod } from '@flotilla/api';
 import { createManualClock } from '@flotilla/base';
 import t from 'tap';
 import { runChecks } from '../../dist/status/checks.js';
-import { electionFindings, storeFindings } from '../../dist/status/cluster-checks.js';
+import { electionFindings, ingressFindings, storeFindings } from '../../dist/status/cluster-checks.js';
 import { type Workload, workloadFindings } from '../../dist/status/workload-findings.js';
 
 const describe = (findings: readonly Finding[]): readonly string[] =>
@@ -140,3 +140,31 @@ void t.test(
     t.strictSame([many.length, many.at(-1)?.cause], [21, 'there are 980 more findings about workloads']);
   },
 );
+
+void t.test("ingressFindings reports a blocked Ingress only if its class is Flotilla's", async (t) => {
+  const apiVersion = 'networking.k8s.io/v1';
+  const ingress = (name: string, ingressClassName: string, key: string): Ingress => ({
+    apiVersion,
+    kind: 'Ingress',
+    metadata: { namespace: 'shop', name, annotations: { [`haproxy.org/${key}`]: 'x' } },
+    spec: { ingressClassName },
+  });
+  const findings = ingressFindings(
+    [ingress('a', 'ours', 'auth-type'), ingress('b', 'ours', 'timeout-server'), ingress('c', 'haproxy', 'auth-type')],
+    [
+      {
+        apiVersion,
+        kind: 'IngressClass',
+        metadata: { name: 'ours' },
+        spec: { controller: 'flotilla.dev/ingress-controller' },
+      },
+    ],
+  );
+  t.equal(findings.length, 1);
+  t.match(findings[0], {
+    code: 'ingress-blocked',
+    subject: 'ingress/shop/a',
+    cause: 'haproxy.org/auth-type',
+    remedy: 'Traefik',
+  });
+});

@@ -10,13 +10,13 @@ import {
   internalAddressOf,
   isAddonEnabled,
   nodes,
+  ownIngresses,
   services,
 } from '@flotilla/api';
 import { createInformer, createWorkQueue, runWorkers, unlessNotFound } from '@flotilla/api-client';
 import { allEnded, createTaskGroup, endAll } from '@flotilla/base';
 import { type Component, addonInformer, adminApi, createIngressDemand } from '@flotilla/cluster';
 import { defaultStorageClass, ensureObject } from '@flotilla/cluster/objects';
-import { ownIngresses } from '@flotilla/ingress';
 import { placeOnly } from '@flotilla/network';
 import { ingressService } from '../requirements.ts';
 import { dnsObjects, ingressLoadBalancer, ingressObjects } from './data-plane-objects.ts';

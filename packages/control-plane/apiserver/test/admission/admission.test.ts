@@ -366,3 +366,21 @@ t.test(
     });
   },
 );
+
+t.test("writing an Ingress that Flotilla's ingress controller will block returns a warning", async (t) => {
+  await client.create(classes.ingress, {
+    metadata: { name: 'ours', annotations: { 'flotilla.dev/also-serves': 'haproxy' } },
+    spec: { controller: 'flotilla.dev/ingress-controller' },
+  });
+  const path = '/apis/networking.k8s.io/v1/namespaces/default/ingresses';
+  const key = 'haproxy.org/auth-type';
+  const created = await client.create(path, {
+    metadata: { name: 'guarded', annotations: { [key]: 'basic-auth' } },
+    spec: { ingressClassName: 'ours', defaultBackend: { service: { name: 's', port: { number: 80 } } } },
+  });
+  t.match(created.headers['warning'], /default\/guarded is blocked.*haproxy.org\/auth-type.*Traefik/u);
+  const warningFor = async (patch: object) => (await client.patch(dry(`${path}/guarded`), patch)).headers['warning'];
+  t.match(await warningFor({ spec: { ingressClassName: 'haproxy' } }), key);
+  t.equal(await warningFor({ spec: { ingressClassName: 'theirs' } }), undefined);
+  t.equal(await warningFor({ metadata: { annotations: { 'flotilla.dev/ignore-annotations': key } } }), undefined);
+});

@@ -49,7 +49,7 @@ export interface HttpProxyOptions {
    * Routes a request to a backend, or returns undefined if no Ingress matches. Each request is routed only once, so
    * that a retry cannot reach another namespace that has taken over the host in the meantime.
    */
-  find(destination: Destination): ListTargets | undefined;
+  find(destination: Destination): ListTargets | 'blocked' | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -105,6 +105,7 @@ export function createHttpProxy({ find, clock, logger }: HttpProxyOptions): Http
     const forwarded = prepare(request);
     const listTargets = find(forwarded.destination);
     if (!listTargets) return reject(response, 404, 'default backend - 404');
+    if (listTargets === 'blocked') return reject(response, 503, 'the Ingress is blocked: see its Events');
     const targets = listTargets();
     if (targets.length === 0) return reject(response, 503, 'the Service has no ready endpoints');
     let upstream: ClientRequest | undefined;
@@ -139,11 +140,12 @@ export function createHttpProxy({ find, clock, logger }: HttpProxyOptions): Http
       if (!mayUpgrade(request)) return false;
       socket.on('error', () => socket.destroy());
       const forwarded = prepare(request, ['connection', 'Upgrade', 'upgrade', request.headers.upgrade ?? '']);
-      const targets = find(forwarded.destination)?.();
+      const listTargets = find(forwarded.destination);
       const openUpgrade: OpenRequest = (target) => open(agents.upgrades, target, forwarded);
       try {
         if (isLooping(request.headers)) endWith(socket, '508 Loop Detected');
-        else if (targets) passUpgrade(openUpgrade, targets, { socket, head });
+        else if (listTargets === 'blocked') endWith(socket, '503 Service Unavailable');
+        else if (listTargets) passUpgrade(openUpgrade, listTargets(), { socket, head });
         else endWith(socket, '404 Not Found');
       } catch (error) {
         // Older versions of Node accept some paths, such as one with a tab, in an incoming request but throw for them
@@ -186,7 +188,7 @@ function prepare(request: Request, more: readonly string[] = []): Forwarded {
   const target = requestTarget(url);
   const client = clientOf(request, target);
   return {
-    destination: { host: client.host.replace(/:\d+$/u, ''), path: target.path },
+    destination: { host: client.host.replace(/:[^:\]]*$/u, ''), path: target.path },
     method,
     path: target.path + target.query,
     headers: requestHeaders(request.headers, client).concat(framingOf(request), more),

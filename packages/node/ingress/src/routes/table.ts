@@ -9,16 +9,27 @@
  *     blog.example.com.localhost/  matches the second rule; this alias needs no DNS record
  */
 import { isIP } from 'node:net';
-import { type HTTPIngressPath, type Ingress, type IngressBackend, deepEqual } from '@flotilla/api';
+import {
+  type HTTPIngressPath,
+  type Ingress,
+  type IngressBackend,
+  deepEqual,
+  judgeIngressAnnotations,
+} from '@flotilla/api';
 import { anyHost, byAge, orderedClaims, wildcardFor } from '../hosts/claims.ts';
 import { type HostOwners, hostOwners } from '../hosts/owners.ts';
+import { type LenientRoute, findBypassed, toLenientRoute } from './blocked-paths.ts';
 import { decodeUnreserved } from './request-target.ts';
 
 export interface Backend {
   readonly namespace: string;
   readonly backend: IngressBackend;
   readonly ingress: Ingress;
+  /** True if the Ingress may ask for a protection that we lack. Its routes keep their place, but answer 503. */
+  readonly isBlocked: boolean;
 }
+
+export const isIngressBlocked = (ingress: Ingress): boolean => judgeIngressAnnotations(ingress).blocking.length > 0;
 
 export interface Destination {
   readonly host: string;
@@ -37,12 +48,15 @@ interface Route extends Backend {
   readonly parts: readonly string[];
   /** The rule's path if its type is `Exact`. Undefined for a prefix rule. */
   readonly exact: string | undefined;
+  readonly lenient: LenientRoute;
 }
 
 interface Host {
   readonly routes: Route[];
   readonly namespaces: Set<string>;
-  fallback: Backend | undefined;
+  fallback: Route | undefined;
+  /** The blocked routes, except for those that an older route with the same path shadows. */
+  blocked: readonly Route[];
 }
 
 /**
@@ -60,24 +74,25 @@ export function routeTable(
    * The default backends for hosts that match no rule. `lastResort` can come from any Ingress. `fallback` takes
    * precedence, because it comes from an Ingress without rules, which exists only to set the default backend.
    */
-  let fallback: Backend | undefined;
+  let fallback: Route | undefined;
   let lastResort: Backend | undefined;
   for (const ingress of [...ingresses].sort(byAge)) {
     const { namespace = '' } = ingress.metadata;
     const { rules = [], defaultBackend } = ingress.spec;
     const mayUse = (host: string): boolean => owners.refusal(namespace, host) === undefined;
-    const own = defaultBackend && { namespace, backend: defaultBackend, ingress };
+    const source = { namespace, ingress, isBlocked: isIngressBlocked(ingress) };
+    const own = defaultBackend && routeOf({ pathType: 'Prefix', backend: defaultBackend }, source);
     if (own && mayUse(anyHost)) {
       if (rules.length === 0) fallback ??= own;
       lastResort ??= own;
     }
     for (const { host: name = anyHost, http } of rules) {
       if (!mayUse(name)) continue;
-      const host: Host = hosts.get(name) ?? { routes: [], namespaces: new Set(), fallback: undefined };
+      const host: Host = hosts.get(name) ?? { routes: [], namespaces: new Set(), fallback: undefined, blocked: [] };
       hosts.set(name, host);
       host.namespaces.add(namespace);
       host.fallback ??= own;
-      for (const path of http?.paths ?? []) host.routes.push(routeOf(path, ingress));
+      for (const path of http?.paths ?? []) host.routes.push(routeOf(path, source));
     }
   }
   for (const [name, host] of hosts) {
@@ -88,6 +103,7 @@ export function routeTable(
     if (name === anyHost) host.namespaces.add(namespace);
     if (host.namespaces.has(namespace) || owners.suppliesDefaults(namespace)) host.fallback ??= fallback;
   }
+  for (const host of hosts.values()) host.blocked = listBlockedRoutes(host);
 
   const findHost = (written: string): Host | undefined => {
     const name = written.toLowerCase().replace(/\.$/u, '');
@@ -104,13 +120,20 @@ export function routeTable(
       if (!found) return fallback ?? lastResort;
       const path = decodeUnreserved(written);
       const parts = partsOf(path);
-      return found.routes.find((one) => matches(one, path, parts)) ?? found.fallback;
+      const route = found.routes.find((one) => matches(one, path, parts)) ?? found.fallback;
+      return findBypassed(path, route?.lenient, found.blocked) ?? route;
     },
     namespacesOf(host) {
       const backend = fallback ?? lastResort;
       return findHost(host)?.namespaces ?? (backend && new Set([backend.namespace]));
     },
   };
+}
+
+function listBlockedRoutes({ routes, fallback }: Host): readonly Route[] {
+  const all = fallback ? [...routes, fallback] : routes;
+  const winners = new Map(all.toReversed().map((route) => [describePath(route), route]));
+  return [...winners.values()].filter(({ isBlocked }) => isBlocked);
 }
 
 export interface Conflict {
@@ -132,15 +155,17 @@ export function findRouteConflicts(ingresses: readonly Ingress[], owners: HostOw
   const conflicts = new Map<Ingress, Conflict>();
   for (const ingress of [...ingresses].sort(byAge)) {
     const { namespace = '' } = ingress.metadata;
+    const isBlocked = isIngressBlocked(ingress);
     const routes = namedRoutes(ingress);
     const events = routes.flatMap(({ host, name, backend }): Conflict['events'] => {
       const refusal = owners.refusal(namespace, host);
       if (refusal !== undefined) return [{ reason: 'HostConflict', message: refusal }];
       if (!backend) return [];
-      const winner = winners.get(name) ?? { namespace, backend, ingress };
+      const winner = winners.get(name) ?? { namespace, backend, ingress, isBlocked };
       winners.set(name, winner);
-      if (winner.ingress === ingress || (winner.namespace === namespace && deepEqual(winner.backend, backend)))
-        return [];
+      const isSame =
+        winner.namespace === namespace && winner.isBlocked === isBlocked && deepEqual(winner.backend, backend);
+      if (winner.ingress === ingress || isSame) return [];
       const message = `The older Ingress ${winner.namespace}/${winner.ingress.metadata.name} serves ${name}`;
       return [{ reason: 'RouteConflict', message }];
     });
@@ -163,17 +188,24 @@ function namedRoutes(ingress: Ingress): readonly NamedRoute[] {
   return rules.flatMap(({ host = anyHost, http }): readonly NamedRoute[] => {
     if (!http) return [{ host, name: host, backend: undefined }];
     return http.paths.map((path) => {
-      const { exact, parts, backend } = routeOf(path, ingress);
-      const matched = exact === undefined ? `prefix /${parts.join('/')}` : `path ${exact}`;
-      return { host, name: `the ${matched} of ${host || 'any host'}`, backend };
+      const matched = describePath(parsePath(path));
+      return { host, name: `the ${matched} of ${host || 'any host'}`, backend: path.backend };
     });
   });
 }
 
-function routeOf({ path: written = '/', pathType, backend }: HTTPIngressPath, ingress: Ingress): Route {
+function routeOf(rule: HTTPIngressPath, source: Omit<Backend, 'backend'>): Route {
+  const lenient = toLenientRoute(rule.path ?? '/', { ...source, isExact: rule.pathType === 'Exact' });
+  return { ...source, ...parsePath(rule), backend: rule.backend, lenient };
+}
+
+function parsePath({ path: written = '/', pathType }: HTTPIngressPath): Pick<Route, 'exact' | 'parts'> {
   const path = decodeUnreserved(written);
-  const { namespace = '' } = ingress.metadata;
-  return { namespace, backend, ingress, parts: partsOf(path), exact: pathType === 'Exact' ? path : undefined };
+  return { parts: partsOf(path), exact: pathType === 'Exact' ? path : undefined };
+}
+
+function describePath({ exact, parts }: Pick<Route, 'exact' | 'parts'>): string {
+  return exact === undefined ? `prefix /${parts.join('/')}` : `path ${exact}`;
 }
 
 function matches({ exact, parts }: Route, path: string, asked: readonly string[]): boolean {

@@ -5,6 +5,7 @@ import type { ClusterDial } from '../../egress/dial.ts';
 import type { PluginSettings } from './configuration.ts';
 import type { AdmissionMetrics } from '../metrics.ts';
 import type { AdmissionPlugin } from '../plugin.ts';
+import { blockedIngresses } from './blocked-ingresses.ts';
 import {
   certificateApproval,
   certificateRequester,
@@ -126,7 +127,7 @@ export function chosenPlugins(
   const isChosen = ({ name }: AdmissionPlugin): boolean =>
     !disabled.includes(name) && (enabled.includes(name) || !offByDefault.has(name));
   const { rights, kinds } = dependencies;
-  // The six plugins that are listed by name below cannot be disabled, because Kubernetes has no admission plugins that
+  // The plugins that are listed by name below cannot be disabled, because Kubernetes has no admission plugins that
   // correspond to them. `certificateRequester` runs after all other mutations, so that no webhook or policy can change
   // the recorded requester.
   return [
@@ -136,6 +137,7 @@ export function chosenPlugins(
     deviceRights(rights.allows),
     ...all.filter(isChosen),
     disabledAddons,
+    blockedIngresses,
     certificateRequester,
   ];
 }

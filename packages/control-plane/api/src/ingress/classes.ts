@@ -1,8 +1,7 @@
-/** Selects the Ingresses that this controller serves: those whose IngressClass names this controller. */
-import { type Ingress, type IngressClass, ingressControllerName } from '@flotilla/api';
+/** Selects the Ingresses that Flotilla's ingress controller serves: those whose IngressClass names this controller. */
+import { ingressControllerName } from '../addons.ts';
+import type { Ingress, IngressClass } from '../object.ts';
 
-/** The value of `spec.controller` in the IngressClasses that this controller serves. */
-export const controllerName = ingressControllerName;
 const defaultAnnotation = 'ingressclass.kubernetes.io/is-default-class';
 /** The annotation that named the class before the field `ingressClassName` existed. */
 const classAnnotation = 'kubernetes.io/ingress.class';
@@ -12,7 +11,7 @@ const classAnnotation = 'kubernetes.io/ingress.class';
  */
 const aliasAnnotation = 'flotilla.dev/also-serves';
 
-export const isOwnClass = ({ spec }: IngressClass): boolean => spec.controller === controllerName;
+export const isOwnIngressClass = ({ spec }: IngressClass): boolean => spec.controller === ingressControllerName;
 
 function classNameOf({ metadata, spec }: Ingress): string | undefined {
   return spec.ingressClassName ?? metadata.annotations?.[classAnnotation];
@@ -30,22 +29,26 @@ export function findIngressClass(ingress: Ingress, classes: readonly IngressClas
   const name = classNameOf(ingress);
   if (name === undefined) {
     const defaults = classes.filter(({ metadata }) => metadata.annotations?.[defaultAnnotation] === 'true');
-    return defaults.find(isOwnClass) ?? defaults[0];
+    return defaults.find(isOwnIngressClass) ?? defaults[0];
   }
   const named = classes.find(({ metadata }) => metadata.name === name);
-  return named ?? classes.find((one) => isOwnClass(one) && aliasesOf(one).includes(name));
+  return named ?? classes.find((one) => isOwnIngressClass(one) && aliasesOf(one).includes(name));
 }
 
 export function ownIngresses(ingresses: readonly Ingress[], classes: readonly IngressClass[]): readonly Ingress[] {
-  return ingresses.filter((ingress) => findIngressClass(ingress, classes)?.spec.controller === controllerName);
+  return ingresses.filter((ingress) => findIngressClass(ingress, classes)?.spec.controller === ingressControllerName);
 }
 
 /**
  * Returns the warning for an Ingress that this controller does not serve and that has no address. It explains how to
  * fix the problem.
  */
-export function unservedMessage(ingress: Ingress, classes: readonly IngressClass[]): string {
-  const [name, found, own] = [classNameOf(ingress), findIngressClass(ingress, classes), classes.find(isOwnClass)];
+export function explainUnservedIngress(ingress: Ingress, classes: readonly IngressClass[]): string {
+  const [name, found, own] = [
+    classNameOf(ingress),
+    findIngressClass(ingress, classes),
+    classes.find(isOwnIngressClass),
+  ];
   if (found)
     return `Controller ${found.spec.controller} of IngressClass "${found.metadata.name}" has not published an address: check that it runs`;
   if (name === undefined) return 'There is no default IngressClass: set spec.ingressClassName';

@@ -1,0 +1,96 @@
+/**
+ * Judges the annotations that an Ingress carries for other ingress controllers. Flotilla's controller implements none
+ * of them, and any of them may ask for a protection. So each one blocks the Ingress, unless it is known to be harmless
+ * or the owner has waived it. The controller, the API server's warning and `flotilla status` share this judgment.
+ */
+import type { Ingress } from '../object.ts';
+
+/** Lists the full names of the annotations, separated by commas, without which the Ingress may be served. */
+const waiverAnnotation = 'flotilla.dev/ignore-annotations';
+
+/** Most controllers have one of these words in their annotations' prefix, as in `alb.ingress.kubernetes.io`. */
+const controllerWords = /\b(?:ingress|nginx|haproxy|traefik|apisix|higress|pomerium|ngrok)\b/u;
+/** The prefixes of the other controllers. Each includes its subdomains. */
+const controllerDomains = [
+  'ako.vmware.com',
+  'alb.networking.azure.io',
+  'bunkerweb.io',
+  'citrix.com',
+  'contour.heptio.com',
+  'f5.com',
+  'getambassador.io',
+  'konghq.com',
+  'ncp',
+  'networking.gke.io',
+  'projectcontour.io',
+  'route.openshift.io',
+  'router.openshift.io',
+  'tailscale.com',
+];
+/** The annotations of controllers that share their prefix with other programs. */
+const controllerKeys = /^(?:kubernetes\.io\/(?:ingress\.allow-http$|elb\.)|zalando\.org\/(?:skipper-|ratelimit|aws-))/u;
+/** The names that ask for a protection under any prefix, because a controller's prefix is often configurable. */
+const protectionNames = /^(?:auth-(?:type|url|tls-secret)|(?:white|allow|deny|black)list-source-range)$/u;
+
+const always = (): boolean => true;
+const listOf = (value: string): readonly string[] => value.match(/[^\s,]+/gu) ?? [];
+
+/** Pairs of a pattern for the name after the prefix, and a test for the values with which that name is harmless. */
+const harmless: readonly (readonly [RegExp, (value: string) => boolean])[] = [
+  [/^timeout\b|\btimeout(?:-seconds)?$|\b(?:body|buffers?|file)-size$/u, always],
+  [/^proxy-(?:buffers|buffers-number|buffering|request-buffering)$/u, always],
+  // cert-manager puts such a list on the Ingress that solves an ACME challenge.
+  [
+    /^(?:white|allow)-?list(?:-source-range)?$/u,
+    (value) => ['0.0.0.0/0', '::/0'].every((range) => listOf(value).includes(range)) && !value.includes('!'),
+  ],
+  [
+    /^(?:(?:force-)?ssl-redirect|redirect-to-https|ssl-passthrough|enable-cors|use-regex)$/u,
+    (value) => value === 'false',
+  ],
+  [/^ingress\.allow-http$/u, (value) => value === 'true'],
+  [/^backend-protocol$/u, (value) => value.toUpperCase() === 'HTTP'],
+  // `web` is Traefik's public entry point for plain HTTP. Without it, the list keeps some clients out.
+  [/^router\.entrypoints$/u, (value) => listOf(value).includes('web')],
+];
+
+const nameOf = (key: string): string => key.slice(key.indexOf('/') + 1).toLowerCase();
+
+function isOfOtherController(written: string): boolean {
+  const key = written.toLowerCase();
+  if (!key.includes('/')) return key.startsWith('traefik.');
+  const prefix = key.slice(0, key.indexOf('/'));
+  return (
+    controllerWords.test(prefix) ||
+    controllerDomains.some((domain) => `.${prefix}`.endsWith(`.${domain}`)) ||
+    controllerKeys.test(key) ||
+    protectionNames.test(nameOf(key))
+  );
+}
+
+/** Returns the names of other controllers' annotations: those that block the Ingress, and those that are ignored. */
+export function judgeIngressAnnotations({ metadata: { annotations = {} } }: Ingress): {
+  readonly blocking: readonly string[];
+  readonly ignored: readonly string[];
+} {
+  const waived = new Set(listOf(annotations[waiverAnnotation] ?? ''));
+  const isIgnored = (key: string): boolean =>
+    waived.has(key) || harmless.some(([name, accepts]) => name.test(nameOf(key)) && accepts(annotations[key] ?? ''));
+  const foreign = Object.keys(annotations).filter(isOfOtherController).sort();
+  return { blocking: foreign.filter((key) => !isIgnored(key)), ignored: foreign.filter(isIgnored) };
+}
+
+const maxNamed = 5;
+
+/** Explains why Flotilla's controller blocks an Ingress of its class. Returns undefined if it does not. */
+export function explainIngressBlock(ingress: Ingress): { readonly cause: string; readonly remedy: string } | undefined {
+  const { blocking } = judgeIngressAnnotations(ingress);
+  if (blocking.length === 0) return undefined;
+  const { namespace, name } = ingress.metadata;
+  const more = blocking.length > maxNamed ? ` and ${blocking.length - maxNamed} more annotations` : '';
+  const names = blocking.slice(0, maxNamed).join(', ') + more;
+  return {
+    cause: `Ingress ${namespace}/${name} is blocked (503), because Flotilla's ingress controller does not implement ${names}, which may restrict access`,
+    remedy: `use a controller that has the feature, such as Traefik; or, to serve the Ingress without an annotation, list that annotation's name in the annotation ${waiverAnnotation}`,
+  };
+}
