@@ -9,6 +9,7 @@ import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { connect } from 'node:tls';
 import { until } from '@flotilla/base/test/support/until';
+import { reservePort } from '@flotilla/wire/test/support/reserve-ports';
 import t from 'tap';
 import { events, forbidden, leases, nodes, pods, services } from '@flotilla/api';
 import { measureDirectoryUsage } from '@flotilla/linux';
@@ -120,13 +121,14 @@ t.test(
   'the kubelet runs a pod that serves at its pod IP, reports it as ready, and stops it when it is deleted',
   async (t) => {
     const bench = await openKubelet(t);
-    const program = `require('net').createServer((s) => s.end('hello')).listen(${20_000 + (process.pid % 20_000)}, () => console.log(process.pid))`;
+    const port = await reservePort();
+    const program = `require('net').createServer((s) => s.end('hello')).listen(${port}, () => console.log(process.pid))`;
     await bench.createPod('web', { containers: [main(['node', '-e', program])] });
     const pod = await bench.podUntil('web', isReady);
     t.match(pod.status, { phase: 'Running', qosClass: 'BestEffort', hostIP: '127.0.0.1' });
     t.match(pod.status?.containerStatuses, [{ ready: true, started: true, restartCount: 0, state: { running: {} } }]);
     const log = await until(async () => (await readContainerLog(bench, 'web')) || undefined);
-    const socket = createConnection(20_000 + (process.pid % 20_000), pod.status?.podIP ?? '');
+    const socket = createConnection(port, pod.status?.podIP ?? '');
     const answer = await new Promise((resolve, reject) =>
       socket.once('data', (data) => resolve(data.toString())).once('error', reject),
     );

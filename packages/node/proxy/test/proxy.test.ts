@@ -7,6 +7,7 @@ import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import { until } from '@flotilla/base/test/support/until';
+import { reservePort } from '@flotilla/wire/test/support/reserve-ports';
 import t from 'tap';
 import { endpointSlices, events, pods, services } from '@flotilla/api';
 import { type Clock, type NetworkAccess, createManualClock, ownNetwork, silentLogger } from '@flotilla/base';
@@ -178,7 +179,7 @@ t.test('with session affinity, the proxy keeps a client on one endpoint until th
 
 t.test('the proxy serves a node port on 127.0.0.1 by default', async (t) => {
   const bench = await openProxy(t);
-  const nodePort = 30_000 + (process.pid % 2_000);
+  const nodePort = await reservePort();
   await startEndpoint(t, first);
   await bench.createService('web', {
     clusterIP,
@@ -291,7 +292,7 @@ t.test(
     await startEndpoint(t, first);
     const owner = spawn(
       process.execPath,
-      [fileURLToPath(new URL('./support/proxy-process.js', import.meta.url)), clusterIP, first],
+      [fileURLToPath(new URL('./support/proxy-process.js', import.meta.url)), clusterIP, first, String(testPort)],
       {
         stdio: ['ignore', 'pipe', 'inherit'],
       },
@@ -391,8 +392,9 @@ t.test('closing the proxy releases all its ports and closes all its connections'
 t.test('the proxy serves host ports only for pods on the nodes in hostPortNodes', async (t) => {
   const options = { nodePortAddresses: [testAddress(4)], clusterNetwork: ownNetwork, hostPortNodes: ['a', 'b'] };
   const { client, proxy } = await openProxy(t, options);
-  for (const [i, nodeName] of ['other', 'a', 'b'].entries()) {
-    const containers = [{ name: 'main', image: 'web', ports: [{ containerPort: 80, hostPort: testPort + i }] }];
+  const hostPorts = { other: testPort, a: await reservePort(), b: await reservePort() };
+  for (const [nodeName, hostPort] of Object.entries(hostPorts)) {
+    const containers = [{ name: 'main', image: 'web', ports: [{ containerPort: 80, hostPort }] }];
     const metadata = { name: nodeName, namespace: 'default' };
     const pod = await client
       .resource(pods)
@@ -401,5 +403,5 @@ t.test('the proxy serves host ports only for pods on the nodes in hostPortNodes'
   }
   await until(() => proxy.routes().length >= 2);
   const ports = proxy.routes().map(({ route }) => Number(/\d+$/.exec(route)));
-  t.same(new Set(ports), new Set([testPort + 1, testPort + 2]));
+  t.same(new Set(ports), new Set([hostPorts.a, hostPorts.b]));
 });

@@ -10,6 +10,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { errorCodeOf } from '@flotilla/base';
 import { until } from '@flotilla/base/test/support/until';
 import type { ContainerConfig, ContainerEventResponse, RuntimeService } from '@flotilla/cri';
+import { reservePort } from '@flotilla/wire/test/support/reserve-ports';
 import {
   type Bench,
   type ComplianceOptions,
@@ -244,7 +245,7 @@ export function runtimeCompliance(options: ComplianceOptions): void {
   if (options.isolates) isolation(test);
 
   test("a pod's port is reachable both at the pod IP and through dialPod", async (bench) => {
-    const port = 20_000 + (process.pid % 20_000);
+    const port = await reservePort();
     const sandboxId = await bench.runPod();
     const id = await bench.create(sandboxId, '', { command: options.greeter(port) });
     await bench.runtime.startContainer({ container_id: id });

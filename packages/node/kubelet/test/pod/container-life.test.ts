@@ -5,6 +5,7 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { until } from '@flotilla/base/test/support/until';
+import { reservePort } from '@flotilla/wire/test/support/reserve-ports';
 import t from 'tap';
 import { configMaps, events, pods, secrets, type Pod } from '@flotilla/api';
 import { isReady, main, openKubelet, sh, readContainerLog } from '../support/kubelet-bench.ts';
@@ -168,7 +169,7 @@ t.test(
     writeFileSync(gate, '');
     await bench.podUntil('probed', isReady);
 
-    const port = 40_000 + (process.pid % 20_000);
+    const port = await reservePort();
     const program = `const up = Date.now(); require('http').createServer((q, r) => { r.statusCode = q.url === '/ok' ? 204 : 500; r.end() }).listen(${port})`;
     await bench.createPod('http', {
       terminationGracePeriodSeconds: 1,

@@ -6,6 +6,7 @@ import { once } from 'node:events';
 import { request } from 'node:https';
 import { text } from 'node:stream/consumers';
 import { Duplex, PassThrough, Readable } from 'node:stream';
+import { reservePort } from '@flotilla/wire/test/support/reserve-ports';
 import t from 'tap';
 import { WebSocket } from 'ws';
 import { createManualClock } from '@flotilla/base';
@@ -80,10 +81,14 @@ async function overSpdy(bench: KubeletBench, path: string, input: string): Promi
 
 t.test('the kubelet serves exec, attach and port-forward for a running pod', async (t) => {
   const bench = await openKubelet(t);
-  const server = "require('net').createServer((s) => s.pipe(s)).listen(18123); process.stdin.pipe(process.stdout)";
+  const echoPort = await reservePort();
+  const server = `require('net').createServer((s) => s.pipe(s)).listen(${echoPort}); process.stdin.pipe(process.stdout)`;
   await bench.createPod('open', {
     containers: [
-      main(['node', '-e', server], { stdin: true, readinessProbe: { tcpSocket: { port: 18_123 }, periodSeconds: 1 } }),
+      main(['node', '-e', server], {
+        stdin: true,
+        readinessProbe: { tcpSocket: { port: echoPort }, periodSeconds: 1 },
+      }),
     ],
   });
   await bench.podUntil('open', isReady);
@@ -111,7 +116,7 @@ t.test('the kubelet serves exec, attach and port-forward for a running pod', asy
   visitor.close();
 
   const session = await connectSpdy(bench, '/portForward/default/open', 'portforward.k8s.io');
-  const port = { port: '18123', requestid: '1' };
+  const port = { port: String(echoPort), requestid: '1' };
   const errors = await session.open(new Map(Object.entries({ ...port, streamtype: 'error' })));
   const data = await session.open(new Map(Object.entries({ ...port, streamtype: 'data' })));
   errors.end();

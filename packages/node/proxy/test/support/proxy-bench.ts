@@ -7,6 +7,7 @@ import { endpointSlices, services, type EndpointSlice, type Service, type Servic
 import { createMemoryServer, type ApiClient } from '@flotilla/api-client';
 import { type Clock, silentLogger, systemClock } from '@flotilla/base';
 import { startProxy, type Proxy, type ProxyOptions } from '@flotilla/proxy';
+import { reservePort } from '@flotilla/wire/test/support/reserve-ports';
 import type { Test } from 'tap';
 
 /**
@@ -16,7 +17,7 @@ import type { Test } from 'tap';
 export function testAddress(last: number): string {
   return `127.${100 + (process.pid % 100)}.${200 + ((process.pid >>> 7) % 50)}.${last}`;
 }
-export const testPort = 20_000 + (process.pid % 20_000);
+export const testPort = await reservePort();
 
 export interface Conditions {
   readonly ready?: boolean;

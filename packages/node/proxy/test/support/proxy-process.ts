@@ -8,8 +8,8 @@ import { silentLogger } from '@flotilla/base';
 import { until } from '@flotilla/base/test/support/until';
 import { startProxy } from '@flotilla/proxy';
 
-const [, , clusterIP = '', endpoint = ''] = process.argv;
-const port = 20_000 + (process.ppid % 20_000);
+const [, , clusterIP = '', endpoint = '', portText] = process.argv;
+const port = Number(portText);
 const client = createMemoryServer().client();
 await client.resource(services).create({
   apiVersion: 'v1',

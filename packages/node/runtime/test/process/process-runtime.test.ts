@@ -9,6 +9,7 @@ import { get } from 'node:http';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { until } from '@flotilla/base/test/support/until';
+import { reservePort } from '@flotilla/wire/test/support/reserve-ports';
 import t, { type Test } from 'tap';
 import { sized } from '@flotilla/base/test/support/test-run';
 import type { ContainerConfig, ContainerStatus, RuntimeService } from '@flotilla/cri';
@@ -112,7 +113,7 @@ t.test(
   "in the process runtime, a Node.js server that listens on a wildcard address is bound to its pod's IP",
   async (t) => {
     const opened = bench(t);
-    const port = 20_000 + (process.pid % 20_000);
+    const port = await reservePort();
     const program = `require('http').createServer((q, r) => r.end(process.env.HOSTNAME)).listen(${port}, () => console.log('up'))`;
     const forms = [
       program,
