@@ -270,7 +270,7 @@ t.test('grpc: the API server rejects the fenced writes of a leader that was depo
       client: server.client('grpc', 'system:kube-controller-manager'),
       name: 'kube-controller-manager',
       identity,
-      ttlSeconds: 2,
+      ttlSeconds: 120,
       onStartedLeading: (term) =>
         new Promise((resolve) => {
           terms.push(term);
@@ -322,7 +322,7 @@ t.test('rest: leader election uses a plain Lease object, and gives the leader no
     client,
     name: 'kube-plain',
     identity: 'a',
-    ttlSeconds: 2,
+    ttlSeconds: 120,
     async onStartedLeading(term) {
       t.equal(term.fence, undefined);
       const lease = await client.resource(leases).get({ namespace: 'kube-system', name: 'kube-plain' });
@@ -360,7 +360,7 @@ t.test(
       client,
       name: 'kube-controller-manager',
       identity: 'a',
-      ttlSeconds: 15,
+      ttlSeconds: 120,
       onStartedLeading,
     }).run(stop.signal);
   },

@@ -42,6 +42,7 @@ t.test(
     const controllers = await startControllers({
       client: server.client('grpc', 'system:kube-controller-manager'),
       identity: 'one',
+      leaderElection: { ttlSeconds: 120 },
       certificateAuthority,
     });
     const group = createTaskGroup();

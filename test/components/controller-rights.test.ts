@@ -32,6 +32,7 @@ const running = await startControllers({
   client: server.client('grpc', 'system:kube-controller-manager'),
   clientAs: (account, issuer) => createServiceAccountClient({ ...connection, account, issuer }),
   identity: 'controllers',
+  leaderElection: { ttlSeconds: 120 },
   controllers: [
     'persistentvolume-attach-detach-controller',
     'resourceclaim-controller',

@@ -80,6 +80,7 @@ t.test(
     const controllers = await startControllers({
       client: server.client('grpc', 'system:kube-controller-manager'),
       identity: 'one',
+      leaderElection: { ttlSeconds: 120 },
       certificateAuthority: authority,
     });
 

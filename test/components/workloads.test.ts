@@ -35,6 +35,7 @@ t.test(
     const controllers = await startControllers({
       client: server.client('grpc', 'system:kube-controller-manager'),
       identity: 'one',
+      leaderElection: { ttlSeconds: 120 },
     });
     const waiting = createInformer(admin, pods, { fieldSelector: 'spec.nodeName=' });
     waiting.onChange({

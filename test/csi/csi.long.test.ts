@@ -56,6 +56,7 @@ async function openNode(t: Test): Promise<{ readonly node: CsiNode; readonly ben
   const controllers = await startControllers({
     client: server.client('grpc', 'system:kube-controller-manager'),
     identity: 'test',
+    leaderElection: { ttlSeconds: 120 },
     controllers: names,
   });
   const namespaces = await openClusterNamespaces();

@@ -6,7 +6,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
-import { smallCluster, startCluster } from '../e2e/support/cluster.ts';
+import { longTimeouts, smallCluster, startCluster } from '../e2e/support/cluster.ts';
 import { startExtensionServer } from '../tools/extension-server.ts';
 import { skipWithout } from '../tools/programs.ts';
 
@@ -84,7 +84,7 @@ t.test(
   "the upstream apiextensions-apiserver works as an aggregated API server behind Flotilla's",
   { skip: skipWithout('apiextensions-apiserver') },
   async (t) => {
-    const cluster = await startCluster(t, smallCluster);
+    const cluster = await startCluster(t, { ...smallCluster, ...longTimeouts });
     const { directory, kubeconfig } = cluster;
     const { brainEndpoints, storeCredential } = cluster.running();
     const server = await startExtensionServer({

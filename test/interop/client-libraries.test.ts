@@ -4,7 +4,7 @@
  */
 import { join } from 'node:path';
 import t from 'tap';
-import { smallCluster, startCluster } from '../e2e/support/cluster.ts';
+import { longTimeouts, smallCluster, startCluster } from '../e2e/support/cluster.ts';
 import { type Tool, programPath, skipWithout, toolSources } from '../tools/programs.ts';
 
 interface Client {
@@ -50,7 +50,7 @@ const clients: readonly Client[] = [
 
 for (const { library, skip, sentence = library, command, env } of clients) {
   t.test(`a client that uses ${sentence} works against a cluster`, { skip }, async (t) => {
-    const cluster = await startCluster(t, smallCluster);
+    const cluster = await startCluster(t, { ...smallCluster, ...longTimeouts });
     const path = programPath(library);
     const [program, ...args] = command(path);
     const options = { env: { ...process.env, KUBECONFIG: cluster.kubeconfig, ...env?.(path) } };

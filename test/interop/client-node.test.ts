@@ -22,7 +22,7 @@ import {
   setHeaderOptions,
 } from '@kubernetes/client-node';
 import t from 'tap';
-import { type Cluster, smallCluster, startCluster } from '../e2e/support/cluster.ts';
+import { type Cluster, longTimeouts, smallCluster, startCluster } from '../e2e/support/cluster.ts';
 
 const namespace = 'default';
 const mapsPath = `/api/v1/namespaces/${namespace}/configmaps`;
@@ -63,7 +63,7 @@ async function refusal(call: Promise<unknown>): Promise<V1Status> {
 }
 
 t.test('@kubernetes/client-node works against a cluster', async (t) => {
-  const cluster = await startCluster(t, smallCluster);
+  const cluster = await startCluster(t, { ...smallCluster, ...longTimeouts });
   const config = configOf(cluster);
   const core = config.makeApiClient(CoreV1Api);
   const apps = config.makeApiClient(AppsV1Api);

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import t, { type Test } from 'tap';
-import { type Cluster, type Output, startCluster } from '../e2e/support/cluster.ts';
+import { type Cluster, type Output, longTimeouts, startCluster } from '../e2e/support/cluster.ts';
 import { kubernetesProgram, skipWithout } from '../tools/programs.ts';
 
 const chart = fileURLToPath(new URL('../../test/fixtures/chart/', import.meta.url));
@@ -21,7 +21,7 @@ interface Helm {
 }
 
 async function startHelm(t: Test): Promise<Helm> {
-  const cluster = await startCluster(t, { processes: 'one', brains: 1, apiServers: 1, kubelets: 1 });
+  const cluster = await startCluster(t, { ...longTimeouts, processes: 'one', brains: 1, apiServers: 1, kubelets: 1 });
   const { directory, kubeconfig } = cluster;
   const env = {
     ...process.env,

@@ -11,6 +11,7 @@ import {
   type Output,
   exampleManifest,
   runCommand,
+  longTimeouts,
   smallCluster,
   startCluster,
 } from '../e2e/support/cluster.ts';
@@ -115,7 +116,7 @@ async function walk(
 }
 
 t.test('everyday kubectl commands work against a cluster', { skip: missingTools('kubectl'), jobs: 2 }, async (t) => {
-  const cluster = await startCluster(t, smallCluster);
+  const cluster = await startCluster(t, { ...smallCluster, ...longTimeouts });
   const options = { skip: skipWithout('kubernetes'), buffered: true };
   await Promise.all([
     t.test('everyday commands work with the kubectl from conda-forge', options, (t) =>

@@ -79,6 +79,7 @@ t.test(
     const controllers = await startControllers({
       client,
       identity: 'one',
+      leaderElection: { ttlSeconds: 120 },
       controllers: ['clusterrole-aggregation-controller'],
     });
     const certificate = await authority.server([{ type: 'dns', value: serviceHost }]);

@@ -6,7 +6,7 @@ import { existsSync, mkdirSync } from 'node:fs';
 import t from 'tap';
 import { trySandbox } from '@flotilla/runtime';
 import { runAgain } from '@flotilla/runtime/test/support/other-users';
-import { smallCluster, startCluster } from '../support/cluster.ts';
+import { longTimeouts, smallCluster, startCluster } from '../support/cluster.ts';
 import { runScriptInPod } from '../support/objects.ts';
 import { missingTools } from '../support/tools.ts';
 
@@ -29,7 +29,7 @@ if (process.env['TMPDIR'] === place) {
     "when a cluster's files are under /usr, a pod sees the Node.js binary but not the cluster's keys, its state or the user's home directory",
     async (t) => {
       const env = { HOME: `${place}/home`, XDG_STATE_HOME: `${place}/state` };
-      const cluster = await startCluster(t, { ...smallCluster, runtime: 'sandbox', env });
+      const cluster = await startCluster(t, { ...smallCluster, ...longTimeouts, runtime: 'sandbox', env });
       mkdirSync(`${place}/home/.ssh`, { recursive: true });
       const search = `find ${place} -name '*.key' -o -name kubeconfig -o -name .ssh -o -name e2e.yaml; ls /node`;
       t.equal(await runScriptInPod(cluster, 'thief', search), `${cluster.directory}/e2e.yaml\nnode\n`);

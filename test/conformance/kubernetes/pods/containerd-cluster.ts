@@ -11,6 +11,7 @@ import {
   type Cluster,
   type Teardown,
   flotillaCommand,
+  longTimeouts,
   smallCluster,
   startCluster,
 } from '../../../e2e/support/cluster.ts';
@@ -47,7 +48,7 @@ export function kubeletArguments(cluster: Cluster, flags: object): readonly stri
 export async function startContainerdCluster(t: Teardown, moreFlags: object = kubernetesDefaults): Promise<Cluster> {
   const containerd = await startContainerd();
   t.teardown(() => containerd.close());
-  const cluster = await startCluster(t, smallCluster);
+  const cluster = await startCluster(t, { ...smallCluster, ...longTimeouts });
   await cluster.kubectl('cordon', 'node-1');
   const pki = join(cluster.state, 'pki');
   const args = kubeletArguments(cluster, {

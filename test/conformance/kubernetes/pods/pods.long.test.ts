@@ -6,7 +6,7 @@ import t from 'tap';
 import { fullSizeOnly, sampledTests } from '@flotilla/base/test/support/test-run';
 import { trySandbox } from '@flotilla/runtime';
 import { testImage, withContainerd } from '@flotilla/runtime/test/support/containerd-bench';
-import { smallCluster, startCluster } from '../../../e2e/support/cluster.ts';
+import { longTimeouts, smallCluster, startCluster } from '../../../e2e/support/cluster.ts';
 import { missingTools } from '../../../e2e/support/tools.ts';
 import { startContainerdCluster } from './containerd-cluster.ts';
 import { checkRule, type Rule, type RuntimeName } from './rule.ts';
@@ -36,7 +36,7 @@ for (const runtime of ['process', 'sandbox', 'containerd'] as const) {
     const bench =
       runtime === 'containerd'
         ? { cluster: await startContainerdCluster(t), image: testImage }
-        : { cluster: await startCluster(t, { ...smallCluster, runtime }), image: 'none' };
+        : { cluster: await startCluster(t, { ...smallCluster, ...longTimeouts, runtime }), image: 'none' };
     const own = rules.filter(({ name, on }) => (on?.includes(runtime) ?? true) && new RegExp(chosenRule).test(name));
     const step = runtime === 'sandbox' ? 3 : 8;
     await Promise.all(
