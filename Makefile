@@ -7,7 +7,7 @@ CONFIG ?= cluster-configs/local.yaml
 TSC := node_modules/.bin/tsc -b
 
 .DEFAULT_GOAL := help
-.PHONY: help up down runnable build bundle command generated check chosen-tests test watch coverage mutation test-long release test-times other-nodes tools docs references bench bench-kubernetes bench-api bench-turn bench-scheduler bench-capacity bench-grpc bench-report profile scaling turns sim mutants chaos chaos-cluster soak differential proto clean
+.PHONY: help up down runnable build bundle generated check testable test test-all watch coverage mutation test-long release other-nodes tools docs references bench bench-kubernetes bench-api bench-turn bench-scheduler bench-capacity bench-grpc bench-report profile scaling turns sim mutants chaos chaos-cluster soak differential clean
 
 help: ## print this list; the values in parentheses are example settings, and not always the defaults
 	@sed -nE 's/^([a-z-]+):.* ## (.*)/\1\t\2/p' Makefile | expand -t 18
@@ -19,8 +19,9 @@ MANIFESTS := package.json package-lock.json $(PACKAGES:=/package.json)
 INSTALLED := node_modules/.installed
 
 node_modules/.installed: $(MANIFESTS)
-	npm ci --prefer-offline --no-audit --no-fund
-	node_modules/.bin/tap build
+	@echo 'make: installing the libraries and the tools for tests'
+	@npm ci --prefer-offline --no-audit --no-fund --loglevel=error
+	@node_modules/.bin/tap build
 	@touch $@
 
 # Installs only the dependencies of the workspaces. It skips the root package's development tools: the test runner, the
@@ -33,9 +34,10 @@ node_modules/.installed-for-up: $(MANIFESTS)
 WIRE := packages/foundation/wire
 API := packages/control-plane/api
 
-proto: $(WIRE)/gen/wire.js $(WIRE)/gen/openapi.js $(WIRE)/gen/cri.js $(WIRE)/gen/csi.js $(WIRE)/gen/device-plugin.js $(WIRE)/gen/descriptor.js
+# The script generates several files, and this one last.
+PROTO := $(WIRE)/gen/device-plugin.d.ts
 
-$(WIRE)/gen/wire.js $(WIRE)/gen/openapi.js $(WIRE)/gen/cri.js $(WIRE)/gen/csi.js $(WIRE)/gen/device-plugin.js $(WIRE)/gen/descriptor.js $(WIRE)/gen/reflection.js $(WIRE)/gen/file-descriptors.js &: $(INSTALLED) $(wildcard $(WIRE)/scripts/*) $(shell find proto -name '*.proto')
+$(PROTO): $(INSTALLED) $(wildcard $(WIRE)/scripts/*) $(shell find proto -name '*.proto')
 	$(WIRE)/scripts/generate.sh
 
 # Generates the tables that describe the fields of Kubernetes' kinds, and their TypeScript types, from the files in
@@ -55,25 +57,19 @@ newer = find $(BUNDLED) -path $(BUNDLE) -prune -o -type f -newer $(BUNDLE)/$(1) 
 # the type declarations of that module are in the bundle.
 build: bundle ## compile everything
 	$(TSC)
-	@touch dist-test/run.js
 
 bundle: generated
 	$(TSC) packages/cli
 	@[ -z "$$($(call newer,LICENSES.txt))" ] || { set -x; node packages/cli/scripts/bundle.js; }
 
-# Builds the smaller bundle that `make up` uses, which has one script for all daemons and no type declarations.
-command: generated
-	$(TSC) packages/cli
-	@[ -z "$$($(call newer,start.cjs))" ] || { set -x; node packages/cli/scripts/bundle.js --for-up; }
-
-generated: node_modules/.installed proto $(API)/gen/fields.js
+generated: node_modules/.installed $(PROTO) $(API)/gen/fields.js
 
 # Builds only what is needed to run a cluster, without tests, benchmarks or a type check. If the full set of npm
 # packages is already installed, it is used instead of the smaller set.
 runnable: $(or $(wildcard node_modules/.installed),node_modules/.installed-for-up)
 	@[ -z "$$($(call newer,start.cjs))$$(find proto $(API)/facts -newer $(BUNDLE)/start.cjs 2>&1)" ] || { set -e; \
 	echo 'make: generating code from proto/ and from the Kubernetes API'; \
-	$(MAKE) --silent --jobs=2 INSTALLED=$< $(WIRE)/gen/wire.js $(API)/gen/fields.js; \
+	$(MAKE) --silent --jobs=2 INSTALLED=$< $(PROTO) $(API)/gen/fields.js; \
 	echo 'make: compiling the packages (`make build` also checks their types)'; \
 	node packages/cli/scripts/transpile.js; \
 	echo 'make: bundling the flotilla command'; \
@@ -93,24 +89,22 @@ check: build ## check types, lint rules, formatting and import rules, and look f
 	@! grep -rnE --include='*.ts' --include='*.tsx' '/\*\* (Of|What|Who|Whom|Whose|Told|By|Where) ' $(PACKAGES:=/src) $(wildcard $(PACKAGES:=/test)) test || \
 	{ echo 'make: begin these comments with their subject'; exit 1; }
 
-# test/runner/suites.ts defines which test files each target runs. CI runs `make test ALL=1`, which runs every file at
-# its small size.
+# Builds what `make test` needs, without a type check.
+testable: node_modules/.installed
+	@$(MAKE) --silent runnable
+	@node packages/cli/scripts/transpile.js --tests
+
+# test/runner/suites.ts defines which test files each target runs.
 RUN := node dist-test/run.js
 
-# The test runner is recompiled only when its own sources have changed.
-dist-test/run.js: test/run.ts test/workspaces.ts $(wildcard test/runner/*.ts test/mutation/*.ts) | generated
-	@$(MAKE) --no-print-directory build
+test: testable ## run all unit tests, and the core with real processes; needs no root and no other program (ONLY=raft)
+	@$(RUN) short
 
-# When ONLY selects test files, this target builds only what those files need, so that the tests start within seconds of
-# an edit.
-chosen-tests: dist-test/run.js
-	@node dist-test/runner/build-for-tests.js $(if $(ALL),all,short)
+test-all: build ## run every test at its small size; takes about an hour (ONLY=test/e2e/compose)
+	@$(MAKE) --silent other-nodes || echo 'make: the tests on other releases of Node are skipped'
+	@$(RUN) all
 
-test: $(if $(ONLY),chosen-tests,build) ## run the tests of each package; ALL=1 also runs all other test files, at a small size (ONLY=raft)
-	@$(MAKE) --silent $(if $(ALL),other-nodes,$(NODE24)) || echo 'make: the tests on other releases of Node are left out'
-	@$(RUN) $(if $(ALL),all,short)
-
-watch: build ## run the tests of a package whenever one of its files is saved (ONLY=raft)
+watch: testable ## run the tests of a package whenever one of its files is saved (ONLY=raft)
 	@node dist-test/runner/watch.js
 
 coverage: build ## show the source lines that the tests of make test never execute (PACKAGE=compose)
@@ -122,9 +116,6 @@ mutation: build ## insert random bugs into a package, and count how many its tes
 # The test runner first builds the Go and Java programs that the selected test files need.
 test-long: $(if $(ONLY),build,tools) other-nodes ## run all tests at full size with a fresh seed; takes hours, and resumes an interrupted run (BUDGET=2h, or ONLY=test/chaos SEED=42)
 	@$(RUN) full
-
-test-times: build ## record how long each test file last took; the runner uses the times to order the files and set timeouts
-	node dist-test/runner/record-times.js
 
 tools: build ## install kubectl, helm, docker-compose, the real Kubernetes (with micromamba) and client libraries for tests
 	node dist-test/tools/build.js
@@ -166,12 +157,11 @@ differential: build ## send the same requests to Flotilla and the real Kubernete
 	SEED=$(or $(SEED),$$(shuf -i 2-999999 -n 1)) SIZE=full TAP_TIMEOUT=0 node dist-test/differential/histories/histories.long.test.js
 
 # Tests and benchmarks also use Node releases other than the installed one. This npm package contains their binaries.
-NODE_PACKAGE := node-linux-$(if $(filter aarch64,$(shell uname -m)),arm64,x64)
+NODE_PACKAGE = $(shell node -p '`node-$${process.platform}-$${process.arch}`.replace("darwin-arm64", "bin-darwin-arm64")')
 node = .node/$(1)/bin/node
 # The benchmarks of the store use Node 24 as their reference, regardless of which Node release runs the build.
 NODE24 := $(call node,24)
-# The oldest Node release that README.md says is supported. Tests cover the behavior that differs on that release.
-OLDEST_NODE := $(call node,$(shell sed -nE 's/.*Node ([0-9.]+) or newer.*/\1.0/p' README.md))
+OLDEST_NODE := $(call node,$(shell sed -nE 's/.*"node": ">=([0-9.]+)".*/\1.0/p' package.json))
 NEWEST_NODE := $(call node,26)
 other-nodes: $(OLDEST_NODE) $(call node,22) $(NODE24) $(NEWEST_NODE)
 
@@ -184,8 +174,8 @@ release: tools $(OLDEST_NODE) $(NEWEST_NODE) ## build the package twice, run the
 .node/%/bin/node:
 	@mkdir -p .node/$*
 	cd .node/$* && archive=$$(npm pack --prefer-offline --loglevel=error $(NODE_PACKAGE)@$*) && \
-	tar -xzf $$archive --strip-components=1 package/bin/node && rm $$archive || \
-	{ echo 'make: npm could not bring Node $*; make bench takes one of your own: NODE24=PATH'; exit 1; }
+	tar -xzf $$archive --strip-components=1 package/bin/node && rm $$archive && bin/node --version >/dev/null || \
+	{ rm -f bin/node; echo 'make: npm has no Node $* that runs on this system; make bench takes one of your own: NODE24=PATH'; exit 1; }
 
 # Runs the benchmarks of a whole cluster first. Then compares the store with etcd twice: once with Node 24, and once
 # with the installed Node.

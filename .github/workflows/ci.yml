@@ -1,5 +1,5 @@
 # Runs `make check` and `make test`. This workflow passes actionlint, but it has not run on GitHub yet.
-# `.ci/run` is the larger check, which needs root and about an hour.
+# `.ci/run` is the larger check, which needs root and about half an hour.
 name: CI
 
 on:

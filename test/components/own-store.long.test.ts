@@ -7,9 +7,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import process from 'node:process';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
-import t from 'tap';
+import t, { type Test } from 'tap';
 import { flotillaCommand } from '../e2e/support/cluster.ts';
-import { spawnTests } from '../runner/spawn-tests.ts';
+import { commandFor } from '../runner/command.ts';
 import { root } from '../runner/suites.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'flotilla-own-store-'));
@@ -34,12 +34,18 @@ const sources = [
  * store, because they cover transactions and watches.
  */
 const core = /\/(writes|watch-resume)\.test\.ts$/u;
-const env = { ETCD_PATH: store };
+
+async function runOnOwnStore(t: Test, files: readonly string[]): Promise<void> {
+  for (const file of files) {
+    const [program, ...args] = commandFor([file]);
+    await t.spawn(program, args, { name: file, env: { ...process.env, ETCD_PATH: store } });
+  }
+}
 
 t.test("the API server's write and watch-resume tests pass with Flotilla's store in place of etcd", async (t) => {
   const chosen = sources.filter((file) => core.test(file));
   t.ok(chosen.length >= 2, `${chosen.length} files`);
-  await spawnTests(t, chosen, { env });
+  await runOnOwnStore(t, chosen);
 });
 
 t.test(
@@ -48,6 +54,6 @@ t.test(
   async (t) => {
     const others = sources.filter((file) => !core.test(file));
     t.ok(others.length >= 19, `${others.length} files`);
-    await spawnTests(t, others, { env });
+    await runOnOwnStore(t, others);
   },
 );

@@ -1,9 +1,9 @@
 /**
  * The implementation of `make mutation`. It inserts a random sample of bugs (mutants) into one package, and counts how
- * many of them the package's tests in `make test` detect.
+ * many of them the package's unit and integration tests detect.
  *
  * `PACKAGE` names the package. `SEED` selects the sample (default: a new seed), and `MUTANTS` sets its size (default:
- * 40). `ONLY` selects different test files of `make test`. `SOURCES` limits the sample to source files whose path
+ * 40). `ONLY` selects different test files. `SOURCES` limits the sample to source files whose path
  * contains that string.
  */
 import { execFileSync, spawnSync } from 'node:child_process';
@@ -11,8 +11,7 @@ import { chmodSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, w
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { seededRandomness } from '@flotilla/base';
-import { needsBundle } from '../runner/needs-bundle.ts';
-import { allTestFiles, root, selectFiles, sizeAndSeed } from '../runner/suites.ts';
+import { allTestFiles, isLong, root, selectFiles, sizeAndSeed } from '../runner/suites.ts';
 import { packageDirectory } from '../workspaces.ts';
 import { compileInto, copyRepository } from './copy.ts';
 import { type Mutant, type Source, findMutants, plantMutants } from './mutants.ts';
@@ -21,7 +20,10 @@ import type { Plan } from './trial.ts';
 const { PACKAGE, MUTANTS, ONLY, SOURCES = '' } = process.env;
 const directory = packageDirectory(PACKAGE);
 const { SEED } = sizeAndSeed('full', process.env);
-const testFiles = selectFiles(allTestFiles(), { suite: 'short', only: ONLY || `${directory}/test/` });
+const testFiles = selectFiles(
+  allTestFiles().filter((file) => !isLong(file)),
+  { suite: 'all', only: ONLY || `${directory}/test/` },
+);
 
 /**
  * The package's source files to mutate. The dashboard's components (`.tsx`) are excluded, because they run only in a
@@ -63,7 +65,7 @@ async function runTrial(workDirectory: string, sample: readonly Mutant[]): Promi
   copyRepository(copy);
   compileInto(copy, files);
   const inCopy = { cwd: copy, stdio: 'inherit' } as const;
-  if (testFiles.some(needsBundle)) execFileSync(process.execPath, ['packages/cli/scripts/bundle.js'], inCopy);
+  execFileSync(process.execPath, ['packages/cli/scripts/bundle.js'], inCopy);
   const trial = [process.execPath, 'dist-test/mutation/trial.js', controlDirectory];
   return spawnSync(join(root, 'test/mutation/isolate.sh'), [workDirectory, ...trial], inCopy).status ?? 1;
 }

@@ -8,7 +8,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Outcome, runFile } from '../runner/run-file.ts';
-import { prepareCommands } from '../runner/spawn-tests.ts';
+import { commandFor } from '../runner/command.ts';
 import { testEnvironment, withStateHome } from '../runner/test-environment.ts';
 
 /** The contents of `plan.json` in the control directory. */
@@ -25,7 +25,6 @@ interface CleanRun {
 
 const controlFile = (name: string): string => join(process.argv[2] ?? '', name);
 const { testFiles, mutants } = JSON.parse(readFileSync(controlFile('plan.json'), 'utf8')) as Plan;
-const commandFor = await prepareCommands(testFiles);
 const environment = testEnvironment({ SIZE: 'small', SEED: '1' });
 
 async function runTests(file: string, { active = '', timeoutSeconds = 600 } = {}): Promise<Outcome> {
@@ -34,7 +33,7 @@ async function runTests(file: string, { active = '', timeoutSeconds = 600 } = {}
   // Stop at the first failure. One is enough to kill a mutant, and the remaining tests of a broken file often hang
   // until they time out.
   const bailing = { ...environment, TAP_BAIL: '1' };
-  return withStateHome(bailing, (env) => runFile(commandFor(file), { env, timeoutSeconds: () => timeoutSeconds }));
+  return withStateHome(bailing, (env) => runFile(commandFor([file]), { env, timeoutSeconds: () => timeoutSeconds }));
 }
 
 /**

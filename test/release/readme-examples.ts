@@ -46,6 +46,6 @@ export function runReadmeExamples({ tarball, node, directory }: ExamplesOptions)
     CI: 'true',
     TAP_GREP: undefined,
   };
-  const { status } = spawnSync(node, ['dist-test/run.js', '1', ...readmeTests], { cwd: root, env, stdio: 'inherit' });
+  const { status } = spawnSync(node, ['dist-test/run.js', ...readmeTests], { cwd: root, env, stdio: 'inherit' });
   if (status !== 0) throw new Error(`the README's examples have failed on ${node}`);
 }

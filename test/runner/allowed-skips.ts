@@ -36,7 +36,7 @@ export const allowedSkips: readonly AllowedSkips[] = [
       'multicluster/test/apps/deploying.test.ts': [
         "a Subscription that deploys 500 templates, two of them about 1 MB, creates no object that exceeds the store's size limit",
       ],
-      'kubectl-openapi.test.ts': [
+      'kubectl-openapi.integration.test.ts': [
         "each additional kubectl version installed for the tests can apply, diff and explain using the API server's OpenAPI documents",
       ],
       'containerd-runtime.long.test.ts': [
@@ -46,7 +46,7 @@ export const allowedSkips: readonly AllowedSkips[] = [
         'sandbox: pods get healthy devices, and keep them when the kubelet restarts',
         'containerd: pods get healthy devices, and keep them when the kubelet restarts',
       ],
-      'runtime/test/process/compliance.test.ts': ['as a user without subordinate IDs'],
+      'runtime/test/process/compliance.integration.test.ts': ['as a user without subordinate IDs'],
       'sandbox-compliance.long.test.ts': ['as root'],
       'cli/test/up.long.test.ts': [
         'the commands that flotilla up suggests work as printed when it is run with --detach and --state-dir',

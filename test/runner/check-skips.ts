@@ -46,12 +46,17 @@ export function findStaleEntries(file: string, skips: readonly Skip[]): readonly
 }
 
 /**
- * Returns the lines that the run's summary shows for a file's skips: one for each skipped test, and a single line for
- * all cases that were left out of a sample.
+ * Returns the failure messages for the skips of one process. If several files shared it, each title begins with the
+ * file's path.
  */
-export function describeSkips(skips: readonly Skip[]): readonly string[] {
-  const named = skips.filter(({ reason }) => reason !== sampleReason);
-  const lines = named.map(({ test, reason }) => `${test || 'the whole file'} # ${reason || 'no reason'}`);
-  const unsampled = skips.length - named.length;
-  return unsampled === 0 ? lines : [...lines, `${unsampled} cases # ${sampleReason}`];
+export function checkSkips(
+  files: readonly string[],
+  skips: readonly Skip[],
+  { isWholeSmallRun }: { readonly isWholeSmallRun: boolean },
+): readonly string[] {
+  const fileOf = ({ test }: Skip): string | undefined => files.find((file) => test.startsWith(file)) ?? files[0];
+  return files.flatMap((file) => {
+    const own = skips.filter((skip) => fileOf(skip) === file);
+    return [...findUnlistedSkips(file, own), ...(isWholeSmallRun ? findStaleEntries(file, own) : [])];
+  });
 }

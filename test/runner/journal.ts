@@ -9,19 +9,19 @@ import { join } from 'node:path';
 import { errorCodeOf, syncDirectory } from '@flotilla/base';
 import { lockDirectory } from '@flotilla/linux';
 import { type JournalEntry, planResume, replay } from './long-run.ts';
-import type { FileResult } from './report.ts';
+import type { JobResult } from './report.ts';
 import { interrupted } from './run-file.ts';
 
 export interface Journal {
   readonly entries: readonly JournalEntry[];
   /** Records a finished file. @throws Error if the checkout has changed since the run began, and then records nothing */
-  recordResult(result: FileResult): void;
+  recordResult(result: JobResult): void;
   /**
    * Records that a test file was interrupted, and how long it had run. The file is started again only when more time
    * than that is available. The assertions that had already failed are recorded too, so that a later pass does not hide
    * them.
    */
-  recordCut(result: FileResult): void;
+  recordCut(result: JobResult): void;
   /**
    * Releases the lock that keeps two test runs from using the journal at once. A lock whose process has died is
    * ignored.
@@ -98,13 +98,13 @@ export async function openJournal({ root, names, seed, variables }: JournalOptio
 
   return {
     entries,
-    recordResult({ file: name, stdout, stderr, ...outcome }) {
+    recordResult({ name, stdout, stderr, ...outcome }) {
       if (git('rev-parse', 'HEAD') !== commit || git('status', '--porcelain', '--untracked-files=no') !== '')
         throw new Error(`the checkout was changed while ${name} ran, so its result is not recorded`);
       if (outcome.failures.length > 0) appendLog(name, stdout + stderr);
       append({ type: 'result', name, ...run, ...outcome });
     },
-    recordCut({ file: name, stdout, stderr, wallSeconds, failures: allFailures }) {
+    recordCut({ name, stdout, stderr, wallSeconds, failures: allFailures }) {
       appendLog(name, stdout + stderr);
       const failures = allFailures.filter((failure) => failure !== interrupted);
       append({ type: 'cut', name, commit, wallSeconds, failures });

@@ -7,13 +7,20 @@ import { appendFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { inThisPart } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
-import { parseBudget, secondsNeeded } from './budget.ts';
 import { openJournal } from './journal.ts';
-import { type JournalEntry, type ResumeRequest, describeRun, longestAttempt, planResume, replay } from './long-run.ts';
-import { partCounts, splitIntoParts } from './parts.ts';
+import {
+  type JournalEntry,
+  type ResumeRequest,
+  describeRun,
+  longestAttempt,
+  parseBudget,
+  planResume,
+  replay,
+} from './long-run.ts';
+import { partCounts, splitIntoParts } from './jobs.ts';
 import { root } from './suites.ts';
 
-const outcome = { passed: 2, failures: [], skips: [], wallSeconds: 5, cpuSeconds: 1 };
+const outcome = { passed: 2, failures: [], skips: [], wallSeconds: 5 };
 const result = (name: string, commit: string, failures: string[] = []): JournalEntry => ({
   ...outcome,
   type: 'result',
@@ -92,7 +99,7 @@ t.test(
       opened.close();
       return opened;
     };
-    const finished = (file: string) => ({ ...outcome, file, stdout: '', stderr: '' });
+    const finished = (name: string) => ({ ...outcome, name, stdout: '', stderr: '' });
     (await open('7')).recordResult(finished('raft'));
     appendFileSync(join(clone, '.test-long/journal.jsonl'), '{"type":"resu');
     (await open('8')).recordResult(finished('store'));
@@ -108,17 +115,11 @@ t.test(
   },
 );
 
-t.test(
-  "the test runner's time budget for a file exceeds both the file's usual duration and its longest interrupted run",
-  async (t) => {
-    t.strictSame(['', '110m', '1h30m'].map(parseBudget), [Infinity, 6600, 5400]);
-    t.throws(() => parseBudget('110'), /such as 110m/);
-    t.equal(secondsNeeded('a.test.ts', { usual: 100, small: 90 }), 125);
-    t.equal(secondsNeeded('a.long.test.ts', { small: 100 }), 500);
-    t.equal(secondsNeeded('a.long.test.ts', { small: 1 }), 300);
-    t.equal(secondsNeeded('swap', { usual: 100, earlier: longestAttempt(journal, 'swap#2/2') }), 1125);
-  },
-);
+t.test('BUDGET is a duration, and the journal tells how long an interrupted file had run', async (t) => {
+  t.strictSame(['', '110m', '1h30m'].map(parseBudget), [Infinity, 6600, 5400]);
+  t.throws(() => parseBudget('110'), /such as 110m/);
+  t.equal(longestAttempt(journal, 'swap#2/2'), 900);
+});
 
 t.test('when the test runner splits a long test file into parts, each test case is in exactly one part', async (t) => {
   for (const file of Object.keys(partCounts)) {

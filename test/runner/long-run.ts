@@ -4,6 +4,7 @@
  * A run has one seed. Each result names its commit, and results of an earlier commit count only after the user has carried them over. A
  * file that has failed is run again only on a new commit or if the user names it, and the summary keeps its failure in either case.
  */
+import { durationMs } from '@flotilla/base';
 import type { Outcome } from './run-file.ts';
 import { splitWords } from './suites.ts';
 
@@ -139,4 +140,15 @@ export function describeRun(journal: readonly JournalEntry[], names: readonly st
       lines.push(`${entry.name} has failed earlier, on commit ${short(entry.commit)}: ${entry.failures[0]}`);
   }
   return lines;
+}
+
+/**
+ * Returns the seconds that a duration such as `110m` or `1h30m` stands for, or `Infinity` if no duration is given.
+ * @throws Error for other texts
+ */
+export function parseBudget(text: string | undefined): number {
+  if (!text) return Infinity;
+  const ms = durationMs(text);
+  if (ms === undefined || ms <= 0) throw new Error(`BUDGET must be a duration such as 110m or 2h, not "${text}"`);
+  return ms / 1000;
 }

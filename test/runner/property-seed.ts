@@ -1,7 +1,4 @@
-/**
- * A preload module for tests that use fast-check. It sets fast-check's seed to the seed of the test run, because
- * fast-check would otherwise derive one from the clock.
- */
+/** A preload module that gives fast-check the seed of the test run, instead of one derived from the clock. */
 import { seed } from '@flotilla/base/test/support/test-run';
 import fc from 'fast-check';
 

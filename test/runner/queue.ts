@@ -1,77 +1,40 @@
 /**
- * Schedules test files from a single queue, longest first. Many files spend most of their time waiting, so the number
- * that run concurrently is not fixed. A file starts if its usual CPU use fits alongside that of the running files, or
- * if the machine is measured to be idle.
+ * Runs one job on each core. Many tests spend most of their time waiting, so further jobs start while the machine is
+ * measured to be idle, up to two for each core.
  */
 import { cpus } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Times } from './times.ts';
-
-export interface Job {
-  readonly file: string;
-  readonly usual: Times;
-}
-
-export interface Limits {
-  readonly cores: number;
-  readonly maxJobs: number;
-}
+import type { Job } from './jobs.ts';
+import { isLong } from './suites.ts';
 
 const idleSampleMs = 400;
-/**
- * If at least this fraction of a core was idle during the last sample, another file starts even though the estimated
- * CPU use says that the machine is full.
- */
-const minIdleCores = 0.6;
+const minIdleCores = 0.5;
 
-/**
- * Returns true for test files that run whole clusters with real deadlines. At most one of them runs per core, and
- * lighter files use the remaining capacity.
- */
-const isTimingSensitive = ({ file }: Job): boolean => /^test\/(e2e|chaos|guests|upgrade)\//.test(file);
+/** These files check how soon a cluster of several machines recovers, which takes two cores. */
+const twoCoreFiles = ['test/chaos/cluster/chaos.long.test.ts', 'test/e2e/machines/failover.long.test.ts'];
+const needsTwoCores = ({ files }: Job): boolean => files.some((file) => twoCoreFiles.includes(file));
 
-/**
- * The test files that need about two cores for their test hosts, although their recorded CPU times do not show it. On a
- * small machine, nothing else runs at the same time as one of them.
- */
-const twoCoreFiles = new Set([
-  // With only one core, the leaders lose their leases before they can do any work.
-  'test/chaos/cluster/chaos.long.test.ts',
-  // This test checks how soon a dead node's pods move. On an overloaded machine, the controllers delay that on purpose.
-  'test/e2e/machines/failover.long.test.ts',
-]);
-const needsTwoCores = ({ file }: Job): boolean => twoCoreFiles.has(file);
+/** A whole cluster has real deadlines, and its load comes in bursts, so an idle moment is no reason to start another. */
+const runsCluster = ({ name }: Job): boolean => /^test\/(e2e|chaos|guests|upgrade)\//.test(name);
 
-/**
- * Returns true for the test file that runs a cluster on five test hosts. It can run alongside one light test file. When
- * it ran alongside three, a pod eviction once took minutes.
- */
-const needsMostOfTwoCores = ({ file }: Job): boolean => file === 'test/e2e/machines/cluster.test.ts';
+/** Sorts the jobs that are likely to take longest to the front, so that none of them runs alone at the end. */
+export function orderJobs(jobs: readonly Job[]): readonly Job[] {
+  const ranks = [needsTwoCores, runsCluster, (job: Job) => job.files.length, (job: Job) => job.files.some(isLong)];
+  return jobs.toSorted((a, b) => ranks.reduce((order, rank) => order || Number(rank(b)) - Number(rank(a)), 0));
+}
 
-/**
- * Returns the estimated number of cores that a test file uses. The minimum of 0.25 accounts for detached processes,
- * whose CPU time is not measured.
- */
-function cpuShare(job: Job): number {
-  const { cpuSeconds, wallSeconds } = job.usual;
-  if (needsTwoCores(job)) return 2;
-  return needsMostOfTwoCores(job) ? 1.5 : Math.min(1, Math.max(0.25, cpuSeconds / wallSeconds || 1));
+interface Load {
+  readonly running: readonly Job[];
+  readonly cores: number;
+  readonly idleCores: number;
 }
 
 /** Returns the job in `waiting` to start next, or undefined if none may start now. */
-export function nextJob<J extends Job>(
-  waiting: readonly J[],
-  { running, idleCores, cores, maxJobs }: Limits & { readonly running: readonly Job[]; readonly idleCores: number },
-): J | undefined {
-  if (running.length >= maxJobs || (cores <= 2 && running.some(needsTwoCores))) return undefined;
-  // Timing-sensitive files are limited to one per core. Allow one extra if no other files are waiting and a core is
-  // idle.
-  const extra = waiting.every(isTimingSensitive) && idleCores >= minIdleCores ? 1 : 0;
-  const admitsSensitive = running.filter(isTimingSensitive).length < cores + extra;
-  const job = waiting.find((job) => admitsSensitive || !isTimingSensitive(job));
-  if (job === undefined) return undefined;
-  const load = [...running, job].reduce((sum, job) => sum + cpuShare(job), 0);
-  return running.length === 0 || load <= cores || idleCores >= minIdleCores ? job : undefined;
+export function nextJob(waiting: readonly Job[], { running, cores, idleCores }: Load): Job | undefined {
+  const limit = idleCores >= minIdleCores ? 2 * cores : cores;
+  if (running.length >= limit || (cores <= 2 && running.some(needsTwoCores))) return undefined;
+  const admitsCluster = running.filter(runsCluster).length < cores;
+  return waiting.find((job) => admitsCluster || !runsCluster(job));
 }
 
 /** Measures for `idleSampleMs`, and returns the average number of idle cores during that time. */
@@ -83,24 +46,16 @@ async function sampleIdleCores(signal: AbortSignal): Promise<number> {
 }
 
 /** Calls `run` once for each job, and resolves when all have ended. */
-export async function runQueue<J extends Job>(
-  jobs: readonly J[],
-  limits: Limits,
-  run: (job: J) => Promise<void>,
-): Promise<void> {
-  const waiting = jobs.toSorted(
-    (a, b) => Number(needsTwoCores(b)) - Number(needsTwoCores(a)) || b.usual.wallSeconds - a.usual.wallSeconds,
-  );
-  const running = new Map<J, Promise<unknown>>();
+export async function runQueue(jobs: readonly Job[], cores: number, run: (job: Job) => Promise<void>): Promise<void> {
+  const waiting = [...orderJobs(jobs)];
+  const running = new Map<Job, Promise<unknown>>();
   let idleCores = 0;
   while (waiting.length > 0) {
-    const job = nextJob(waiting, { ...limits, running: [...running.keys()], idleCores });
+    const job = nextJob(waiting, { running: [...running.keys()], cores, idleCores });
     if (job) {
       waiting.splice(waiting.indexOf(job), 1);
-      running.set(
-        job,
-        run(job).then(() => running.delete(job)),
-      );
+      const ended = run(job).then(() => running.delete(job));
+      running.set(job, ended);
       idleCores = 0;
       continue;
     }

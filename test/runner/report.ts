@@ -1,66 +1,42 @@
-/**
- * Formats the test runner's output: one line for each file, the output of failed files, and a summary that ends with
- * `N passed, N failed`.
- */
-import { describeSkips } from './check-skips.ts';
+/** Formats the runner's output: a line for each folder, the output of failed jobs, and `N passed, N failed`. */
 import type { Outcome } from './run-file.ts';
 
-export interface FileResult extends Outcome {
-  readonly file: string;
+export interface JobResult extends Outcome {
+  readonly name: string;
 }
 
-const slowestShown = 15;
-const failedFilesShown = 20;
-
-const timesOf = ({ wallSeconds, cpuSeconds }: Outcome): string =>
-  `${wallSeconds.toFixed(1)} s, ${cpuSeconds.toFixed(1)} s CPU`;
 const lines = (texts: readonly string[]): string => texts.map((text) => `${text}\n`).join('');
-const section = (title: string, rows: readonly string[]): string =>
-  rows.length === 0 ? '' : lines([`${title}:`, ...rows.map((row) => `  ${row.slice(0, 300)}`)]);
+const hasFailed = ({ failures }: JobResult): boolean => failures.length > 0;
+const sum = (numbers: readonly number[]): number => numbers.reduce((total, number) => total + number, 0);
+const passedOf = (results: readonly JobResult[]): number => sum(results.map(({ passed }) => passed));
 
-/**
- * Returns the output to show for a file: its TAP without the passed assertions if it failed, followed by its stderr in
- * any case.
- */
-export function formatFileOutput({ failures, stdout, stderr }: FileResult): string {
-  return (failures.length === 0 ? '' : stdout.replaceAll(/^ *ok \d+\b.*\n/gm, '')) + stderr;
+/** Returns the output of a failed job: its failed assertions with their diagnostics, and its stderr. */
+export function formatFailure({ name, failures, stdout, stderr }: JobResult): string {
+  const diagnostics = stdout.replaceAll(/^ *(ok \d+\b.*|# Subtest.*|1\.\.\d+.*|)\n/gm, '');
+  return lines([`FAILED ${name}`, ...failures.slice(0, 10).map((failure) => `  ${failure}`)]) + diagnostics + stderr;
 }
 
-export function resultLine(result: FileResult, progress: string): string {
-  const { file, failures } = result;
-  const line = `${failures.length === 0 ? 'ok' : 'not ok'} ${progress} - ${file} # ${timesOf(result)}`;
-  return lines([line, ...failures.slice(0, 10).map((failure) => `  ${failure}`)]);
+/** Returns the line of a package or a folder of `test/` whose jobs have all ended. */
+export function formatFolder(folder: string, results: readonly JobResult[]): string {
+  const seconds = sum(results.map(({ wallSeconds }) => wallSeconds));
+  const verdict = results.some(hasFailed) ? 'not ok' : 'ok';
+  return `${verdict.padEnd(7)}${folder.padEnd(38)} ${String(passedOf(results)).padStart(6)} passed in ${seconds.toFixed(0)} s\n`;
 }
 
-/**
- * Returns a failed file's row in the summary. It has the first failure, and the first error from stderr, because a
- * crash does not appear in the TAP.
- */
-function failureRow({ file, failures, stderr }: FileResult): string {
+/** Returns a failed job's first failure, and its first error from stderr, because a crash does not appear in TAP. */
+function failureRow({ name, failures, stderr }: JobResult): string {
   const more = failures.length > 1 ? ` (and ${failures.length - 1} more)` : '';
   const error = /^\w*Error\b.*/m.exec(stderr)?.[0];
-  return `${file}: ${failures[0]}${more}${error === undefined ? '' : `; ${error}`}`;
+  return `failed: ${name}: ${failures[0]}${more}${error === undefined ? '' : `; ${error}`}`.slice(0, 400);
 }
 
-export function summary(
-  results: readonly FileResult[],
-  { wallSeconds, settings }: { readonly wallSeconds: number; readonly settings: string },
-): string {
-  const sum = (count: (result: FileResult) => number): number => results.reduce((sum, one) => sum + count(one), 0);
-  const slowest = results.length > slowestShown ? results.toSorted((a, b) => b.wallSeconds - a.wallSeconds) : [];
-  const skips = results.flatMap(({ file, skips }) => describeSkips(skips).map((line) => `${file}: ${line}`));
-  const failed = results.filter(({ failures }) => failures.length > 0);
-  const cpuSeconds = sum((result) => result.cpuSeconds);
-  return [
-    section(
-      'slowest files',
-      slowest.slice(0, slowestShown).map((result) => `${result.file}: ${timesOf(result)}`),
-    ),
-    section('skipped', [...new Set(skips)].toSorted()),
-    section(`failed files (${failed.length})`, failed.slice(0, failedFilesShown).map(failureRow)),
-    lines([
-      `${results.length} files in ${wallSeconds.toFixed(0)} s, ${cpuSeconds.toFixed(0)} s CPU, with ${settings}`,
-      `${sum(({ passed }) => passed)} passed, ${sum(({ failures }) => failures.length)} failed`,
-    ]),
-  ].join('');
+export function formatSummary(results: readonly JobResult[], settings: string): string {
+  const reasons = results.flatMap(({ skips }) => skips.map(({ reason }) => reason || 'no reason'));
+  const skipRow = (reason: string): string => `skipped ${reasons.filter((one) => one === reason).length}: ${reason}`;
+  return lines([
+    ...[...new Set(reasons)].toSorted().map(skipRow),
+    ...results.filter(hasFailed).map(failureRow),
+    `${process.uptime().toFixed(0)} s with ${settings}; the complete output is in .tap/test-results/`,
+    `${passedOf(results)} passed, ${sum(results.map(({ failures }) => failures.length))} failed`,
+  ]);
 }

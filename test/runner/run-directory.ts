@@ -1,23 +1,17 @@
-/**
- * Provides a temporary directory that all test files of one run share. It holds their bundled modules and other results
- * that are slow to produce.
- */
+/** Provides a temporary directory in which the test files of one run share results that are slow to produce. */
 import { existsSync, mkdtempSync, renameSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { root } from './suites.ts';
 
 /** The environment variable in which the runner passes the run's shared directory to each test file. */
 export const runVariable = 'TEST_RUN_DIRECTORY';
 
 let own: string | undefined;
 
-/**
- * Returns this process's run directory, which is created on the first call and removed at exit. It is inside the
- * repository, so that code in it can resolve `node_modules`.
- */
+/** Returns this process's run directory, which is created on the first call and removed at exit. */
 export function runDirectory(): string {
   if (own !== undefined) return own;
-  const directory = mkdtempSync(join(root, 'dist-test', 'run-'));
+  const directory = mkdtempSync(join(tmpdir(), 'flotilla-test-run-'));
   process.once('exit', () => rmSync(directory, { recursive: true, force: true }));
   return (own = directory);
 }

@@ -1,15 +1,13 @@
-/** Runs one test file in its own process, measures its time, enforces its timeout, and parses its TAP output. */
+/** Runs one test process, enforces its timeout, and parses its TAP output. */
 import { spawn } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
-import { Readable } from 'node:stream';
-import { text } from 'node:stream/consumers';
+import type { Readable } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { assert } from '@flotilla/base';
 import { Parser, type Plan, type Result } from 'tap-parser';
 import { processTree, signalAll } from './process-tree.ts';
-import type { Command } from './spawn-tests.ts';
-import type { Times } from './times.ts';
+import type { Command } from './command.ts';
 
 export interface Skip {
   /** The titles of the skipped test and its parents, joined with ` > `. Empty if the whole file was skipped. */
@@ -24,7 +22,8 @@ interface Tally {
   readonly skips: Skip[];
 }
 
-export interface Outcome extends Readonly<Tally>, Times {
+export interface Outcome extends Readonly<Tally> {
+  readonly wallSeconds: number;
   readonly stdout: string;
   readonly stderr: string;
 }
@@ -37,29 +36,14 @@ export const interrupted = 'interrupted';
 
 interface RunOptions {
   readonly env: NodeJS.ProcessEnv;
-  /**
-   * Returns the file's timeout in seconds. It is called repeatedly while the file runs, because the timeout adapts to
-   * the machine's speed.
-   */
+  /** Returns the timeout. It is called repeatedly while the process runs. */
   readonly timeoutSeconds: () => number;
   /** Aborting this signal stops the file in the same way as a timeout. */
   readonly signal?: AbortSignal;
-  /** Whether to copy the file's output to this process's stdout and stderr while it runs. Default: false. */
-  readonly echo?: boolean;
 }
 
-/**
- * A shell script that runs a command and writes its CPU time to descriptor 3. Node.js cannot query a child's CPU time,
- * but the shell's `times` can. It prints one line for the shell and one for its children.
- */
-const timed = '"$@" 3>&-; status=$?; times >&3; exit $status';
 /** The milliseconds that tap gets after SIGALRM to report which test is hanging, before it is killed. */
 const graceMs = 3000;
-
-function parseCpuSeconds(times: string): number {
-  const parts = [...times.replaceAll(',', '.').matchAll(/(\d+)m([\d.]+)s/g)];
-  return parts.reduce((sum, [, minutes, seconds]) => sum + 60 * Number(minutes) + Number(seconds), 0);
-}
 
 /**
  * Adds the results of `parser` and of its subtests, at any depth, to `tally`. A subtest's own result line counts only
@@ -97,12 +81,9 @@ function tallyTap(tap: string): { readonly tally: Tally; readonly isComplete: bo
   return { tally, isComplete: parser.ok && /^1\.\.\d+/m.test(tap) };
 }
 
-function collect(stream: Readable, echo: NodeJS.WritableStream | false): () => string {
+function collect(stream: Readable): () => string {
   let collected = '';
-  stream.setEncoding('utf8').on('data', (chunk: string) => {
-    collected += chunk;
-    if (echo) echo.write(chunk);
-  });
+  stream.setEncoding('utf8').on('data', (chunk: string) => (collected += chunk));
   return () => collected;
 }
 
@@ -112,23 +93,21 @@ async function endsWithin(ended: Promise<unknown>, ms: number): Promise<boolean>
 }
 
 export async function runFile(
-  command: Command,
-  { env, timeoutSeconds, signal, echo = false }: RunOptions,
+  [program, ...args]: Command,
+  { env, timeoutSeconds, signal }: RunOptions,
 ): Promise<Outcome> {
   const startMs = performance.now();
   const elapsedSeconds = (): number => (performance.now() - startMs) / 1000;
   const marker = `TEST_FILE_${randomUUID().replaceAll('-', '')}`;
-  const shell = spawn('sh', ['-c', timed, 'sh', ...command], {
+  const child = spawn(program, args, {
     env: { ...env, TAP: '1', TAP_TIMEOUT: '0', [marker]: '1' },
-    stdio: ['ignore', 'pipe', 'pipe', 'pipe'],
+    stdio: ['ignore', 'pipe', 'pipe'],
   });
-  await once(shell, 'spawn');
-  const { pid } = shell;
-  const [, out, error, times] = shell.stdio;
-  assert(pid !== undefined && out !== null && error !== null && times instanceof Readable, 'the shell has its pipes');
-  const [stdout, stderr] = [collect(out, echo && process.stdout), collect(error, echo && process.stderr)];
-  const cpuTimes = text(times);
-  const closed = once(shell, 'close');
+  await once(child, 'spawn');
+  const { pid, stdout: out, stderr: error } = child;
+  assert(pid !== undefined, 'a spawned process has an id');
+  const [stdout, stderr] = [collect(out), collect(error)];
+  const closed = once(child, 'close');
 
   // What a file prints after an interruption is not counted, because the interruption itself makes its tests fail.
   let uninterruptedOutput = '';
@@ -144,15 +123,14 @@ export async function runFile(
     // List the processes before signaling the test. Once it has died, its children are reparented and no longer show up
     // as descendants.
     const tree = processTree(pid, marker);
-    const test = tree.filter(({ parentPid }) => parentPid === pid);
-    signalAll(test, 'SIGALRM');
+    child.kill('SIGALRM');
     await endsWithin(closed, graceMs);
+    child.kill('SIGKILL');
     signalAll([...tree, ...processTree(pid, marker)], 'SIGKILL');
     // Close the pipes if they are still open, which means that a process escaped the kill and still holds them.
     if (!(await endsWithin(closed, graceMs))) for (const pipe of [out, error]) pipe.destroy();
   }
   await closed;
-  const cpuSeconds = parseCpuSeconds(await cpuTimes);
   signal?.removeEventListener('abort', keepOutput);
 
   const { tally, isComplete } = tallyTap(signal?.aborted ? uninterruptedOutput : stdout());
@@ -160,8 +138,8 @@ export async function runFile(
   if (signal?.aborted) failures.unshift(interrupted);
   else if (isCutOff) failures.unshift(`timed out after ${wallSeconds.toFixed(0)} s`);
   if (!isComplete && failures.length === 0) failures.push('ended before all its tests had run');
-  if (shell.exitCode !== 0 && failures.length === 0) failures.push(`exited with ${shell.exitCode ?? shell.signalCode}`);
+  if (child.exitCode !== 0 && failures.length === 0) failures.push(`exited with ${child.exitCode ?? child.signalCode}`);
   // The TAP parser reports a skipped file if no top-level test has finished, which is common in an interrupted file.
   const skips = signal?.aborted ? [] : tally.skips;
-  return { ...tally, skips, wallSeconds, cpuSeconds, stdout: stdout(), stderr: stderr() };
+  return { ...tally, skips, wallSeconds, stdout: stdout(), stderr: stderr() };
 }

@@ -1,26 +1,27 @@
 /** Tests the test runner: how it schedules files, applies timeouts, counts results and checks skips. */
 import { spawnSync } from 'node:child_process';
-import { existsSync, readFileSync, readlinkSync, statSync } from 'node:fs';
+import { existsSync, readFileSync, readlinkSync } from 'node:fs';
 import { join } from 'node:path';
-import { setImmediate as nextTurn } from 'node:timers/promises';
 import { timeoutSignal } from '@flotilla/base';
 import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
-import { needsMount } from '../chaos/testbed/small-disk.ts';
+import { journeys } from '../journeys.ts';
 import { skipsWithoutBuild, toolsNeededBy } from '../tools/programs.ts';
 import { allowedSkips, sampledFiles } from './allowed-skips.ts';
 import { findStaleEntries, findUnlistedSkips, pathEndsWith } from './check-skips.ts';
-import { type Job, nextJob, runQueue } from './queue.ts';
+import { commandFor, mayIsolate } from './command.ts';
+import { type Job, groupIntoJobs, ownProcess } from './jobs.ts';
+import { nextJob, runQueue } from './queue.ts';
 import { type Outcome, runFile } from './run-file.ts';
-import { needsMachineSharedMemory, prepareCommands } from './spawn-tests.ts';
 import { allTestFiles, root, selectFiles, sizeAndSeed } from './suites.ts';
 import { testEnvironment } from './test-environment.ts';
-import { Slowdown, usualTimes } from './times.ts';
 
-const job = (file: string, wallSeconds: number, cpuSeconds = wallSeconds): Job => ({
-  file,
-  usual: { wallSeconds, cpuSeconds },
-});
+const job = (name: string): Job => ({ name, files: [name] });
+const runFixtures = (...names: readonly string[]): Promise<Outcome> =>
+  runFile(commandFor(names.map((name) => `test/runner/fixtures/${name}.ts`)), {
+    env: process.env,
+    timeoutSeconds: () => Infinity,
+  });
 
 function runScript(script: string, timeoutSeconds = (): number => Infinity, signal?: AbortSignal): Promise<Outcome> {
   const program = `import t from '${import.meta.resolve('tap')}'; ${script}`;
@@ -28,76 +29,48 @@ function runScript(script: string, timeoutSeconds = (): number => Infinity, sign
   return runFile([process.execPath, '--input-type=module', '-e', program], options);
 }
 
-t.test('runQueue starts the longest file first, and runs each file once', async (t) => {
-  const events: string[] = [];
-  await runQueue([job('b', 2), job('c', 1), job('a', 30)], { cores: 2, maxJobs: 1 }, async ({ file }) => {
-    events.push(`+${file}`);
-    await nextTurn();
-    events.push(`-${file}`);
-  });
-  t.equal(events.join(' '), '+a -a +b -b +c -c');
+const [unit, long, cluster] = [job('a.test.ts'), job('b.long.test.ts'), job('test/e2e/c.test.ts')];
+const chaos = job('test/chaos/cluster/chaos.long.test.ts');
+
+t.test('runQueue runs each job once, the heaviest first', async (t) => {
+  const started: Job[] = [];
+  await runQueue([unit, long, cluster, chaos], 1, async (job) => void started.push(job));
+  t.strictSame(started, [chaos, cluster, long, unit]);
+});
+
+t.test('more jobs than cores run only while the machine is idle', async (t) => {
+  const next = (running: readonly Job[], idleCores: number, cores = 2) =>
+    nextJob([cluster, unit], { running, idleCores, cores });
+  t.equal(next([unit], 0), cluster);
+  t.equal(next([unit, unit], 0), undefined);
+  t.equal(next([unit, unit], 1), cluster);
+  t.equal(next([unit, unit, unit, unit], 2), undefined, 'two jobs for each core at most');
+  t.equal(next([cluster, cluster], 1), unit, 'one cluster for each core at most');
+  t.equal(next([chaos], 2), undefined, 'a job that needs two cores runs alone');
+  t.equal(next([chaos], 2, 4), cluster);
+});
+
+t.test("only a package's unit tests share a process", async (t) => {
+  const files = ['a', 'deep/b', 'c.integration', 'd.long'].map((name) => `packages/cli/test/${name}.test.ts`);
+  t.strictSame(groupIntoJobs(files), [{ name: 'packages/cli', files: files.slice(0, 2) }, ...files.slice(2).map(job)]);
 });
 
 t.test(
-  'the test runner starts another test file only if its expected CPU use fits next to the running files, or if a core is idle',
+  'files that share a process fail and tear down separately, and a failure names its TypeScript line',
   async (t) => {
-    const machine = { cores: 2, maxJobs: 4, idleCores: 0 };
-    const [busy, sleepy, cluster] = [job('busy', 10), job('sleepy', 10, 1), job('test/e2e/x.test.ts', 10, 1)];
-    t.equal(nextJob([busy], { ...machine, running: [busy] }), busy);
-    t.equal(nextJob([busy], { ...machine, running: [busy, busy] }), undefined);
-    t.equal(nextJob([busy], { ...machine, running: [sleepy, sleepy, sleepy] }), busy);
-    t.equal(nextJob([busy], { ...machine, running: [busy, busy], idleCores: 1 }), busy);
-    t.equal(nextJob([sleepy], { ...machine, running: [sleepy, sleepy, sleepy, sleepy], idleCores: 2 }), undefined);
-    t.equal(nextJob([cluster, busy], { ...machine, running: [cluster, cluster] }), busy, 'one cluster per core');
-    const idling = { ...machine, idleCores: 1 };
-    t.equal(
-      nextJob([cluster], { ...idling, running: [cluster, cluster] }),
-      cluster,
-      'one more if nothing else is left',
-    );
-    t.equal(nextJob([cluster], { ...idling, running: [cluster, cluster, cluster] }), undefined);
+    const { passed, failures, stdout } = await runFixtures('failing', 'missing', 'skipping');
+    t.match(failures, [
+      /failing.ts > asserts > wrong$/,
+      /failing.ts > throws later > uncaught$/,
+      /missing.ts > Cannot find/,
+    ]);
+    t.equal(passed, 1);
+    t.match(stdout, /fileName: test\/runner\/fixtures\/failing.ts\s+lineNumber: 7\n[^]*torn down[^]*Subtest: outer/);
   },
 );
 
-t.test(
-  'the test queue starts the files that need two cores first, and runs nothing next to them on a machine with two cores',
-  async (t) => {
-    const [chaos, longer] = [job('test/chaos/cluster/chaos.long.test.ts', 10, 1), job('longer', 20, 1)];
-    const machine = { running: [chaos], idleCores: 2, maxJobs: 4 };
-    t.equal(nextJob([longer], { ...machine, cores: 2 }), undefined);
-    t.equal(nextJob([longer], { ...machine, cores: 4 }), longer);
-    const failover = job('test/e2e/machines/failover.long.test.ts', 10, 1);
-    t.equal(nextJob([longer], { ...machine, running: [failover], cores: 2 }), undefined);
-    const started: Job[] = [];
-    await runQueue([longer, chaos], { cores: 1, maxJobs: 2 }, async (job) => void started.push(job));
-    t.same(started, [chaos, longer]);
-  },
-);
-
-t.test(
-  "a test file's timeout is a multiple of its usual time, at least five minutes, and grows on a slow machine",
-  async (t) => {
-    const table = new Map([job('quick', 2), job('slow', 100)].map(({ file, usual }) => [file, usual]));
-    const usual = (file: string) => usualTimes(file, table, 'small');
-    t.same(
-      ['quick', 'slow', 'new'].map((file) => usual(file).timeoutSeconds),
-      [300, 400, 300],
-    );
-    const slowdown = new Slowdown();
-    slowdown.observe(usual('new'), job('new', 200).usual);
-    slowdown.observe(usual('quick'), job('quick', 1).usual);
-    t.equal(slowdown.factor, 1, 'neither a guess nor a fast machine changes it');
-    slowdown.observe(usual('slow'), job('slow', 300).usual);
-    t.equal(Math.round(slowdown.factor), 3);
-  },
-);
-
-t.test(
-  'runFile counts assertions, failures and skips at any depth, and includes child processes in the CPU time',
-  async (t) => {
-    const outcome = await runScript(`
-    import { execFileSync } from 'node:child_process';
-    execFileSync(process.execPath, ['-e', 'while (process.cpuUsage().user < 1e6);']);
+t.test('runFile counts assertions, failures and skips at any depth', async (t) => {
+  const outcome = await runScript(`
     t.test('a', async (t) => {
       t.pass('fine');
       await t.test('b', { buffered: true }, async (t) => {
@@ -108,15 +81,13 @@ t.test(
       await t.test('e', (t) => t.plan(0, 'nothing here'));
     });
     t.test('f', async (t) => t.pass());`);
-    t.equal(outcome.passed, 2);
-    t.same(outcome.failures, ['a > b > wrong']);
-    t.same(
-      new Set(outcome.skips.map(({ test, reason }) => `${test}: ${reason}`)),
-      new Set(['a > b > c: no sandbox', 'a > b > d: ', 'a > e: nothing here']),
-    );
-    t.ok(outcome.cpuSeconds >= 1 && outcome.cpuSeconds < 30, `${outcome.cpuSeconds} s`);
-  },
-);
+  t.equal(outcome.passed, 2);
+  t.same(outcome.failures, ['a > b > wrong']);
+  t.same(
+    new Set(outcome.skips.map(({ test, reason }) => `${test}: ${reason}`)),
+    new Set(['a > b > c: no sandbox', 'a > b > d: ', 'a > e: nothing here']),
+  );
+});
 
 t.test('runFile reports a file that skips itself, stops early or exits with an error', async (t) => {
   t.same((await runScript(`t.plan(0, 'no sandbox')`)).skips, [{ test: '', reason: 'no sandbox' }]);
@@ -185,32 +156,29 @@ t.test(
   'the test runner passes the suite size and seed to tests, and a skip missing from allowed-skips.ts fails the run only when CI=true',
   async (t) => {
     const run = (env: NodeJS.ProcessEnv) =>
-      spawnSync(process.execPath, [join(root, 'dist-test/run.js'), '1', 'test/runner/fixtures/skipping.ts'], {
+      spawnSync(process.execPath, [join(root, 'dist-test/run.js'), 'test/runner/fixtures/skipping.ts'], {
         env: { PATH: process.env['PATH'], ...env },
         encoding: 'utf8',
       });
-    t.match(run({}), {
-      status: 0,
-      stdout: /size 20, seed 1\n[^]*skipping.ts: outer > inner # no sandbox\n[^]*\n1 passed, 0 failed\n$/,
-    });
+    t.match(run({}), { status: 0, stdout: /\nskipped 1: no sandbox\n.*\n1 passed, 0 failed\n$/ });
     t.match(run({ CI: 'true', SIZE: 'full', SEED: '7' }), {
       status: 1,
-      stdout: /size 200, seed 7\n[^]*"no sandbox" is not in .*: outer > inner\n.*SEED=7\n1 passed, 1 failed\n$/,
+      stdout: /"no sandbox" is not in .*: outer > inner\n.*SEED=7.*\n1 passed, 1 failed\n$/,
     });
+    t.match(
+      readFileSync(join(root, '.tap/test-results/test/runner/fixtures/skipping.ts.tap'), 'utf8'),
+      'size 200, seed 7',
+    );
   },
 );
 
 t.test(
-  'as root, the test runner gives a test file its own mount namespace and its own /dev/shm',
-  { skip: needsMount() },
+  'an integration test gets its own mount and network namespaces',
+  { skip: !mayIsolate() && 'needs root' },
   async (t) => {
-    const source = 'test/runner/fixtures/mount-namespace.ts';
-    const commandOf = await prepareCommands([source]);
-    const { stdout } = await runFile(commandOf(source), { env: process.env, timeoutSeconds: () => Infinity });
-    const [, namespace, device] = /namespace (\S+), device (\d+)/.exec(stdout) ?? [];
-    t.type(namespace, 'string');
-    t.not(namespace, readlinkSync('/proc/self/ns/mnt'));
-    if (!needsMachineSharedMemory) t.not(Number(device), statSync('/dev/shm').dev);
+    const { stdout } = await runFixtures('namespaces');
+    t.match(stdout, /mnt:\S+ net:/);
+    for (const kind of ['mnt', 'net']) t.notMatch(stdout, readlinkSync(`/proc/self/ns/${kind}`));
   },
 );
 
@@ -262,9 +230,14 @@ t.test(
   },
 );
 
-t.test('each path in allowed-skips.ts matches exactly one test file', async (t) => {
+t.test('each path in the lists of skips, journeys and unshared tests matches exactly one test file', async (t) => {
   const files = allTestFiles();
-  const ends = [...sampledFiles, ...allowedSkips.flatMap(({ tests }) => Object.keys(tests))];
+  const ends = [
+    ...Object.values(journeys),
+    ...ownProcess,
+    ...sampledFiles,
+    ...allowedSkips.flatMap(({ tests }) => Object.keys(tests)),
+  ];
   t.strictSame(
     ends.filter((end) => files.filter((file) => pathEndsWith(file, end)).length !== 1),
     [],
@@ -280,12 +253,13 @@ t.test(
       'test/chaos/c.test.ts',
     ];
     t.same(selectFiles(files, { suite: 'short' }), files.slice(0, 1));
+    t.same(selectFiles(files, { suite: 'integration' }), files.slice(2));
     t.same(selectFiles(files, { suite: 'all' }), files);
     t.same(selectFiles(files, { suite: 'full', only: 'chaos, b.long' }), files.slice(1));
     t.throws(() => selectFiles(files, { suite: 'full', only: 'raft kaos' }), /"kaos" in its path$/);
-    t.throws(() => selectFiles(files, { suite: 'short', only: 'b.long' }), /ALL=1/);
+    t.throws(() => selectFiles(files, { suite: 'short', only: 'b.long' }), /test-all/);
     t.same(toolsNeededBy(['test/interop/helm.test.ts', 'test/interop/envtest.test.ts']), ['envtest', 'kubernetes']);
-    const short = selectFiles(allTestFiles(), { suite: 'short' }).filter((file) => !file.startsWith('test/runner/'));
+    const short = selectFiles(allTestFiles(), { suite: 'short' });
     t.same(toolsNeededBy(short), [], 'make test needs no tools');
   },
 );

@@ -1,17 +1,47 @@
 /** Determines which test files belong to a run, and the size and seed that they run with. */
 import { randomInt } from 'node:crypto';
 import { existsSync, readdirSync } from 'node:fs';
-import { basename, join } from 'node:path';
+import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { journeys } from '../journeys.ts';
 import { workspaces } from '../workspaces.ts';
 
 export const root = fileURLToPath(new URL('../../', import.meta.url));
 
-/** The names of the test suites. `make test` runs `short`, CI runs `all`, and `make test-long` runs `full`. */
-export const suites = ['short', 'all', 'full'] as const;
+/**
+ * `make test` runs the suite `short`, and CI runs `integration` after it. `make test-all` runs `all`, and
+ * `make test-long` runs the same files as `full`.
+ */
+export const suites = ['short', 'integration', 'all', 'full'] as const;
 export type Suite = (typeof suites)[number];
 
 export const isLong = (file: string): boolean => file.endsWith('.long.test.ts');
+
+export const isUnitTest = (file: string): boolean => /^packages\/.*(?<!\.long|\.integration)\.test\.ts$/.test(file);
+
+/** Returns true for the files of `make test`, which need no root, no other program and no type check. */
+export const isShort = (file: string): boolean => isUnitTest(file) || file === 'test/e2e/core.test.ts';
+
+const isIntegrationTest = (file: string): boolean =>
+  !isShort(file) && !isLong(file) && !/^test\/(e2e|embedding)\//.test(file);
+
+const membership: Readonly<Record<Suite, (file: string) => boolean>> = {
+  short: isShort,
+  integration: (file) => isIntegrationTest(file) || Object.values(journeys).includes(file),
+  all: () => true,
+  full: () => true,
+};
+
+/** Returns the package that contains a path, or else its folder in `test/`, at most two levels deep. */
+export function folderOf(path: string): string {
+  return path.startsWith('packages/')
+    ? path.replace(/\/test\/.*/, '')
+    : (/^test(\/[\w-]+(?=\/)){0,2}/.exec(path)?.[0] ?? path);
+}
+
+/** Returns the absolute path of a test's compiled JavaScript file. */
+export const compiledPath = (file: string): string =>
+  join(root, file.replace(/(^|\/)test\//, '$1dist-test/').replace(/\.ts$/, '.js'));
 
 /** Splits the value of `ONLY` or `RERUN` at spaces and commas. */
 export const splitWords = (text: string): readonly string[] => text.split(/[\s,]+/).filter((word) => word !== '');
@@ -29,15 +59,6 @@ export function allTestFiles(): readonly string[] {
 }
 
 /**
- * Returns true if a file belongs to the `short` suite: the tests of the packages and of the project's own scripts, and
- * the README's walkthrough. None of them needs `make tools`.
- */
-function isShort(file: string): boolean {
-  if (isLong(file)) return false;
-  return /^(packages\/|test\/((runner|mutation)\/)?[^/]+$)/.test(file) || basename(file) === 'newcomer.test.ts';
-}
-
-/**
  * Returns the test files of `suite`. If `only` is given, returns only the paths that contain one of its words, which
  * are separated by spaces or commas.
  * @throws Error if a word of `only` matches no file, so that a typo does not look like a successful run
@@ -46,11 +67,11 @@ export function selectFiles(
   files: readonly string[],
   { suite, only = '' }: { readonly suite: Suite; readonly only?: string | undefined },
 ): readonly string[] {
-  const inSuite = suite === 'short' ? files.filter(isShort) : files;
+  const inSuite = files.filter(membership[suite]);
   const parts = splitWords(only);
   const unmatched = parts.find((part) => !inSuite.some((file) => file.includes(part)));
   if (unmatched !== undefined) {
-    const hint = files.some((file) => file.includes(unmatched)) ? '. To run such files, use make test ALL=1' : '';
+    const hint = files.some((file) => file.includes(unmatched)) ? '. To run such files, use make test-all' : '';
     throw new Error(`ONLY: no test file of this run has "${unmatched}" in its path${hint}`);
   }
   return parts.length === 0 ? inSuite : inSuite.filter((file) => parts.some((part) => file.includes(part)));

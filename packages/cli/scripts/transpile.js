@@ -1,47 +1,53 @@
 /**
- * Compiles the packages' changed sources to `dist/` without type checking, for `make up`. This takes seconds, whereas
- * `tsc -b` takes almost a minute. `make build` compiles the same packages again, with type checking.
+ * Compiles the changed sources without type checking, for `make up` and `make test`. This takes seconds, whereas
+ * `tsc -b` takes minutes. With `--tests`, it also compiles the tests. `make build` compiles the same files again, with
+ * type checking.
  */
 import { mkdirSync, readFileSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { dirname } from 'node:path';
+import { basename, dirname, relative } from 'node:path';
 import { transform } from 'esbuild';
 import { root, workspaces } from './workspaces.js';
 
 /**
- * The packages that this script skips. The simulator is not part of the bundle, and the dashboard is bundled directly
- * from its sources.
+ * Matches the path of a relative import or export that ends in `.ts`, `.tsx` or `.cts`. The group captures everything
+ * before the `ts`.
  */
-const notCompiled = new Set(['simulator', 'dashboard']);
-/**
- * Matches the path of a relative import or export that ends in `.ts` or `.cts`. The group captures everything before
- * the final `ts`.
- */
-const relativeImport = /(\b(?:from|import) ?\(?\s*"[.][^"]*[.]c?)ts"/g;
+const relativeImport = /(\b(?:from|import) ?\(?\s*"[.][^"]*[.]c?)tsx?"/g;
 
 async function transpileFile(source, output) {
   const isCommonJs = source.endsWith('.cts');
-  const { code } = await transform(readFileSync(source, 'utf8'), {
-    loader: 'ts',
-    sourcefile: source,
+  const { code, map } = await transform(readFileSync(source, 'utf8'), {
+    loader: source.endsWith('x') ? 'tsx' : 'ts',
+    jsx: 'automatic',
+    jsxImportSource: 'preact',
+    sourcefile: relative(dirname(output), source),
+    sourcemap: true,
+    sourcesContent: false,
     target: 'es2023',
     ...(isCommonJs && { format: 'cjs' }),
     tsconfigRaw: { compilerOptions: { verbatimModuleSyntax: !isCommonJs } },
   });
   mkdirSync(dirname(output), { recursive: true });
-  writeFileSync(output, code.replace(relativeImport, '$1js"'));
+  writeFileSync(`${output}.map`, map);
+  writeFileSync(output, `${code.replace(relativeImport, '$1js"')}//# sourceMappingURL=${basename(output)}.map\n`);
 }
 
-async function transpilePackage(directory) {
+async function transpileFolder({ from, to }) {
   const modifiedMs = (path) => statSync(path, { throwIfNoEntry: false })?.mtimeMs ?? 0;
-  const changed = readdirSync(`${directory}/src`, { recursive: true })
-    .filter((file) => /(?<![.]d)[.]c?ts$/.test(file))
-    .map((file) => ({ source: `${directory}/src/${file}`, output: `${directory}/dist/${file.replace(/ts$/, 'js')}` }))
+  const changed = readdirSync(from, { recursive: true })
+    .filter((file) => /(?<![.]d)[.]c?tsx?$/.test(file))
+    .map((file) => ({ source: `${from}/${file}`, output: `${to}/${file.replace(/tsx?$/, 'js')}` }))
     .filter(({ source, output }) => modifiedMs(source) > modifiedMs(output));
   // Delete tsc's incremental build record. Otherwise tsc would treat the files that esbuild writes here as its own
   // up-to-date output.
-  if (changed.length > 0) rmSync(`${directory}/dist/.tsbuildinfo`, { force: true });
+  if (changed.length > 0) rmSync(`${to}/.tsbuildinfo`, { force: true });
   await Promise.all(changed.map(({ source, output }) => transpileFile(source, output)));
 }
 
-const compiled = [...workspaces].filter(([name]) => !notCompiled.has(name));
-await Promise.all(compiled.map(([, directory]) => transpilePackage(root + directory)));
+const packages = [...workspaces.values()].map((directory) => `${root}${directory}/`);
+const tested = process.argv.includes('--tests') ? [root, ...packages] : [];
+const folders = [
+  ...packages.map((directory) => ({ from: `${directory}src`, to: `${directory}dist` })),
+  ...tested.map((directory) => ({ from: `${directory}test`, to: `${directory}dist-test` })),
+];
+await Promise.all(folders.map(transpileFolder));

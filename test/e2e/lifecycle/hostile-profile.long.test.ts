@@ -5,7 +5,7 @@
  */
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
-import { prepareCommands } from '../../runner/spawn-tests.ts';
+import { commandFor } from '../../runner/command.ts';
 import { runCommand } from '../support/cluster.ts';
 
 const files = [
@@ -33,7 +33,7 @@ await t.test(
   { skip },
   async (t) => {
     for (const file of files) {
-      const command = (await prepareCommands([file]))(file);
+      const command = commandFor([file]);
       // The command begins with `env` and its `-u` options, so the NODE_OPTIONS assignment is inserted after the last of
       // those.
       const hostile = command.toSpliced(command.lastIndexOf('-u') + 2, 0, preload);

@@ -6,12 +6,15 @@ import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t from 'tap';
+import { testCore } from '../core.ts';
 import { flotillaCommand, runCommand } from '../support/cluster.ts';
 import { root } from '../support/readme.ts';
 import { nodeBinaryPath } from '../support/tools.ts';
 
 const node = nodeBinaryPath('26');
 const skip = !existsSync(node) && process.env['CI'] !== 'true' && '`make other-nodes` installs the newest Node';
+
+t.test('the core works on the newest supported Node.js', { skip }, (t) => testCore(t, node));
 
 t.test('the flotilla command works when its bundle is built and run with the newest Node.js', { skip }, async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'flotilla-newest-'));

@@ -6,13 +6,16 @@ import { join } from 'node:path';
 import { connect } from 'node:tls';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
+import { testCore } from '../core.ts';
 import { type Cluster, type ClusterShape, flotillaCommand, startCluster } from '../support/cluster.ts';
 import { missingTools, oldestNode } from '../support/tools.ts';
 import { give, unprivilegedUser } from '../support/unprivileged.ts';
 
 const node = oldestNode();
 const isMissing = node === undefined && process.env['CI'] !== 'true';
-const skip = isMissing ? '`make test-long` brings the oldest Node' : missingTools('kubectl');
+const skip = isMissing ? '`make other-nodes` installs the oldest Node' : missingTools('kubectl');
+
+t.test('the core works on the oldest supported Node.js', { skip }, (t) => testCore(t, node ?? 'the oldest Node'));
 
 t.test('a cluster runs on the oldest supported Node.js', { skip }, async (t) => {
   // A private temporary directory, in which the cluster's processes share their cache of compiled code.

@@ -1,6 +1,6 @@
 /**
  * Tests the security properties that can only be checked on real machines. Attacks on the API are tested in
- * `packages/assembly/machines/test/trust.test.ts`.
+ * `packages/assembly/machines/test/trust.integration.test.ts`.
  */
 import type { Test } from 'tap';
 import type { Host } from '../../hosts/host.ts';

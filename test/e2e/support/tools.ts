@@ -31,13 +31,9 @@ export function nodeBinaryPath(release: string): string {
   return join(root, `.node/${release}/bin/node`);
 }
 
-/**
- * Returns the path of the oldest Node.js release that the README supports, which `make test-long` installs. Returns
- * undefined if that release is not installed.
- */
+/** Returns the path of the oldest supported Node.js release, or undefined if `make other-nodes` has not installed it. */
 export function oldestNode(): string | undefined {
-  const version = /Node (\d+\.\d+) or newer/.exec(readFileSync(join(root, 'README.md'), 'utf8'))?.[1];
-  if (version === undefined) throw new Error('README.md does not say which Node is the oldest');
-  const path = nodeBinaryPath(`${version}.0`);
+  const { engines } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as { engines: { node: string } };
+  const path = nodeBinaryPath(`${engines.node.replace('>=', '')}.0`);
   return existsSync(path) ? path : undefined;
 }

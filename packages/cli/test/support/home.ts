@@ -2,8 +2,7 @@
  * Gives the test's process a temporary home directory, and makes the project `shop` in it the working directory.
  *
  * The CLI determines its project and its own command name when its modules are loaded, so a test must load them with
- * `await import()`. Static imports are not safe, because the test runner bundles modules, which can change the order in
- * which they run.
+ * `await import()`.
  */
 import { mkdirSync, mkdtempSync, readdirSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -1,14 +1,17 @@
 /** Tests `removeTree`, including very deep trees and a symlink race by a hostile container. */
 import { once } from 'node:events';
-import { execFileSync, spawn } from 'node:child_process';
+import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
-import { removeTree } from '@flotilla/linux';
+import { needs } from '@flotilla/base/test/support/machine-abilities';
+import { newUserNamespaceArgs, removeTree } from '@flotilla/linux';
 import { exchangeLoop } from './support/exchange-loop.ts';
 
-const onLinux = { skip: process.platform !== 'linux' && 'needs Linux' };
+const withPerl = needs('Linux', 'perl');
+/** The fallback to rm(1) runs under this command, which an ordinary user may be forbidden. */
+const canFallBack = spawnSync('unshare', [...newUserNamespaceArgs(), 'true']).status === 0;
 const names = Array.from({ length: 30 }, (_, index) => `file-${index}`);
 
 function temporaryDirectory(t: Test): string {
@@ -36,7 +39,7 @@ void t.test('removeTree removes a tree, a file or a symlink, and keeps the targe
 
 void t.test(
   'removeTree removes very deep trees, directories of mode 000 and names that are not UTF-8',
-  onLinux,
+  { skip: withPerl.skip || (!canFallBack && 'needs user namespaces') },
   async (t) => {
     const tree = createFiles(join(temporaryDirectory(t), 'tree'));
     writeFileSync(Buffer.from(join(tree, '\xff'), 'latin1'), '');
@@ -50,7 +53,7 @@ void t.test(
 
 void t.test(
   'removeTree deletes nothing outside the tree if a directory is swapped with a symlink during the removal',
-  onLinux,
+  withPerl,
   async (t) => {
     const directory = temporaryDirectory(t);
     const outside = createFiles(join(directory, 'outside'));

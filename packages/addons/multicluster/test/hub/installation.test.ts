@@ -2,7 +2,6 @@
  * These tests check the permissions in a parent cluster: the add-on's RBAC roles, and its admission policies on a real
  * API server.
  */
-import { existsSync } from 'node:fs';
 import type { rbacV1 } from '@flotilla/api';
 import { startCluster } from '@flotilla/apiserver/test/support/cluster';
 import { until } from '@flotilla/base/test/support/until';
@@ -146,11 +145,9 @@ t.test(
   },
 );
 
-const etcdMissing = !existsSync(process.env['ETCD_PATH'] ?? '/usr/bin/etcd') && 'etcd is not installed';
 
 t.test(
   'the multicluster admission policies keep a tenant from deploying privileged kinds or deploying to other namespaces',
-  { skip: etcdMissing },
   async (t) => {
     const cluster = await startCluster();
     t.teardown(() => cluster.stop());

@@ -1,13 +1,15 @@
 /**
- * Starts a real etcd for a test, on free ports and in a temporary data directory. The binary is the system's etcd
- * unless `ETCD_PATH` names another.
+ * Starts a store for a test, on free ports and in a temporary data directory. It is the etcd that `ETCD_PATH` names, or
+ * the system's etcd. A machine that has neither runs Flotilla's own store, which must pass the same tests.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { existsSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import process from 'node:process';
+import { fileURLToPath } from 'node:url';
 import { createEtcdClient } from '@flotilla/etcd-client';
 import { reservePort } from '@flotilla/wire/test/support/reserve-ports';
 
@@ -18,8 +20,9 @@ export interface TestEtcd {
   stop(): Promise<void>;
 }
 
-/** Path of the etcd binary. Any program that accepts etcd's flags can be used, and must pass the same tests. */
-const binary = process.env['ETCD_PATH'] ?? '/usr/bin/etcd';
+const etcd = process.env['ETCD_PATH'] ?? ['/usr/bin/etcd'].find(existsSync);
+const flotilla = fileURLToPath(new URL('../../../../cli/bin/flotilla.js', import.meta.url));
+const [program, ...args] = etcd === undefined ? ([process.execPath, flotilla, 'brain'] as const) : ([etcd] as const);
 
 export async function startEtcd(): Promise<TestEtcd> {
   const directory = await mkdtemp(join(tmpdir(), 'flotilla-etcd-'));
@@ -27,17 +30,20 @@ export async function startEtcd(): Promise<TestEtcd> {
   const peerUrl = `http://127.0.0.1:${await reservePort()}`;
   const start = (): ChildProcess =>
     spawn(
-      binary,
-      Object.entries({
-        'data-dir': directory,
-        name: 'one',
-        'initial-cluster': `one=${peerUrl}`,
-        'listen-client-urls': clientUrl,
-        'advertise-client-urls': clientUrl,
-        'listen-peer-urls': peerUrl,
-        'initial-advertise-peer-urls': peerUrl,
-        'log-level': 'fatal',
-      }).map(([name, value]) => `--${name}=${value}`),
+      program,
+      [
+        ...args,
+        ...Object.entries({
+          'data-dir': directory,
+          name: 'one',
+          'initial-cluster': `one=${peerUrl}`,
+          'listen-client-urls': clientUrl,
+          'advertise-client-urls': clientUrl,
+          'listen-peer-urls': peerUrl,
+          'initial-advertise-peer-urls': peerUrl,
+          'log-level': 'fatal',
+        }).map(([name, value]) => `--${name}=${value}`),
+      ],
       { stdio: 'ignore' },
     );
   const end = async (child: ChildProcess): Promise<void> => {

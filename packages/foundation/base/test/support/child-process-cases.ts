@@ -1,5 +1,5 @@
 /**
- * Compares Flotilla's `spawn` with Node's. child-process.test.ts runs this script with descriptors 7, 40 and 300 open.
+ * Compares Flotilla's `spawn` with Node's. child-process.integration.test.ts runs this script with descriptors 7, 40 and 300 open.
  * The only argument names the wrapper interpreter that is expected to be used.
  */
 import { deepEqual, equal, match, rejects } from 'node:assert/strict';

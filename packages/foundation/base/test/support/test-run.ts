@@ -65,7 +65,7 @@ export function sampledTests<T>(cases: readonly T[], step: number): readonly (re
 
 /**
  * Returns the test cases that this process should run. `make test-long` splits the test files listed in
- * `test/runner/parts.ts` into parts that run in separate processes. If the file is not split, all cases are returned.
+ * `test/runner/jobs.ts` into parts that run in separate processes. If the file is not split, all cases are returned.
  * @param part the part to run, such as `2/4` for the second of four parts. Default: the environment variable `PART`.
  */
 export function inThisPart<T>(cases: readonly T[], part = process.env['PART']): readonly T[] {

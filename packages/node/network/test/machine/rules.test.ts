@@ -1,5 +1,5 @@
 /**
- * Tests the text of the nftables rules that depend on the node's configuration. `machine-network.test.ts` loads the
+ * Tests the text of the nftables rules that depend on the node's configuration. `machine-network.integration.test.ts` loads the
  * rules into the kernel.
  */
 import t from 'tap';

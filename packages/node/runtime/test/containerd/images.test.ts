@@ -1,6 +1,6 @@
 /**
  * Tests the parts of the containerd image service that do not need `ctr`. Image imports are tested in
- * `machine.test.ts`.
+ * `machine.integration.test.ts`.
  */
 import { join } from 'node:path';
 import t, { type Test } from 'tap';

@@ -314,5 +314,3 @@ await t.test(
     t.equal((await other.open()).userNamespaceProblem?.(), undefined);
   },
 );
-
-t.end();

@@ -1,6 +1,6 @@
 /**
  * Tests which setup steps the sandbox runtime generates to start a container, for each relevant pod setting. The steps
- * are only inspected here; `../sandbox-runtime.test.ts` runs them against the real kernel.
+ * are only inspected here; `../sandbox-runtime.integration.test.ts` runs them against the real kernel.
  */
 import { existsSync, lstatSync, readFileSync, readdirSync, readlinkSync, realpathSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
