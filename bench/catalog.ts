@@ -29,4 +29,5 @@ export const catalog: Readonly<Record<string, () => Promise<{ readonly benchmark
   'grpc-engines': () => import('./api/grpc-engines.ts'),
   envtest: () => import('./envtest.ts'),
   'v8-flags': () => import('./v8-flags/index.ts'),
+  limits: () => import('./limits.ts'),
 };

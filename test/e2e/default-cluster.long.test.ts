@@ -23,9 +23,8 @@ t.test(
     await t.test('the cluster recovers from a killed pod process and from a killed kubelet', linux, async (t) =>
       testNodeKilled(t, await cluster.createNamespace('node-killed')),
     );
-    await t.test(
-      'a standby scheduler and controller manager take over within the lease TTL plus 2 s, and keep reconciling',
-      async (t) => testLeaderFailover(t, await cluster.createNamespace('leader-failover')),
+    await t.test('a standby scheduler and controller manager take over, and keep reconciling', async (t) =>
+      testLeaderFailover(t, await cluster.createNamespace('leader-failover')),
     );
     await t.test(
       'the store of the default cluster serves etcd clients over TLS, and rejects clients without a suitable certificate',

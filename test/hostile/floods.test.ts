@@ -1,27 +1,21 @@
 /**
  * Floods a store member with clients that tie up resources: connections that send half a request, thousands of idle
- * streams, and readers that never read. The member must keep serving, and its memory must not grow from one flood to
- * the next.
+ * streams, and readers that never read. The member must keep serving. `bench/limits.ts` checks that its memory does
+ * not grow from one flood to the next.
  */
 import { once } from 'node:events';
 import type { ClientHttp2Session } from 'node:http2';
 import { type Socket, connect as connectTcp } from 'node:net';
+import { reportMeasurement } from '@flotilla/base/test/support/measurements';
 import t, { type Test } from 'tap';
 import { connect } from '@flotilla/brain/test/support/cluster';
 import { etcdserverpb } from '@flotilla/wire';
 import { framed, openSession } from './raw-calls.ts';
 import { type Victim, startVictim } from './target-member.ts';
 
-/** The MiB by which memory use may grow between the second and the last of several identical floods. */
-const slackMebibytes = 8;
-/** The resident memory, in MiB, that a member must stay below during every flood. */
-const residentMaxMebibytes = 700;
 const times = 4;
 
-/**
- * Repeats an attack several times. Checks that the member still serves, and that its memory use does not keep growing
- * after the first rounds.
- */
+/** Repeats an attack several times, checks that the member still serves, and reports its memory use. */
 async function again(t: Test, victim: Victim, attack: () => Promise<void>): Promise<void> {
   const [memory, resident]: [number[], number[]] = [[], []];
   for (let time = 0; time < times; time++) {
@@ -33,8 +27,8 @@ async function again(t: Test, victim: Victim, attack: () => Promise<void>): Prom
   const text = (values: readonly number[]): string => values.map((value) => value.toFixed(0)).join(', ');
   t.comment(`in use: ${text(memory)} MiB; resident: ${text(resident)} MiB`);
   const [, second = 0] = memory;
-  t.ok((memory.at(-1) ?? Infinity) < second + slackMebibytes, 'memory does not grow');
-  t.ok(Math.max(...resident) < residentMaxMebibytes, 'memory is bounded');
+  reportMeasurement(t, 'growth of a member after the second flood', (memory.at(-1) ?? Infinity) - second);
+  reportMeasurement(t, 'resident memory of a flooded member', Math.max(...resident));
   t.strictSame(victim.bugs(), []);
 }
 
@@ -76,7 +70,7 @@ t.test('a store member keeps serving while hundreds of connections have sent onl
   });
 });
 
-t.test("thousands of idle streams use little of a store member's memory, which is freed when they close", async (t) => {
+t.test('a store member keeps serving beside thousands of idle streams', async (t) => {
   const victim = await startVictim(t);
   const watch = framed(
     etcdserverpb.WatchRequest.encode({
@@ -113,7 +107,7 @@ async function openStreams(session: ClientHttp2Session, watch: Uint8Array, count
   await Promise.all(answered);
 }
 
-t.test("a store member's memory stays bounded while clients request large responses and never read them", async (t) => {
+t.test('a store member keeps serving while clients request large responses and never read them', async (t) => {
   const victim = await startVictim(t);
   const client = connect(victim.plan.endpoints[0] ?? '');
   t.teardown(async () => client.close());

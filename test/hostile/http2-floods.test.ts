@@ -8,6 +8,7 @@ import { createServer } from 'node:http';
 import { connect as connectHttp2 } from 'node:http2';
 import { type AddressInfo, type Socket, connect as connectTcp } from 'node:net';
 import { connect as connectTls } from 'node:tls';
+import { reportMeasurement } from '@flotilla/base/test/support/measurements';
 import t, { type Test } from 'tap';
 import { startCluster } from '@flotilla/apiserver/test/support/cluster';
 import { dialTcp, silentLogger, systemClock } from '@flotilla/base';
@@ -146,7 +147,7 @@ for (const [name, start] of Object.entries(listeners)) {
           isDisconnected || listener.absorbs.test(title),
           'the attacker is disconnected, unless the flood is harmless',
         );
-        t.ok(grown < 48 << 20, `the attacker holds ${grown >> 20} MiB`);
+        reportMeasurement(t, 'memory that an HTTP/2 flood holds', grown / 2 ** 20);
         const announced = frames.find(({ type }) => type === FrameType.SETTINGS)?.payload;
         const limit = Buffer.alloc(6);
         limit.writeUInt32BE(listener.maxStreams, limit.writeUInt16BE(3));

@@ -2,6 +2,7 @@
  * Fuzzes every gRPC method and HTTP path of a store member. Each request must get a status, and none may trigger a bug
  * or leak memory.
  */
+import { reportMeasurement } from '@flotilla/base/test/support/measurements';
 import t from 'tap';
 import { seededRandomness } from '@flotilla/base';
 import { seed, sized } from '@flotilla/base/test/support/test-run';
@@ -52,7 +53,7 @@ const isUnknown = (text: string): boolean => /"code":2[,}]/.test(text);
 const unreadable = /unmarshal|decod|invalid|index out of range|message/i;
 
 t.test(
-  'every gRPC method of a store member answers fuzzed requests with a status, without internal errors or memory leaks',
+  'every gRPC method of a store member answers fuzzed requests with a status, without internal errors',
   async (t) => {
     const victim = await startVictim(t);
     const randomness = seededRandomness(seed);
@@ -88,7 +89,7 @@ t.test(
       memory.push(await victim.usedMebibytes());
     }
     t.comment(`in use after each round: ${memory.map((value) => value.toFixed(0)).join(', ')} MiB`);
-    t.ok((memory.at(-1) ?? Infinity) < (memory[1] ?? 0) + 16, 'memory does not grow');
+    reportMeasurement(t, 'growth of a member under forged requests', (memory.at(-1) ?? Infinity) - (memory[1] ?? 0));
     t.strictSame(victim.bugs(), [], `SEED=${seed}`);
   },
 );

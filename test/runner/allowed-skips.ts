@@ -90,7 +90,6 @@ export const allowedSkips: readonly AllowedSkips[] = [
         'the virtual IP address moves to another server when its holder is cut off by a network partition',
         'the holder of the virtual IP address keeps serving on it while the store has no quorum',
         'the virtual IP address moves to another server when its holder loses power or leaves the cluster',
-        'each failover of the virtual IP address takes less than 15 s',
       ],
       'e2e/cell/cell.long.test.ts': [
         'a Borg-style cluster keeps accepting writes while two store members, including the leader, are down',
@@ -107,11 +106,6 @@ export const allowedSkips: readonly AllowedSkips[] = [
         'flotilla compose runs a project for a user without subordinate ids',
         "files in existing compose volumes and bind mounts stay usable after a service switches to running with the host user's uid",
         "compose run, compose cp and an upgrade of Flotilla preserve a service's files and their owners",
-      ],
-      'e2e/default-cluster.long.test.ts': [
-        'the longest gap takes less than 1000 ms at the median',
-        'the failover of kube-scheduler takes less than 7000 ms at the median',
-        'the failover of kube-controller-manager takes less than 7000 ms at the median',
       ],
       'e2e/failover/fences.test.ts': [
         "a deposed leader's write succeeds once the fencing check is removed from the API server, which shows that this check is what stops it",
@@ -212,7 +206,6 @@ export const allowedSkips: readonly AllowedSkips[] = [
       'e2e/multicluster/fleet.long.test.ts': [
         'logs, exec and port-forward reach child laptop through a parent server that does not hold its tunnel, and show its overrides',
         'logs, exec and port-forward reach child real through a parent server that does not hold its tunnel, and show its overrides',
-        'the failover takes less than 30000 ms at the median',
         'child clusters reconnect to another parent server when one loses power, and none of them is tainted',
         'no child cluster is tainted because of an outage of the whole parent',
       ],

@@ -2,13 +2,13 @@
  * Kills store members of a real cluster with SIGKILL, and checks that no acknowledged write is lost and that writes
  * continue.
  */
+import { reportMeasurement } from '@flotilla/base/test/support/measurements';
 import { sized } from '@flotilla/base/test/support/test-run';
 import { until } from '@flotilla/base/test/support/until';
 import { type EtcdClient, createEtcdClient, prefixRange } from '@flotilla/etcd-client';
 import type { Test } from 'tap';
 import type { Cluster } from '../support/cluster.ts';
 import { leadingBrain } from '../support/objects.ts';
-import { checkMedianTime } from '../support/timing.ts';
 import { startWriteStream } from '../support/write-stream.ts';
 
 async function missingKeys(client: EtcdClient, keys: readonly string[]): Promise<readonly string[]> {
@@ -24,7 +24,6 @@ export async function testBrainKilled(t: Test, cluster: Cluster): Promise<void> 
   await t.test(
     "killing the store's leader during a stream of writes loses no acknowledged write, and writes continue",
     async (t) => {
-      const gapsMs: number[] = [];
       for (let round = 0; round < sized({ small: 1, full: 21 }); round++) {
         const leader = await leadingBrain(cluster);
         const oldPid = cluster.pidOf(leader);
@@ -35,12 +34,10 @@ export async function testBrainKilled(t: Test, cluster: Cluster): Promise<void> 
         const atKill = writer.acknowledged.length;
         await until('writes go on', () => writer.acknowledged.length > atKill + 100);
         await writer.stop();
-        t.comment(`${leader} killed: longest gap ${Math.round(writer.longestGapMs())} ms`);
+        reportMeasurement(t, 'gap in writes after the leader is killed', writer.longestGapMs());
         t.same(await missingKeys(client, writer.acknowledged), [], 'every acknowledged write is there');
-        gapsMs.push(writer.longestGapMs());
         await cluster.untilBack(leader, oldPid);
       }
-      checkMedianTime(t, 'the longest gap', { timesMs: gapsMs, limitMs: 1000 });
     },
   );
 

@@ -7,7 +7,6 @@ import { sized } from '@flotilla/base/test/support/test-run';
 import type { Test } from 'tap';
 import type { Cluster } from '../support/cluster.ts';
 import { readProcessActivity } from '../support/processes.ts';
-import { median } from '../support/timing.ts';
 
 /**
  * The limit on wake-ups per second for all processes together. About 80 is normal. Two optimizations bring the rate
@@ -33,5 +32,6 @@ export async function testIdle(t: Test, cluster: Cluster): Promise<void> {
     await delay(windowMs);
     rates.push(Math.round(((wakeUps() - before) * 1000) / (performance.now() - startMs)));
   }
-  t.ok(median(rates) <= maxWakeUpsPerSecond, `wake-ups a second: ${rates.join(', ')}`);
+  const median = rates.toSorted((a, b) => a - b)[windows >> 1] ?? Infinity;
+  t.ok(median <= maxWakeUpsPerSecond, `wake-ups a second: ${rates.join(', ')}`);
 }

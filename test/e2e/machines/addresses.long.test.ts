@@ -5,6 +5,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { ingresses, services } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
+import { reportMeasurement } from '@flotilla/base/test/support/measurements';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import { sendSignal } from '@flotilla/linux';
 import t, { type Test } from 'tap';
@@ -68,9 +69,10 @@ void t.test(
       fullSizeOnly,
       (t) => testLosses(t, bench),
     );
-    await t.test('each failover of the virtual IP address takes less than 15 s', fullSizeOnly, async (t) => {
-      for (const [fault, seconds] of bench.moveSeconds) t.ok(seconds < 15, `${fault}: ${seconds.toFixed(1)} s`);
-    });
+    for (const [fault, seconds] of bench.moveSeconds) {
+      t.comment(fault);
+      reportMeasurement(t, 'failover of the virtual address', seconds);
+    }
   },
 );
 

@@ -1,9 +1,9 @@
 /**
- * Tests how long failover takes in a cluster that `flotilla init` creates with default settings. The time limits only
- * hold on a machine that is not overloaded, so these tests run only in the full-size suite, and each result shows the
- * measured time. In CI, `cluster.test.ts` tests the loss of a machine without the time limits.
+ * Tests failover in a cluster that `flotilla init` creates with default settings. Those only suit a machine that is not
+ * overloaded, so these tests run only in the full-size suite. In CI, `cluster.test.ts` tests the loss of a machine.
  */
 import { setTimeout as delay } from 'node:timers/promises';
+import { reportMeasurement } from '@flotilla/base/test/support/measurements';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import { machineTimings } from '@flotilla/machines';
 import t, { type Test } from 'tap';
@@ -82,12 +82,12 @@ async function testFaults(t: Test): Promise<void> {
   );
 
   await t.test(
-    "after the leader's machine loses power, a Service recovers within 5 s and the pods are Ready elsewhere within 30 s",
+    "after the leader's machine loses power, a Service recovers and the pods become Ready elsewhere",
     async (t) => {
       const { errorSeconds, movedSeconds, stages } = await testPowerLoss(t, cluster);
       t.comment(stages);
-      t.ok(errorSeconds < 5, `the Service answers without errors after ${errorSeconds.toFixed(1)} s`);
-      t.ok(movedSeconds < 30, `the Deployment's pods are Ready elsewhere after ${movedSeconds.toFixed(1)} s`);
+      reportMeasurement(t, 'errors of a Service after a power loss', errorSeconds);
+      reportMeasurement(t, 'move of pods after a power loss', movedSeconds);
     },
   );
 }

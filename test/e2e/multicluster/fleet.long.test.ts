@@ -4,12 +4,12 @@
  */
 import { fileURLToPath } from 'node:url';
 import { type Deployment, type Pod } from '@flotilla/api';
+import { reportMeasurement } from '@flotilla/base/test/support/measurements';
 import { fullSizeOnly, fullSizeOnlyUnless } from '@flotilla/base/test/support/test-run';
 import { listChildren } from '@flotilla/multicluster';
 import t from 'tap';
 import { controlPlaneMissing } from '../../control-plane/control-plane.ts';
 import { eventually, describeMembers, stateDirectory } from '../machines/machines.ts';
-import { checkMedianTime } from '../support/timing.ts';
 import { missingTools } from '../support/tools.ts';
 import { type ChildName, type Server, childNames, startFleet, withPods } from './fleet.ts';
 
@@ -121,7 +121,7 @@ t.test(
         );
         const cutMs = performance.now();
         await untilReplicas(first, { laptop: 2, real: 2 });
-        checkMedianTime(t, 'the failover', { timesMs: [performance.now() - cutMs], limitMs: 30_000 });
+        reportMeasurement(t, 'failover of a child cluster', (performance.now() - cutMs) / 1000);
         await t.rejects(first.visit('shop', '/version'), /the agent of cluster shop is not connected/);
         await heal();
         await untilReplicas(first, shares);

@@ -4,6 +4,7 @@ import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { configMaps, horizontalPodAutoscalers, ingresses, pods, replicaSets } from '@flotilla/api';
 import type { MemoryServer } from '@flotilla/api-client';
+import { reportMeasurement } from '@flotilla/base/test/support/measurements';
 import t from 'tap';
 import { processCpuMs } from '../measure.ts';
 import { type Bench, type Consumer, accepted, observe } from './bench.ts';
@@ -197,7 +198,12 @@ t.test(
         clearInterval(meter);
         turnsMs.push(processCpuMs() - lastMs);
         const [longestMs, totalMs] = [Math.max(...turnsMs), turnsMs.reduce((sum, ms) => sum + ms, 0)];
-        t.ok(longestMs < Math.max(50, totalMs / 2), `the longest turn took ${longestMs} of ${totalMs} ms`);
+        // Work of less than 100 ms may take a turn of 50 ms.
+        reportMeasurement(
+          t,
+          'share of the longest turn in writing a large volume',
+          (100 * longestMs) / Math.max(100, totalMs),
+        );
       },
     );
   },

@@ -2,6 +2,7 @@
  * Tests the CEL implementation: conformance with the specification, error messages, cost estimates, and hostile
  * expressions.
  */
+import { reportMeasurement } from '@flotilla/base/test/support/measurements';
 import { compileExpression, createEnvironment, declaredSchema, isProgram, schemaReader } from '@flotilla/cel';
 import fc from 'fast-check';
 import t from 'tap';
@@ -258,7 +259,7 @@ void t.test('a CEL evaluation stops at its cost limit even if a single operation
     );
     t.match(value, { message: 'operation cancelled: actual cost limit exceeded' }, source);
     const { user } = process.cpuUsage(before);
-    t.ok(user < 5_000_000, `${source} took ${user / 1000} ms of the processor`);
+    reportMeasurement(t, 'CPU time until CEL reaches its cost limit', user / 1000);
   }
   t.end();
 });

@@ -3,6 +3,7 @@
  * send but expensive to process or store.
  */
 import { gzipSync } from 'node:zlib';
+import { reportMeasurement } from '@flotilla/base/test/support/measurements';
 import t from 'tap';
 import { retainedBytes } from '@flotilla/base/test/support/retained-bytes';
 import {
@@ -102,7 +103,7 @@ t.test(
       connection,
       ids.map(() => windowUpdate(0, 1)),
     );
-    t.ok(updating < opening, `${updating} µs for the updates, ${opening} µs for as many calls`);
+    reportMeasurement(t, 'CPU time of window updates, relative to as many calls', updating / opening);
     connection.send(windowUpdate(1, 100));
     await connection.until(({ of }) => framesToAnswer(of(1)).ended);
     t.equal(framesToAnswer(connection.of(1)).fields['grpc-status'], '0', 'a stream continues when its window opens');

@@ -18,6 +18,7 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { reportMeasurement } from '@flotilla/base/test/support/measurements';
 import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
 import { systemClock } from '@flotilla/base';
@@ -147,7 +148,7 @@ await t.test(
       message: /too many directories and symlinks, or their paths are too long/,
     });
     t.same(await run('accounts:1', 'true'), ['end']);
-    t.ok(process.resourceUsage().maxRSS < 1 << 20, 'less than 1 GiB');
+    reportMeasurement(t, 'peak memory with hostile images', process.resourceUsage().maxRSS / 1024);
   },
 );
 

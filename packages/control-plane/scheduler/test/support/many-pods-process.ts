@@ -6,6 +6,7 @@
 import { readFileSync } from 'node:fs';
 import { type KubeObject, pods } from '@flotilla/api';
 import { type ApiClient, clientOver, createMemoryServer } from '@flotilla/api-client';
+import { reportMeasurement } from '@flotilla/base/test/support/measurements';
 import { startScheduler } from '@flotilla/scheduler';
 import { node, pod } from './objects.ts';
 
@@ -58,6 +59,10 @@ for await (const { object } of client.resource(pods).watch({ resourceVersion: '0
   if ((object as ReturnType<typeof pod>).spec.nodeName !== undefined) break;
 }
 const [, peakKiB] = /^VmHWM:\s+(\d+) kB$/mu.exec(readFileSync('/proc/self/status', 'utf8')) ?? [];
-process.stdout.write(`${Math.round(Number(peakKiB) / 1024)}\n`);
+reportMeasurement(
+  { comment: (text) => void process.stdout.write(`${text}\n`) },
+  'peak memory of a scheduler with 150,000 pods',
+  Number(peakKiB) / 1024,
+);
 await scheduler.close();
 process.exit(0);
