@@ -51,6 +51,7 @@ export async function startAlone(plan: MemberPlan, directory: string): Promise<L
       send: () => undefined,
       sendSnapshot: () => Promise.reject(new Error('nobody is there')),
       ask: () => Promise.reject(new Error('nobody is there')),
+      introduce: () => Promise.reject(new Error('nobody is there')),
       connected: () => false,
       close: () => Promise.resolve(),
     }),

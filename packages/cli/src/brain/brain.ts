@@ -82,7 +82,7 @@ export async function convert(argv: readonly string[]): Promise<string> {
     `name both files: ${subcommands.convert.usage} --to-etcd NEW_FILE`,
   );
   if (file === undefined || file.startsWith('-')) throw misuse;
-  const { 'to-etcd': output } = parseOptions(convertOptionTable, { argv: flags });
+  const { 'to-etcd': output } = parseOptions(convertOptionTable, { argv: flags, env: {} });
   if (!output) throw misuse;
   const revision = await convertSnapshotForEtcd({ file, output });
   return `wrote revision ${revision} to ${output}: restore it on each etcd member with \`etcdutl snapshot restore\``;

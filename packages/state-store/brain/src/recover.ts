@@ -7,13 +7,14 @@
  * a repeated command then only finishes moving the directories. No old directory is deleted.
  */
 import { existsSync } from 'node:fs';
-import { cp, mkdir, readdir, rename, rm } from 'node:fs/promises';
+import { cp, mkdir, readdir, rename } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import {
   OperatingError,
   endAll,
   errorCodeOf,
   errorMessageOf,
+  removeOwnTree,
   silentLogger as logger,
   syncDirectory,
 } from '@flotilla/base';
@@ -51,7 +52,7 @@ export async function recoverStore(directory: string): Promise<readonly string[]
     await rename(join(staged, name), path);
     await syncDirectory(directory);
   }
-  await rm(staged, { recursive: true });
+  await removeOwnTree(staged);
   return lines;
 }
 
@@ -61,7 +62,7 @@ async function stageMembers(directory: string, staged: string): Promise<string> 
   const mayLoseWrites = 2 * survivors.length < members.length;
   const scratch = join(directory, '.recovering');
   const [copy, file, restored] = [join(scratch, 'copy'), join(scratch, 'snapshot'), join(scratch, 'members')];
-  await rm(scratch, { recursive: true, force: true });
+  await removeOwnTree(scratch);
   try {
     await mkdir(restored, { recursive: true, mode: 0o700 });
     await cp(join(directory, name), copy, { recursive: true, dereference: true });
@@ -74,7 +75,7 @@ async function stageMembers(directory: string, staged: string): Promise<string> 
     await syncDirectory(restored);
     await rename(restored, staged);
   } finally {
-    await rm(scratch, { recursive: true, force: true });
+    await removeOwnTree(scratch);
   }
   const outcome = mayLoseWrites
     ? `A majority had lost its data, so any write that had not reached ${name} is lost.`

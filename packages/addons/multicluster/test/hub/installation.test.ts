@@ -145,7 +145,6 @@ t.test(
   },
 );
 
-
 t.test(
   'the multicluster admission policies keep a tenant from deploying privileged kinds or deploying to other namespaces',
   async (t) => {
