@@ -100,6 +100,8 @@ export {
   type UserNamespace,
   hasSubordinateIds,
   hasSubordinateRanges,
+  canChangeOwners,
+  isPrivilegedRoot,
   isRootOfMachine,
   hasUserNamespaces,
   newUserNamespaceArgs,

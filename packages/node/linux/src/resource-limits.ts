@@ -3,10 +3,9 @@
  * threads. The kernel counts processes and threads together as *tasks*, and each task uses a PID.
  */
 import { readFileSync } from 'node:fs';
-import { isRootOfMachine } from './user-namespace.ts';
+import { isRootOfMachine, isRootWith } from './user-namespace.ts';
 
 const openFilesResource = 7;
-const sysResourceCapability = 24n;
 
 /** Returns this process's hard limits, indexed by their numbers in Linux. `Infinity` means unlimited. */
 export function readHardLimits(): readonly number[] {
@@ -19,8 +18,7 @@ export function readHardLimits(): readonly number[] {
  * requires CAP_SYS_RESOURCE in the initial user namespace.
  */
 export function readGrantableLimits(): readonly number[] {
-  const [, effective = '0'] = /^CapEff:\s*(\w+)/m.exec(readFileSync('/proc/self/status', 'utf8')) ?? [];
-  const mayRaise = isRootOfMachine() && ((BigInt(`0x${effective}`) >> sysResourceCapability) & 1n) === 1n;
+  const mayRaise = isRootOfMachine() && isRootWith('SYS_RESOURCE');
   if (!mayRaise) return readHardLimits();
   const maxOpenFiles = Number(readFileSync('/proc/sys/fs/nr_open', 'utf8'));
   return readHardLimits().map((_, resource) => (resource === openFilesResource ? maxOpenFiles : Infinity));

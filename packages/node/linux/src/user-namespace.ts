@@ -1,7 +1,7 @@
 /**
  * Creates and describes the user namespace of a cluster. Root needs no user namespace and uses the host's users. An
  * ordinary user is mapped to root; further uids exist only if /etc/subuid and /etc/subgid give the user a range and the
- * uidmap package is installed.
+ * uidmap package is installed. Root without CAP_SYS_ADMIN, as in a container, counts as an ordinary user.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { userInfo } from 'node:os';
@@ -40,7 +40,7 @@ export function userNamespaceOf({ pid }: ProcessIdentity): UserNamespace {
       throw new OperatingError('ID_NOT_MAPPED', `${problem}: ${remedy}`);
     },
     command: (argv) =>
-      process.getuid?.() === 0 ? argv : ['nsenter', `--user=/proc/${pid}/ns/user`, '--preserve-credentials', ...argv],
+      isPrivilegedRoot() ? argv : ['nsenter', `--user=/proc/${pid}/ns/user`, '--preserve-credentials', ...argv],
   };
 }
 
@@ -59,9 +59,32 @@ function sizeOf(map: string): number {
   return rowsOf(map).reduce((sum, [, , count]) => sum + Number(count), 0);
 }
 
-/** True for real root, but not for an ordinary user who is mapped to root in a user namespace. */
-export function isRootOfMachine(): boolean {
+const capabilityBits = { CHOWN: 0n, SYS_ADMIN: 21n, SYS_RESOURCE: 24n } as const;
+
+/** True if this process is root in its user namespace, and has the capability there. Outside Linux, root has them all. */
+export function isRootWith(capability: keyof typeof capabilityBits): boolean {
   if (process.getuid?.() !== 0) return false;
+  if (process.platform !== 'linux') return true;
+  const [, effective = '0'] = /^CapEff:\s*(\w+)/m.exec(readFileSync('/proc/self/status', 'utf8')) ?? [];
+  return ((BigInt(`0x${effective}`) >> capabilityBits[capability]) & 1n) === 1n;
+}
+
+/** True if this process can mount and create namespaces without first creating or entering a user namespace. */
+export function isPrivilegedRoot(): boolean {
+  return isRootWith('SYS_ADMIN');
+}
+
+/** True for real root, but neither for root in a user namespace nor for root without CAP_SYS_ADMIN. */
+export function isRootOfMachine(): boolean {
+  return isPrivilegedRoot() && seesAllUsers();
+}
+
+/** True if this process can give a file to any user of the machine. */
+export function canChangeOwners(): boolean {
+  return isRootWith('CHOWN') && seesAllUsers();
+}
+
+function seesAllUsers(): boolean {
   return process.platform !== 'linux' || hasAllUsers(readFileSync('/proc/self/uid_map', 'utf8'));
 }
 
@@ -73,7 +96,7 @@ let mapsSubordinateIds: boolean | undefined;
 
 /** Returns the `unshare` arguments that create the cluster's user namespace. The list is empty for root. */
 export function newUserNamespaceArgs(): readonly string[] {
-  if (process.getuid?.() === 0) return [];
+  if (isPrivilegedRoot()) return [];
   return ['--user', '--map-root-user', ...(hasSubordinateIds() ? ['--map-auto'] : [])];
 }
 
@@ -142,7 +165,7 @@ export function usermodCommand(count = 65_536): string {
  * uid if the user has no name, as under `docker run --user 1234`.
  */
 export function userName(): string {
-  if (process.getuid?.() === 0 && !isRootOfMachine()) {
+  if (process.getuid?.() === 0 && !seesAllUsers()) {
     const uid = rowsOf(readFileSync('/proc/self/uid_map', 'utf8')).find(([inside]) => inside === '0')?.[1] ?? '0';
     const { code, stdout } = runProgramSync(['id', '-nu', uid], { env: toolEnvironment() });
     return code === 0 ? stdout.trim() : uid;

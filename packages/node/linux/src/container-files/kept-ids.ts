@@ -15,6 +15,7 @@ import { existsSync, mkdirSync, readFileSync, readlinkSync, realpathSync, rmSync
 import { basename, dirname, join, relative } from 'node:path';
 import { OperatingError, errorCodeOf, writeFileAtomically } from '@flotilla/base';
 import { findContainingMount, isBelow, parseMounts } from '../machine-mounts.ts';
+import { isPrivilegedRoot } from '../user-namespace.ts';
 import { runOwnersAction } from './owners.ts';
 import { type ProcessIdentity, allPids } from '../process-table.ts';
 import { removeTree } from '../remove-tree.ts';
@@ -162,7 +163,7 @@ export async function removeVolumeTree(directory: string): Promise<void> {
  * not mapped.
  */
 export function toVisibleUid({ pid }: ProcessIdentity, uid: number): number | undefined {
-  if (process.getuid?.() === 0) return uid;
+  if (isPrivilegedRoot()) return uid;
   const map = parseIdMap(readFileSync(`/proc/${pid}/uid_map`, 'utf8'));
   const range = map.find(({ inside, count }) => uid >= inside && uid < inside + count);
   return range && range.outside + uid - range.inside;

@@ -30,6 +30,7 @@ import {
   createSocketFactory,
   identifyProcess,
   identifyChild,
+  isPrivilegedRoot,
   isRunning,
   newUserNamespaceArgs,
   type ProcessIdentity,
@@ -253,11 +254,11 @@ export function enterUser(pid: number): string[] {
 }
 
 /**
- * Returns a list with the path of the cluster's user namespace, or an empty list if this process has uid 0. Root
- * creates no user namespace, and a process that has already entered the user namespace has uid 0 in it.
+ * Returns a list with the path of the cluster's user namespace, or an empty list for a privileged root. Real
+ * root creates no user namespace, and a process that has already entered the user namespace is privileged in it.
  */
 export function userNamespaceToEnter(pid: number): string[] {
-  return process.getuid?.() === 0 ? [] : [`/proc/${pid}/ns/user`];
+  return isPrivilegedRoot() ? [] : [`/proc/${pid}/ns/user`];
 }
 
 interface Script {

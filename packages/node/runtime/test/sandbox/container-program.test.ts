@@ -21,6 +21,7 @@ import {
   runAs,
   secured,
   withNamespaces,
+  pretendAllCapabilities,
 } from '../support/fixtures.ts';
 import { readProgram } from '../support/init-steps.ts';
 import { containerConfig } from '../support/runtime-bench.ts';
@@ -194,6 +195,7 @@ t.test(
   onLinux,
   async (t) => {
     let uid = 0;
+    pretendAllCapabilities(t);
     t.intercept(process, 'getuid', { value: () => uid });
     const exec = (settings: Settings, tty: boolean) => {
       const options = { cluster: { pid: 10 } as never, first: 20, hasOtherUsers: settings.hasOtherUsers ?? true };

@@ -28,6 +28,7 @@ import {
   runAs,
   secured,
   withNamespaces,
+  pretendAllCapabilities,
 } from '../support/fixtures.ts';
 import { readProgram } from '../support/init-steps.ts';
 import { containerConfig } from '../support/runtime-bench.ts';
@@ -274,6 +275,7 @@ t.test(
   "a sandbox container enters its pod's namespaces, or the node's for hostNetwork and hostPID",
   onLinux,
   async (t) => {
+    pretendAllCapabilities(t);
     t.intercept(process, 'getuid', { value: () => 0 });
     const { isolation, prepare, namespaces } = openIsolation(t);
     const volume = { container_path: '/models', host_path: '', readonly: false, image: { image: 'models' } };

@@ -1,5 +1,5 @@
 /** Small fixtures that the unit tests of all three runtimes share. */
-import {
+import fs, {
   mkdirSync,
   mkdtempSync,
   readFileSync,
@@ -9,6 +9,7 @@ import {
   statSync,
   writeFileSync,
 } from 'node:fs';
+import { syncBuiltinESMExports } from 'node:module';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import type { Test } from 'tap';
@@ -137,4 +138,19 @@ export function afterMainThreadExits(program: string): string {
   const exitThread = `syscall ${process.arch === 'arm64' ? 93 : 60}, 0`;
   const waitForMainThread = 'select undef, undef, undef, 0.01 until `cat /proc/$$/stat` =~ /\\) Z /';
   return `exec perl -Mthreads -e 'threads->create(sub { ${waitForMainThread}; ${program}; sleep }); ${exitThread}'`;
+}
+
+/** Makes this process appear to have every capability until the test ends, for a test that pretends to be root. */
+export function pretendAllCapabilities(t: Test): void {
+  const real = readFileSync;
+  const use = (read: unknown): void => {
+    Object.assign(fs, { readFileSync: read });
+    syncBuiltinESMExports();
+  };
+  use((...args: Parameters<typeof real>) =>
+    args[0] === '/proc/self/status'
+      ? real(args[0], 'utf8').replace(/^CapEff:.*/m, 'CapEff:\t1ffffffffff')
+      : real(...args),
+  );
+  t.teardown(() => use(real));
 }
