@@ -4,6 +4,7 @@
  */
 import { closeSync, openSync, readFileSync, readSync, readdirSync, readlinkSync } from 'node:fs';
 import { runProgramSync } from '@flotilla/base/child-process';
+import { toolEnvironment } from './tools.ts';
 
 export interface ProcessIdentity {
   readonly pid: number;
@@ -301,7 +302,9 @@ export function readProcFile(path: string, maxBytes = procFileMaxBytes): string 
 }
 
 function readPortableStat(pid: number): ProcessStat | undefined {
-  const { code, stdout } = runProgramSync(['ps', '-o', 'state=,lstart=', '-p', String(pid)]);
+  // The start time is compared as text, so it must not depend on the user's time zone or language.
+  const env = { ...toolEnvironment(), TZ: 'UTC0' };
+  const { code, stdout } = runProgramSync(['ps', '-o', 'state=,lstart=', '-p', String(pid)], { env });
   const match = /^\s*(\S)\S*\s+(.+?)\s*$/.exec(stdout);
   const [, state, startTime] = match ?? [];
   if (code !== 0 || state === undefined || startTime === undefined) return undefined;

@@ -87,8 +87,8 @@ t.test(
     // Import a fresh instance of the module, because it reads `process.platform` when it is loaded.
     const url = new URL('../dist/process-table.js?darwin', import.meta.url).href;
     const table = (await import(url)) as typeof import('../dist/process-table.js');
-    override(t, process.env, 'LC_ALL', 'C');
-    const identity = { pid, startTime: sh(`ps -o lstart= -p ${pid}`), bootId: 'unknown' };
+    override(t, process.env, 'TZ', 'EST5');
+    const identity = { pid, startTime: sh(`TZ=UTC0 ps -o lstart= -p ${pid}`), bootId: 'unknown' };
     t.strictSame([table.identifyProcess(pid), table.identifyChild(pid)], [identity, identity]);
     t.strictSame(table.findMarked('OWNER', 'node/'), []);
     stdin.end();

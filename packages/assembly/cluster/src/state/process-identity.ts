@@ -97,7 +97,9 @@ function statFields(pid: number): readonly string[] {
 }
 
 function askPs(pid: number, column: string): string {
-  const { code, stdout, stderr } = runProgramSync(['ps', '-o', column, '-p', String(pid)]);
+  // `ps` prints a start time in the caller's time zone and language, which may differ from one command to the next.
+  const env = { PATH: '/bin:/usr/bin', TZ: 'UTC0', LC_ALL: 'C' };
+  const { code, stdout, stderr } = runProgramSync(['ps', '-o', column, '-p', String(pid)], { env });
   if (code !== 0) throw new Error(`ps found no process ${pid}: ${stderr}`);
   return stdout.trim();
 }

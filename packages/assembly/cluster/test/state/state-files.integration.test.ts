@@ -20,7 +20,6 @@ import {
   createDirectory,
   describeFailure,
   idleScript,
-  onLinux,
   override,
   startScript,
 } from '@flotilla/linux/test/support/bench';
@@ -274,11 +273,12 @@ void t.test(
 for (const platform of ['linux', 'darwin']) {
   void t.test(
     `on ${platform}, signalProcess signals a process only if its PID still has the recorded identity`,
-    onLinux,
+    needs(platform === 'linux' ? 'Linux' : 'ps'),
     async (t) => {
       const { pid } = await startScript(t, idleScript);
       override(t, process, 'platform', platform);
       const known = { pid, identity: processIdentity(pid) ?? '' };
+      override(t, process.env, 'TZ', 'EST5');
       t.match(known.identity, platform === 'linux' ? /^\d+:\d+:[\da-f-]{36}$/ : /^\d+:.*\d\d:\d\d.*\d$/);
       t.strictSame(
         [
