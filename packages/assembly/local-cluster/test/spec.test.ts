@@ -97,7 +97,13 @@ void t.test('with the process runtime, localSpec puts all address ranges in the 
     loadBalancerCidr: '127.12.0.0/16',
   });
   t.hasStrict(specs.process, {
-    apiServer: { options: { 'admission-control-config-file': '/a' } },
+    apiServer: {
+      options: {
+        'admission-control-config-file': '/a',
+        'advertise-address': '127.0.0.1',
+        'advertise-port': specs.process.apiLoadBalancer.port,
+      },
+    },
     supervision: { restart: false },
     adminKubeconfig: { names: undefined },
     images: { fallback: true },

@@ -151,6 +151,7 @@ t.test(
     const inPod = { KUBERNETES_SERVICE_HOST: 'fd00::1', KUBERNETES_SERVICE_PORT: '443' };
     await t.rejects(find({}), { code: 'NO_CREDENTIALS', message: /set KUBECONFIG/ });
     await t.rejects(find(inPod), { code: 'NO_CREDENTIALS', message: /automountServiceAccountToken/ });
+    await t.rejects(findCredentials({ env: { ...inPod, CONTAINER_ROOT: '/pod' } }), /'\/pod\/var\/run\/secrets\//);
 
     save('ca.crt', 'authority');
     save('token', 'first\n');

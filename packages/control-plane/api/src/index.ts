@@ -95,6 +95,7 @@ export { pods } from './kinds/core/pod.ts';
 export { secrets } from './kinds/core/secret.ts';
 export { serviceAccounts } from './kinds/core/service-account.ts';
 export { services } from './kinds/core/service.ts';
+export { isApiService, isUnproxiedApiService } from './service/api-service.ts';
 export { hasHealthCheck, hasNodePorts } from './kinds/core/service-defaults.ts';
 export { validateClusterIps } from './kinds/core/service-validation.ts';
 export { endpointSlices } from './kinds/discovery/endpoint-slice.ts';

@@ -26,6 +26,11 @@ function table(services: readonly Service[], slices: readonly EndpointSlice[]) {
   return serviceTable({ services, slices, nodePortAddresses: ['127.0.0.1'] });
 }
 
+t.test('the Service kubernetes gets no route if its cluster IP is a loopback address', async (t) => {
+  const count = (clusterIP: string) => table([service('kubernetes', { clusterIP, ports: [{ port: 443 }] })], []).size;
+  t.strictSame([count('10.96.0.1'), count('127.9.0.1')], [1, 0]);
+});
+
 t.test('serviceTable matches Service ports to EndpointSlice ports by name and protocol', async (t) => {
   const ports = [
     { name: 'web', port: 80, protocol: 'TCP' },

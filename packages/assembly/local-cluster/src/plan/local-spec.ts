@@ -107,7 +107,7 @@ interface Layout {
 }
 
 function apiServerSpec(
-  { apiServerFlags, admissionConfig }: ClusterConfig,
+  { apiServerFlags, admissionConfig, apiLoadBalancer }: ClusterConfig,
   { ranges, sandbox, state }: Layout,
 ): ApiServerSpec {
   // The certificate includes the `kubernetes` Service address of both runtimes, because the next start may choose the
@@ -117,11 +117,9 @@ function apiServerSpec(
     certSans: [loopback, addressAt(ranges.nodes, gateway), ...apiServices],
     flags: apiServerFlags,
     options: {
-      ...(sandbox && {
-        'egress-selector-config-file': state.egress,
-        'advertise-address': sandbox.gateway.address,
-        'advertise-port': gatewayApiPort,
-      }),
+      ...(sandbox && { 'egress-selector-config-file': state.egress }),
+      'advertise-address': sandbox ? sandbox.gateway.address : loopback,
+      'advertise-port': sandbox ? gatewayApiPort : apiLoadBalancer.port,
       ...(admissionConfig && { 'admission-control-config-file': admissionConfig }),
     },
   };

@@ -18,7 +18,7 @@ export interface CredentialSources {
   readonly env?: Readonly<Record<string, string | undefined>>;
   /**
    * The directory with the pod's ServiceAccount token and CA certificate. Default:
-   * `/var/run/secrets/kubernetes.io/serviceaccount`.
+   * `/var/run/secrets/kubernetes.io/serviceaccount`, below `$CONTAINER_ROOT` in a pod that is a plain process.
    */
   readonly serviceAccountDirectory?: string;
   readonly clock?: Clock;
@@ -39,7 +39,8 @@ const tokenMaxAgeMs = 60_000;
  */
 export async function findCredentials(sources: CredentialSources = {}): Promise<Credentials> {
   const { env = process.env, clock = systemClock } = sources;
-  const { serviceAccountDirectory: directory = '/var/run/secrets/kubernetes.io/serviceaccount' } = sources;
+  const directory =
+    sources.serviceAccountDirectory ?? `${env['CONTAINER_ROOT'] ?? ''}/var/run/secrets/kubernetes.io/serviceaccount`;
   const files = (env['KUBECONFIG'] ?? '').split(delimiter).filter((file) => file !== '');
   const kubeconfig = files.find((file) => existsSync(file)) ?? files[0];
   if (kubeconfig !== undefined) return await loadKubeconfig(kubeconfig);

@@ -6,7 +6,14 @@
  * Node.js programs are exempt, because the runtime makes them bind to the pod IP.
  */
 import { basename } from 'node:path';
-import { matchesLabels, requirementsOfMap, type Container, type Pod, type Service } from '@flotilla/api';
+import {
+  isUnproxiedApiService,
+  matchesLabels,
+  requirementsOfMap,
+  type Container,
+  type Pod,
+  type Service,
+} from '@flotilla/api';
 
 export interface PortClashInput {
   readonly pod: Pod;
@@ -19,7 +26,7 @@ export function portClashes({ pod, container, services }: PortClashInput): strin
   if (pod.spec.hostNetwork === true || basename(container.command?.[0] ?? '') === 'node') return [];
   const wanted = wantedPorts({ pod, container, services });
   const clashes = new Map<number, string>();
-  for (const { metadata, spec } of services) {
+  for (const { metadata, spec } of services.filter((one) => !isUnproxiedApiService(one))) {
     for (const { port, nodePort = 0 } of spec.ports ?? []) {
       const holder = `the service ${metadata.namespace}/${metadata.name} holds`;
       if (isLoopback(spec.clusterIP) && wanted.has(port)) clashes.set(port, `${holder} ${spec.clusterIP}:${port}`);

@@ -17,6 +17,7 @@ import {
   type coreV1,
   dockerAnnotations,
   hasNodePorts,
+  isUnproxiedApiService,
   portEndpoints,
 } from '@flotilla/api';
 import { type IpFamily, ipFamilyOf, memoizedWeakly, shortIpv6 } from '@flotilla/base';
@@ -96,6 +97,7 @@ export function serviceTable(input: ServiceTableInput): RouteTable {
     if (loser && isYielding(loser) && loser.owner !== winner.owner) input.onClash?.(loser, winner);
   };
   for (const service of services) {
+    if (isUnproxiedApiService(service)) continue;
     const own = slicesOf.get(serviceKeyOf(service, service.metadata.name)) ?? [];
     for (const [key, route] of serviceRoutes(input, service, { slices: own, node })) {
       const rival = routes.get(key);

@@ -1,5 +1,5 @@
 /** Computes the environment variables, in the style of Docker links, through which containers discover Services. */
-import { services as serviceKind, type Pod, type Service } from '@flotilla/api';
+import { isApiService, isUnproxiedApiService, services as serviceKind, type Pod, type Service } from '@flotilla/api';
 import { createInformer, type ApiClient } from '@flotilla/api-client';
 import { timeoutSignal, type Clock, type Logger, type TaskGroup } from '@flotilla/base';
 import { execBudget } from '../../pod/size-budget.ts';
@@ -48,11 +48,12 @@ export function createServiceCache(options: {
  * Services in the pod's namespace.
  */
 export function serviceVariables({ metadata, spec }: Pod, services: readonly Service[]): ReadonlyMap<string, string> {
-  const isApi = (service: Service): boolean =>
-    service.metadata.namespace === 'default' && service.metadata.name === 'kubernetes';
   const isLinked = (service: Service): boolean =>
     spec.enableServiceLinks !== false && service.metadata.namespace === metadata.namespace;
-  const seen = [...services.filter(isApi), ...services.filter((service) => isLinked(service) && !isApi(service))];
+  const seen = [
+    ...services.filter(isApiService).map(withReachableAddress),
+    ...services.filter((service) => isLinked(service) && !isApiService(service)),
+  ];
   const spend = execBudget('Service variables, which enableServiceLinks: false turns off,');
   const variables = new Map<string, string>();
   for (const service of seen) {
@@ -62,6 +63,13 @@ export function serviceVariables({ metadata, spec }: Pod, services: readonly Ser
     }
   }
   return variables;
+}
+
+/** Returns the `kubernetes` Service with the address at which pods can reach it. */
+function withReachableAddress(service: Service): Service {
+  if (!isUnproxiedApiService(service)) return service;
+  const targets = (service.spec.ports ?? []).map((one) => ({ ...one, port: Number(one.targetPort) }));
+  return { ...service, spec: { ...service.spec, clusterIP: '127.0.0.1', ports: targets } };
 }
 
 function variablesOf({ metadata, spec }: Service): (readonly [string, string])[] {
