@@ -176,16 +176,13 @@ t.test('the packed npm package installs and works in a new project', async (t) =
     async (t) => {
       const cwd = join(directory, 'like-macos');
       await mkdir(cwd);
-      const web = await readFile(join(repository, 'examples', 'web.yaml'), 'utf8');
-      // Use one replica, because on macOS all pods share one IP address and therefore its ports.
-      await writeFile(join(cwd, 'web.yaml'), web.replace('replicas: 3', 'replicas: 1'));
       const options = `--require ${join(repository, 'test', 'fixtures', 'like-macos.cjs')}`;
       const env = { ...process.env, NODE_OPTIONS: options, FLOTILLA_NODE_OPTIONS: options };
       const stdout = await upAndDown(
         { cwd, env },
         {
           before: 'ip address del 127.0.0.1/8 dev lo && ip address add 127.0.0.1/32 dev lo',
-          flags: '--apply web.yaml',
+          flags: `--apply ${join(repository, 'examples/web.yaml')}`,
           meanwhile:
             'curl -sf --retry 120 --retry-delay 1 --retry-all-errors 127.0.0.1:8080 && npx flotilla logs deploy/web',
         },

@@ -336,8 +336,9 @@ const prebuilds = `${root}node_modules/classic-level/prebuilds`;
 for (const system of levelSystems) {
   cpSync(`${prebuilds}/${system}`, `${outdir}.new/prebuilds/${system}`, { recursive: true });
 }
-copyFileSync(`${root}packages/node/runtime/dist/process/bind-pod-address.cjs`, `${outdir}.new/bind-pod-address.cjs`);
-copyFileSync(`${root}packages/node/runtime/dist/stdio/log-process.cjs`, `${outdir}.new/log-process.cjs`);
+for (const path of ['process/bind-pod-address.cjs', 'process/share-port.cjs', 'stdio/log-process.cjs']) {
+  copyFileSync(`${root}packages/node/runtime/dist/${path}`, `${outdir}.new/${basename(path)}`);
+}
 if (isComplete) {
   writeEntryTypes({ entries: publicEntries, root, directory: `${outdir}.new/types` });
   const metafiles = built.map(({ metafile }) => metafile);

@@ -12,23 +12,21 @@ import { userName } from '@flotilla/linux';
 export const markerVariable = 'FLOTILLA_CONTAINER';
 
 const passedOn = ['PATH', 'LANG', 'LC_ALL', 'TZ', 'TMPDIR', 'SHELL'];
-/**
- * The path of the script that Node.js programs in pods preload. The relative path also works in the bundled package,
- * which has this file next to its scripts.
- */
-const preloadPath = fileURLToPath(new URL('./bind-pod-address.cjs', import.meta.url));
 
 export interface ProcessEnvironment {
   readonly envs: readonly KeyValue[];
   readonly marker: string;
   /** The pod IP, or undefined for a `hostNetwork` pod. */
   readonly address: string | undefined;
+  /** The path prefix of the sockets through which replicas share a port (`share-port.cts`). Default: they share none. */
+  readonly replicaSockets?: string | undefined;
   readonly hostname: string;
   /** The container's root directory, which is used as `HOME` and `CONTAINER_ROOT`. */
   readonly home: string;
 }
 
-export function processEnvironment({ envs, marker, address, hostname, home }: ProcessEnvironment): NodeJS.ProcessEnv {
+export function processEnvironment(options: ProcessEnvironment): NodeJS.ProcessEnv {
+  const { envs, marker, address, replicaSockets, hostname, home } = options;
   const environment: NodeJS.ProcessEnv = {};
   for (const name of passedOn) {
     if (process.env[name] !== undefined) environment[name] = process.env[name];
@@ -39,16 +37,22 @@ export function processEnvironment({ envs, marker, address, hostname, home }: Pr
   if (address !== undefined) environment['POD_IP'] = address;
   for (const { key, value } of envs) environment[key] = value;
   environment[markerVariable] = marker;
-  if (address !== undefined) environment['NODE_OPTIONS'] = withPreload(environment['NODE_OPTIONS']);
+  if (address !== undefined) addPreload(environment, './bind-pod-address.cjs');
+  if (replicaSockets !== undefined) {
+    environment['FLOTILLA_REPLICA_SOCKETS'] = replicaSockets;
+    addPreload(environment, './share-port.cjs');
+  }
   return environment;
 }
 
 /**
- * Prepends a `--require` of the preload script to NODE_OPTIONS. The path is quoted and its backslashes are doubled,
+ * Prepends a `--require` of a preload script to NODE_OPTIONS. The path is quoted and its backslashes are doubled,
  * because Node.js splits NODE_OPTIONS at spaces.
+ * @param script its path relative to this module, which is also its place in the bundled package
  */
-function withPreload(options: string | undefined): string {
-  const quoted = preloadPath.replaceAll('\\', '\\\\').replaceAll('"', '\\"');
-  const preload = `--require "${quoted}"`;
-  return options === undefined || options === '' ? preload : `${preload} ${options}`;
+function addPreload(environment: NodeJS.ProcessEnv, script: string): void {
+  const quoted = fileURLToPath(new URL(script, import.meta.url))
+    .replaceAll('\\', '\\\\')
+    .replaceAll('"', '\\"');
+  environment['NODE_OPTIONS'] = `--require "${quoted}" ${environment['NODE_OPTIONS'] ?? ''}`.trimEnd();
 }

@@ -2,7 +2,9 @@
  * Implements `Isolation` for the process runtime, which isolates nothing: containers use the host's files and network.
  * On Linux, each pod gets an address in 127.0.0.0/8.
  */
+import { createHash } from 'node:crypto';
 import { chownSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { isAbsolute, join } from 'node:path';
 import { OperatingError } from '@flotilla/base';
 import { lookUpProgram } from '@flotilla/base/child-process';
@@ -28,9 +30,11 @@ export interface MachineOptions {
   readonly addresses: AddressPool | undefined;
   /** The node's IP address, which is also the IP of `hostNetwork` pods. */
   readonly hostAddress: string;
+  /** True to let the Node.js replicas of each Deployment share their ports. Default: false. */
+  readonly sharesPorts?: boolean;
 }
 
-export function openMachine({ addresses, hostAddress }: MachineOptions): Isolation {
+export function openMachine({ addresses, hostAddress, sharesPorts = false }: MachineOptions): Isolation {
   return {
     name: 'process',
     epoch: readBootId(),
@@ -60,7 +64,7 @@ export function openMachine({ addresses, hostAddress }: MachineOptions): Isolati
       const [command = '', ...more] = [...argv, ...args];
       const root = rootOf(context);
       prepareRoot(root, mounts);
-      const launch = launchOf(context);
+      const launch = launchOf(context, sharesPorts ? nameReplicaSockets(context) : undefined);
       if (launch.uid !== undefined || launch.gid !== undefined) chownSync(root, launch.uid ?? 0, launch.gid ?? 0);
       const program = isAbsolute(command) ? mountedCommand(context, command) : command;
       return belowWaiter(spawned({ argv: [program, ...more], tty: context.config.tty === true }, launch));
@@ -120,14 +124,34 @@ function rootOf({ directory }: ContainerContext): string {
   return join(directory, 'root');
 }
 
+/** Returns a path prefix that is the same for all revisions of a Deployment's container, or undefined for other pods. */
+function nameReplicaSockets({ pod, config }: ContainerContext): string | undefined {
+  const { metadata, labels } = pod.config;
+  const revision = labels['pod-template-hash'];
+  if (revision === undefined) return undefined;
+  const [deployment] = metadata.name.split(`-${revision}-`);
+  // The API's port tells the clusters on this machine apart, even those of the same name.
+  const cluster = config.envs.find(({ key }) => key === 'KUBERNETES_SERVICE_PORT')?.value;
+  const identity = [cluster, metadata.namespace, deployment, config.metadata.name].join('/');
+  // On macOS, the temporary directory is private to its user, and a socket's path has at most 103 bytes.
+  return join(tmpdir(), `flotilla-${createHash('sha256').update(identity).digest('hex').slice(0, 16)}-`);
+}
+
 /** Returns the spawn options for a container's main process and for its execs. */
-function launchOf(context: ContainerContext): Launch {
+function launchOf(context: ContainerContext, replicaSockets?: string): Launch {
   const { config, marker, pod } = context;
   const root = rootOf(context);
   const address = pod.ownAddress ? pod.address : undefined;
   return {
     cwd: prepareWorkingDirectory(root, config),
-    env: processEnvironment({ envs: config.envs, marker, address, hostname: pod.config.hostname, home: root }),
+    env: processEnvironment({
+      envs: config.envs,
+      marker,
+      address,
+      replicaSockets,
+      hostname: pod.config.hostname,
+      home: root,
+    }),
     ...launchUser(config),
   };
 }

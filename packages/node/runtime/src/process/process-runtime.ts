@@ -7,9 +7,9 @@ import { join } from 'node:path';
 import { type Clock, type Logger, OperatingError, dialTcp } from '@flotilla/base';
 import type { NodeRuntime } from '@flotilla/cri';
 import {
+  canChangeOwners,
   claimDirectory,
   type DirectoryOwner,
-  isRootOfMachine,
   lockDirectory,
   type ServiceOptions,
 } from '@flotilla/linux';
@@ -65,7 +65,8 @@ export function openProcessRuntime(options: ProcessRuntimeOptions): NodeRuntime 
   let containers: ProcessContainers;
   try {
     const addresses = range && openAddressPool({ range, path: join(directory, 'addresses.json') });
-    containers = new ProcessContainers({ ...options, podMaxPids, isolation: openMachine({ addresses, hostAddress }) });
+    const isolation = openMachine({ addresses, hostAddress, sharesPorts: process.platform !== 'linux' });
+    containers = new ProcessContainers({ ...options, podMaxPids, isolation });
   } catch (error) {
     lock.release();
     throw error;
@@ -88,7 +89,7 @@ export function openProcessRuntime(options: ProcessRuntimeOptions): NodeRuntime 
         return dialTcp({ host: status.network.ip, port }, options);
       },
     }),
-    fileOwners: isRootOfMachine() ? fileOwners() : undefined,
+    fileOwners: canChangeOwners() ? fileOwners() : undefined,
     podsHaveOwnPorts: false,
     ignores: findIgnoredFields.process,
     rejects: findRejectedFields.process,
