@@ -10,7 +10,7 @@
  */
 import { type Dirent, mkdirSync, readFileSync, readdirSync } from 'node:fs';
 import { readdir, stat } from 'node:fs/promises';
-import { join } from 'node:path';
+import { join, sep } from 'node:path';
 import { errorCodeOf, removeOwnTree, writeFileAtomically, writeFileDurably } from '@flotilla/base';
 import { copyAtRest } from './generation-copy.ts';
 import type { MemoryDatabases } from './database/memory-database.ts';
@@ -80,7 +80,7 @@ export function openStateDirectory(path: string, { syncs = true }: SyncOptions =
 /** Creates an in-memory StateDirectory. Its content lasts as long as the returned object. */
 export function createMemoryStateDirectory(path: string, { batches, copy, sizeOf }: MemoryDatabases): StateDirectory {
   let current: Uint8Array | undefined;
-  const prefix = `${path}/`;
+  const prefix = join(path, sep);
   return {
     path,
     readCurrent: () => Promise.resolve(current),
