@@ -40,6 +40,19 @@ t.test('a program that installs the npm package can embed the store by importing
     },
   );
 
+  await t.test('flotilla/brain says what to do when it is bundled, or runs on Bun', async (t) => {
+    await t.rejects(runProgram(`process.versions.bun = '1'; await import('flotilla/brain');`), /Error: .*with Node/);
+    await writeFile(join(directory, 'entry.mjs'), `import { startBrain } from 'flotilla/brain'; startBrain();`);
+    for (const [format, file] of [
+      ['cjs', 'out.cjs'],
+      ['esm', 'out.mjs'],
+    ] as const) {
+      const flags = ['--bundle', '--platform=node', `--format=${format}`, `--outfile=${file}`];
+      await run(join(repository, 'node_modules/.bin/esbuild'), ['entry.mjs', ...flags], { cwd: directory });
+      await t.rejects(run(process.execPath, [file], { cwd: directory }), /Error: .*--external:flotilla/);
+    }
+  });
+
   await t.test('startBrain with a dataDir keeps its data from one process to the next', async (t) => {
     const program = (act: string): string => `
       import { Etcd3 } from 'etcd3';

@@ -259,9 +259,22 @@ const throughClient = {
     onResolve({ filter: /^@flotilla[/]api-client$/ }, () => ({ path: './client.cjs', external: true }));
   },
 };
+/**
+ * Returns the first statements of a public module that starts servers. They explain the two places where it can't work,
+ * before loading LevelDB or listening on a port fails with an obscure error.
+ */
+const refuseUnsupportedHost = (name) => `
+if (typeof __dirname === 'undefined' || !require('node:fs').existsSync(__dirname + '/level-binding.cjs'))
+  throw new Error("flotilla/${name} can't be bundled, because it loads files of its package: " +
+    'mark the package as external (for esbuild, --external:flotilla)');
+if (process.versions.bun)
+  throw new Error("flotilla/${name} does not run on Bun, whose servers can't take over a listening socket: " +
+    'run this program with Node, or connect to a cluster that "flotilla up" has started');
+`;
 const publicFiles = Object.entries(publicEntries).map(([name, path]) => ({
   ...script,
   entryPoints: { [name]: `${path}.js` },
+  banner: { js: `"use strict";${name === 'client' ? '' : refuseUnsupportedHost(name)}${bundleUrl}` },
   // Keep lines short, because Node prints the whole source line that threw an uncaught error.
   lineLimit: 120,
   plugins: name === 'cluster' ? [throughClient, ...plugins] : plugins,

@@ -40,6 +40,9 @@ interface Asking {
   readonly pass: (thread: RunningThread) => void;
 }
 
+/** On Deno, `receiveMessageOnPort` rejects a worker's `parentPort`, so the pool serves all requests there. */
+const supportsThread = process.versions['deno'] === undefined;
+
 export class FileRequests {
   readonly #entryPoint: URL;
   readonly #pool = new FilePool();
@@ -114,7 +117,8 @@ export class FileRequests {
    */
   #ask(file: number | string, { request, pass }: Asking): Promise<number> {
     if (this.#failure) return Promise.reject(this.#failure);
-    if (++this.#asked > requestsBeforeThread || this.#pool.hasWaited) this.#thread ??= this.#start();
+    if (supportsThread && (++this.#asked > requestsBeforeThread || this.#pool.hasWaited))
+      this.#thread ??= this.#start();
     const thread = this.#thread;
     if (!thread?.started || this.#pool.serves(file)) return this.#pool.do(request());
     const { worker, mailbox, waiting } = thread;
