@@ -211,7 +211,7 @@ void t.test(
     t.equal(up.code, 0, up.stderr);
     t.match(
       up.stdout,
-      /brain-1 is ready on 127\.0\.0\.1:\d+[^]*ready: elected, serving[^]*pod\/hello created[^]*export KUBECONFIG=\$PWD\/flotilla\/projects\/\w+\/test\/kubeconfig/,
+      /ready: elected, serving[^]*pod\/hello created[^]*export KUBECONFIG=\$PWD\/flotilla\/projects\/\w+\/test\/kubeconfig/,
     );
     t.equal(statSync(place.state('kubeconfig')).mode & 0o777, 0o600);
 
@@ -326,7 +326,7 @@ void t.test(
     // no pod to wait for when it stops.
     for (const args of [[], ['--apply', 'stubborn.json']]) {
       const supervisor = supervise(t, place, ...args);
-      await supervisor.printed(' is ready');
+      await supervisor.printed(' s  ');
       if (args.length > 0) {
         await until('the log of the pod', async () => (await place.run('logs', 'stubborn')).stdout, {
           equals: 'stubborn\n',

@@ -118,7 +118,12 @@ await t.test(
         await untilPrints('kubectl get pods -o wide | grep -c "Running.*node-[13]"', /^3$/);
         t.match(await sh('kubectl get node node-2; flotilla down'), /NotReady/);
         await t.rejects(sh('flotilla up --members 1 --detach'), /start it with --members 3/);
-        t.match(await sh('flotilla up --nodes 1 --detach'), /brain-3 is ready/);
+        await sh('flotilla up --nodes 1 --detach');
+        t.match(
+          await sh('flotilla endpoints'),
+          /STORE_ENDPOINTS=[^,\n]+,[^,\n]+,[^,\n]+\n/,
+          'it still has three members',
+        );
         await untilPrints('kubectl get nodes -o name', /^node\/node-1$/);
         await untilPrints('kubectl get pods -o wide | grep -c "Running.*node-1"', /^3$/);
       },

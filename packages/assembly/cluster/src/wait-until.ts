@@ -72,6 +72,8 @@ export interface WaitOptions {
    * errors are retried.
    */
   readonly retries?: (error: unknown) => boolean;
+  /** Returns the text to show to the user right now. Default: the clause of the last check, which may be outdated. */
+  readonly describeNow?: (lastClause: string) => string;
 }
 
 const defaultStallMs = 120_000;
@@ -96,13 +98,13 @@ const maxClauses = 1_000;
 export async function findLastingProblem(
   { clock, signal, waits }: WaitContext,
   check: Check,
-  { stallMs = defaultStallMs, pollMs = 200, pids = () => [], retries = () => true }: WaitOptions = {},
+  { stallMs = defaultStallMs, pollMs = 200, pids = () => [], retries = () => true, describeNow }: WaitOptions = {},
 ): Promise<string | undefined> {
   const startedMs = clock.monotonicMs();
   const seen = new Set<string>();
   let missing = 'the cluster has not answered';
   let [stalledMs, countedUntilMs] = [0, startedMs];
-  const hide = waits?.show(() => missing);
+  const hide = waits?.show(() => describeNow?.(missing) ?? missing);
   try {
     for (;;) {
       const { clause, hasFailed, isSlow, hasProgressed } = await runCheck(check, { clock, signal, retries });

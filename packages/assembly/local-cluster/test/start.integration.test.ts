@@ -317,6 +317,31 @@ void t.test('failWhenMoved fails with STATE_MOVED when the state directory is mo
   }
 });
 
+void t.test('the progress of a start never names a component that became ready after the last check', async (t) => {
+  const assembly = { starting: ['a', 'b'], processes: [], ready: () => new Promise<void>(() => undefined) };
+  const shown: (() => string)[] = [];
+  const waits = {
+    hasTimeout: false,
+    isBusy: () => false,
+    show(describe: () => string) {
+      shown.push(describe);
+      return () => undefined;
+    },
+  };
+  const clock = createManualClock();
+  const options = { assembly, clock, waits, signal: new AbortController().signal, logs: '' };
+  void untilStarted([], options);
+  void untilReady(options as never);
+  await clock.advance(1);
+  for (const expected of ['starting b', 'checking that the cluster serves']) {
+    assembly.starting.shift();
+    t.strictSame(
+      shown.map((describe) => describe()),
+      [expected, expected],
+    );
+  }
+});
+
 void t.test(
   'untilStarted times out after a minute without progress, and names the components that have not started and their logs',
   async (t) => {

@@ -78,7 +78,12 @@ export async function runUp(options: UpCommandOptions): Promise<void> {
   if (stateDir === nearestStateBase) process.chdir(dirname(stateDir));
   const initial = config.initialObjects ? readManifests(config.initialObjects) : [];
   const report = (text: string): void => screen.print(`${seconds().padStart(6)} s  ${text}`);
-  const onProgress = (progress: Progress): void => report(progressText(progress));
+  const onProgress = (progress: Progress): void => {
+    // Only a terminal gets a line for the first start of each component. In a log, those lines bury the next steps.
+    const isFirstStart =
+      progress.type === 'process' && progress.event.type === 'ready' && progress.event.restarts === 0;
+    if (screen.isTerminal || !isFirstStart) report(progressText(progress));
+  };
   waits?.printWith(report);
   const system = { clock: systemClock, randomness: systemRandomness };
   const sessionWarnings = await leaveLoginSession(env);

@@ -110,8 +110,15 @@ function podChanges(before: ClusterView, after: ClusterView): readonly string[] 
     `pod ${podKey(pod)}: ${pod.status}${pod.ready ? ', ready' : ''}${pod.node === '' ? '' : ` on ${pod.node}`}`;
   const [linesBefore, keysAfter] = [new Set(before.pods.map(lineOf)), new Set(after.pods.map(podKey))];
   const gone = before.pods.map(podKey).filter((key) => !keysAfter.has(key));
+  // The steps of an ordinary start are left out, so a pod's first line says that it is ready or what went wrong.
+  const wasReady = new Set(before.pods.filter(({ ready }) => ready).map(podKey));
+  const isNotable = (pod: PodView): boolean =>
+    pod.ready || wasReady.has(podKey(pod)) || !['Pending', 'ContainerCreating', 'Running'].includes(pod.status);
   return [
-    ...after.pods.map(lineOf).filter((line) => !linesBefore.has(line)),
+    ...after.pods
+      .filter(isNotable)
+      .map(lineOf)
+      .filter((line) => !linesBefore.has(line)),
     ...gone.map((key) => `pod ${key} is gone`),
   ];
 }

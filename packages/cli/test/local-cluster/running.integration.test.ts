@@ -38,17 +38,16 @@ await up.printed(/^! the cluster is up/m);
 const root = dirname((await output('kubeconfig --path')).trim());
 
 void t.test(
-  'flotilla up prints the components that it started, the manifests that it applied, and the suggested next commands',
+  'flotilla up prints a few lines of progress, the manifests that it applied, and the suggested next commands',
   async (t) => {
     const parts = [
       /^ *\d+\.\d\d s {2}images will not run/m,
-      /^ *\d+\.\d\d s {2}apiserver-1 is ready on \S+$/m,
       /s {2}ready: elected, serving, and the first write was answered\n/,
       /^configmap\/first created\nWarning: \S+initial\.json: .*"Bad!".*\ndeployment\.apps\/web created$/m,
       /\n\nCluster dev is up after [\d.]+ s\. In another terminal:\n\n {4}export KUBECONFIG=[^]*Ctrl-C here does\n\nDashboard: http:\S+\nLogs: \S+\/dev\/logs\n! the cluster is up, but applying web\.json failed: .*"Worse!"/,
     ];
     for (const part of parts) t.match(up.output.stdout, part);
-    t.notMatch(up.output.stdout, /^flotilla: /m);
+    t.notMatch(up.output.stdout, /^flotilla: |apiserver-1 is ready/m);
     await up.printed(/^applied manifests\/followed\.json$/m);
     t.match(await output('get cm -o name'), /first\n.*followed\n/);
     t.match(JSON.parse(readFileSync(`${root}/up.json`, 'utf8')), {
@@ -135,8 +134,15 @@ void t.test('progressText formats each event of a supervised process, such as a 
       line({ type: 'ready', restarts: 1 }),
       line({ type: 'ended', how: 'was killed', againInMs: 99.6 }),
       line({ type: 'ended', how: 'was killed' }),
+      progressText({ type: 'process', event: { name: 'dns', type: 'ready', restarts: 0 }, serves: ':53' } as never),
       progressText({ type: 'stopping', text: 'waiting for 1 pod' }),
     ],
-    ['dns is back', 'dns was killed; starting it again in 100 ms', 'dns was killed', 'waiting for 1 pod'],
+    [
+      'dns is back',
+      'dns was killed; starting it again in 100 ms',
+      'dns was killed',
+      'dns is ready on :53',
+      'waiting for 1 pod',
+    ],
   );
 });

@@ -82,14 +82,18 @@ void t.test('renderChanges reports only what changed between two views of the cl
     ],
     elections: [{ ...scheduler, holder: 'scheduler-2' }],
     nodes: [{ name: 'n1', ready: false }],
-    pods: [{ ...pod, name: 'web-2', status: 'Pending', ready: false, node: '' }],
+    pods: [
+      { ...pod, name: 'web-2', status: 'Pending', ready: false, node: '' },
+      { ...pod, name: 'web-3', status: 'Error', ready: false },
+    ],
   };
+  t.same(renderChanges(view, { ...view, pods: [{ ...pod, ready: false }] }), ['pod default/web-1: Running on n1']);
   t.same(renderChanges(view, after), [
     'member 127.0.0.1:1 is down',
     'member 127.0.0.1:2 is leader of term 3',
     'kube-scheduler is led by scheduler-2',
     'node n1 is not ready',
-    'pod default/web-2: Pending',
+    'pod default/web-3: Error on n1',
     'pod default/web-1 is gone',
   ]);
   const away = { ...view, apiAnswers: false, elections: [], nodes: [], pods: [] };

@@ -26,6 +26,7 @@ export interface ReadinessOptions extends StartOptions {
 
 const [pollMs, latePollMs] = [50, 2_000];
 const stallMs = 60_000;
+const notStartedEnding = 'did not start yet';
 
 /** The ConfigMap that is written at startup to check that the cluster accepts writes. */
 const recordName = { namespace: 'kube-system', name: 'flotilla-up' } as const;
@@ -37,7 +38,11 @@ const recordName = { namespace: 'kube-system', name: 'flotilla-up' } as const;
 export function untilStarted(kinds: readonly string[], options: StartOptions): Promise<void> {
   const { assembly, logs } = options;
   const describe = (): string => `${notStarted(options)}; the logs are ${logs}`;
-  return waitFor(options, () => assembly.ready(kinds), describe, { stallMs, pids: () => pidsOf(options) });
+  return waitFor(options, () => assembly.ready(kinds), describe, {
+    stallMs,
+    pids: () => pidsOf(options),
+    describeNow: () => describeStart(options),
+  });
 }
 
 /**
@@ -52,7 +57,8 @@ export async function untilReady(options: ReadinessOptions): Promise<void> {
   const started = assembly.ready().finally(() => (isStarting = false));
   markHandled(started);
   const check = async () => (isStarting ? notStarted(options) : await started.then(() => whatIsMissing(options)));
-  const polling = { stallMs, pollMs, pids: () => pidsOf(options), retries: () => false };
+  const describeNow = (last: string): string => (last.endsWith(notStartedEnding) ? describeStart(options) : last);
+  const polling = { describeNow, stallMs, pollMs, pids: () => pidsOf(options), retries: () => false };
   for (
     let missing = await findLastingProblem(options, check, polling);
     missing !== undefined;
@@ -65,7 +71,12 @@ export async function untilReady(options: ReadinessOptions): Promise<void> {
 }
 
 function notStarted({ assembly }: StartOptions): string {
-  return `${assembly.starting.join(', ') || 'some components'} did not start yet`;
+  return `${assembly.starting.join(', ') || 'some components'} ${notStartedEnding}`;
+}
+
+function describeStart({ assembly: { starting } }: StartOptions): string {
+  if (starting.length === 0) return 'checking that the cluster serves';
+  return `starting ${starting[0]}${starting.length > 1 ? ' and others' : ''}`;
 }
 
 function pidsOf({ assembly }: StartOptions): readonly number[] {
