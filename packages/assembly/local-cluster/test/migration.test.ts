@@ -25,12 +25,15 @@ import {
   stateDirectory,
   writeRunning,
 } from '@flotilla/cluster';
+import { needs } from '@flotilla/base/test/support/machine-abilities';
 import t, { type Test } from 'tap';
 import { claimProject } from '../dist/project/claim-project.js';
 import { migrateClusters, migrationObstacle } from '../dist/project/migration.js';
 
 const otherDisk = '/dev/shm';
-const skip = (!existsSync(otherDisk) || statSync(otherDisk).dev === statSync(tmpdir()).dev) && 'needs two file systems';
+const skip =
+  needs('Linux', 'GNU tar').skip ||
+  ((!existsSync(otherDisk) || statSync(otherDisk).dev === statSync(tmpdir()).dev) && 'needs two file systems');
 const { signal } = new AbortController();
 
 async function setUp(t: Test, disk: string) {

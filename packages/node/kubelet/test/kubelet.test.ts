@@ -10,6 +10,7 @@ import { setTimeout } from 'node:timers/promises';
 import { connect } from 'node:tls';
 import { until } from '@flotilla/base/test/support/until';
 import { reservePort } from '@flotilla/wire/test/support/reserve-ports';
+import { needs } from '@flotilla/base/test/support/machine-abilities';
 import t from 'tap';
 import { events, forbidden, leases, nodes, pods, services } from '@flotilla/api';
 import { measureDirectoryUsage } from '@flotilla/linux';
@@ -342,6 +343,7 @@ t.test('the kubelet refuses a data directory that is in use, or that belongs to 
 
 t.test(
   'the kubelet can delete a pod that has a forged static pod annotation and an emptyDir nested deeper than the maximum path length',
+  needs('GNU coreutils'),
   async (t) => {
     const bench = await openKubelet(t);
     const nest = `cd "$CONTAINER_ROOT/deep"; for i in $(seq 25); do mkdir ${'d'.repeat(200)}; cd -P ${'d'.repeat(200)}; done`;

@@ -22,9 +22,10 @@ import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { errorCodeOf } from '@flotilla/base';
 import { checksumTree, isEmptyArchive, measureTree, packTree, removeTree, syncTree, unpackTree } from '@flotilla/linux';
+import { needs } from '@flotilla/base/test/support/machine-abilities';
 import t, { type Test } from 'tap';
 
-const skip = process.platform !== 'linux' && 'needs Linux';
+const skip = needs('Linux', 'GNU tar').skip;
 const { signal } = new AbortController();
 
 /** Returns a function that creates a directory with files. */

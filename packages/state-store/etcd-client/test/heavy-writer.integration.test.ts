@@ -2,6 +2,7 @@
 import { errorCodeOf, createManualClock } from '@flotilla/base';
 import { until } from '@flotilla/base/test/support/until';
 import { type EtcdClient, type EtcdClientOptions, createEtcdClient, prefixRange } from '@flotilla/etcd-client';
+import { needs } from '@flotilla/base/test/support/machine-abilities';
 import t, { type Test } from 'tap';
 import { type EtcdMember, startEtcd } from './support/etcd-process.ts';
 import { listenRelay } from './support/faulty-peers.ts';
@@ -16,7 +17,7 @@ function connect(t: Test, options: EtcdClientOptions): EtcdClient {
 const putMany = (client: EtcdClient, prefix: string, count: number): Promise<unknown>[] =>
   Array.from({ length: count }, (_, i) => client.kv.put({ key: `${prefix}${i}` }));
 
-void t.test('a client with isHeavyWriter batches concurrent writes', async (t) => {
+void t.test('a client with isHeavyWriter batches concurrent writes', needs('etcd'), async (t) => {
   const cluster = await startEtcd(1);
   t.teardown(cluster.close);
   const observer = connect(t, { endpoints: cluster.endpoints });
@@ -56,6 +57,7 @@ void t.test('a client with isHeavyWriter batches concurrent writes', async (t) =
 
 void t.test(
   'an etcd client with isHeavyWriter connects to the leader, and moves its requests and its watch to another member when that leader hangs',
+  needs('etcd'),
   async (t) => {
     // Use a long election timeout, so that a busy machine does not cause an unplanned election.
     const cluster = await startEtcd(3, ['--election-timeout=2000']);

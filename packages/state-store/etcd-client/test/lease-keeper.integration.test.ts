@@ -1,6 +1,7 @@
 /** Tests the lease keeper that `lease.keepAlive` returns. */
 import { type Clock, createManualClock } from '@flotilla/base';
 import { createEtcdClient } from '@flotilla/etcd-client';
+import { needs } from '@flotilla/base/test/support/machine-abilities';
 import t from 'tap';
 import { startEtcd } from './support/etcd-process.ts';
 
@@ -8,6 +9,7 @@ const firstChoice = { next: () => 0, bytes: (length: number) => new Uint8Array(l
 
 void t.test(
   'a lease keeper repeatedly renews its lease to the full TTL, also after the member it used is killed',
+  needs('etcd'),
   async (t) => {
     const cluster = await startEtcd(3);
     // The keeper runs on a manual clock and the servers on real time, so the test can trigger a renewal without waiting
@@ -38,7 +40,7 @@ void t.test(
   },
 );
 
-void t.test('a lease keeper reports its lease as expired after the lease is revoked', async (t) => {
+void t.test('a lease keeper reports its lease as expired after the lease is revoked', needs('etcd'), async (t) => {
   const cluster = await startEtcd(1);
   const client = createEtcdClient({ endpoints: cluster.endpoints });
   t.teardown(async () => {

@@ -7,6 +7,7 @@ import {
   createEtcdClient,
   prefixRange,
 } from '@flotilla/etcd-client';
+import { needs } from '@flotilla/base/test/support/machine-abilities';
 import t from 'tap';
 import { type EtcdMember, etcdLevel, startEtcd } from './support/etcd-process.ts';
 
@@ -27,7 +28,7 @@ async function nextEvents(batches: AsyncIterator<WatchBatch>): Promise<readonly 
   return batch.events;
 }
 
-void t.test("the etcd client's watches work against a single etcd member", async (t) => {
+void t.test("the etcd client's watches work against a single etcd member", needs('etcd'), async (t) => {
   const cluster = await startEtcd(1, [
     '--max-request-bytes=8000000',
     `--${etcdLevel() < '3.6' ? 'experimental-' : ''}watch-progress-notify-interval=100ms`,
@@ -161,6 +162,7 @@ void t.test("the etcd client's watches work against a single etcd member", async
 
 void t.test(
   'a watch delivers every revision exactly once while each of three members is killed and restarted in turn',
+  needs('etcd'),
   async (t) => {
     const cluster = await startEtcd(3);
     const client = createEtcdClient({ endpoints: cluster.endpoints });

@@ -7,7 +7,7 @@ import t, { type Test } from 'tap';
 import { parseJson, startCluster } from '../support/cluster.ts';
 import { type Kubectl, createKubectl, hasKubectl, kubectlBinaries } from '../support/kubectl.ts';
 
-if (!hasKubectl) t.bailout('no kubectl on this machine');
+const skip = !hasKubectl && 'no kubectl';
 
 const cluster = await startCluster();
 t.teardown(() => cluster.stop());
@@ -37,11 +37,11 @@ async function checkKubectl(t: Test, binary: string): Promise<void> {
   await explains(t, kubectl);
 }
 
-const [usual = 'kubectl', ...otherReleases] = kubectlBinaries();
-void t.test(usual, (t) => checkKubectl(t, usual));
+const [usual = 'kubectl', ...otherReleases] = hasKubectl ? kubectlBinaries() : [];
+void t.test(usual, { skip }, (t) => checkKubectl(t, usual));
 void t.test(
   "each additional kubectl version installed for the tests can apply, diff and explain using the API server's OpenAPI documents",
-  fullSizeOnly,
+  { skip: fullSizeOnly.skip || skip },
   async (t) => {
     for (const binary of otherReleases) await t.test(binary, (t) => checkKubectl(t, binary));
   },

@@ -4,7 +4,7 @@ import t from 'tap';
 import { parseJson, startCluster } from '../support/cluster.ts';
 import { createKubectl, hasKubectl } from '../support/kubectl.ts';
 
-if (!hasKubectl) t.bailout('no kubectl on this machine');
+const skip = !hasKubectl && 'no kubectl';
 
 const cluster = await startCluster();
 t.teardown(() => cluster.stop());
@@ -68,7 +68,7 @@ metadata: {name: web}
 spec: {selector: {app: web}, ports: [{port: 8080}]}
 `;
 
-t.test('kubectl version, api-resources, api-versions and explain describe the API server', async (t) => {
+t.test('kubectl version, api-resources, api-versions and explain describe the API server', { skip }, async (t) => {
   t.match(await ok('version'), 'Server Version: v1.36');
   const resources = await ok('api-resources');
   for (const row of [
@@ -85,6 +85,7 @@ t.test('kubectl version, api-resources, api-versions and explain describe the AP
 
 t.test(
   'kubectl apply creates and updates objects, skips unchanged ones, and reports a misspelled field with its path',
+  { skip },
   async (t) => {
     t.equal(await ok('apply -f -', manifest('one')), 'deployment.apps/web created\nservice/web created\n');
     t.equal(await ok('apply -f -', manifest('two')), 'deployment.apps/web configured\nservice/web unchanged\n');
@@ -100,7 +101,7 @@ t.test(
   },
 );
 
-t.test('kubectl get prints the standard columns of each kind', async (t) => {
+t.test('kubectl get prints the standard columns of each kind', { skip }, async (t) => {
   t.match(await ok('get deploy'), /^NAME +READY +UP-TO-DATE +AVAILABLE +AGE\nweb +0\/3 +0 +0 +\d+s\n$/);
   t.match(
     await ok('get svc -o wide'),
@@ -112,7 +113,7 @@ t.test('kubectl get prints the standard columns of each kind', async (t) => {
   t.match(await ok('describe deploy web'), /Replicas: +3 desired/);
 });
 
-t.test('kubectl scale, label, annotate, patch, set and rollout pause modify a Deployment', async (t) => {
+t.test('kubectl scale, label, annotate, patch, set and rollout pause modify a Deployment', { skip }, async (t) => {
   await ok('scale deploy/web --replicas=5');
   await ok('label deploy/web tier=front');
   await ok('label deploy/web tier-');
@@ -128,13 +129,13 @@ t.test('kubectl scale, label, annotate, patch, set and rollout pause modify a De
   t.notOk('tier' in (object.metadata.labels ?? {}));
 });
 
-t.test('kubectl replace with a stale resourceVersion fails with a conflict', async (t) => {
+t.test('kubectl replace with a stale resourceVersion fails with a conflict', { skip }, async (t) => {
   const object = parseJson(await ok('get svc web -o json'));
   await ok('annotate svc/web changed=yes');
   t.match(await fails('replace -f -', JSON.stringify(object)), 'Error from server (Conflict)');
 });
 
-t.test('kubectl create and kubectl expose create objects from their flags', async (t) => {
+t.test('kubectl create and kubectl expose create objects from their flags', { skip }, async (t) => {
   t.equal(await ok('create ns made'), 'namespace/made created\n');
   t.equal(await ok('create configmap c --from-literal=a=b -n made'), 'configmap/c created\n');
   t.equal(await ok('create secret generic s --from-literal=password=x -n made'), 'secret/s created\n');
@@ -147,7 +148,7 @@ t.test('kubectl create and kubectl expose create objects from their flags', asyn
   t.match(await fails('create configmap c -n nowhere'), 'namespaces "nowhere" not found');
 });
 
-t.test('kubectl get -w prints changes as they happen', async (t) => {
+t.test('kubectl get -w prints changes as they happen', { skip }, async (t) => {
   const watching = kubectl.start(['get', 'cm', '-w', '-n', 'made']);
   const output = follow(watching);
   await output.printed('c ');
@@ -158,6 +159,7 @@ t.test('kubectl get -w prints changes as they happen', async (t) => {
 
 t.test(
   'kubectl wait returns when its condition is met, and kubectl delete returns when the object is deleted',
+  { skip },
   async (t) => {
     await ok('run waiter --image=none');
     const waiting = ok('wait pod/waiter --for=condition=Ready --timeout=30s');
@@ -171,7 +173,7 @@ t.test(
   },
 );
 
-t.test('kubectl drain cordons a node and evicts its pods', async (t) => {
+t.test('kubectl drain cordons a node and evicts its pods', { skip }, async (t) => {
   await ok('create -f -', 'apiVersion: v1\nkind: Node\nmetadata: {name: n1}');
   const pod = {
     apiVersion: 'v1',

@@ -36,7 +36,15 @@ const trials = {
   'GNU tar': () => succeeds('tar --version | grep GNU'),
   bash: () => succeeds('bash -c true'),
   busybox: () => succeeds('busybox true'),
+  bzip2: () => succeeds('echo | bzip2 -1'),
+  /** BusyBox's `xz` only decompresses. */
+  xz: () => succeeds('echo | xz -1'),
+  etcd: () => succeeds(`'${process.env['ETCD_PATH'] ?? 'etcd'}' --version`),
   git: () => succeeds('git --version'),
+  nice: () => succeeds('nice true'),
+  script: () => isLinux && succeeds('script --version'),
+  /** Debian's slim images have Perl without most of its modules. */
+  'Perl threads': () => succeeds('perl -Mthreads -e 1'),
   perl: () => succeeds('perl -e 1'),
   /** BusyBox's `ps` can't select a process. */
   ps: () => succeeds('ps -o state= -p $$'),

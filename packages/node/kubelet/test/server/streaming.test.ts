@@ -7,6 +7,7 @@ import { request } from 'node:https';
 import { text } from 'node:stream/consumers';
 import { Duplex, PassThrough, Readable } from 'node:stream';
 import { reservePort } from '@flotilla/wire/test/support/reserve-ports';
+import { needs } from '@flotilla/base/test/support/machine-abilities';
 import t from 'tap';
 import { WebSocket } from 'ws';
 import { createManualClock } from '@flotilla/base';
@@ -211,6 +212,7 @@ t.test('the kubelet keeps serving exec after clients send unusual or invalid str
 
   await t.test(
     'an exec client that requests a TTY may open a stderr stream instead of the resize stream',
+    needs('script'),
     async (t) => {
       const path = exec('echo served; exit 3', ['output', 'error', 'tty']);
       const { streams } = await overRawSpdy(path, 'v4.channel.k8s.io', ['error', 'stdout', 'stderr']);
@@ -218,14 +220,18 @@ t.test('the kubelet keeps serving exec after clients send unusual or invalid str
     },
   );
 
-  await t.test('exec ignores resize messages that arrive after the end of the resize stream', async (t) => {
-    const path = exec('echo begun; read line', ['input', 'output', 'tty']);
-    const { socket, streams } = await overRawSpdy(path, 'v4.channel.k8s.io', ['error', 'stdin', 'stdout', 'resize']);
-    await once(streams[2] as Duplex, 'data');
-    const late = [dataFrame(7, { isLast: true }), dataFrame(7, { bytes: '{}\n' }), dataFrame(3, { bytes: '\n' })];
-    socket.write(Buffer.concat(late));
-    t.match(await text(streams[0] as Duplex), 'Success');
-  });
+  await t.test(
+    'exec ignores resize messages that arrive after the end of the resize stream',
+    needs('script'),
+    async (t) => {
+      const path = exec('echo begun; read line', ['input', 'output', 'tty']);
+      const { socket, streams } = await overRawSpdy(path, 'v4.channel.k8s.io', ['error', 'stdin', 'stdout', 'resize']);
+      await once(streams[2] as Duplex, 'data');
+      const late = [dataFrame(7, { isLast: true }), dataFrame(7, { bytes: '{}\n' }), dataFrame(3, { bytes: '\n' })];
+      socket.write(Buffer.concat(late));
+      t.match(await text(streams[0] as Duplex), 'Success');
+    },
+  );
 
   t.equal((await overWebSocket(bench, exec('echo served', ['output']), '')).stdout, 'served\n');
 });

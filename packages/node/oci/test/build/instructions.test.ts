@@ -6,6 +6,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
+import { needs } from '@flotilla/base/test/support/machine-abilities';
 import t from 'tap';
 import { createManualClock } from '@flotilla/base';
 import { describeFailure } from '@flotilla/linux/test/support/bench';
@@ -339,18 +340,14 @@ t.test('ADD unpacks a tar archive, and COPY does not', async (t) => {
   await t.rejects(copy('ADD cut /to', files), { message: /the archive is damaged: .*ends in the middle of a file$/ });
 });
 
-for (const program of ['xz', 'bzip2']) {
-  t.test(
-    `ADD unpacks a tar archive compressed with ${program}`,
-    { skip: !existsSync(`/usr/bin/${program}`) && `needs ${program}` },
-    async (t) => {
-      const archive = execFileSync(program, ['-1'], { input: packed });
-      t.strictSame(await copy('ADD archive /to', { archive }), unpacked);
-      await t.rejects(copy('ADD archive /to', { archive: archive.subarray(0, 20) }), {
-        message: `damaged: ${program} cannot decompress it`,
-      });
-    },
-  );
+for (const program of ['xz', 'bzip2'] as const) {
+  t.test(`ADD unpacks a tar archive compressed with ${program}`, needs(program), async (t) => {
+    const archive = execFileSync(program, ['-1'], { input: packed });
+    t.strictSame(await copy('ADD archive /to', { archive }), unpacked);
+    await t.rejects(copy('ADD archive /to', { archive: archive.subarray(0, 20) }), {
+      message: `damaged: ${program} cannot decompress it`,
+    });
+  });
 }
 
 t.test(

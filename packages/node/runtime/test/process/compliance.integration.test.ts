@@ -3,7 +3,7 @@
  * it repeats the suite as an unprivileged user.
  */
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
-import { machineHas } from '@flotilla/base/test/support/machine-abilities';
+import { machineHas, needs } from '@flotilla/base/test/support/machine-abilities';
 import t from 'tap';
 import { runtimeCompliance } from '@flotilla/cri/test/support/compliance';
 import { openInheritableFiles } from '../support/leaked-descriptors.ts';
@@ -18,9 +18,15 @@ import { openBench } from '../support/runtime-bench.ts';
 const greeter = (port: number): string =>
   `globalThis.ballast = Buffer.alloc(256 << 20, 1); require('net').createServer((socket) => socket.end('hello')).listen(${port})`;
 
+/** The process runtime gets terminals from `script`, and gives pods their own addresses only on Linux. */
+function needsOf(sentence: string) {
+  if (/terminal|file descriptors/.test(sentence)) return needs('script');
+  return /unique IP address/.test(sentence) ? needs('Linux') : {};
+}
+
 await openInheritableFiles(t);
 runtimeCompliance({
-  register: (sentence, run) => void t.test(`the process runtime: ${sentence}`, run),
+  register: (sentence, run) => void t.test(`the process runtime: ${sentence}`, needsOf(sentence), run),
   open() {
     const bench = openBench();
     return Promise.resolve({

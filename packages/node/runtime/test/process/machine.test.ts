@@ -5,6 +5,7 @@
 import { spawnSync } from 'node:child_process';
 import { existsSync, readFileSync, readlinkSync, renameSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { needs } from '@flotilla/base/test/support/machine-abilities';
 import t, { type Test } from 'tap';
 import type { ContainerConfig } from '@flotilla/cri';
 import { openMemoryDirectory, userName } from '@flotilla/linux';
@@ -152,6 +153,7 @@ t.test(
 
 t.test(
   'the process runtime passes arguments and environment variables unchanged, even if the program is in a volume or its path contains an equals sign',
+  needs('nice'),
   async (t) => {
     const volume = directoryWith(t);
     for (const name of ['run', 'a=b'])
@@ -219,13 +221,17 @@ t.test('the process runtime runs a container as another user only if the kubelet
   t.throws(() => ids({ run_as_group: { value: 8 } }), refusal('user 1000 and group 8'));
 });
 
-t.test('a command run on a terminal keeps its arguments and its exit code, and gets TERM=xterm', onLinux, async (t) => {
-  const argv = ['sh', '-c', 'test -t 0 && echo "$0 $TERM"; exit 3', "it's  $odd"];
-  const { file, args, launch } = machine.programForExec(contextFor(t, []), { argv, tty: true }, { pid: 1 } as never);
-  t.hasStrict(spawnSync(file, args, { ...launch, encoding: 'utf8' }), { status: 3, stdout: "it's  $odd xterm\r\n" });
-  t.intercept(process, 'platform', { value: 'darwin' });
-  t.strictSame(onTerminal(['top']), ['script', '-q', '/dev/null', 'top'], "BSD's script takes the command as it is");
-});
+t.test(
+  'a command run on a terminal keeps its arguments and its exit code, and gets TERM=xterm',
+  needs('Linux', 'script'),
+  async (t) => {
+    const argv = ['sh', '-c', 'test -t 0 && echo "$0 $TERM"; exit 3', "it's  $odd"];
+    const { file, args, launch } = machine.programForExec(contextFor(t, []), { argv, tty: true }, { pid: 1 } as never);
+    t.hasStrict(spawnSync(file, args, { ...launch, encoding: 'utf8' }), { status: 3, stdout: "it's  $odd xterm\r\n" });
+    t.intercept(process, 'platform', { value: 'darwin' });
+    t.strictSame(onTerminal(['top']), ['script', '-q', '/dev/null', 'top'], "BSD's script takes the command as it is");
+  },
+);
 
 t.test(
   "a pod sandbox's stored log path is adjusted when the kubelet's directory is moved, and malformed record files are reported as damaged",

@@ -7,6 +7,7 @@ import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { until } from '@flotilla/base/test/support/until';
+import { needs } from '@flotilla/base/test/support/machine-abilities';
 import t, { type Test } from 'tap';
 import { createManualClock, silentLogger, systemClock } from '@flotilla/base';
 import type { ContainerConfig } from '@flotilla/cri';
@@ -141,21 +142,25 @@ t.test(
   },
 );
 
-t.test('pollLimits counts the memory and the threads of a process whose main thread has exited', onLinux, async (t) => {
-  const { watch, poll } = openLimits(t);
-  const script = afterMainThreadExits(`$x = "x"; $x x= ${16 * mebibyte}; syswrite STDOUT, "\\n"`);
-  await watch('too many threads', script, { max_pids: 1 });
-  await watch('too much memory', script, limited(8));
-  await watch('within its limits', script, { ...limited(28), max_pids: 2 });
-  t.strictSame(await poll(), ['too many threads', 'too much memory']);
-});
+t.test(
+  'pollLimits counts the memory and the threads of a process whose main thread has exited',
+  needs('Linux', 'Perl threads'),
+  async (t) => {
+    const { watch, poll } = openLimits(t);
+    const script = afterMainThreadExits(`$x = "x"; $x x= ${16 * mebibyte}; syswrite STDOUT, "\\n"`);
+    await watch('too many threads', script, { max_pids: 1 });
+    await watch('too much memory', script, limited(8));
+    await watch('within its limits', script, { ...limited(28), max_pids: 2 });
+    t.strictSame(await poll(), ['too many threads', 'too much memory']);
+  },
+);
 
 /** The system call numbers of mmap(2), madvise(2) and clone(2) on this architecture. */
 const [mmap, madvise, clone] = process.arch === 'arm64' ? [222, 233, 220] : [9, 28, 56];
 
 t.test(
   'pollLimits does not count memory that the kernel can reclaim, and counts shared pages only once',
-  onLinux,
+  needs('Linux', 'perl'),
   async (t) => {
     const { watch, poll } = openLimits(t);
     const inMemory = mkdtempSync('/dev/shm/test-');
@@ -308,7 +313,7 @@ const listen =
 
 t.test(
   'the process runtime warns once about a container that listens on all addresses, and once about a CPU limit that is not enforced',
-  onLinux,
+  needs('Linux', 'perl'),
   async (t) => {
     let ownAddress = true;
     const bench = await openContainers(t, { openPod: async () => ({ address: '127.0.0.1', ownAddress }) });

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import type { PassThrough, Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { until } from '@flotilla/base/test/support/until';
+import { needs } from '@flotilla/base/test/support/machine-abilities';
 import t, { type Test } from 'tap';
 import { processStreaming } from '../../dist/process/process-streaming.js';
 import { openContainers } from '../support/containers-bench.ts';
@@ -105,7 +106,7 @@ t.test(
 
 t.test(
   'when an exec client disconnects, a command on a terminal gets SIGHUP, and any other command only has its streams closed',
-  onLinux,
+  needs('Linux', 'script'),
   async (t) => {
     const { streaming, start } = await openStreaming(t);
     const id = await start('exec sleep 3600');
@@ -161,7 +162,7 @@ t.test(
 
 t.test(
   "a container's terminal can be attached by one client after another, and is resized to the client's size",
-  onLinux,
+  needs('Linux', 'script'),
   async (t) => {
     const { streaming, start } = await openStreaming(t);
     const script =
