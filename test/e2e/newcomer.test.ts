@@ -12,7 +12,7 @@ import t from 'tap';
 import { exampleManifest, startCluster } from './support/cluster.ts';
 import { fetchText, serviceUrl, untilReady } from './support/objects.ts';
 import { isAlive } from './support/processes.ts';
-import { commandsUnder, project, readme } from './support/readme.ts';
+import { commandsUnder, project, readme, waitIfAsked } from './support/readme.ts';
 import { missingTools } from './support/tools.ts';
 
 t.test(
@@ -62,11 +62,7 @@ t.test(
           'as the README shows',
         );
         t.match(await type(commandsUnder('A gRPC client')), /^ADDED node-3$/m);
-        const retried = (command: string): string =>
-          command.includes('# once')
-            ? `for _ in $(seq 120); do ${command.replace(/#.*/, '')} && break; sleep 1; done`
-            : command;
-        t.match(await type(commandsUnder('A controller').map(retried)), /^web-images +1 /m);
+        t.match(await type(commandsUnder('A controller').map(waitIfAsked)), /^web-images +1 /m);
       },
     );
 

@@ -141,6 +141,13 @@ export const allowedSkips: readonly AllowedSkips[] = [
       'e2e/lifecycle/user-service.long.test.ts': [
         "a cluster's systemd unit is updated when its project or state directory moves, and is removed when the cluster is destroyed",
       ],
+      'e2e/profiles/profiles.long.test.ts': [
+        'container',
+        'unconfined-container',
+        'no-sandbox',
+        'macos',
+        'minimal',
+      ].flatMap((name) => [`${name}: the README and the first tutorial work`, `${name}: make test passes`]),
       'e2e/machines/backups.long.test.ts': [
         'exactly one server takes the scheduled backup after the server that configured the schedule is lost',
       ],

@@ -15,3 +15,9 @@ export function commandsUnder(heading: string): readonly string[] {
   if (block === undefined) throw new Error(`the README has no commands under "${heading}"`);
   return block.split('\n');
 }
+
+/** Makes a command wait as its reader would, if its comment says that it works only `# once …` something has happened. */
+export function waitIfAsked(command: string): string {
+  if (!command.includes('# once')) return command;
+  return `for _ in $(seq 120); do ${command.replace(/#.*/, '')} && break; sleep 1; done`;
+}

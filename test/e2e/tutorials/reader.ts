@@ -7,17 +7,19 @@ import type { Host } from '../../hosts/host.ts';
 import type { Hosts } from '../../hosts/hosts.ts';
 import { type CommandStep, matchesShownOutput, readTutorial } from './pages.ts';
 
+type TerminalHost = Pick<Host, 'name' | 'run' | 'start'>;
+
 /** A terminal on a test host. Variables and the working directory carry over from one script to the next. */
 export interface Terminal {
-  readonly host: Host;
+  readonly host: TerminalHost;
   /** Returns the argv that runs `script` on the host, with standard error merged into standard output. */
   argv(script: string): readonly string[];
 }
 
-function createTerminal(host: Host, prefix: readonly string[]): Terminal {
-  const session = `exec 2>&1; cd; touch .session; . ./.session; set -ae
-    trap '{ export -p; printf "cd %q\\n" "$PWD"; } >~/.session' EXIT`;
-  return { host, argv: (script) => [...prefix, 'bash', '-c', `${session}\n${script}`] };
+export function createTerminal(host: TerminalHost, prefix: readonly string[], shell = 'bash'): Terminal {
+  const session = `exec 2>&1; cd; touch .session; . ./.session; cd "\${LAST_DIRECTORY:-.}"; set -ae
+    trap 'LAST_DIRECTORY=$PWD; export -p >~/.session' EXIT`;
+  return { host, argv: (script) => [...prefix, shell, '-c', `${session}\n${script}`] };
 }
 
 /**

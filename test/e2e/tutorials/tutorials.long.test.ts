@@ -43,7 +43,7 @@ t.test('the production tutorial works as written for root on three machines', { 
     const host = await hosts.add(name, { diskMegabytes: 8192 });
     // A directory that all hosts share stands in for the network file system.
     await host.sh('mount --bind "$(dirname "$1")" /mnt', backups);
-    return openRootTerminal(host);
+    return { ...(await openRootTerminal(host)), host };
   };
   const terminals = await Promise.all([openServer('server-1'), openServer('server-2'), openServer('server-3')]);
   const [first] = terminals;
