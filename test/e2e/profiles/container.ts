@@ -169,7 +169,7 @@ function buildSpec(bundle: string, profile: Profile): object {
     },
     linux: {
       // By default a cgroup weighs as much as one process outside it, which starves a cluster on a busy machine.
-      resources: { cpu: { shares: 16 * 1024 } },
+      resources: { cpu: { shares: 4096 } },
       namespaces: ['pid', 'network', 'ipc', 'uts', 'mount'].map((type) => ({ type })),
       ...(isDocker && {
         sysctl: { 'net.ipv6.conf.all.disable_ipv6': '1', 'net.ipv4.ip_unprivileged_port_start': '0' },

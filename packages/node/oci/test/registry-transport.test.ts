@@ -8,6 +8,7 @@ import { type RequestListener, type Server, createServer } from 'node:http';
 import { createServer as createTlsServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
+import { needs } from '@flotilla/base/test/support/machine-abilities';
 import t, { type Test } from 'tap';
 import { type Clock, type TargetCheck, systemClock } from '@flotilla/base';
 import { openImageLibrary, readRegistrySettings } from '@flotilla/oci';
@@ -97,6 +98,7 @@ t.test('an image pull trusts the CA certificates in SSL_CERT_FILE and SSL_CERT_D
 
 t.test(
   'no image name, redirect or token realm makes a pull connect to a loopback address, unless loopback is allowed',
+  needs('all of 127.0.0.0/8'),
   async (t) => {
     let connections = 0;
     const victim = await listen(
@@ -126,6 +128,7 @@ t.test(
 
 t.test(
   'a pull fetches a foreign layer from its URLs, verifies it, and rejects a loopback URL from a remote registry',
+  needs('all of 127.0.0.0/8'),
   async (t) => {
     const tar = await packTar([{ name: 'greeting', text: 'hello' }]);
     let requests = 0;
@@ -149,6 +152,7 @@ t.test(
 
 t.test(
   "a tenant's image pull cannot reach a forbidden address, such as a pod's, through the registry host, a redirect, a token realm or a layer URL",
+  needs('all of 127.0.0.0/8'),
   async (t) => {
     let connections = 0;
     const victim = await listen(

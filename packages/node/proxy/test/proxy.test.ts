@@ -8,6 +8,7 @@ import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import { until } from '@flotilla/base/test/support/until';
 import { reservePort } from '@flotilla/wire/test/support/reserve-ports';
+import { needs } from '@flotilla/base/test/support/machine-abilities';
 import t from 'tap';
 import { endpointSlices, events, pods, services } from '@flotilla/api';
 import { type Clock, type NetworkAccess, createManualClock, ownNetwork, silentLogger } from '@flotilla/base';
@@ -23,7 +24,9 @@ async function servedBy(address: string): Promise<string> {
   return until(() => ask(address).catch(() => undefined));
 }
 
-t.test('the proxy distributes connections round-robin over the ready endpoints of a Service', async (t) => {
+const onLoopback = needs('all of 127.0.0.0/8');
+
+t.test('the proxy distributes connections round-robin over the ready endpoints of a Service', onLoopback, async (t) => {
   const bench = await openProxy(t);
   await startEndpoint(t, first);
   await startEndpoint(t, second);
@@ -38,33 +41,37 @@ t.test('the proxy distributes connections round-robin over the ready endpoints o
   t.not(answers[0], answers[1]);
 });
 
-t.test("the proxy updates its routes when a Service's endpoints change or the Service is deleted", async (t) => {
-  const bench = await openProxy(t);
-  await startEndpoint(t, first);
-  await startEndpoint(t, second);
-  await bench.createService('web', { clusterIP });
-  await bench.setEndpoints('web', testPort, { [first]: ready });
-  t.equal(await servedBy(clusterIP), first);
-  await bench.setEndpoints('web', testPort, { [second]: ready });
-  await until(async () => (await ask(clusterIP)) === second);
-  await bench.setEndpoints('web', testPort, {});
-  await until(() =>
-    ask(clusterIP).then(
-      () => false,
-      () => true,
-    ),
-  );
-  await bench.client.resource(services).delete({ namespace: 'default', name: 'web' });
-  await until(() =>
-    ask(clusterIP).then(
-      () => false,
-      (error: NodeJS.ErrnoException) => error.code === 'ECONNREFUSED',
-    ),
-  );
-  t.same(bench.proxy.routes(), []);
-});
+t.test(
+  "the proxy updates its routes when a Service's endpoints change or the Service is deleted",
+  onLoopback,
+  async (t) => {
+    const bench = await openProxy(t);
+    await startEndpoint(t, first);
+    await startEndpoint(t, second);
+    await bench.createService('web', { clusterIP });
+    await bench.setEndpoints('web', testPort, { [first]: ready });
+    t.equal(await servedBy(clusterIP), first);
+    await bench.setEndpoints('web', testPort, { [second]: ready });
+    await until(async () => (await ask(clusterIP)) === second);
+    await bench.setEndpoints('web', testPort, {});
+    await until(() =>
+      ask(clusterIP).then(
+        () => false,
+        () => true,
+      ),
+    );
+    await bench.client.resource(services).delete({ namespace: 'default', name: 'web' });
+    await until(() =>
+      ask(clusterIP).then(
+        () => false,
+        (error: NodeJS.ErrnoException) => error.code === 'ECONNREFUSED',
+      ),
+    );
+    t.same(bench.proxy.routes(), []);
+  },
+);
 
-t.test('the proxy skips an endpoint that refuses connections and tries the next one', async (t) => {
+t.test('the proxy skips an endpoint that refuses connections and tries the next one', onLoopback, async (t) => {
   const bench = await openProxy(t);
   await startEndpoint(t, second);
   await bench.createService('web', { clusterIP });
@@ -73,22 +80,27 @@ t.test('the proxy skips an endpoint that refuses connections and tries the next 
   for (let i = 0; i < 4; i++) t.equal(await ask(clusterIP), second);
 });
 
-t.test('the proxy skips an endpoint that is itself a Service address, so that connections cannot loop', async (t) => {
-  const bench = await openProxy(t);
-  const otherIP = testAddress(3);
-  await startEndpoint(t, first);
-  await startEndpoint(t, second);
-  await bench.createService('other', { clusterIP: otherIP });
-  await bench.setEndpoints('other', testPort, { [first]: ready });
-  await servedBy(otherIP);
-  await bench.createService('web', { clusterIP });
-  await bench.setEndpoints('web', testPort, { [clusterIP]: ready, [otherIP]: ready, [second]: ready });
-  await servedBy(clusterIP);
-  for (let i = 0; i < 3; i++) t.equal(await ask(clusterIP), second);
-});
+t.test(
+  'the proxy skips an endpoint that is itself a Service address, so that connections cannot loop',
+  onLoopback,
+  async (t) => {
+    const bench = await openProxy(t);
+    const otherIP = testAddress(3);
+    await startEndpoint(t, first);
+    await startEndpoint(t, second);
+    await bench.createService('other', { clusterIP: otherIP });
+    await bench.setEndpoints('other', testPort, { [first]: ready });
+    await servedBy(otherIP);
+    await bench.createService('web', { clusterIP });
+    await bench.setEndpoints('web', testPort, { [clusterIP]: ready, [otherIP]: ready, [second]: ready });
+    await servedBy(clusterIP);
+    for (let i = 0; i < 3; i++) t.equal(await ask(clusterIP), second);
+  },
+);
 
 t.test(
   'the proxy refuses to connect to a loopback endpoint of a Service whose cluster IP is not a loopback address',
+  onLoopback,
   async (t) => {
     const node = testAddress(4);
     const bench = await openProxy(t, { nodePortAddresses: [node] });
@@ -103,6 +115,7 @@ t.test(
 
 t.test(
   'the proxy forwards all data in both directions, even after the client has half-closed the connection',
+  onLoopback,
   async (t) => {
     const bench = await openProxy(t);
     await startEndpoint(t, first);
@@ -126,6 +139,7 @@ t.test(
 
 t.test(
   'a terminating endpoint keeps its proxied connections while it is still serving, and gets new connections only if no endpoint is ready',
+  onLoopback,
   async (t) => {
     const bench = await openProxy(t);
     await startEndpoint(t, first);
@@ -148,7 +162,7 @@ t.test(
   },
 );
 
-t.test("the proxy closes a client's connection when the endpoint closes its socket", async (t) => {
+t.test("the proxy closes a client's connection when the endpoint closes its socket", onLoopback, async (t) => {
   const bench = await openProxy(t);
   const server = await startEndpoint(t, first);
   server.on('connection', (socket) => socket.once('data', () => socket.destroy()));
@@ -164,20 +178,24 @@ t.test("the proxy closes a client's connection when the endpoint closes its sock
   clearInterval(knocking);
 });
 
-t.test('with session affinity, the proxy keeps a client on one endpoint until that endpoint is removed', async (t) => {
-  const bench = await openProxy(t);
-  await startEndpoint(t, first);
-  await startEndpoint(t, second);
-  await bench.createService('web', { clusterIP, sessionAffinity: 'ClientIP' });
-  await bench.setEndpoints('web', testPort, { [first]: ready, [second]: ready });
-  const answer = await servedBy(clusterIP);
-  for (let i = 0; i < 4; i++) t.equal(await ask(clusterIP), answer);
-  const other = answer === first ? second : first;
-  await bench.setEndpoints('web', testPort, { [other]: ready });
-  await until(async () => (await ask(clusterIP)) === other);
-});
+t.test(
+  'with session affinity, the proxy keeps a client on one endpoint until that endpoint is removed',
+  onLoopback,
+  async (t) => {
+    const bench = await openProxy(t);
+    await startEndpoint(t, first);
+    await startEndpoint(t, second);
+    await bench.createService('web', { clusterIP, sessionAffinity: 'ClientIP' });
+    await bench.setEndpoints('web', testPort, { [first]: ready, [second]: ready });
+    const answer = await servedBy(clusterIP);
+    for (let i = 0; i < 4; i++) t.equal(await ask(clusterIP), answer);
+    const other = answer === first ? second : first;
+    await bench.setEndpoints('web', testPort, { [other]: ready });
+    await until(async () => (await ask(clusterIP)) === other);
+  },
+);
 
-t.test('the proxy serves a node port on 127.0.0.1 by default', async (t) => {
+t.test('the proxy serves a node port on 127.0.0.1 by default', onLoopback, async (t) => {
   const bench = await openProxy(t);
   const nodePort = await reservePort();
   await startEndpoint(t, first);
@@ -190,58 +208,66 @@ t.test('the proxy serves a node port on 127.0.0.1 by default', async (t) => {
   t.equal(await until(() => ask('127.0.0.1', nodePort).catch(() => undefined)), first);
 });
 
-t.test('the proxy serves a healthCheckNodePort once the program that was using the port releases it', async (t) => {
-  const node = testAddress(2);
-  const bench = await openProxy(t, { nodePortAddresses: [node] });
-  const other = await startEndpoint(t, node);
-  await bench.createService('web', {
-    clusterIP,
-    type: 'LoadBalancer',
-    externalTrafficPolicy: 'Local',
-    healthCheckNodePort: testPort,
-  });
-  await until(() => bench.proxy.routes().some(({ listening }) => listening));
-  other.close();
-  const socket = await until(() => {
-    const attempt = connect(testPort, node);
-    return once(attempt, 'connect').then(
-      () => attempt,
-      () => undefined,
+t.test(
+  'the proxy serves a healthCheckNodePort once the program that was using the port releases it',
+  onLoopback,
+  async (t) => {
+    const node = testAddress(2);
+    const bench = await openProxy(t, { nodePortAddresses: [node] });
+    const other = await startEndpoint(t, node);
+    await bench.createService('web', {
+      clusterIP,
+      type: 'LoadBalancer',
+      externalTrafficPolicy: 'Local',
+      healthCheckNodePort: testPort,
+    });
+    await until(() => bench.proxy.routes().some(({ listening }) => listening));
+    other.close();
+    const socket = await until(() => {
+      const attempt = connect(testPort, node);
+      return once(attempt, 'connect').then(
+        () => attempt,
+        () => undefined,
+      );
+    });
+    socket.write('GET / HTTP/1.0\r\n\r\n');
+    t.match(await text(socket), /^HTTP\/1.1 503 /u);
+  },
+);
+
+t.test(
+  'the proxy forwards UDP datagrams to an endpoint and returns the replies to the client',
+  onLoopback,
+  async (t) => {
+    const bench = await openProxy(t);
+    const endpoint = createSocket('udp4', (message, from) =>
+      endpoint.send(`echo ${message.toString()}`, from.port, from.address),
     );
-  });
-  socket.write('GET / HTTP/1.0\r\n\r\n');
-  t.match(await text(socket), /^HTTP\/1.1 503 /u);
-});
+    await new Promise<void>((resolve) => endpoint.bind(testPort, first, resolve));
+    t.teardown(() => endpoint.close());
+    await bench.createService('dns', { clusterIP, ports: [{ port: testPort, protocol: 'UDP' }] });
+    await bench.client.resource(endpointSlices).create({
+      apiVersion: 'discovery.k8s.io/v1',
+      kind: 'EndpointSlice',
+      metadata: { name: 'dns', namespace: 'default', labels: { 'kubernetes.io/service-name': 'dns' } },
+      addressType: 'IPv4',
+      ports: [{ name: '', port: testPort, protocol: 'UDP' }],
+      endpoints: [{ addresses: [first], conditions: ready }],
+    });
+    const client = createSocket('udp4');
+    t.teardown(() => client.close());
+    let answer = '';
+    client.on('message', (message) => (answer = message.toString()));
+    await until(async () => {
+      client.send('hello', testPort, clusterIP);
+      await new Promise((resolve) => setTimeout(resolve, 10));
+      return answer !== '';
+    });
+    t.equal(answer, 'echo hello');
+  },
+);
 
-t.test('the proxy forwards UDP datagrams to an endpoint and returns the replies to the client', async (t) => {
-  const bench = await openProxy(t);
-  const endpoint = createSocket('udp4', (message, from) =>
-    endpoint.send(`echo ${message.toString()}`, from.port, from.address),
-  );
-  await new Promise<void>((resolve) => endpoint.bind(testPort, first, resolve));
-  t.teardown(() => endpoint.close());
-  await bench.createService('dns', { clusterIP, ports: [{ port: testPort, protocol: 'UDP' }] });
-  await bench.client.resource(endpointSlices).create({
-    apiVersion: 'discovery.k8s.io/v1',
-    kind: 'EndpointSlice',
-    metadata: { name: 'dns', namespace: 'default', labels: { 'kubernetes.io/service-name': 'dns' } },
-    addressType: 'IPv4',
-    ports: [{ name: '', port: testPort, protocol: 'UDP' }],
-    endpoints: [{ addresses: [first], conditions: ready }],
-  });
-  const client = createSocket('udp4');
-  t.teardown(() => client.close());
-  let answer = '';
-  client.on('message', (message) => (answer = message.toString()));
-  await until(async () => {
-    client.send('hello', testPort, clusterIP);
-    await new Promise((resolve) => setTimeout(resolve, 10));
-    return answer !== '';
-  });
-  t.equal(answer, 'echo hello');
-});
-
-t.test('the proxy closes an upstream UDP socket that cannot be connected to its endpoint', async (t) => {
+t.test('the proxy closes an upstream UDP socket that cannot be connected to its endpoint', onLoopback, async (t) => {
   const closings: Promise<unknown>[] = [];
   const openDatagrams: NetworkAccess['openDatagrams'] = async (type) => {
     const socket = await ownNetwork.openDatagrams(type);
@@ -263,7 +289,7 @@ t.test('the proxy closes an upstream UDP socket that cannot be connected to its 
   await t.resolves(Promise.all(closings));
 });
 
-t.test('the proxy moves a UDP client away from an endpoint that is no longer ready', async (t) => {
+t.test('the proxy moves a UDP client away from an endpoint that is no longer ready', onLoopback, async (t) => {
   const bench = await openProxy(t);
   for (const address of [first, second]) {
     const endpoint = createSocket('udp4', (_, from) => endpoint.send(address, from.port, from.address));
@@ -287,6 +313,7 @@ t.test('the proxy moves a UDP client away from an endpoint that is no longer rea
 
 t.test(
   'only one of several proxies on a machine serves a port, and another takes over when that proxy is killed',
+  onLoopback,
   async (t) => {
     const bench = await openProxy(t);
     await startEndpoint(t, first);
@@ -349,6 +376,7 @@ t.test(
 
 t.test(
   'the proxy records a Warning Event for a Service whose cluster IP is not an address of the machine',
+  onLoopback,
   async (t) => {
     const bench = await openProxy(t);
     await bench.createService('far', { clusterIP: '198.51.100.7' });
@@ -360,7 +388,7 @@ t.test(
   },
 );
 
-t.test('the proxy creates no route for a headless Service', async (t) => {
+t.test('the proxy creates no route for a headless Service', onLoopback, async (t) => {
   const bench = await openProxy(t);
   await bench.createService('headless', { clusterIP: 'None' });
   await bench.createService('web', { clusterIP });
@@ -371,7 +399,7 @@ t.test('the proxy creates no route for a headless Service', async (t) => {
   );
 });
 
-t.test('closing the proxy releases all its ports and closes all its connections', async (t) => {
+t.test('closing the proxy releases all its ports and closes all its connections', onLoopback, async (t) => {
   const bench = await openProxy(t);
   await startEndpoint(t, first);
   await bench.createService('web', { clusterIP });
@@ -389,7 +417,7 @@ t.test('closing the proxy releases all its ports and closes all its connections'
   t.equal(await servedBy(clusterIP), first);
 });
 
-t.test('the proxy serves host ports only for pods on the nodes in hostPortNodes', async (t) => {
+t.test('the proxy serves host ports only for pods on the nodes in hostPortNodes', onLoopback, async (t) => {
   const options = { nodePortAddresses: [testAddress(4)], clusterNetwork: ownNetwork, hostPortNodes: ['a', 'b'] };
   const { client, proxy } = await openProxy(t, options);
   const hostPorts = { other: testPort, a: await reservePort(), b: await reservePort() };

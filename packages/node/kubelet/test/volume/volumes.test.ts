@@ -19,6 +19,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { until } from '@flotilla/base/test/support/until';
 import fc from 'fast-check';
+import { needs } from '@flotilla/base/test/support/machine-abilities';
 import t from 'tap';
 import { configMaps, events, pods, secrets, type Container, type KubeObject, type Volume } from '@flotilla/api';
 import { clientOver, createMemoryServer, type ApiClient } from '@flotilla/api-client';
@@ -210,6 +211,7 @@ t.test(
 
 t.test(
   'the kubelet mounts memory-backed emptyDirs, creates missing hostPaths, and mounts a single Secret key by subPath',
+  needs('Linux'),
   async (t) => {
     const bench = await openKubelet(t);
     const data = { word: Buffer.from('sesame').toString('base64') };

@@ -18,10 +18,10 @@ import { openBench } from '../support/runtime-bench.ts';
 const greeter = (port: number): string =>
   `globalThis.ballast = Buffer.alloc(256 << 20, 1); require('net').createServer((socket) => socket.end('hello')).listen(${port})`;
 
-/** The process runtime gets terminals from `script`, and gives pods their own addresses only on Linux. */
+/** The process runtime gets terminals from `script`. Pod IPs, pipes, statistics and waiting for descendants need Linux. */
 function needsOf(sentence: string) {
   if (/terminal|file descriptors/.test(sentence)) return needs('script');
-  return /unique IP address/.test(sentence) ? needs('Linux') : {};
+  return /unique IP address|reopen through|port is reachable|listContainerStats/.test(sentence) ? needs('Linux') : {};
 }
 
 await openInheritableFiles(t);

@@ -10,6 +10,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { until } from '@flotilla/base/test/support/until';
 import { reservePort } from '@flotilla/wire/test/support/reserve-ports';
+import { needs } from '@flotilla/base/test/support/machine-abilities';
 import t, { type Test } from 'tap';
 import { sized } from '@flotilla/base/test/support/test-run';
 import type { ContainerConfig, ContainerStatus, RuntimeService } from '@flotilla/cri';
@@ -68,6 +69,7 @@ function fetchText(url: string): Promise<string> {
 
 t.test(
   "a process runtime container starts in its own directory with its pod's variables, and without the kubelet's secrets",
+  needs('Linux'),
   async (t) => {
     process.env['KUBELET_SECRET'] = 'hidden';
     const { runtime, ...rest } = bench(t);
@@ -111,6 +113,7 @@ t.test(
 
 t.test(
   "in the process runtime, a Node.js server that listens on a wildcard address is bound to its pod's IP",
+  needs('Linux'),
   async (t) => {
     const opened = bench(t);
     const port = await reservePort();
@@ -165,15 +168,19 @@ t.test(
   },
 );
 
-t.test('the process runtime delivers the stop signal to a program that starts its own process group', async (t) => {
-  const { runtime, ...rest } = bench(t);
-  const { pod_sandbox_id: pod } = await runtime.runPodSandbox({ config: sandboxConfig(rest) });
-  const program = 'trap "exit 7" TERM; echo ready; while :; do sleep 0.05; done';
-  const id = await start(runtime, pod, containerConfig(['timeout', '3600', ...sh(program)]));
-  await firstLine(runtime, id);
-  await runtime.stopContainer({ container_id: id, timeout: 60 });
-  t.equal((await statusOf(runtime, id)).exit_code, 7);
-});
+t.test(
+  'the process runtime delivers the stop signal to a program that starts its own process group',
+  needs('Linux'),
+  async (t) => {
+    const { runtime, ...rest } = bench(t);
+    const { pod_sandbox_id: pod } = await runtime.runPodSandbox({ config: sandboxConfig(rest) });
+    const program = 'trap "exit 7" TERM; echo ready; while :; do sleep 0.05; done';
+    const id = await start(runtime, pod, containerConfig(['timeout', '3600', ...sh(program)]));
+    await firstLine(runtime, id);
+    await runtime.stopContainer({ container_id: id, timeout: 60 });
+    t.equal((await statusOf(runtime, id)).exit_code, 7);
+  },
+);
 
 t.test('the process runtime rejects a container without a command, and explains that it has no images', async (t) => {
   const { runtime, ...rest } = bench(t);
@@ -186,6 +193,7 @@ t.test('the process runtime rejects a container without a command, and explains 
 
 t.test(
   'the process runtime never assigns a pod IP twice, even across a restart, and reuses a freed IP last',
+  needs('all of 127.0.0.0/8'),
   async (t) => {
     const opened = openBench('127.99.77.0/29');
     t.teardown(() => opened.close());

@@ -5,6 +5,7 @@
 import { mkdirSync, readFileSync, readdirSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { until } from '@flotilla/base/test/support/until';
+import {} from '@flotilla/base/test/support/machine-abilities';
 import t, { type Test } from 'tap';
 import { closedLogFiles, parseEntry } from '@flotilla/cri';
 import {

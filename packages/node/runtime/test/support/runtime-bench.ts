@@ -7,6 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { silentLogger, systemClock } from '@flotilla/base';
 import type { ContainerConfig, NodeRuntime, PodSandboxConfig, RuntimeService } from '@flotilla/cri';
+import { identifyProcess } from '@flotilla/linux';
 import { openProcessRuntime } from '@flotilla/runtime';
 
 export interface RuntimeBench {
@@ -119,6 +120,7 @@ export function logTexts(path: string): string[] {
 
 /** Returns true if a process with this PID exists and is not a zombie. */
 export function processRuns(pid: number): boolean {
+  if (process.platform !== 'linux') return identifyProcess(pid) !== undefined;
   try {
     const stat = readFileSync(`/proc/${pid}/stat`, 'latin1');
     return !/^[ZX]/.test(stat.slice(stat.lastIndexOf(')') + 2));
