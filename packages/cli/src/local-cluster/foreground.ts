@@ -78,12 +78,7 @@ export async function runUp(options: UpCommandOptions): Promise<void> {
   if (stateDir === nearestStateBase) process.chdir(dirname(stateDir));
   const initial = config.initialObjects ? readManifests(config.initialObjects) : [];
   const report = (text: string): void => screen.print(`${seconds().padStart(6)} s  ${text}`);
-  const onProgress = (progress: Progress): void => {
-    // Only a terminal gets a line for the first start of each component. In a log, those lines bury the next steps.
-    const isFirstStart =
-      progress.type === 'process' && progress.event.type === 'ready' && progress.event.restarts === 0;
-    if (screen.isTerminal || !isFirstStart) report(progressText(progress));
-  };
+  const onProgress = createProgressReporter(screen, report);
   waits?.printWith(report);
   const system = { clock: systemClock, randomness: systemRandomness };
   const sessionWarnings = await leaveLoginSession(env);
@@ -215,6 +210,15 @@ async function leaveLoginSession(env: UpCommandOptions['env']): Promise<readonly
         ]
       : []),
   ];
+}
+
+/** Only a terminal gets a line for the first start of each component. In a log, those lines would bury the next steps. */
+function createProgressReporter({ isTerminal }: LiveScreen, report: (text: string) => void) {
+  return (progress: Progress): void => {
+    const isFirstStart =
+      progress.type === 'process' && progress.event.type === 'ready' && progress.event.restarts === 0;
+    if (isTerminal || !isFirstStart) report(progressText(progress));
+  };
 }
 
 export function progressText(progress: Progress): string {
