@@ -13,14 +13,17 @@ type Name = keyof typeof profiles;
 /** The test files that once failed in each profile, by package. */
 const formerFailures: Readonly<Record<Name, Readonly<Record<string, readonly string[]>>>> = {
   container: {
-    'node/linux': ['remove-tree', 'container-files', 'unlinked-files'],
-    'node/runtime': ['sandbox/keep-id'],
+    'node/linux': ['remove-tree', 'container-files.integration', 'unlinked-files.integration'],
+    'node/runtime': ['sandbox/keep-id.integration'],
     'node/oci': ['server/distribution-api'],
   },
   'unconfined-container': {},
   'no-sandbox': {},
   macos: {},
-  minimal: { 'foundation/base': ['child-process'], 'node/linux': ['tree-archive', 'unlinked-files'] },
+  minimal: {
+    'foundation/base': ['child-process.integration'],
+    'node/linux': ['tree-archive', 'unlinked-files.integration'],
+  },
 };
 
 const onPath = commandsUnder('The `flotilla` command').join('\n');
