@@ -95,6 +95,7 @@ export async function runRound(t: Teardown, options: RoundOptions, network: Netw
     reconfiguring.catch(() => 'broken off');
     await injectFaults(stage, {
       random,
+      operator,
       seconds,
       wanted: faultNames.filter((name) => wanted.has(name)),
       counts,

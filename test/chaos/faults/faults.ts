@@ -8,12 +8,14 @@ import { findContentEnd, cut, deletion, filesUnder, flip } from '../../corruptio
 import type { CableFaults } from '../network/network.ts';
 import { pause } from '../pause.ts';
 import type { Stage } from '../testbed/testbed.ts';
+import type { Operator } from './operator.ts';
 
 /** A function that undoes an injected fault. */
 export type Undo = () => Promise<void> | void;
 
 export interface FaultContext {
   readonly stage: Stage;
+  readonly operator: Operator;
   /** Returns a random number in [0, 1). */
   readonly random: () => number;
 }
@@ -173,7 +175,8 @@ export const faultsByName = {
       await stage.start(member);
     };
   },
-  damageFile: damageFile,
+  damageFile,
+  wipeDisk,
   unplug: (context) => cable(context, (cables, name) => cables.unplug(name)),
   loseSome: (context) => cable(context, (cables, name) => cables.loseSome(name)),
 } as const satisfies Readonly<Record<string, Fault>>;
@@ -183,16 +186,17 @@ export type FaultName = keyof typeof faultsByName;
 export const faultNames = Object.keys(faultsByName) as readonly FaultName[];
 
 /**
- * Returns true if the fault can be injected now: `fillDisk` needs a small disk, and faults of a member's network
- * interface need network namespaces.
+ * Returns true if the fault can be injected now: `fillDisk` needs a small disk, `wipeDisk` a quorum of survivors, and
+ * faults of a member's network interface need network namespaces.
  */
-export function isPossible(name: FaultName, { smallDisk, network }: Stage): boolean {
+export function isPossible(name: FaultName, { smallDisk, network, voters }: Stage): boolean {
+  if (name === 'wipeDisk') return voters.length >= 3;
   if (name === 'fillDisk') return smallDisk !== undefined;
   return (name !== 'unplug' && name !== 'loseSome') || network.cables !== undefined;
 }
 
 /** The faults that are never combined with another fault, because the test must be sure why a member exits. */
-export const lonelyFaults: ReadonlySet<FaultName> = new Set(['fillDisk', 'damageFile']);
+export const lonelyFaults: ReadonlySet<FaultName> = new Set(['fillDisk', 'damageFile', 'wipeDisk']);
 
 /**
  * Stops a member, damages one of its files (flips a bit, truncates or deletes it), and starts the member again. If the
@@ -221,5 +225,30 @@ async function damageFile(context: FaultContext): Promise<Undo> {
     await rm(directory, { recursive: true });
     await cp(saved, directory, { recursive: true });
     await stage.start(member);
+  };
+}
+
+/**
+ * Lets some members fall behind, kills the rest, and wipes the disk of one that has the latest writes. It returns with
+ * unchanged flags, together with only the lagging members, which its vote would give a majority. The undo function
+ * starts the others, and replaces the wiped member once it has exited.
+ */
+async function wipeDisk(context: FaultContext): Promise<Undo> {
+  const { stage, operator } = context;
+  const wiped = someMember(context);
+  const lagging = others(stage, [wiped]).slice(0, Math.floor(stage.members.length / 2));
+  const startLagging = await kill(stage, lagging, 'SIGKILL');
+  await pause(1500);
+  const startAll = await kill(stage, stage.members, 'SIGKILL');
+  stage.loseDisk(wiped);
+  stage.setStanding(wiped, 'wiped');
+  await stage.start(wiped);
+  await startLagging();
+  const served = stage.served(wiped);
+  await Promise.race([served, pause(5000)]);
+  return async () => {
+    await startAll();
+    if ((await served) === undefined) stage.endings.push(`${stage.nameOf(wiped)} serves after its disk was wiped`);
+    await operator.replace(wiped);
   };
 }

@@ -4,6 +4,7 @@ import { type FaultName, type Undo, faultsByName, isPossible, lonelyFaults } fro
 import { pause } from '../pause.ts';
 import type { Stage } from '../testbed/testbed.ts';
 import type { Turns } from './mutex.ts';
+import type { Operator } from './operator.ts';
 
 /** Maximum pause between two faults, in milliseconds. */
 const calmMs = 600;
@@ -13,6 +14,7 @@ const faultMs = 2500;
 export interface InjectionOptions {
   /** Returns a random number in [0, 1). */
   readonly random: () => number;
+  readonly operator: Operator;
   readonly seconds: number;
   readonly wanted: readonly FaultName[];
   readonly counts: Counts;
@@ -25,13 +27,13 @@ export interface InjectionOptions {
 
 export async function injectFaults(
   stage: Stage,
-  { random, seconds, wanted, counts, turns }: InjectionOptions,
+  { random, operator, seconds, wanted, counts, turns }: InjectionOptions,
 ): Promise<void> {
   const endMs = performance.now() + seconds * 1000;
   let active: Undo[] = [];
   const begin = async (name: FaultName): Promise<void> => {
     counts.add(name);
-    active.push(await faultsByName[name]({ stage, random }));
+    active.push(await faultsByName[name]({ stage, operator, random }));
     await pause(faultMs * random());
   };
   const undoAll = async (): Promise<void> => {

@@ -58,9 +58,8 @@ export class Operator {
    * Simulates the loss of a member's disk: removes the member, and adds a new member with the same address and an empty
    * disk.
    */
-  async replace(): Promise<void> {
+  async replace(member = this.#someVoter()): Promise<void> {
     const { stage } = this.#options;
-    const member = this.#someVoter();
     stage.setStanding(member, 'gone');
     await stage.stop(member, 'SIGKILL');
     stage.loseDisk(member);

@@ -27,17 +27,18 @@ const noFaults: ProcessFaults = { wallOffsetMs: 0, diskDelayMs: 0 };
  * - learning: running as a learner, without a vote; clients do not call it
  * - voting: a regular voting member
  * - leaving: being removed; it must exit and log that it was removed
+ * - wiped: started with an empty disk; it must exit without serving
  * - gone: not a member; it is never started
  */
-export type Standing = 'joining' | 'learning' | 'voting' | 'leaving' | 'gone';
+export type Standing = 'joining' | 'learning' | 'voting' | 'leaving' | 'wiped' | 'gone';
 
 /**
- * A store member may exit on its own while it is joining or leaving the cluster. This table has the message that it
- * must log in each case.
+ * A store member may exit on its own in these states. This table has the message that it must log in each case.
  */
-const lastWordsOf: Partial<Readonly<Record<Standing, string>>> = {
-  joining: "can't be joined",
-  leaving: 'has been permanently removed from the cluster',
+const lastWordsOf: Partial<Readonly<Record<Standing, RegExp>>> = {
+  joining: /can't be joined/,
+  leaving: /has been permanently removed from the cluster/,
+  wiped: /has lost its data|can't be joined/,
 };
 
 interface Seat {
@@ -301,7 +302,7 @@ export class Stage {
     seat.lastWords = words;
     void seat.place.shut();
     const expected = lastWordsOf[seat.standing];
-    if (expected !== undefined && words.includes(expected)) return;
+    if (expected?.test(words) === true) return;
     if (seat.isExcused) {
       seat.isExcused = false;
       return;
