@@ -30,7 +30,6 @@ const revisionGap = 1_000_000_000;
 
 interface Survivor {
   readonly name: string;
-  readonly id: bigint;
   readonly clusterId: bigint;
   readonly members: readonly ClusterMember[];
   readonly last: EntryId;
@@ -117,7 +116,7 @@ async function readSurvivors(directory: string): Promise<readonly Survivor[]> {
 }
 
 /** Reads what a stopped member's data directory says about the member and its cluster. */
-export async function readSurvivor(path: string): Promise<Survivor> {
+async function readSurvivor(path: string): Promise<Survivor> {
   const { settings, data, opened } = await openSurvivor(brainSettings({ 'data-dir': path }), logger);
   const { store, state } = opened;
   try {
@@ -132,7 +131,6 @@ export async function readSurvivor(path: string): Promise<Survivor> {
       .sort((a, b) => byId(a.id, b.id));
     return {
       name: basename(path),
-      id: settings.membership.self.id,
       clusterId: settings.membership.clusterId,
       members,
       last: data.log.synced,

@@ -152,7 +152,6 @@ export async function saveSurvivor(
     (error: unknown) => endAfter(error, [() => opened.state.close(), closeLog]),
   );
   try {
-    await machine.state.flush();
     await writeSnapshot(machine, file);
   } finally {
     await endAll([() => machine.close(), closeLog]);

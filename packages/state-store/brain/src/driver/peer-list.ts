@@ -90,7 +90,7 @@ export class PeerList {
   refresh(): void {
     if (this.#stopped) return;
     const { membership, transport, urlOverrides } = this.#options;
-    // The state learns a member's name only after the first election, so until then the name comes from the flags.
+    // The state learns a member's name only after the first election, so until then the name is the initial one.
     const nameOf = ({ id, name }: KnownMember): string =>
       name || (membership.members.find((one) => one.id === id)?.name ?? '');
     const others = this.members

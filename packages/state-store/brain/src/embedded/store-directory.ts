@@ -3,17 +3,15 @@
  *
  *   m1/, m2/, …       the members' data directories
  *   founded/          a marker for each member that has had data (see `bootstrap/founded-marker.ts`)
- *   peer-ports.json   the peer ports of the first start, which the members keep advertising; they dial the current ones
+ *   peer-ports.json   the peer ports of the first start, from which a member derives the ids until it has data
  *   lock/             held while the store is open
  */
 import { join } from 'node:path';
 import { OperatingError, endAfter, errorCodeOf, errorMessageOf, writeFileDurably } from '@flotilla/base';
 import { type OpenDatabase, openDiskDatabase } from '@flotilla/store';
-import { directoryOwner } from '../log/data-directory.ts';
 import { rejectOtherStores } from '../log/other-stores.ts';
 import { acquireLock } from '../log/process-lock.ts';
 import { createSystemFiles } from '../log/system-files.ts';
-import { readSurvivor } from '../recover.ts';
 
 export interface StoreDirectory {
   /** The peer port that each member had at the first start. */
@@ -53,25 +51,11 @@ export async function openStoreDirectory(directory: string, ports: readonly numb
       const text = `${directory} holds a brain of ${count} members, not of ${ports.length}: use another directory`;
       throw new OperatingError('DATA_DIRECTORY', text);
     }
-    const firstPorts = recorded ?? (count === 0 ? ports : await readPortsFromMembers(directory, count));
-    if (!recorded && firstPorts) await writeFileDurably(file, `${JSON.stringify(firstPorts)}\n`);
-    return { firstPorts: firstPorts ?? ports, close: () => lock.close() };
+    if (!recorded) await writeFileDurably(file, `${JSON.stringify(ports)}\n`);
+    return { firstPorts: recorded ?? ports, close: () => lock.close() };
   } catch (error) {
     return await endAfter(error, [() => lock.close()]);
   }
-}
-
-/** Returns the peer port in each member's own data, or undefined if a member has no data. */
-async function readPortsFromMembers(directory: string, count: number): Promise<readonly number[] | undefined> {
-  const ports: number[] = [];
-  for (let i = 0; i < count; i++) {
-    const path = join(directory, memberName(i));
-    const survivor = (await directoryOwner(files, path)) && (await readSurvivor(path));
-    const url = survivor?.members.find(({ id }) => id === survivor.id)?.peerUrls[0];
-    if (url === undefined) return undefined;
-    ports.push(Number(new URL(url).port));
-  }
-  return ports;
 }
 
 async function countMembers(directory: string): Promise<number> {
