@@ -88,7 +88,9 @@ t.test(
     t.equal((await callRaw(session, { ...huge, timeoutMs: 10_000 })).grpcStatus, 8, 'a size that no frame has');
     t.equal((await callRaw(session, { path: '/etcdserverpb.KV/Put', body: framed(Buffer.alloc(0)) })).grpcStatus, 12);
     await victim.probe();
-    t.strictSame(victim.bugs(), [], `SEED=${seed}`);
+    const [refusal, ...bugs] = victim.bugs();
+    t.match(refusal, /refusing a peer that has a different history/);
+    t.strictSame(bugs, [], `SEED=${seed}`);
   },
 );
 

@@ -40,7 +40,8 @@ export function planAdmission(own: Introduction, survey: Survey, randomness: Ran
   const lost = findLoss(own, isEmpty ? survey.peers : hosts);
   // Otherwise a service manager would restart this member until, at some moment, no survivor answers.
   if (isEmpty && identity.mayFound && (lost || hosts.length > 0)) return become({ ...identity, mayFound: false });
-  if (hosts.some(({ dismisses }) => dismisses) && (!lost || lost.id === own.id)) return { kind: 'removed' };
+  const isRemoved = hosts.some(({ dismisses }) => dismisses === own.id);
+  if (isRemoved && (!lost || lost.id === own.id)) return { kind: 'removed' };
   if (lost) return lost;
   if (hosts.length > 0) return become(joinHistory(own, hosts));
 

@@ -159,7 +159,7 @@ export class Admission {
       started: membership.config ? peerList.members.filter(({ name }) => name !== '').map(toListedMember) : [],
       voters: raft.config.voters.map(idText),
       votersOutgoing: raft.config.votersOutgoing.map(idText),
-      dismisses: to !== undefined && peerList.mayDismiss(to),
+      ...(to !== undefined && peerList.mayDismiss(to) && { dismisses: idText(to) }),
     };
   }
 

@@ -53,8 +53,8 @@ export interface Introduction {
   readonly started: readonly ListedMember[];
   readonly voters: readonly string[];
   readonly votersOutgoing: readonly string[];
-  /** True if the recipient was removed from the cluster. */
-  readonly dismisses: boolean;
+  /** The id of the intended recipient, if that member was removed. Its successor may listen at the same URL. */
+  readonly dismisses?: string;
 }
 
 /** Returns the identity of a new data directory. The only member of a new cluster has nobody to ask, and is admitted. */
@@ -127,5 +127,5 @@ export const isIntroduction = shape<Introduction>({
   started: areMembers,
   voters: listOf(isId),
   votersOutgoing: listOf(isId),
-  dismisses: isFlag,
+  dismisses: optional(isId),
 });

@@ -41,9 +41,10 @@ export function divergedError({ dataDir }: Self, cause: Error): OperatingError {
 }
 
 export const choiceRemedy =
-  'Both sides keep their data: decide which side to continue with. If that side has a quorum, replace each member of ' +
-  'the other side: stop it, run `etcdctl member remove`, move its data directory aside, and run `etcdctl member add`. ' +
-  lostQuorumRemedy;
+  'Both sides keep their data: decide which side to continue with, which need not be the one with the higher revision. ' +
+  "Stop the other side's members and move their data directories aside. If the chosen side has a quorum, replace each " +
+  'of them with `etcdctl member remove` and `etcdctl member add`. Otherwise stop its members too, start the one with ' +
+  'its newest data once with --force-new-cluster, and add all others again, one by one and with empty directories';
 
 /** Returns the advice for a member that is not admitted yet. */
 export function waitingRemedy(self: Self): string {

@@ -11,7 +11,7 @@ const history = { id: 'a', origin: '', founders: ['1/first', '2/first'] };
 function member(id: string, identity: Partial<Identity> = {}, view: Partial<Introduction> = {}): Introduction {
   const { voters = ['1', '2', '3'] } = view;
   const blank = { incarnation: `${id}/first`, origin: '', isInitial: true, mayFound: true, ballot: 0, recorded: [] };
-  const rest = { clusterId: 'c', appliedIndex: 0, revision: 1, started: [], votersOutgoing: [], dismisses: false };
+  const rest = { clusterId: 'c', appliedIndex: 0, revision: 1, started: [], votersOutgoing: [] };
   return { ...rest, ...view, id, voters, identity: { ...blank, firstMembers: voters.map(listed), ...identity } };
 }
 
@@ -51,7 +51,8 @@ const cases: readonly (readonly [string, Introduction, readonly Introduction[], 
   ['an empty member that sees a history gives up founding', member('3'), [host], 'mayFound'],
   ['an emptied founder stops', emptied, [host], 'lost'],
   ['a member whose name is published has run before', late, [recorder('1', { started: [listed('3')] })], 'lost'],
-  ['a removed member leaves', late, [recorder('1', { dismisses: true })], 'removed'],
+  ['a removed member leaves', late, [recorder('1', { dismisses: '3' })], 'removed'],
+  ['the successor of a removed member stays', late, [recorder('1', { dismisses: '9' })], 'wait'],
   ['a first incarnation is recorded', host, [late], 'recorded'],
   ['a second incarnation is not', host, [emptied], 'wait'],
   ['records are passed on', host, [recorder('2')], 'recorded'],
