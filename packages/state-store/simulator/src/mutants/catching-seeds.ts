@@ -65,4 +65,7 @@ export const catchingSeeds: Readonly<Record<string, number>> = {
   'a configuration is forgotten in a restart': 5,
   'a candidate does not wait for those before it': 1,
   'the leader of an election is the last that came': 1,
+  'an emptied member is admitted under its old id': 7,
+  'a member starts from an unfinished restore': 3,
+  'members with different histories accept each other': 3,
 };
