@@ -6,7 +6,16 @@
  * 3. It starts serving the other members.
  * 4. It starts serving clients, once the member has caught up.
  */
-import { type Logger, type Running, endAfter, endAll, markHandled, silentLogger, systemClock } from '@flotilla/base';
+import {
+  type Logger,
+  type Running,
+  endAfter,
+  endAll,
+  limitedWarnings,
+  markHandled,
+  silentLogger,
+  systemClock,
+} from '@flotilla/base';
 import { discoverMembers } from './bootstrap/discovery.ts';
 import { rejectLostData } from './bootstrap/founded-marker.ts';
 import { settleMembership } from './bootstrap/joining.ts';
@@ -70,8 +79,9 @@ export async function startBrain(given: BrainOptions): Promise<Brain> {
   const { logger = silentLogger } = given;
   const options = { ...openDisk(given, logger), ...given };
   warnAboutSettings(options.settings, logger);
-  const { extensiveMetrics, featureGates } = options.settings;
-  const metrics = createBrainMetrics({ extensive: extensiveMetrics, gatesOn: featureGates.on });
+  const { extensiveMetrics, featureGates, slowRequests } = options.settings;
+  const slow = { ...slowRequests, warn: limitedWarnings(logger, systemClock) };
+  const metrics = createBrainMetrics({ extensive: extensiveMetrics, gatesOn: featureGates.on, slow });
   const servers = createServers(options.settings, { metrics, logger });
   // These checks come first, because self-signed certificates are written to the data directory.
   await checkDataDirectory(options.files, options.settings.dataDir);

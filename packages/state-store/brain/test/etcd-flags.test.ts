@@ -32,7 +32,8 @@ const working = [
     listen-client-http-urls=http://localhost:7 listen-client-urls=http://localhost:7 listen-peer-urls=http://localhost:7
     listen-metrics-urls=http://0.0.0.0:7 max-concurrent-streams=7 max-learners=7 max-request-bytes=7 max-txn-ops=7
     metrics=extensive name=b pre-vote=false quota-backend-bytes=7 snapshot-catchup-entries=7 snapshot-count=7
-    strict-reconfig-check=false unsafe-no-fsync wal-dir=b watch-progress-notify-interval=7s`,
+    strict-reconfig-check=false unsafe-no-fsync wal-dir=b watch-progress-notify-interval=7s
+    warning-apply-duration=7s warning-unary-request-duration=7s`,
   ],
   ['auto-compaction-retention=7', 'auto-compaction-mode=revision'],
   ['feature-gates=CompactHashCheck=true', 'compact-hash-check-time=7s'],
@@ -58,8 +59,7 @@ const ignored = words(`backend-batch-interval=7s backend-batch-limit=7 backend-b
   compaction-sleep-interval=7s discovery-fallback=exit distributed-tracing-address=b:1 distributed-tracing-instance-id=b
   distributed-tracing-sampling-rate=7 distributed-tracing-service-name=b downgrade-check-time=7s enable-pprof
   initial-election-tick-advance log-format=console log-rotation-config-json={} logger=zap max-snapshots=7 max-wals=7
-  memory-mlock raft-read-timeout=7s raft-write-timeout=7s socket-reuse-address socket-reuse-port v2-deprecation=gone
-  warning-apply-duration=7s warning-unary-request-duration=7s`);
+  memory-mlock raft-read-timeout=7s raft-write-timeout=7s socket-reuse-address socket-reuse-port v2-deprecation=gone`);
 
 const refused = words('enable-distributed-tracing enable-log-rotation');
 

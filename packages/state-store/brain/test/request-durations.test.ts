@@ -1,6 +1,7 @@
 /** Tests the request latency histograms that `/metrics` exports under etcd's names. */
 import t from 'tap';
 import { connect, planCluster, startAll } from './support/cluster.ts';
+import { recordingLogger } from './support/tls-members.ts';
 
 const key = Buffer.from('k');
 
@@ -46,4 +47,21 @@ t.test("a member's /metrics has request, apply and range latency histograms by r
   );
   t.ok(low <= high && high <= 3, 'a bucket counts those below it too');
   t.ok(valueOf('etcd_server_request_duration_seconds_sum{type="Put",success="true"}') > 0);
+});
+
+t.test('a member logs requests that exceed a --warning-… duration, and the end of a compaction', async (t) => {
+  const plan = await planCluster(1, { 'warning-unary-request-duration': '1us', 'warning-apply-duration': '1h' });
+  t.teardown(plan.clean);
+  const lines: string[] = [];
+  const [brain] = await startAll(plan, { logger: recordingLogger(lines) });
+  const client = connect(plan.endpoints[0] ?? '');
+  t.teardown(async () => {
+    client.close();
+    await brain?.close();
+  });
+  await client.kv.Put({ key });
+  await client.kv.Compact({ revision: 2, physical: true });
+  t.match(lines.join('\n'), /request stats.*Put/);
+  t.match(lines.join('\n'), 'finished scheduled compaction');
+  t.notMatch(lines.join('\n'), 'took too long');
 });

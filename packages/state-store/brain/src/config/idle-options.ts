@@ -53,8 +53,6 @@ const ignoredOptions = {
   'socket-reuse-address': ignored(flag, 'SO_REUSEADDR is always set'),
   'socket-reuse-port': ignored(flag, 'a restarted member can bind its ports at once'),
   'v2-deprecation': ignored(text, noV2),
-  'warning-apply-duration': ignored(duration, 'slow applies are reported in the metrics, not in the log'),
-  'warning-unary-request-duration': ignored(duration, 'slow requests are reported in the metrics, not in the log'),
 } as const;
 
 const refusedOptions = {

@@ -40,6 +40,8 @@ function oneOf(...values: readonly string[]): (value: string) => string | undefi
   return (value) => (values.includes(value) ? undefined : `"${value}" is not one of ${values.join(', ')}`);
 }
 
+const slowOption = { kind: 'string', check: durationProblem, placeholder: 'DURATION' } as const;
+
 export const brainOptionTable = {
   name: { kind: 'string', default: 'default', help: 'Human-readable name of this member' },
   'data-dir': { kind: 'string', help: 'Path of the data directory. Default: NAME.etcd', placeholder: 'PATH' },
@@ -239,6 +241,11 @@ export const brainOptionTable = {
     placeholder: 'OUTPUT,…',
     help: 'Where to log: stderr, stdout, or files to append to; default and systemd/journal mean stderr',
   },
+  'warning-apply-duration': { ...slowOption, help: 'Log requests that take longer to apply. Default: none is logged' },
+  'warning-unary-request-duration': {
+    ...slowOption,
+    help: 'Log reads and writes that take longer to answer. Default: none is logged',
+  },
   'enable-grpc-gateway': { kind: 'boolean', default: true, help: 'Serve the JSON gateway under /v3/' },
   'host-whitelist': {
     kind: 'list',
@@ -315,6 +322,8 @@ export interface BrainSettings extends MemberTlsSettings {
   /** The client and peer URLs at which other machines can connect without TLS. */
   readonly exposedUrls: readonly string[];
   readonly servesGateway: boolean;
+  /** The durations above which a request is logged as slow. */
+  readonly slowRequests: { readonly applyMs: number; readonly answerMs: number };
   /** If true, the metrics include gRPC latency histograms. */
   readonly extensiveMetrics: boolean;
   readonly authToken: TokenSettings;
@@ -396,6 +405,10 @@ export function brainSettings(given: Partial<BrainOptionValues>): BrainSettings 
     preVote: values['pre-vote'],
     idleFlags,
     exposedUrls,
+    slowRequests: {
+      applyMs: durationMs(values['warning-apply-duration'] ?? '') ?? Infinity,
+      answerMs: durationMs(values['warning-unary-request-duration'] ?? '') ?? Infinity,
+    },
     servesGateway: values['enable-grpc-gateway'],
     autoCompaction,
     grpcServer: rpcServerKinds.find((kind) => kind === values['grpc-server']) ?? 'flotilla',
@@ -431,6 +444,8 @@ const defaultAtZero: ReadonlySet<string> = new Set<keyof BrainOptionValues>([
   'quota-backend-bytes',
   'snapshot-catchup-entries',
   'snapshot-count',
+  'warning-apply-duration',
+  'warning-unary-request-duration',
   'watch-progress-notify-interval',
 ]);
 

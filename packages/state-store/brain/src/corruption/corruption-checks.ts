@@ -124,6 +124,8 @@ export class CorruptionChecks {
     // Mark this compaction as checked only if every member gave a comparable hash, so that the check is repeated
     // otherwise.
     if (comparable.length === memberCount - 1) this.#checkedCompaction = compactRevision;
+    const members = comparable.map(({ id }) => idText(id));
+    this.#options.logger.info('finished compaction hash check', { revision: compactRevision, members });
   }
 
   async #answerHash(revision: number): Promise<Uint8Array> {

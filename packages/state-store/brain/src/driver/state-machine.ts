@@ -3,7 +3,7 @@
  * lease manager). Installing a snapshot replaces the store, so callers must read `store` again after each await.
  * Watches are moved to the new store.
  */
-import type { Clock, Randomness } from '@flotilla/base';
+import type { Clock, Logger, Randomness } from '@flotilla/base';
 import {
   type CompactionObserver,
   type Lessor,
@@ -19,6 +19,7 @@ import { Sessions } from './sessions.ts';
 
 export interface StateMachineOptions {
   readonly clock: Clock;
+  readonly logger: Logger;
   readonly randomness: Randomness;
   readonly watchProgressIntervalMs: number;
   /** Milliseconds after which an unused simple auth token expires. */
@@ -67,7 +68,7 @@ export class StateMachine {
 
   #follow({ store }: OpenedState): Lessor {
     const { clock, metrics } = this.#options;
-    store.observeCompactions(compactionTimes(metrics.compactions, clock));
+    store.observeCompactions(compactionTimes(metrics.compactions, clock, this.#options.logger));
     const { granted, revoked, ttlSeconds } = metrics.leases;
     return createLessor(store, {
       clock,
@@ -133,8 +134,8 @@ export class StateMachine {
   }
 }
 
-/** Returns an observer that records the duration and the pauses of key-value compactions in the metrics. */
-function compactionTimes(metrics: CompactionMetrics, clock: Clock): CompactionObserver {
+/** Returns an observer that records the duration and the pauses of key-value compactions in the metrics and the log. */
+function compactionTimes(metrics: CompactionMetrics, clock: Clock, logger: Logger): CompactionObserver {
   let beganMs = 0;
   let sliceBeganMs = 0;
   return {
@@ -150,7 +151,9 @@ function compactionTimes(metrics: CompactionMetrics, clock: Clock): CompactionOb
       metrics.pauseMs.observe(tookMs);
     },
     ended() {
-      metrics.totalMs.observe(clock.monotonicMs() - beganMs);
+      const tookMs = clock.monotonicMs() - beganMs;
+      logger.info('finished scheduled compaction', { tookMs: Math.ceil(tookMs) });
+      metrics.totalMs.observe(tookMs);
       metrics.last.set(Math.floor(clock.wallMs() / 1000));
     },
   };

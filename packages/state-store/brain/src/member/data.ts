@@ -159,7 +159,7 @@ export async function recoverMember(
     : fitting;
   const { base, entries } = recovered;
   state.logSyncedTo(log.synced.index);
-  const given = { clock, randomness, endOfTurn, metrics, onFailure: fail };
+  const given = { clock, randomness, endOfTurn, metrics, logger: environment.logger, onFailure: fail };
   const options = { ...given, watchProgressIntervalMs, authTokenTtlMs };
   const machine = new StateMachine(opened, options);
   store.replayLogins(entries.filter(({ type, index }) => type === 'normal' && index <= store.appliedIndex));

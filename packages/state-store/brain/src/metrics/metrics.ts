@@ -20,7 +20,7 @@ import { clusterLevel, serverVersion } from '../cluster/version.ts';
 import { type Gate, gates } from '../config/feature-gates.ts';
 import { type MemberGauges, memberMetrics } from './member-gauges.ts';
 import { type PeerMetrics, knownPeersMetric, peerMetrics } from './peer-metrics.ts';
-import { type RequestMetrics, requestMetrics } from './request-durations.ts';
+import { type RequestMetrics, type SlowRequestLog, requestMetrics } from './request-durations.ts';
 
 export interface BrainMetrics extends PeerMetrics, ClientMetrics {
   readonly registry: Metrics;
@@ -56,6 +56,8 @@ export interface MetricsOptions {
   readonly extensive?: boolean;
   /** Feature gates that are on. Default: none. */
   readonly gatesOn?: ReadonlySet<Gate>;
+  /** Default: slow requests are not logged. */
+  readonly slow?: SlowRequestLog;
 }
 
 export interface LeaseMetrics {
@@ -121,7 +123,11 @@ const processAliases: Readonly<Record<string, string>> = {
   process_max_fds: 'os_fd_limit',
 };
 
-export function createBrainMetrics({ extensive = false, gatesOn = new Set() }: MetricsOptions = {}): BrainMetrics {
+export function createBrainMetrics({
+  extensive = false,
+  gatesOn = new Set(),
+  slow,
+}: MetricsOptions = {}): BrainMetrics {
   const registry = new Metrics(layout);
   const { counter, gauge, histogram } = unlabeled(registry);
   registry.collect(() => [...processMetrics().flatMap(withAlias), gateMetric(gatesOn)]);
@@ -156,7 +162,7 @@ export function createBrainMetrics({ extensive = false, gatesOn = new Set() }: M
       'etcd_server_slow_apply_total',
       'The total number of entry batches that took longer than 100 ms to apply.',
     ),
-    requests: requestMetrics(registry),
+    requests: requestMetrics(registry, slow),
     leases: leaseMetrics(registry),
     hashSeconds: histogram('etcd_mvcc_hash_duration_seconds', 'The latency distribution of storage hash operations.', {
       start: 0.01,

@@ -1,4 +1,5 @@
-/** Defines the request latency histograms, with etcd's names and labels. */
+/** Defines the request latency histograms, with etcd's names and labels, and logs slow requests. */
+import type { Warn } from '@flotilla/base';
 import { type Distribution, type Family, type Metrics, exponentialBuckets } from '@flotilla/base/metrics';
 import type { EntryType } from '@flotilla/store';
 
@@ -17,6 +18,19 @@ export interface Duration {
   readonly ms: number;
 }
 
+/** The durations above which a request is logged, and where. */
+export interface SlowRequestLog {
+  readonly applyMs: number;
+  readonly answerMs: number;
+  readonly warn: Warn;
+}
+
+interface SlowWarning {
+  readonly limitMs: number;
+  readonly message: string;
+  readonly warn: Warn;
+}
+
 type FindSeries = (labels: { readonly type: string; readonly success: string }) => Distribution;
 
 /**
@@ -25,9 +39,11 @@ type FindSeries = (labels: { readonly type: string; readonly success: string }) 
  */
 export class RequestDurations {
   readonly #findSeries: FindSeries;
+  readonly #slow: SlowWarning | undefined;
   readonly #series = { true: new Map<RequestType, Distribution>(), false: new Map<RequestType, Distribution>() };
 
-  constructor(findSeries: FindSeries) {
+  constructor(findSeries: FindSeries, slow: SlowWarning | undefined) {
+    this.#slow = slow;
     this.#findSeries = findSeries;
   }
 
@@ -39,6 +55,8 @@ export class RequestDurations {
       byType.set(type, series);
     }
     series.observe(ms / 1000);
+    const slow = this.#slow;
+    if (slow && ms > slow.limitMs) slow.warn(slow.message, { type: nameOf(type), success, tookMs: Math.ceil(ms) });
   }
 }
 
@@ -66,7 +84,7 @@ export interface RequestMetrics {
   readonly ranges: RangeDurations;
 }
 
-export function requestMetrics(registry: Metrics): RequestMetrics {
+export function requestMetrics(registry: Metrics, slow: SlowRequestLog | undefined): RequestMetrics {
   const answered = registry.histogram({
     name: 'etcd_server_request_duration_seconds',
     help: 'The latency distribution of requests, from receipt to response.',
@@ -87,8 +105,14 @@ export function requestMetrics(registry: Metrics): RequestMetrics {
   });
   return {
     ranges: new RangeDurations(ranges),
-    answered: new RequestDurations(({ type, success }) => answered.with(type, success)),
-    applied: new RequestDurations(({ type, success }) => applied.with('v3', type, success)),
+    answered: new RequestDurations(
+      ({ type, success }) => answered.with(type, success),
+      slow && { limitMs: slow.answerMs, message: 'request stats', warn: slow.warn },
+    ),
+    applied: new RequestDurations(
+      ({ type, success }) => applied.with('v3', type, success),
+      slow && { limitMs: slow.applyMs, message: 'apply request took too long', warn: slow.warn },
+    ),
   };
 }
 

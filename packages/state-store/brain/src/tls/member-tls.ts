@@ -33,8 +33,8 @@ export async function openMemberTls(settings: MemberTlsSettings, logger: Logger)
     );
   }
   return {
-    clients: clientTls && (await openServerTls(clientTls, logger)),
-    peers: peerTls && (await openServerTls(peerTls, logger)),
+    clients: clientTls && (await openServerTls('client', clientTls, logger)),
+    peers: peerTls && (await openServerTls('peer', peerTls, logger)),
     caller: peerTls && new CallerTls(peerTls, logger),
   };
 }

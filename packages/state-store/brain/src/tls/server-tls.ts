@@ -18,6 +18,7 @@ const handshakeTimeoutMs = 10_000;
 /** The TLS settings and credentials with which either the client ports or the peer ports are served. */
 export interface ServerTls {
   readonly settings: ServerTlsSettings;
+  readonly endpoint: 'client' | 'peer';
   readonly credentials: CredentialSource;
   readonly revoked: RevocationList | undefined;
   readonly logger: Logger;
@@ -37,10 +38,14 @@ export interface ServerTlsSettings extends TlsSettings {
  * Loads the server certificate, key, CA and revocation list.
  * @throws OperatingError `TLS_FILES` if a file is missing, or the key does not match the certificate.
  */
-export async function openServerTls(settings: ServerTlsSettings, logger: Logger): Promise<ServerTls> {
+export async function openServerTls(
+  endpoint: ServerTls['endpoint'],
+  settings: ServerTlsSettings,
+  logger: Logger,
+): Promise<ServerTls> {
   const credentials = openCredentials(settings, logger);
   const revoked = settings.crl === undefined ? undefined : await openRevocationList(settings.crl, logger);
-  return { settings, credentials, revoked, logger, warn: limitedWarnings(logger, systemClock) };
+  return { endpoint, settings, credentials, revoked, logger, warn: limitedWarnings(logger, systemClock) };
 }
 
 export interface AcceptorOptions {
@@ -56,6 +61,7 @@ export interface AcceptorOptions {
  */
 export function createAcceptor(tls: ServerTls, { protocols, onSecure }: AcceptorOptions): (socket: Socket) => void {
   const { settings, credentials, logger, warn } = tls;
+  const rejected = `rejected connection on ${tls.endpoint} endpoint`;
   let used = credentials.current;
   const server = createServer({
     ...used.material,
@@ -69,7 +75,7 @@ export function createAcceptor(tls: ServerTls, { protocols, onSecure }: Acceptor
     secured.on('error', () => secured.destroy());
     const problem = settings.ca === undefined ? undefined : await problemOf(tls, secured);
     if (problem === undefined) return onSecure(secured);
-    warn('rejected a connection', { peer: peerOf(secured), reason: problem });
+    warn(rejected, { peer: peerOf(secured), reason: problem });
     secured.destroy();
   };
   server.on('secureConnection', (secured) => {
@@ -83,7 +89,7 @@ export function createAcceptor(tls: ServerTls, { protocols, onSecure }: Acceptor
     // Log only at debug level if the client hung up or sent nothing, because that is often just a port probe.
     const isSilent = ['ECONNRESET', 'ERR_TLS_HANDSHAKE_TIMEOUT'].includes(errorCodeOf(error) ?? '');
     if (isSilent) logger.debug('a TLS handshake was not completed', fields);
-    else warn('a TLS handshake failed', fields);
+    else warn(rejected, fields);
     // Destroy the socket explicitly, because Node.js leaves it open after a handshake timeout (CVE-2026-73500).
     secured.destroy();
   });

@@ -334,7 +334,7 @@ t.test('members reject a peer whose certificate is listed in --peer-crl-file', a
   const { brains, logs } = await startMembers(t, plan, (i) => (i === 2 ? {} : { 'peer-crl-file': list }));
   await Promise.all(brains.slice(0, 2).map((brain) => brain.ready));
   const rejected = (lines: readonly string[] = []): boolean =>
-    lines.some((line) => line.includes('rejected a connection') && line.includes('is revoked'));
+    lines.some((line) => line.includes('rejected connection on peer endpoint') && line.includes('is revoked'));
   await until(() => rejected(logs[0]) && rejected(logs[1]));
   t.equal(await put(plan.endpoints[0] ?? ''), 'ok');
 });
@@ -348,7 +348,10 @@ t.test('members neither accept nor dial a peer whose common name is not in --pee
   );
   await Promise.all(brains.slice(0, 2).map((brain) => brain.ready));
   const rejected = (lines: readonly string[] = []): boolean =>
-    lines.some((line) => line.includes('rejected a connection') && line.includes('common name is not one of m1, m2'));
+    lines.some(
+      (line) =>
+        line.includes('rejected connection on peer endpoint') && line.includes('common name is not one of m1, m2'),
+    );
   const notCalled = (lines: readonly string[] = []): boolean =>
     lines.some(
       (line) => line.includes('failed to connect to a peer') && line.includes('common name is not one of m1, m2'),
