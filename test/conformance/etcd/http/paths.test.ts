@@ -118,7 +118,7 @@ conformance('Paths', ({ rule }) => {
       // Pass a revision, because without one etcd 3.7.1 returns the hash that it recorded for the compaction at revision
       // 0, which the previous test requested.
       const hash = await call(setting, 'maintenance/hashkv', '{"revision":1}');
-      setting.t.match(hash, /(^| )hash_revision header$/, 'maintenance/hashkv');
+      setting.t.match(hash, /(^| )hash hash_revision header$/, 'maintenance/hashkv');
     },
   );
 

@@ -87,7 +87,8 @@ export function maintenanceHandlers(member: Member): Handlers<typeof maintenance
       const { response } = requireAnswer(outcome);
       return {
         header: header(store.revision),
-        hash: response.revisions,
+        // An empty store hashes to 0, which JSON omits. Scripts expect the field, because etcd's hash of it is not 0.
+        hash: response.revisions === 0 ? 1 : response.revisions,
         compact_revision: response.compactRevision,
         hash_revision: response.revision,
       };
