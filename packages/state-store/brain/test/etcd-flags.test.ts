@@ -94,6 +94,7 @@ t.test('a flag that switches on an unsupported feature is refused with a reason,
     t.throws(() => parse(`${flag}=true`), { code: 'INVALID_OPTIONS', message: /is not supported: \w+/ });
     t.doesNotThrow(() => parse(`${flag}=false`));
   }
+  for (const flag of ['v2-deprecation=not-yet', 'discovery-fallback=proxy']) t.throws(() => parse(flag), /no v2 API/);
 });
 
 t.test('a flag that restricts access by certificate is refused if the member listens only in plaintext', async (t) => {

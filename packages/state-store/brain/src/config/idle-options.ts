@@ -25,6 +25,12 @@ const jsonLogs = 'the log is always JSON';
 const ownTransport = "members do not use etcd's HTTP transport";
 const noV2 = 'the store has no v2 API';
 
+/** Refuses the value that asks for the v2 API, as etcd 3.7 does. */
+const textExcept = (v2Value: string) => ({
+  ...text,
+  check: (value: string) => (value === v2Value ? `"${value}" is not supported: ${noV2}` : undefined),
+});
+
 const ignoredOptions = {
   'backend-batch-interval': ignored(duration, noBbolt),
   'backend-batch-limit': ignored(count, noBbolt),
@@ -34,7 +40,7 @@ const ignoredOptions = {
   'client-key-file': ignored(text, noSelfCalls),
   'compaction-batch-limit': ignored(count, pacedCompaction),
   'compaction-sleep-interval': ignored(duration, pacedCompaction),
-  'discovery-fallback': ignored(text, noV2),
+  'discovery-fallback': ignored(textExcept('proxy'), noV2),
   'distributed-tracing-address': ignored(text, noTracing),
   'distributed-tracing-instance-id': ignored(text, noTracing),
   'distributed-tracing-sampling-rate': ignored(count, noTracing),
@@ -52,7 +58,7 @@ const ignoredOptions = {
   'raft-write-timeout': ignored(duration, ownTransport),
   'socket-reuse-address': ignored(flag, 'SO_REUSEADDR is always set'),
   'socket-reuse-port': ignored(flag, 'a restarted member can bind its ports at once'),
-  'v2-deprecation': ignored(text, noV2),
+  'v2-deprecation': ignored(textExcept('not-yet'), noV2),
 } as const;
 
 const refusedOptions = {
