@@ -364,7 +364,7 @@ t.test(
 
 t.test(
   'the process runtime reports its features and its warnings about pods, and releases the lock on its data directory if it fails to start',
-  onLinux,
+  needs('Linux', 'perl'),
   async (t) => {
     const bench = openBench();
     t.teardown(() => bench.close());
