@@ -115,7 +115,7 @@ export function addBackupCommands(program: Command, context: ProgramContext): vo
     .description('list the snapshots on this server')
     .action(async (flags: StateFlags) => (await load()).listSnapshots(flags, context));
   withMachineState(snapshot.command('save'))
-    .description('take a snapshot of the store now')
+    .description("take a snapshot of the store now, or of a stopped server's last state")
     .action(async (flags: StateFlags) => (await load()).saveSnapshot(flags, context));
   withMachineState(snapshot.command('schedule'))
     .description('show or change the snapshot schedule of all servers')

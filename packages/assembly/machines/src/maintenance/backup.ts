@@ -2,10 +2,11 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { OperatingError, assert, errorMessageOf } from '@flotilla/base';
-import type { MachineRecord, StateDirectory } from '@flotilla/cluster';
+import { type MachineRecord, type StateDirectory, readRunning } from '@flotilla/cluster';
 import { openStoreClient } from '@flotilla/cluster/observe';
 import { type Archive, writeArchive } from '../backup/archive.ts';
 import { type ServerStore, snapshotCluster, withScratch } from '../backup/cluster-snapshot.ts';
+import { snapshotOfStopped } from '../backup/new-store.ts';
 import { runManualBackup } from '../backup/run/run.ts';
 import { type BackupSession, withApiClient } from '../backup/run/session.ts';
 import { snapshotFile } from '../backup/snapshot-files.ts';
@@ -78,17 +79,17 @@ export function backUpNow(context: MachineContext): Promise<readonly string[]> {
 }
 
 /**
- * Saves a snapshot of the store in this server's snapshot directory.
+ * Saves a snapshot of the store in this server's snapshot directory. On a stopped server, the snapshot is made from
+ * the member's files, and lacks whatever the other servers have written since.
  * @returns the path of the snapshot file
  */
 export async function takeSnapshot(context: MachineContext): Promise<string> {
   const { state, clock, signal } = context;
-  requireMember(state);
-  return await withServerStore(context, async ({ etcd }) => {
-    const file = snapshotFile(state.snapshots, clock.wallMs());
-    await saveSnapshot(etcd, file, signal);
-    return file;
-  });
+  const { nodeName } = requireMember(state);
+  const file = snapshotFile(state.snapshots, clock.wallMs());
+  if (readRunning(state.running)) await withServerStore(context, ({ etcd }) => saveSnapshot(etcd, file, signal));
+  else await snapshotOfStopped(state.brain(nodeName), file);
+  return file;
 }
 
 /**

@@ -19,11 +19,13 @@ import {
 import { type ClusterClients, findServer, withClients } from '../clients/clients.ts';
 import { type CheckedConfig, acceptConfig } from '../config/accepted-config.ts';
 import { type MachineContext, requireRecord } from '../context.ts';
+import { readDatastore } from '../datastore.ts';
 import { listMembers } from '../membership/members.ts';
 import { describeLostData, isMemberRemoved } from '../supervisor/read-spec.ts';
 import { awaitProcesses } from '../supervisor/readiness.ts';
 import type { MachineService } from '../supervisor/service.ts';
 import { enrollNode } from '../trust/enrollment.ts';
+import { publishStatusReport } from '../trust/objects.ts';
 import { throwOnProblems } from './preflight.ts';
 import type { MachineRequest } from './request.ts';
 
@@ -39,6 +41,9 @@ export async function resumeMachine(record: MachineRecord, request: MachineReque
   const { state, service, report } = context;
   const authority = readFileSync(certificateFiles(state.pki, 'ca').certificate, 'utf8');
   throwOnProblems(isMemberRemoved(state, record) ? [removedText] : []);
+  const datastore = request.type === 'init' ? request.datastore : undefined;
+  if (datastore && !readDatastore(state))
+    await (await import('./datastore-move.ts')).moveToDatastore(datastore, record, context);
   const known = readApiServers(state.apiServers);
   if (request.type === 'join') {
     const isOurs = request.join.caHash === authorityHash(authority);
@@ -60,6 +65,9 @@ export async function resumeMachine(record: MachineRecord, request: MachineReque
   });
   try {
     await Promise.all([renewIdentity(request, authority, context), awaitProcesses(context)]);
+    // After a move to etcd, `flotilla status` would keep showing the last report of the old store's members.
+    if (datastore)
+      await withClients(context, record, ({ api }) => publishStatusReport(api, 'members', '[]', context.signal));
   } catch (error) {
     if ((await service.problem()) !== undefined || context.signal.aborted) throw error;
     report(`${errorMessageOf(error)}; Flotilla keeps running, and its logs are ${state.log('*')}`);

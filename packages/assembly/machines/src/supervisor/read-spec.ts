@@ -61,7 +61,7 @@ export function describeLostData(
   state: StateDirectory,
   { nodeName }: MachineRecord,
 ): { readonly cause: string; readonly remedy: string } | undefined {
-  if (!hasMemberLostData(state, nodeName)) return undefined;
+  if (readDatastore(state) || !hasMemberLostData(state, nodeName)) return undefined;
   return {
     cause: `the store's member has lost its data in ${state.brain(nodeName)}`,
     remedy:
