@@ -4,6 +4,8 @@
  */
 export const journeys: Readonly<Record<string, string>> = {
   "the README's first steps, with kubectl and etcdctl": 'test/e2e/newcomer.test.ts',
+  'make up in a container, without the sandbox, on macOS and on a minimal system':
+    'test/e2e/profiles/profiles.long.test.ts',
   'the core on the oldest Node': 'test/e2e/lifecycle/oldest-node.test.ts',
   'the core on the newest Node': 'test/e2e/lifecycle/newest-node.test.ts',
   'the store under kills, pauses and partitions': 'test/chaos/chaos.long.test.ts',
