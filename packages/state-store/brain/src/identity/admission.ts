@@ -3,14 +3,13 @@
  * admitted keeps asking all peers. An admitted member calls only a peer for which it has news, so a settled cluster
  * exchanges nothing. An introduction shows only what is durable.
  */
-import { type TaskGroup, errorMessageOf } from '@flotilla/base';
+import { type Clock, type Logger, type Randomness, type TaskGroup, errorMessageOf } from '@flotilla/base';
 import type { NodeId, Raft } from '@flotilla/raft';
 import type { DiskSpacePolicy } from '@flotilla/store';
 import type { BrainSettings } from '../config/options.ts';
 import type { PeerList } from '../driver/peer-list.ts';
 import type { StateMachine } from '../driver/state-machine.ts';
 import { idText } from '../log/startup-errors.ts';
-import type { MemberEnvironment } from '../member/environment.ts';
 import { decodeValue, encodeValue } from '../transport/frame.ts';
 import type { Caller, Peer, PeerTransport } from '../transport/transport.ts';
 import { planAdmission } from './admission-rules.ts';
@@ -22,7 +21,10 @@ const askEveryMs = 200;
 const firstReportMs = 2000;
 const reportEveryMs = 30_000;
 
-export interface AdmissionOptions extends Pick<MemberEnvironment, 'clock' | 'randomness' | 'logger'> {
+export interface AdmissionOptions {
+  readonly clock: Clock;
+  readonly randomness: Randomness;
+  readonly logger: Logger;
   readonly settings: BrainSettings;
   readonly file: IdentityFile;
   readonly diskSpace: DiskSpacePolicy;

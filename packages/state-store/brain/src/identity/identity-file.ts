@@ -5,11 +5,10 @@
  */
 import { join } from 'node:path';
 import { allEnded, crc32 } from '@flotilla/base';
+import { identityNames } from '../log/data-directory.ts';
 import type { FileWrite, Files } from '../log/files.ts';
 import { dataCorruptError, dataMissingError } from '../log/startup-errors.ts';
 import { type Identity, isIdentity } from './identity.ts';
-
-export const identityNames = ['identity', 'identity.copy'] as const;
 
 interface Place {
   readonly files: Files;

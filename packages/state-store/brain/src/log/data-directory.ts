@@ -18,7 +18,6 @@ import {
   errorMessageOf,
 } from '@flotilla/base';
 import type { OpenDatabase } from '@flotilla/store';
-import { identityNames } from '../identity/identity-file.ts';
 import { type DurableLog, createLog, openDurableLog } from './durable-log.ts';
 import type { Files } from './files.ts';
 import { type ReadLog, type RecoveredLog, type RecoveryOptions, readLog } from './recovery.ts';
@@ -58,6 +57,7 @@ export interface DataDirectory<State> {
 }
 
 const stateName = 'state';
+export const identityNames = ['identity', 'identity.copy'] as const;
 /** Everything in a data directory that makes up a member. */
 const memberNames = [logName, stateName, witnessName, ...identityNames, removalMarkerName];
 

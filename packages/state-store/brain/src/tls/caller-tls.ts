@@ -6,7 +6,7 @@ import { isIP } from 'node:net';
 import { type TLSSocket, checkServerIdentity, connect } from 'node:tls';
 import type { Logger } from '@flotilla/base';
 import type { ChannelContext } from '@flotilla/wire';
-import { limitDialing } from '../transport/dial-timeout.ts';
+import { limitDialing } from './dial-timeout.ts';
 import { serverNameProblem } from './certificate-check.ts';
 import { type CredentialSource, type Credentials, openCredentials } from './credentials.ts';
 import type { PeerTlsSettings } from './options.ts';

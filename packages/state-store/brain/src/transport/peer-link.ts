@@ -17,7 +17,7 @@ import {
 import type { NodeId } from '@flotilla/raft';
 import { type ClientStream, StatusCode, connectService, isRpcError, openStream } from '@flotilla/wire';
 import type { CallerTls } from '../tls/caller-tls.ts';
-import { limitDialing } from './dial-timeout.ts';
+import { limitDialing } from '../tls/dial-timeout.ts';
 import { decodeValue, encodeFrames } from './frame.ts';
 import { PeerDialer } from './peer-dialer.ts';
 import { helloMetadata, peerService, removedText } from './peer-service.ts';

@@ -3,7 +3,6 @@
  * so the file is written from start to end, and only the first key of each page stays in memory.
  */
 import { assert } from '@flotilla/base';
-import type { Row } from '../database/state-database.ts';
 import { bucketBytes, elementBytes, headerBytes, magic, pageFlags } from './bolt-file.ts';
 
 const pageBytes = 4096;
@@ -12,6 +11,11 @@ const fileVersion = 2;
 const freelistPage = 2;
 /** Marks a leaf element whose value is a bucket. */
 const bucketFlag = 1;
+
+interface Row {
+  readonly key: Uint8Array;
+  readonly value: Uint8Array;
+}
 
 type Entries = AsyncIterable<Row> | Iterable<Row>;
 

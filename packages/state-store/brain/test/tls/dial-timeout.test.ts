@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { Socket } from 'node:net';
 import t from 'tap';
-import { limitDialing } from '../../dist/transport/dial-timeout.js';
+import { limitDialing } from '../../dist/tls/dial-timeout.js';
 
 void t.test('dialing a peer times out only between the DNS answer and the TCP connection', async (t) => {
   const socketAfter = (...events: readonly string[]): Socket => {
