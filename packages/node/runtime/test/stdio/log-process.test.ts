@@ -5,7 +5,7 @@
 import { mkdirSync, readFileSync, readdirSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { until } from '@flotilla/base/test/support/until';
-import {} from '@flotilla/base/test/support/machine-abilities';
+import { needs } from '@flotilla/base/test/support/machine-abilities';
 import t, { type Test } from 'tap';
 import { closedLogFiles, parseEntry } from '@flotilla/cri';
 import {
@@ -83,19 +83,24 @@ t.test('the log process loses no line across log rotations while a container wri
   t.ok(files.flatMap(logTexts).join() === numbers(count));
 });
 
-t.test('a log process that dies is restarted, and its containers get no SIGPIPE and lose no output', async (t) => {
-  const { start, exitCodeOf, logPath, logProcesses, open } = await openPod(t);
-  const id = await start('set -e; echo 1; gate; seq 2 50000');
-  await until(() => logTexts(logPath).length, { equals: 1 });
-  t.equal(logProcesses().length, 1);
-  for (const pid of logProcesses()) process.kill(pid, 'SIGKILL');
-  open();
-  t.equal(await exitCodeOf(id), 0);
-  t.ok(logTexts(logPath).join() === numbers(50_000));
-});
+t.test(
+  'a log process that dies is restarted, and its containers get no SIGPIPE and lose no output',
+  needs('Linux'),
+  async (t) => {
+    const { start, exitCodeOf, logPath, logProcesses, open } = await openPod(t);
+    const id = await start('set -e; echo 1; gate; seq 2 50000');
+    await until(() => logTexts(logPath).length, { equals: 1 });
+    t.equal(logProcesses().length, 1);
+    for (const pid of logProcesses()) process.kill(pid, 'SIGKILL');
+    open();
+    t.equal(await exitCodeOf(id), 0);
+    t.ok(logTexts(logPath).join() === numbers(50_000));
+  },
+);
 
 t.test(
   'while neither a kubelet nor a log process runs, a container blocks on its output and loses no line',
+  needs('Linux'),
   async (t) => {
     const { bench, start, exitCodeOf, logPath, logProcesses, open } = await openPod(t);
     const wrote = join(bench.directory, 'wrote');
@@ -115,6 +120,7 @@ t.test(
 
 t.test(
   'the log process outlives the kubelet, serves the next kubelet, and exits when it has no client and no container',
+  needs('Linux'),
   async (t) => {
     const { bench, start, logPath, logProcesses, open } = await openPod(t);
     await start('echo 1; gate; seq 2 50000');
