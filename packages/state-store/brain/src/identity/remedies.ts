@@ -11,7 +11,7 @@ function replacement({ dataDir, walDir, foundedMarker, membership: { self } }: S
   const paths = [foundedMarker, walDir, dataDir].flatMap((path) => path?.replace(/\/+$/, '') ?? []);
   const moves = paths.map((path) => `\`mv ${path} ${path}.${id}\``).join(', ');
   return (
-    `To replace this member, run \`etcdctl member remove ${id}\`, ${moves} (of a mount ` +
+    `To replace this member, stop its service, run \`etcdctl member remove ${id}\`, ${moves} (of a mount ` +
     `point, move the contents) and \`etcdctl member add ${self.name} --peer-urls=${self.peerUrls.join()}\`, and ` +
     `start it with the settings that the last command prints. ${lostQuorumRemedy}`
   );
