@@ -31,6 +31,7 @@ import { toInitialMembership } from './cluster/membership.ts';
 import { createIdentityFile } from './identity/identity-file.ts';
 import { createIdentity } from './identity/identity.ts';
 import { type StatePlace, restoreDataDirectory } from './log/data-directory.ts';
+import { markIncarnation } from './log/restore-marker.ts';
 import { createSystemFiles } from './log/system-files.ts';
 import { type BrainSettings, checkInitialCluster } from './config/options.ts';
 import { openData, recoverMember } from './member/data.ts';
@@ -104,10 +105,10 @@ export function restoreFromContent(
     const initialMembership = toInitialMembership(membership);
     const restored = await restoreState({ ...place, initialMembership, bumpRevisionBy }, hashed());
     const origin = `snapshot ${hash.digest('hex').slice(0, 16)} with a revision bump of ${bumpRevisionBy}`;
-    await createIdentityFile(
-      { files, directory: dataDir },
-      createIdentity(membership, { origin, mayFound: true, randomness }),
-    );
+    const home = { files, directory: dataDir };
+    const created = createIdentity(membership, { origin, mayFound: true, randomness });
+    await markIncarnation(home, created.incarnation);
+    await createIdentityFile(home, created);
     // Loading the state once shows that a member can start from it.
     const { state } = await openState({ ...place, clock, onFailure: fail });
     await state.close();

@@ -24,8 +24,8 @@ import { type ReadLog, type RecoveredLog, type RecoveryOptions, readLog } from '
 import { type MemberIdentity, dataMissingError } from './startup-errors.ts';
 import { rejectOtherStores } from './other-stores.ts';
 import { rejectRemoved, removalMarkerName } from './removal.ts';
-import { restoreMarkerName, unfinishedRestoreError, whileMarked } from './restore-marker.ts';
-import { type LogPlace, logDirectoryOf, logName, prepareWalDirectory } from './wal-directory.ts';
+import { holdsOnlyLeftovers, restoreMarkerName, unfinishedRestoreError, whileMarked } from './restore-marker.ts';
+import { type LogPlace, logDirectoryOf, logName, prepareWalDirectory, rejectSecondLog } from './wal-directory.ts';
 import { type Witness, createWitness, openWitness, witnessName, witnessOwner, witnessPath } from './witness.ts';
 
 export interface DataDirectoryOptions<State> extends LogPlace {
@@ -91,7 +91,7 @@ export async function restoreDataDirectory<State, Result>(
   const names = await readable(files, directory);
   await rejectOtherStores(files, directory, { names, expected: 'a single member' });
   const found = memberNames.filter((name) => names.includes(name));
-  if (found.length > 0 && !names.includes(restoreMarkerName)) {
+  if (found.length > 0 && !(await holdsOnlyLeftovers(options, names))) {
     const what = `the data directory ${directory} is not empty: it holds a member's data (${found.join(', ')})`;
     throw new OperatingError('DATA_DIRECTORY', `${what}. Move that aside, or use another --data-dir`);
   }
@@ -179,9 +179,11 @@ async function openOrCreate(
 ): Promise<{ readonly witness: Witness; readonly isNew: boolean }> {
   const { files, directory, identity, logger } = options;
   const names = await checkDataDirectory(files, directory);
+  await rejectSecondLog(options);
   const populated = isPopulated(names);
   const witness = await unlessOnlyBegun(names, () => openWitness(files, directory, identity));
-  if (!witness && populated) throw dataMissingError(witnessPath(directory), `${directory} holds a log or state`);
+  if (!witness && populated)
+    throw dataMissingError(witnessPath(directory), `${directory} holds a log, state or identity`);
   if (witness?.state.stage === 'complete') return { witness, isNew: false };
   if (witness) {
     logger.warn('the data directory was incompletely initialized; recreating it', { directory });
@@ -204,13 +206,13 @@ export async function directoryOwner(files: Files, directory: string): Promise<M
 }
 
 function isPopulated(names: readonly string[]): boolean {
-  return names.includes(logName) || names.includes(stateName);
+  return [logName, stateName, ...identityNames].some((name) => names.includes(name));
 }
 
 /**
  * Calls `read` to load the witness file, which records the member that owns the data directory. A corrupt file is
- * treated as absent if the directory has neither log nor state. Such a file was torn during the very first start, and
- * no data depends on it.
+ * treated as absent if the directory has no log, state or identity. Such a file was torn during the very first start,
+ * and no data depends on it.
  */
 async function unlessOnlyBegun<T>(
   names: readonly string[],

@@ -59,7 +59,7 @@ export async function rejectOtherStores(
   }
 }
 
-async function listUnlessFile(files: Files, path: string): Promise<readonly string[]> {
+export async function listUnlessFile(files: Files, path: string): Promise<readonly string[]> {
   try {
     return await files.list(path);
   } catch (error) {

@@ -3,10 +3,11 @@
  * be missing or belong to someone else. Nothing is ever removed from it to make room for a new log, not even after an
  * unfinished first start or restore, because the data directory can't show whose log it would be.
  */
-import { dirname, join } from 'node:path';
+import { dirname, join, resolve } from 'node:path';
 import { OperatingError, errorMessageOf } from '@flotilla/base';
 import type { Files } from './files.ts';
-import { rejectOtherStores } from './other-stores.ts';
+import { listUnlessFile, rejectOtherStores } from './other-stores.ts';
+import { segmentNumber } from './segment.ts';
 
 export const logName = 'log';
 
@@ -20,6 +21,21 @@ export interface LogPlace {
 
 export function logDirectoryOf({ directory, walDirectory = directory }: LogPlace): string {
   return join(walDirectory, logName);
+}
+
+/**
+ * Refuses `--wal-dir` for a member whose log is in its data directory. A restored member has the same ids as before, so
+ * it would replay the old log onto the restored state.
+ */
+export async function rejectSecondLog(place: LogPlace): Promise<void> {
+  const [own, given] = [join(place.directory, logName), logDirectoryOf(place)];
+  if (resolve(own) === resolve(given)) return;
+  if ((await listUnlessFile(place.files, own)).every((name) => segmentNumber(name) === undefined)) return;
+  throw new OperatingError(
+    'DATA_DIRECTORY',
+    `${place.directory} has a log of its own, as after a first start or a restore without --wal-dir. Omit that flag, ` +
+      `or move any ${given} aside and move ${own} there`,
+  );
 }
 
 /**

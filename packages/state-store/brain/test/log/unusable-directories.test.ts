@@ -1,5 +1,5 @@
 /** Tests on the real disk which directories a member and a restore refuse, and that they leave them unchanged. */
-import { mkdirSync, readdirSync, statSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, mkdirSync, readdirSync, renameSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { Readable } from 'node:stream';
 import t, { type Test } from 'tap';
@@ -79,6 +79,23 @@ t.test('no member starts after a failed restore, which can be repeated in place,
   t.equal(statSync(directory).ino, ino);
   for (const name of bystanders) t.ok(statSync(join(directory, name)).isFile());
   t.equal(await countKeys(), 1);
+});
+
+t.test('a first start does not delete what has the name of its identity file', async (t) => {
+  const { directory, countKeys } = await prepare(t, ['identity/key']);
+  await t.rejects(countKeys(), { code: 'DATA_MISSING' });
+  t.ok(existsSync(join(directory, 'identity/key')));
+});
+
+t.test("a restore does not delete a member's data that was put back after a failed restore", async (t) => {
+  const { directory, restore, countKeys } = await prepare(t, []);
+  await countKeys();
+  renameSync(directory, `${directory}.aside`);
+  await t.rejects(restore(), { code: 'SNAPSHOT_DAMAGED' });
+  cpSync(`${directory}.aside`, directory, { recursive: true });
+  const before = readdirSync(directory, { recursive: true });
+  await t.rejects(restore(), { code: 'DATA_DIRECTORY' });
+  t.strictSame(readdirSync(directory, { recursive: true }), before);
 });
 
 t.test('of two simultaneous restores into one directory, one succeeds', async (t) => {

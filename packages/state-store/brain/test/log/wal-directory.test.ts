@@ -43,4 +43,12 @@ t.test('a member keeps its log in --wal-dir, and never starts with only one of i
   const restored = { 'data-dir': at('new'), 'wal-dir': at('new/wal') };
   await restoreMember(settingsWith(restored), snapshot);
   t.equal(await countRuns(restored), 2, 'a restore uses --wal-dir too, even inside the data directory');
+
+  await restoreMember(settingsWith({ 'data-dir': at('again'), 'wal-dir': '' }), snapshot);
+  await t.rejects(
+    countRuns({ ...restored, 'data-dir': at('again') }),
+    { message: 'has a log of its own' },
+    'the log from before a restore is not replayed onto the restored state',
+  );
+  t.equal(await countRuns({ 'data-dir': at('again'), 'wal-dir': `${at('again')}/` }), 2);
 });
