@@ -1,9 +1,12 @@
-/** Tests how a store member's config file in etcd's YAML format is converted to flags. */
+/** Tests how a store member's config file in etcd's YAML format is converted to flags, and which flags it may replace. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { brainOptionTable } from '@flotilla/brain';
 import t from 'tap';
 import { flagsOfConfigFile } from '../dist/components/control-plane/brain-config-file.js';
+import { brain } from '../dist/components/control-plane/brain.js';
+import { startComponent } from '../dist/manager/component.js';
+import { componentContext } from './support/bench.ts';
 
 const read = (directory: string, text: string): readonly string[] => {
   const file = join(directory, 'etcd.conf.yml');
@@ -66,4 +69,27 @@ t.test('flagsOfConfigFile reports all problems of an invalid config file in one 
   t.throws(() => read(directory, 'name: "m1'), { code: 'CONFIG_INVALID' });
   t.throws(() => read(directory, '- a'), { code: 'CONFIG_INVALID', message: /not a mapping/ });
   t.throws(() => flagsOfConfigFile(join(directory, 'none'), brainOptionTable), { code: 'CONFIG_UNREADABLE' });
+});
+
+t.test('a config file may not replace a flag or variable that restricts access or places data', async (t) => {
+  const file = join(t.testdir(), 'etcd.conf.yml');
+  // The invalid timeout is noticed after the flags were compared, and keeps every member from starting.
+  const accepted = { message: /^--election-timeout/ };
+  const start = (text: string, argv: readonly string[], env = {}) => {
+    writeFileSync(file, `election-timeout: 5\n${text}`);
+    return startComponent(brain, { argv: [`--config-file=${file}`, ...argv] }, componentContext(undefined, { env }));
+  };
+  for (const flag of `data-dir=a wal-dir=a founded-marker=a name=a initial-cluster-state=existing client-cert-auth
+    trusted-ca-file=a peer-cert-allowed-cn=a peer-crl-file=a tls-min-version=TLS1.3 host-whitelist=a cors=a
+    enable-grpc-gateway=false auth-token-ttl=1 listen-peer-urls=https://a:1 discovery-cacert=a`.split(/\s+/)) {
+    await t.rejects(start('', [`--${flag}`]), { message: `would override --${flag.replace(/=.*/, '')} ` }, flag);
+  }
+  await t.rejects(start('listen-client-urls: http://0.0.0.0:2379', ['--listen-client-urls=http://localhost:2379']), {
+    message: 'would override --listen-client-urls',
+  });
+  const debian = { ETCD_NAME: 'host', ETCD_DATA_DIR: '/var/lib/etcd/default' };
+  await t.rejects(start('data-dir: /srv', [], debian), { code: 'INVALID_OPTIONS', message: /ETCD_DATA_DIR.*"\/srv"/ });
+  await t.rejects(start('data-dir: /srv', [], { ...debian, ETCD_DATA_DIR: '' }), accepted);
+  await t.rejects(start('name: a\ndata-dir: /var/lib/etcd/default/', [], debian), accepted);
+  await t.rejects(start('host-whitelist: a,b', ['--host-whitelist=b,a', '--wal-dir=', '--log-level=warn']), accepted);
 });

@@ -45,6 +45,7 @@ export {
   type BrainSettings,
   brainOptionTable,
   brainSettings,
+  protectiveFlags,
 } from './config/options.ts';
 export { recoverStore } from './recover.ts';
 export { restoreFromContent, restoreMember, saveKeys, saveSurvivor } from './restore.ts';

@@ -103,7 +103,15 @@ t.test('a flag that restricts access by certificate is refused if the member lis
     t.throws(() => parse(`allow-plaintext ${flag}`), { message: `--${nameOf(flag)} would keep nobody out` });
   }
   const onlyMetrics = `${tls} listen-client-urls=http://localhost:1 listen-metrics-urls=https://a:3`;
-  t.throws(() => parse(`${onlyMetrics} client-cert-auth`), { message: 'would keep nobody out' });
+  const onlyDials = `${tls} listen-peer-urls=http://localhost:2 initial-cluster=b=https://b:2`;
+  for (const [base, flags] of [
+    [onlyMetrics, 'client-cert-auth trusted-ca-file=a client-crl-file=a client-cert-allowed-hostname=a'],
+    [onlyDials, 'peer-client-cert-auth peer-crl-file=a peer-cert-allowed-cn=a peer-cert-allowed-hostname=a'],
+  ] as const) {
+    for (const flag of words(flags))
+      t.throws(() => parse(`${base} ${flag}`), { message: `--${nameOf(flag)} would keep nobody out` }, flag);
+  }
+  t.equal(parse(onlyDials).peerTls?.ca, 'a', 'the CA still verifies the peers that the member dials');
 });
 
 t.test('plaintext client and peer URLs beyond loopback need --allow-plaintext', async (t) => {

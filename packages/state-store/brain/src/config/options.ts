@@ -265,6 +265,29 @@ export const brainOptionTable = {
 
 export type BrainOptionValues = OptionValues<typeof brainOptionTable>;
 
+/** The flags that restrict access, place data or guard against its loss. Nothing may override them silently. */
+export const protectiveFlags: ReadonlySet<string> = new Set([
+  ...Object.keys(tlsOptionTable),
+  ...([
+    'data-dir',
+    'wal-dir',
+    'founded-marker',
+    'initial-cluster-state',
+    'listen-client-urls',
+    'listen-client-http-urls',
+    'listen-peer-urls',
+    'listen-metrics-urls',
+    'auth-token',
+    'auth-token-ttl',
+    'bcrypt-cost',
+    'enable-grpc-gateway',
+    'host-whitelist',
+    'cors',
+    'discovery-cacert',
+    'discovery-insecure-transport',
+  ] satisfies (keyof BrainOptionValues)[]),
+]);
+
 /** A member's validated configuration. */
 export interface BrainSettings extends MemberTlsSettings {
   readonly name: string;

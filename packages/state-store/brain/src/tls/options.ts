@@ -124,17 +124,25 @@ const peerFlags = [
   'peer-auto-tls',
 ] as const;
 
-/** Refuses the flags that restrict access by certificate if no connection would be checked against them. */
+/** Refuses the flags that restrict access by certificate if no client port, or no peer port, would check them. */
 function checkRestrictions(values: TlsOptionValues, { wanted, listens }: TlsContext, problems: string[]): void {
   for (const [isChecked, urls, flags] of [
-    [listens.clients, 'client', ['client-cert-auth']],
-    [wanted.clients, 'client', ['trusted-ca-file', 'client-crl-file', 'client-cert-allowed-hostname']],
-    [listens.peers, 'peer', ['peer-client-cert-auth', 'peer-crl-file']],
-    [wanted.peers, 'peer', ['peer-trusted-ca-file', 'peer-cert-allowed-cn', 'peer-cert-allowed-hostname']],
+    [
+      listens.clients,
+      'client',
+      ['client-cert-auth', 'trusted-ca-file', 'client-crl-file', 'client-cert-allowed-hostname'],
+    ],
+    [
+      listens.peers,
+      'peer',
+      ['peer-client-cert-auth', 'peer-crl-file', 'peer-cert-allowed-cn', 'peer-cert-allowed-hostname'],
+    ],
+    // A member that only dials https peers still needs their CA.
+    [wanted.peers, 'peer', ['peer-trusted-ca-file']],
   ] as const) {
     for (const flag of isChecked ? [] : givenOf(values, flags)) {
       problems.push(
-        `--${flag} would keep nobody out, because none of --listen-${urls}-urls is https: use https, or remove the flag`,
+        `--${flag} would keep nobody out of the store, because none of --listen-${urls}-urls is https: use https, or remove the flag`,
       );
     }
   }

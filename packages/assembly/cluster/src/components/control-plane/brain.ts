@@ -2,9 +2,25 @@
  * Defines the `flotilla brain` daemon, which runs one store member. It is configured like etcd: by flags, `ETCD_`
  * environment variables or a config file.
  */
+import { resolve } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
-import { type Logger, type OptionTable, endAfter, endAll, environmentName, parseOptions } from '@flotilla/base';
-import { type BrainOptionValues, brainOptionTable, brainSettings, serverVersion, startBrain } from '@flotilla/brain';
+import {
+  type Logger,
+  OperatingError,
+  type OptionTable,
+  endAfter,
+  endAll,
+  environmentName,
+  parseOptions,
+} from '@flotilla/base';
+import {
+  type BrainOptionValues,
+  brainOptionTable,
+  brainSettings,
+  protectiveFlags,
+  serverVersion,
+  startBrain,
+} from '@flotilla/brain';
 import type { ComponentContext, Daemon } from '../../manager/component.ts';
 import { tuneForStore } from '../v8-flags.ts';
 import { openLogOutputs } from './brain-log-outputs.ts';
@@ -15,7 +31,7 @@ const table = {
   'config-file': {
     kind: 'string',
     placeholder: 'PATH',
-    help: "Configuration file in etcd's YAML format; if set, it replaces all other flags and variables except --allow-plaintext",
+    help: "Configuration file in etcd's YAML format; if set, it replaces all other flags and variables except --allow-plaintext, and must agree with those that restrict access or place data",
   },
   ...brainOptionTable,
 } as const satisfies OptionTable;
@@ -27,10 +43,12 @@ export const brain: Daemon<typeof table> = {
   version: `etcd Version: ${serverVersion}\nThis is Flotilla's store, which implements the API of that version.`,
   async start({ 'config-file': file = '', ...flags }, context) {
     const values = file === '' ? flags : await readConfigFile(file, flags);
+    const replaced = findReplacedFlags({ flags, values });
+    rejectOverrides(file, replaced, values);
     const settings = brainSettings(values);
     const { logger, close: closeLog } = openLogOutputs(values, context.logger);
     warnAboutUnknownVariables(context.env, logger);
-    if (file !== '') warnAboutReplacedFlags({ flags, values }, logger);
+    if (replaced.length > 0) logger.warn('--config-file replaces these flags and their variables', { flags: replaced });
     const member = await startBrain({ settings, logger }).catch((error: unknown) => endAfter(error, [closeLog]));
     return { ...member, close: () => endAll([() => member.close(), closeLog]) };
   },
@@ -51,13 +69,33 @@ function warnAboutUnknownVariables(env: ComponentContext['env'], logger: Logger)
   if (variables.length > 0) logger.warn('ignoring unrecognized environment variables', { variables });
 }
 
-function warnAboutReplacedFlags(
-  { flags, values }: Readonly<Record<'flags' | 'values', Readonly<Record<string, unknown>>>>,
-  logger: Logger,
-): void {
+type Values = Readonly<Record<string, unknown>>;
+
+/** Returns the names of the given flags that have another value in `values`. */
+function findReplacedFlags({ flags, values }: Readonly<Record<'flags' | 'values', Values>>): readonly string[] {
   const options: OptionTable = brainOptionTable;
-  const replaced = Object.keys(flags).filter((name) =>
-    [options[name]?.default, values[name]].every((value) => !isDeepStrictEqual(value, flags[name])),
-  );
-  if (replaced.length > 0) logger.warn('--config-file replaces these flags and their variables', { flags: replaced });
+  return Object.entries(options).flatMap(([name, option]) => {
+    const normalize = (value: unknown): unknown => {
+      if (Array.isArray(value)) return new Set(value);
+      return option.placeholder === 'PATH' && typeof value === 'string' && value !== '' ? resolve(value) : value;
+    };
+    // Comparing by reference also notices a list that spells out its default, such as a URL on localhost.
+    const isGiven = flags[name] !== option.default && flags[name] !== '';
+    return isGiven && !isDeepStrictEqual(normalize(flags[name]), normalize(values[name])) ? [name] : [];
+  });
+}
+
+/** @throws OperatingError `INVALID_OPTIONS` if the file replaces a flag that restricts access or places data. */
+function rejectOverrides(file: string, replaced: readonly string[], values: Values): void {
+  // The default data directory is named after the member.
+  const namePlacesData = (values['data-dir'] ?? '') === '' && !replaced.includes('data-dir');
+  const problems = replaced
+    .filter((name) => protectiveFlags.has(name) || (name === 'name' && namePlacesData))
+    .map(
+      (name) =>
+        `${file} would override --${name} (${environmentName(envPrefix, name)}) with ` +
+        `${values[name] === undefined ? 'its default' : JSON.stringify(values[name])}. To use that value, as etcd ` +
+        'does, remove the flag or set the variable to an empty string. Otherwise, put your value into the file',
+    );
+  if (problems.length > 0) throw new OperatingError('INVALID_OPTIONS', problems.join('\n'));
 }
