@@ -1,7 +1,7 @@
 /**
- * Reads the upgrade fixtures in test/fixtures: store data directories that earlier versions wrote, each with a JSON
- * file that describes its contents. There is one fixture for each on-disk format, written when that format was
- * introduced, and one for each release whose data users may have. Create one with
+ * Reads the upgrade fixtures in test/fixtures: store data directories, with a JSON file that describes the contents of
+ * each one that a member can open. There is one fixture for each on-disk format, and one for each release whose data
+ * users may have. Create one with
  * `node dist-test/upgrade/make-fixture.js NAME`.
  */
 import { readdirSync } from 'node:fs';

@@ -1,12 +1,11 @@
-/**
- * Tests that a store member opens data directories from earlier versions with all their contents, and rejects data
- * directories from later versions.
- */
+/** Tests which data directories a store member opens with all their contents, and which it refuses. */
 import { spawnSync } from 'node:child_process';
-import { readFileSync, readdirSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { cpSync, mkdirSync, readFileSync, readdirSync, statSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import t, { type Test } from 'tap';
 import { crc32 } from '@flotilla/base';
+import { brainSettings, startBrain } from '@flotilla/brain';
 import { openDiskDatabase } from '@flotilla/store';
 import { type Contents, readStoreContents, fixtureNames, fixturePath, formatVersion, withMember } from './fixture.ts';
 
@@ -18,6 +17,13 @@ function unpacked(t: Test, name: string): string {
   return join(parent, 'data');
 }
 
+/** Returns every path below a directory, with the content of each file. */
+function readTree(directory: string): unknown {
+  return readdirSync(directory, { recursive: true, encoding: 'utf8' })
+    .map((name) => join(directory, name))
+    .map((path) => [path, statSync(path).isFile() && readFileSync(path, 'base64')]);
+}
+
 const formats = Array.from({ length: formatVersion }, (_, i) => `format-${i + 1}`);
 
 t.test("every version of the store's on-disk format has an upgrade fixture", (t) => {
@@ -26,21 +32,62 @@ t.test("every version of the store's on-disk format has an upgrade fixture", (t)
   t.end();
 });
 
-for (const name of fixtureNames) {
-  t.test(
-    `a store member opens the data directory of the fixture ${name} with all its contents, and can write to it`,
-    async (t) => {
-      const directory = unpacked(t, name);
-      const expected = JSON.parse(readFileSync(fixturePath(name, 'json'), 'utf8')) as Contents;
-      t.strictSame(await withMember(directory, readStoreContents), expected);
-      const written = await withMember(directory, async (client) => {
-        await client.kv.Put({ key: Buffer.from('later'), value: Buffer.from('written') });
-        return readStoreContents(client);
-      });
-      t.equal(written.revision, String(Number(expected.revision) + 1));
-      t.strictSame(await withMember(directory, readStoreContents), written, 'it goes on from there');
-    },
-  );
+/** Written by a development build, before data directories had identity files. */
+const withoutIdentity = 'dev-afe27f08';
+/** These are as old, but were given identity files by hand. They test only the formats of the log and the state. */
+const withAddedIdentity = new Set(['format-1', 'format-2']);
+
+t.test("a store member refuses an earlier development build's directory, unchanged, and says what to do", async (t) => {
+  const directory = unpacked(t, withoutIdentity);
+  const before = readTree(directory);
+  for (const isForced of [false, true]) {
+    const settings = brainSettings({
+      'data-dir': directory,
+      'listen-client-urls': ['https://127.0.0.1:0'],
+      'listen-peer-urls': ['http://127.0.0.1:0'],
+      'auto-tls': true,
+      'spare-log-segments': 1,
+      'force-new-cluster': isForced,
+    });
+    const message = /development build.*`etcdctl snapshot save FILE`.*`flotilla brain restore FILE --name=default /;
+    await t.rejects(startBrain({ settings }), { code: 'DATA_FORMAT', message });
+    t.strictSame(readTree(directory), before, 'nothing has changed');
+  }
+});
+
+t.test("`up` refuses an earlier development build's store, unchanged, and says what to do", async (t) => {
+  const original = unpacked(t, withoutIdentity);
+  const home = dirname(original);
+  const directory = join(home, 'state/old/brain/brain-1');
+  mkdirSync(directory, { recursive: true, mode: 0o700 });
+  cpSync(original, directory, { recursive: true });
+  const before = readTree(directory);
+  writeFileSync(join(home, 'old.yaml'), '{ name: old, runtime: process, brain: { members: 1, tls: false } }');
+  const command = fileURLToPath(new URL('../../packages/cli/bin/flotilla.js', import.meta.url));
+  const { status, stderr } = spawnSync(process.execPath, [command, 'up', '--config=old.yaml', '--state-dir=state'], {
+    cwd: home,
+    env: { HOME: home, PATH: process.env['PATH'] },
+    encoding: 'utf8',
+    timeout: 120_000,
+  });
+  t.equal(status, 1);
+  t.match(stderr, /development build.*`flotilla brain restore FILE --name=brain-1 /);
+  t.strictSame(readTree(directory), before, 'nothing has changed');
+});
+
+for (const name of fixtureNames.filter((one) => one !== withoutIdentity)) {
+  const what = withAddedIdentity.has(name) ? `${name}, with identity files added by hand,` : name;
+  t.test(`a store member reads all of the fixture ${what} and can write to it`, async (t) => {
+    const directory = unpacked(t, name);
+    const expected = JSON.parse(readFileSync(fixturePath(name, 'json'), 'utf8')) as Contents;
+    t.strictSame(await withMember(directory, readStoreContents), expected);
+    const written = await withMember(directory, async (client) => {
+      await client.kv.Put({ key: Buffer.from('later'), value: Buffer.from('written') });
+      return readStoreContents(client);
+    });
+    t.equal(written.revision, String(Number(expected.revision) + 1));
+    t.strictSame(await withMember(directory, readStoreContents), written, 'it goes on from there');
+  });
 }
 
 /**

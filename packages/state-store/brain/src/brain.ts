@@ -19,13 +19,13 @@ import {
 import { discoverMembers } from './bootstrap/discovery.ts';
 import { rejectLostData } from './bootstrap/founded-marker.ts';
 import { settleMembership } from './bootstrap/joining.ts';
+import { rejectUnidentifiedData } from './bootstrap/stored-membership.ts';
 import { openDisk } from './disk.ts';
 import { createShutdown } from './shutdown.ts';
 import { createGateway } from './gateway/gateway.ts';
 import { Access } from './http/access.ts';
 import { clientRequests } from './http/client-requests.ts';
 import { createRoutes } from './http/routes.ts';
-import { checkDataDirectory } from './log/data-directory.ts';
 import { startMember } from './member/member.ts';
 import { createBrainMetrics } from './metrics/metrics.ts';
 import { openPorts } from './ports.ts';
@@ -84,7 +84,7 @@ export async function startBrain(given: BrainOptions): Promise<Brain> {
   const metrics = createBrainMetrics({ extensive: extensiveMetrics, gatesOn: featureGates.on, slow });
   const servers = createServers(options.settings, { metrics, logger });
   // These checks come first, because self-signed certificates are written to the data directory.
-  await checkDataDirectory(options.files, options.settings.dataDir);
+  await rejectUnidentifiedData(options.settings, options.files);
   await rejectLostData(options.settings, options.files);
   const tls = await openMemberTls(options.settings, logger);
   const ports = await openPorts(options.settings, { servers, tls, peerListeners: options.peerListeners });
