@@ -44,7 +44,7 @@ export { catchingSeeds } from './mutants/catching-seeds.ts';
 export { type Catch, type Hunter, isMutantApplicable, seedsFor, startHunter } from './mutants/hunt.ts';
 export { type Mutant, mutants } from './mutants/mutants.ts';
 export { CatchingUp, type HealedDrives, type HealingBounds, type Walker, healingBounds } from './run/healing.ts';
-export type { RunReport } from './checks/run-report.ts';
+export type { RunReport } from './plan/run-report.ts';
 export { runSeed } from './run/run-seed.ts';
 export { type MarkCounts, type MarkName, Marks, markNames } from './environment/marks.ts';
 export { Drive } from './disk/drive.ts';

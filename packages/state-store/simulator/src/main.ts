@@ -4,7 +4,7 @@
  */
 import { availableParallelism } from 'node:os';
 import { runSeeds, seedsFrom } from './farm/farm.ts';
-import type { RunReport } from './checks/run-report.ts';
+import type { RunReport } from './plan/run-report.ts';
 import { runSeed } from './run/run-seed.ts';
 import { Marks, carelessMarkNames, markNames } from './environment/marks.ts';
 

@@ -13,7 +13,7 @@ import { Scheduler } from '../environment/scheduler.ts';
 import { Trace } from '../environment/trace.ts';
 import { Network } from '../network/network.ts';
 import { PeerPorts } from '../network/peers.ts';
-import type { RunReport } from '../checks/run-report.ts';
+import type { RunReport } from '../plan/run-report.ts';
 import { Invariant } from './invariant.ts';
 import { type Mishap, faults, interrupt, mistakes } from './mishaps.ts';
 import { followRemedies } from './recovery.ts';

@@ -5,7 +5,7 @@
 import { once } from 'node:events';
 import { availableParallelism } from 'node:os';
 import { Worker } from 'node:worker_threads';
-import type { Operator, RunReport } from '../checks/run-report.ts';
+import type { Operator, RunReport } from '../plan/run-report.ts';
 
 export interface FarmOptions {
   readonly seeds: readonly number[];

@@ -1,6 +1,6 @@
 /** The entry point of a worker thread of `runSeeds`. It runs each seed that it receives and posts the report back. */
 import { parentPort } from 'node:worker_threads';
-import type { Operator } from '../checks/run-report.ts';
+import type { Operator } from '../plan/run-report.ts';
 import { runSeed } from '../run/run-seed.ts';
 
 const port = parentPort;

@@ -10,7 +10,7 @@ import { spawn } from '@flotilla/base/child-process';
 import { seedsFrom } from '../farm/farm.ts';
 import { type Plan, drawPlan } from '../plan/plan.ts';
 import { Chance } from '../environment/chance.ts';
-import type { Operator } from '../checks/run-report.ts';
+import type { Operator } from '../plan/run-report.ts';
 import { bodyAround } from './dormant.ts';
 import type { Mutant, SeedTrait } from './mutants.ts';
 

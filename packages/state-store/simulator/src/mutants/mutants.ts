@@ -4,7 +4,7 @@
  */
 import type { ScenarioName } from '../plan/scenario-names.ts';
 import type { ProfileName } from '../plan/profiles.ts';
-import type { Operator } from '../checks/run-report.ts';
+import type { Operator } from '../plan/run-report.ts';
 
 export interface Mutant {
   readonly name: string;

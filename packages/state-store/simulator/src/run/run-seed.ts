@@ -39,7 +39,7 @@ import { PeerPorts } from '../network/peers.ts';
 import { type Plan, drawPlan } from '../plan/plan.ts';
 import { CatchingUp, healingBounds } from './healing.ts';
 import { Nemesis } from './nemesis.ts';
-import type { Operator, RunReport } from '../checks/run-report.ts';
+import type { Operator, RunReport } from '../plan/run-report.ts';
 import { Scenarios } from './scenarios.ts';
 
 const longestSafetyMs = 120_000;

@@ -1,6 +1,6 @@
 /** The kinds of simulator run, and the result of one. */
 import type { MarkCounts } from '../environment/marks.ts';
-import type { ProfileName } from '../plan/profiles.ts';
+import type { ProfileName } from './profiles.ts';
 
 /** A careful operator follows the manual. The mistakes of a careless one are in `careless/mishaps.ts`. */
 export type Operator = 'careful' | 'careless';
