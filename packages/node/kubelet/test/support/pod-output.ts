@@ -12,14 +12,17 @@ export async function runPod(
   spec: Partial<PodSpec> & Pick<PodSpec, 'containers'>,
 ): Promise<string> {
   await bench.createPod(name, { restartPolicy: 'Never', terminationGracePeriodSeconds: 0, ...spec });
-  return until(async () => {
+  const read = async (): Promise<string | undefined> => {
     const pod = await bench.pod(name);
     const { reason, message, containerStatuses } = pod?.status ?? {};
     const { waiting, terminated } = containerStatuses?.find((one) => one.name === 'main')?.state ?? {};
     if (reason !== undefined) return `${reason}: ${message}`;
     if (pod && isFinished(pod)) return terminated?.message ?? (await readContainerLog(bench, name));
     return waiting?.message ?? (await findEvent(bench, name, 'FailedCreatePodSandBox'));
-  });
+  };
+  // An empty log is a result too.
+  const { output } = await until(() => read().then((output) => output !== undefined && { output }));
+  return output;
 }
 
 /** Returns the message of the pod's Event with the given reason, or undefined if no such Event has been written yet. */

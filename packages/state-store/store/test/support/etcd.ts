@@ -59,9 +59,14 @@ export async function startEtcd(extraFlags: readonly string[] = [], snapshot?: s
   };
   const channel = openChannel({ target, maxReceiveBytes: largestMessageBytes, maxReconnectBackoffMs: 100 });
   try {
-    const maintenance = connectService(channel, maintenanceService);
-    const { version } = await maintenance.Status({}, { waitForReady: true, timeoutMs: 60_000 });
-    return { target, level: version.split('.', 2).join('.'), stop };
+    // etcd 3.7 answers Status only to a user once authentication is on, so any answer shows that it serves.
+    await connectService(channel, maintenanceService)
+      .Status({}, { waitForReady: true, timeoutMs: 60_000 })
+      .catch((error: unknown) => {
+        if (!String(error).includes('user name is empty')) throw error;
+      });
+    const { stdout } = await promisify(execFile)(binary, ['--version']);
+    return { target, level: /\d+\.\d+/.exec(stdout)?.[0] ?? '', stop };
   } catch (error) {
     await stop();
     throw error;

@@ -12,7 +12,7 @@ import {
   sleeperPid,
   startMachine,
   startSleeper,
-} from './machines.ts';
+} from '../machines/machines.ts';
 
 const skip = hostsMissing() || missingTools('etcd', 'etcdctl');
 
