@@ -31,7 +31,7 @@ import { toInitialMembership } from './cluster/membership.ts';
 import { createIdentityFile } from './identity/identity-file.ts';
 import { createIdentity } from './identity/identity.ts';
 import { type StatePlace, restoreDataDirectory } from './log/data-directory.ts';
-import { markIncarnation } from './log/restore-marker.ts';
+import { holdsOnlyLeftovers, markIncarnation } from './identity/restore-leftovers.ts';
 import { createSystemFiles } from './log/system-files.ts';
 import { type BrainSettings, checkInitialCluster } from './config/options.ts';
 import { openData, recoverMember } from './member/data.ts';
@@ -121,6 +121,7 @@ export function restoreFromContent(
       walDirectory: walDir,
       identity,
       openDatabase,
+      holdsOnlyLeftovers,
       openState: createState,
       onFailure: fail,
     },

@@ -21,7 +21,9 @@ export async function runPod(
     return waiting?.message ?? (await findEvent(bench, name, 'FailedCreatePodSandBox'));
   };
   // An empty log is a result too.
-  const { output } = await until(() => read().then((output) => output !== undefined && { output }));
+  const { output } = await until<{ output: string } | undefined>(() =>
+    read().then((output) => (output === undefined ? undefined : { output })),
+  );
   return output;
 }
 

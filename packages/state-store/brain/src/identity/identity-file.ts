@@ -10,7 +10,7 @@ import type { FileWrite, Files } from '../log/files.ts';
 import { dataCorruptError, dataMissingError } from '../log/startup-errors.ts';
 import { type Identity, isIdentity } from './identity.ts';
 
-interface Place {
+export interface Place {
   readonly files: Files;
   readonly directory: string;
 }

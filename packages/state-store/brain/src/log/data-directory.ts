@@ -24,7 +24,7 @@ import { type ReadLog, type RecoveredLog, type RecoveryOptions, readLog } from '
 import { type MemberIdentity, dataMissingError } from './startup-errors.ts';
 import { rejectOtherStores } from './other-stores.ts';
 import { rejectRemoved, removalMarkerName } from './removal.ts';
-import { holdsOnlyLeftovers, restoreMarkerName, unfinishedRestoreError, whileMarked } from './restore-marker.ts';
+import { restoreMarkerName, unfinishedRestoreError, whileMarked } from './restore-marker.ts';
 import { type LogPlace, logDirectoryOf, logName, prepareWalDirectory, rejectSecondLog } from './wal-directory.ts';
 import { type Witness, createWitness, openWitness, witnessName, witnessOwner, witnessPath } from './witness.ts';
 
@@ -83,7 +83,10 @@ export async function openDataDirectory<State>(options: DataDirectoryOptions<Sta
  * @throws OperatingError if the directory holds the data of a member or of another store.
  */
 export async function restoreDataDirectory<State, Result>(
-  options: DataDirectoryOptions<State> & { readonly openDatabase: OpenDatabase },
+  options: DataDirectoryOptions<State> & {
+    readonly openDatabase: OpenDatabase;
+    readonly holdsOnlyLeftovers: (place: LogPlace, names: readonly string[]) => Promise<boolean>;
+  },
   finish: (created: DataDirectory<State>) => Promise<Result>,
 ): Promise<Result> {
   const { files, directory, identity } = options;
@@ -91,7 +94,7 @@ export async function restoreDataDirectory<State, Result>(
   const names = await readable(files, directory);
   await rejectOtherStores(files, directory, { names, expected: 'a single member' });
   const found = memberNames.filter((name) => names.includes(name));
-  if (found.length > 0 && !(await holdsOnlyLeftovers(options, names))) {
+  if (found.length > 0 && !(await options.holdsOnlyLeftovers(options, names))) {
     const what = `the data directory ${directory} is not empty: it holds a member's data (${found.join(', ')})`;
     throw new OperatingError('DATA_DIRECTORY', `${what}. Move that aside, or use another --data-dir`);
   }

@@ -4,22 +4,17 @@
  * directory may be a mount point.
  */
 import { join } from 'node:path';
-import { OperatingError, errorCodeOf } from '@flotilla/base';
+import { OperatingError } from '@flotilla/base';
 import type { OpenDatabase } from '@flotilla/store';
-import { identityNames, readIdentity } from '../identity/identity-file.ts';
-import type { Incarnation } from '../identity/identity.ts';
 import type { Files } from './files.ts';
 import { acquireLock } from './process-lock.ts';
 
 export const restoreMarkerName = 'restoring';
 const lockName = 'restore-lock';
 
-interface Place {
+interface RestorePlace {
   readonly files: Files;
   readonly directory: string;
-}
-
-interface RestorePlace extends Place {
   readonly openDatabase: OpenDatabase;
 }
 
@@ -47,33 +42,6 @@ export async function whileMarked<T>(place: RestorePlace, restore: () => Promise
   } finally {
     await lock.close();
     await files.remove(join(directory, lockName));
-  }
-}
-
-/** Durably records in the marker which incarnation the restore creates. Call this before writing the identity. */
-export async function markIncarnation({ files, directory }: Place, incarnation: Incarnation): Promise<void> {
-  const file = await files.open(join(directory, restoreMarkerName), 'existing');
-  try {
-    await file.write([{ position: 0, bytes: Buffer.from(incarnation) }]);
-  } finally {
-    await file.close();
-  }
-}
-
-/**
- * True if the member's files in a directory come from an unfinished restore. The marker alone does not show that,
- * because an operator may have put the old data back beside it.
- * @param names the names in the directory
- */
-export async function holdsOnlyLeftovers(place: Place, names: readonly string[]): Promise<boolean> {
-  if (!names.includes(restoreMarkerName)) return false;
-  if (!identityNames.some((name) => names.includes(name))) return true;
-  const marker = Buffer.from((await place.files.read(join(place.directory, restoreMarkerName))) ?? []);
-  try {
-    return marker.includes((await readIdentity(place)).incarnation);
-  } catch (error) {
-    if (errorCodeOf(error) === 'DATA_CORRUPT') return marker.length > 0;
-    throw error;
   }
 }
 
