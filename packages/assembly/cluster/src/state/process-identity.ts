@@ -98,7 +98,7 @@ function statFields(pid: number): readonly string[] {
 
 function askPs(pid: number, column: string): string {
   // `ps` prints a start time in the caller's time zone and language, which may differ from one command to the next.
-  const env = { PATH: '/bin:/usr/bin', TZ: 'UTC0', LC_ALL: 'C' };
+  const env = { ...process.env, TZ: 'UTC0', LC_ALL: 'C' };
   const { code, stdout, stderr } = runProgramSync(['ps', '-o', column, '-p', String(pid)], { env });
   if (code !== 0) throw new Error(`ps found no process ${pid}: ${stderr}`);
   return stdout.trim();
