@@ -82,13 +82,19 @@ async function watchLiveView(
 }
 
 void t.test(
-  'without a terminal, the live view prints each change, and polls less often while nothing changes',
+  'without a terminal, the live view prints each change except the ordinary start of a pod, and polls less often while nothing changes',
   async (t) => {
     const api = await serveApi(t);
     let state = 'ready';
-    const steps = [() => api.put(pod('a'), pod('b')), ...idle(23), () => (state = 'waiting'), ...idle(1)];
+    const failed = (name: string) => pod(name, { status: { phase: 'Failed' } });
+    const steps = [
+      () => api.put(failed('a'), failed('b'), pod('starting')),
+      ...idle(23),
+      () => (state = 'waiting'),
+      ...idle(1),
+    ];
     const { lines, pictures, looks } = await watchLiveView(api, { state: () => state }, steps);
-    t.strictSame([lines, pictures], [['pod default/a: Pending\npod default/b: Pending'], []]);
+    t.strictSame([lines, pictures], [['pod default/a: Failed\npod default/b: Failed'], []]);
     t.strictSame(looks, [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 20, 25, 26]);
   },
 );
