@@ -1,6 +1,5 @@
 /** Follows the steps of "Moving a cluster of machines to etcd" in docs/interchange.md, with a real etcd. */
 import { configMaps, secrets } from '@flotilla/api';
-import { sized } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { type Hosts, hostsMissing, openHosts } from '../../hosts/hosts.ts';
 import { missingTools } from '../support/tools.ts';
@@ -65,9 +64,8 @@ void t.test(
       await machine.ready();
       return machine;
     };
-    const [servers, workers]: [Machine[], Machine[]] = [[a], []];
-    for (const name of sized({ small: [], full: ['b', 'c'] })) servers.push(await join(name, 'server'));
-    for (const name of sized({ small: [], full: ['w'] })) workers.push(await join(name, 'worker'));
+    const servers = [a, await join('b', 'server'), await join('c', 'server')];
+    const worker = await join('w', 'worker');
     await a.host.sh('flotilla certs etcd=192.0.2.1 --dir "$1"', `${hosts.directory}/certs`);
     const [stale, latest] = [`${hosts.directory}/stale.db`, `${hosts.directory}/latest.db`];
     await a.host.sh('flotilla brain convert "$(flotilla snapshot save)" --to-etcd "$1"', stale);
@@ -111,7 +109,7 @@ void t.test(
     await a.host.sh('flotilla delete pod sleeper-a');
     await eventually('the pod is gone', async () => !(await a.host.sh('flotilla get pods')).includes('sleeper'));
     const after = await adminClient(hosts, a);
-    for (const machine of [a, ...workers]) await startSleeper(after, machine);
+    for (const machine of [a, worker]) await startSleeper(after, machine);
     const { data } = await after.resource(configMaps).get({ namespace: 'kube-system', name: 'flotilla-status' });
     t.equal(data?.['members'], '[]', 'the old members are no longer reported');
   },
