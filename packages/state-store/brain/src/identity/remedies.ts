@@ -51,7 +51,8 @@ export function waitingRemedy(self: Self): string {
   return (
     'A new cluster needs a majority of its members, all empty or all restored from one snapshot, and no running member ' +
     'with older data. An existing cluster must confirm this member through a majority of its other voters. Start the ' +
-    'members that do not answer. To restore a backup or to begin anew, first stop every member and move each data ' +
+    'members that do not answer. If one runs but closes the connection, look for a rejected certificate in its log. ' +
+    'To restore a backup or to begin anew, first stop every member and move each data ' +
     `directory aside. ${replacement(self)}`
   );
 }
