@@ -19,6 +19,8 @@ done
 
 disk=$directory/disk
 mount -o loop "$directory/disk.img" "$disk"
+# The test runner's mounts would stay in the host's mount table, and look like traces of Flotilla.
+for path in /var/lib/cni /var/lib/flotilla; do ! mountpoint --quiet $path || umount --lazy $path; done
 mount --bind "$disk/lib" /var/lib
 mount --bind "$disk/log" /var/log
 mount -t overlay -o "lowerdir=/etc,upperdir=$disk/etc,workdir=$disk/work" overlay /etc
