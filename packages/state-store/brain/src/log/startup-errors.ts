@@ -41,7 +41,9 @@ export function foreignDirectoryError(path: string, found: MemberIdentity, wante
       : ['cluster', found.clusterId, wanted.clusterId];
   return new OperatingError(
     'DATA_FOREIGN',
-    `${path} belongs to ${subject} ${idText(foundId)}, not to ${subject} ${idText(wantedId)}: use another --data-dir, or put the right file back`,
+    `${path} belongs to ${subject} ${idText(foundId)}, not to ${subject} ${idText(wantedId)}: use another --data-dir, or put the right file back. ` +
+      'If the first start was interrupted, repeat it with the same --initial-… flags. Otherwise replace this member: run ' +
+      `\`etcdctl member remove\`, move its data directory aside, and run \`etcdctl member add\`. ${lostQuorumRemedy}`,
   );
 }
 
