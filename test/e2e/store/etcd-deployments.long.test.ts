@@ -59,7 +59,7 @@ interface Container {
   readonly probes: readonly string[];
 }
 
-/** What each chart passes to etcd for three replicas. Only the paths are changed. */
+/** The settings that each chart passes to etcd for three replicas. Only the paths are changed. */
 const charts: Readonly<Record<string, (given: { readonly pod: string; readonly tokenKey: string }) => Container>> = {
   Bitnami: ({ pod, tokenKey }) => ({
     env: {

@@ -37,7 +37,7 @@ export interface Daemon<Table extends OptionTable = OptionTable> {
   readonly flags: Table;
   /** Prefix of the environment variables that can be used instead of flags. Default: the environment is not read. */
   readonly envPrefix?: string;
-  /** What `--version` prints. Default: the daemon has no such flag. */
+  /** The output of `--version`. Default: the daemon has no such flag. */
   readonly version?: string;
   /**
    * Starts the daemon.

@@ -25,7 +25,7 @@ interface Entry {
 }
 
 interface Directory {
-  /** What precedes the name in the address of each entry. */
+  /** The bytes that precede the name in the address of each entry. */
   readonly prefix: Buffer;
   /** Identifies the mount that contains the directory. */
   readonly mount: string;

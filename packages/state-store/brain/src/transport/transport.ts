@@ -22,7 +22,7 @@ export interface LogPosition {
   readonly lastIndex: number;
 }
 
-/** What a member announces about its data on every connection. */
+/** The facts about its data that a member announces on every connection. */
 export interface Greeting extends LogPosition {
   /** The id of the history to which the member is admitted. */
   readonly history: string;

@@ -22,7 +22,7 @@ export interface EtcdDatabase {
   readonly chunks: AsyncIterable<Uint8Array>;
 }
 
-/** What is kept in memory of a snapshot: everything except the history itself. */
+/** The part of a snapshot that is kept in memory: everything except the history itself. */
 interface Survey {
   readonly head: Head;
   readonly rows: Readonly<Record<'lease' | 'user' | 'role' | 'auth', readonly Row[]>>;
