@@ -5,7 +5,7 @@
 import { join } from 'node:path';
 import { OperatingError } from '@flotilla/base';
 import type { Files } from './files.ts';
-import { idText } from './startup-errors.ts';
+import { idText, lostQuorumRemedy } from './startup-errors.ts';
 
 export const removalMarkerName = 'removed';
 
@@ -14,7 +14,7 @@ export function removedError(directory: string, memberId: bigint): OperatingErro
   return new OperatingError(
     'MEMBER_REMOVED',
     `the member ${idText(memberId)} has been permanently removed from the cluster: its data directory ${directory} can no longer ` +
-      'be used. To rejoin, move it away and add a new member, and start that with --initial-cluster-state=existing',
+      `be used. To rejoin, move it away and add a new member, and start that with --initial-cluster-state=existing. ${lostQuorumRemedy}`,
   );
 }
 
