@@ -103,6 +103,12 @@ export class Campaigning {
       this.#timer = undefined;
       return;
     }
+    // A candidate's backoff begins with its term. If a voter's began later, the same candidate would be first each time,
+    // even one whose log is too old to win.
+    if (this.isBackingOff && raft.term !== this.#term) {
+      this.#timer?.cancel();
+      this.#timer = undefined;
+    }
     if (this.#timer || this.#stopped || !this.#quorumConnected()) return;
     const isNewTerm = raft.term !== this.#term;
     if (isNewTerm) this.#leaderlessTerms++;

@@ -81,6 +81,24 @@ t.test('a write in progress does not delay a campaign if no other election has b
   t.equal(await voter.asksAfter(8), true);
 });
 
+t.test('a backoff counts from the latest term, so that a rival that cannot win does not starve a voter', async (t) => {
+  const voter = start(2n, [1n, 3n]);
+  const seeTerm = (term: number): void => {
+    voter.raft.step({ type: 'vote', from: 1n, to: 2n, term, lastIndex: 0, lastTerm: 0, transfer: false });
+    voter.campaigning.consider();
+  };
+  for (let term = 1; term <= 20; term++) {
+    seeTerm(term);
+    await voter.asksAfter(1000);
+  }
+  await voter.asksAfter(10_000);
+  seeTerm(21);
+  await voter.asksAfter(500);
+  seeTerm(22);
+  t.equal(await voter.asksAfter(2000), false);
+  t.equal(await voter.asksAfter(2500), true, 'the longest backoff has passed');
+});
+
 /**
  * Simulates three voters whose disk syncs take the given times, driven as in a real member.
  * @returns the seconds until all know a leader, or Infinity after a minute
