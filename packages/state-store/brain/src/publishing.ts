@@ -1,11 +1,14 @@
 /** Publishes a member's name and client URLs to the cluster. This is the member's first write after it starts. */
 import { errorMessageOf, sleep } from '@flotilla/base';
 import { etcdserverpb, fromUnsignedId } from '@flotilla/wire';
+import { lostQuorumRemedy } from './log/startup-errors.ts';
 import type { Member } from './member/member.ts';
 import type { MemberEnvironment } from './member/environment.ts';
 
 /** Milliseconds before a failed attempt to publish the member's URLs is retried. */
 const publishRetryMs = 200;
+const firstWarningMs = 10_000;
+const warningEveryMs = 60_000;
 
 /** Publishes this member's name and client URLs; resolves when that is committed and applied locally. */
 export async function publishMemberAttributes(given: {
@@ -22,13 +25,19 @@ export async function publishMemberAttributes(given: {
     peerURLs: [...self.peerUrls],
     clientURLs: [...clientUrls],
   }).finish();
+  const { clock, logger } = environment;
+  let warnAtMs = clock.monotonicMs() + firstWarningMs;
   while (!signal.aborted) {
     try {
       await member.proposals.submit('memberAttributes', body);
       return;
     } catch (error) {
-      environment.logger.debug("failed to publish this member's URLs; retrying", { reason: errorMessageOf(error) });
-      await sleep(environment.clock, publishRetryMs, signal);
+      logger.debug("failed to publish this member's URLs; retrying", { reason: errorMessageOf(error) });
+      if (member.isAdmitted && !member.leadership.known && clock.monotonicMs() >= warnAtMs) {
+        warnAtMs = clock.monotonicMs() + warningEveryMs;
+        logger.warn('waiting for a quorum', { remedy: `Start the members that are down. ${lostQuorumRemedy}` });
+      }
+      await sleep(clock, publishRetryMs, signal);
     }
   }
   throw new Error('the member stopped before it was ready');
