@@ -158,7 +158,7 @@ export async function rolledBackMembersAreStopped(t: Test, past: Past): Promise<
   const stopped = async (): Promise<void> => {
     const member = start(stage);
     t.equal(await member.exited, 1);
-    t.match(member.log.join('\n'), /its disk was rolled back\. Remove it from the cluster/);
+    t.match(member.log.join('\n'), /(its disk was rolled back|has lost its data).* run `etcdctl member remove /);
   };
   await stopped();
   await rm(victim.dataDir, { recursive: true });
