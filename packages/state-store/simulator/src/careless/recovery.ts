@@ -21,6 +21,8 @@ export async function followRemedies(site: Site): Promise<string | undefined> {
   }
   await site.until(settleMs, () => hosts.every(({ member, isReady }) => isReady && member?.leadership.known));
   let via = await findServing(site);
+  // The remedy for a lost quorum includes adding the other members again.
+  const hasLostQuorum = !via;
   if (!via) {
     if (!isAdvised(/--force-new-cluster/)) return 'the quorum is lost, and no member says what to do';
     via = await regainQuorum(site);
@@ -28,7 +30,7 @@ export async function followRemedies(site: Site): Promise<string | undefined> {
   }
   for (const host of await findOutsiders(site, via)) {
     const isOwnCluster = (await site.write(host)) !== undefined;
-    if (!isOwnCluster && !isAdvised(/member add|add a new member/))
+    if (!isOwnCluster && !hasLostQuorum && !isAdvised(/member add|add a new member/))
       return `no member says how to bring ${host.name} back`;
     if (!(await replace(site, { host, via }))) return `replacing ${host.name} did not help`;
   }

@@ -88,9 +88,9 @@ export class DiskLosses {
   #canBeSpared(machine: Machine): boolean {
     const { config } = this.#shared.ledger.membership.now;
     if (!machine.isSettled || !machine.isMember || isJoint(config) || this.lost) return false;
-    // No disk may be lost while a new member has not started yet. Such a member already weakens the quorum as a lost
-    // disk does, and it needs half of the voters to be up in order to learn its ID.
-    if (!this.#others(machine).every(({ hasBegun }) => hasBegun)) return false;
+    // No disk may be lost while a member has not been admitted yet. Such a member already weakens the quorum as a lost
+    // disk does, and its admission needs a majority of the other voters.
+    if (!this.#others(machine).every(({ wasAdmitted }) => wasAdmitted)) return false;
     const { length } = config.voters;
     if (length >= plentyVoters) return true;
     return this.#isQuiet(machine) && (length >= enoughVoters || !config.voters.includes(machine.id));

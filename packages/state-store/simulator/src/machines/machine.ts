@@ -60,6 +60,7 @@ export class Machine {
   readonly #flags: MachineOptions['flags'];
   #identity: Identity;
   #departure: Departure = 'none';
+  #wasAdmitted = false;
   #notBeforeMs = 0;
   /** True while the operator keeps the machine turned off. `start` does nothing in that time. */
   isHeld = false;
@@ -127,6 +128,11 @@ export class Machine {
     return this.#fate.faults;
   }
 
+  /** True once the member has been admitted. Until then it needs a majority of the other voters in order to start. */
+  get wasAdmitted(): boolean {
+    return this.#wasAdmitted || this.member?.isAdmitted === true;
+  }
+
   /** True if the member is running and has applied every membership change in its log. */
   get knowsNoChange(): boolean {
     return this.#run?.raft?.knowsNoChange === true;
@@ -158,10 +164,6 @@ export class Machine {
   /** True if the member knows its own member ID. */
   get isSettled(): boolean {
     return this.#identity !== 'unknown';
-  }
-
-  get hasBegun(): boolean {
-    return this.#identity === 'on disk';
   }
 
   get hasLeft(): boolean {
@@ -299,6 +301,7 @@ export class Machine {
     this.#markChangeUnderWay();
     if (run.receivesSnapshot) marks.hit('crash while a snapshot was received or installed');
     this.#note('is killed');
+    this.#wasAdmitted = this.wasAdmitted;
     this.#run = undefined;
     run.process.kill();
   }
@@ -316,6 +319,7 @@ export class Machine {
     this.#note('loses power');
     ports.dark.add(this.name);
     this.#run?.process.kill({ withoutAWord: true });
+    this.#wasAdmitted = this.wasAdmitted;
     this.#run = undefined;
     this.volume.losePower(this.#chance, marks);
   }
@@ -368,6 +372,7 @@ export class Machine {
       if (this.#run !== run) return;
       this.#note('has stopped');
       this.#runContext.marks.hit('stopped in good order');
+      this.#wasAdmitted = this.wasAdmitted;
       this.#run = undefined;
       run.process.kill();
       whenGone();

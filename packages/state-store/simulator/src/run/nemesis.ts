@@ -232,7 +232,11 @@ export class Nemesis {
 
   #mayLoseDisk(target: Machine): boolean {
     const isFirst = this.#lostDisk === undefined || this.#lostDisk === target;
-    return isFirst && this.#options.machines.length >= 3 && target.member !== undefined;
+    // A member that has not been admitted yet already weakens the quorum as a lost disk does.
+    const { machines } = this.#options;
+    return (
+      isFirst && machines.length >= 3 && machines.every(({ wasAdmitted }) => wasAdmitted) && target.member !== undefined
+    );
   }
 
   #pause(target: Machine, forMs: number): void {
