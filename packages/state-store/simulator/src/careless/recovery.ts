@@ -3,7 +3,7 @@
  * forced, only if some message has advised that. Afterwards all hosts must serve as one cluster.
  */
 import { type Host, readKeys } from './host.ts';
-import type { Site } from './site.ts';
+import { type Site, findMember } from './site.ts';
 
 const settleMs = 8000;
 const stepMs = 30_000;
@@ -28,7 +28,10 @@ export async function followRemedies(site: Site): Promise<string | undefined> {
     via = await regainQuorum(site);
     if (!via) return 'the remedy for a lost quorum did not help';
   }
-  for (const host of await findOutsiders(site, via)) {
+  // Dead members are replaced first, because a cluster that has one may refuse to grow.
+  const { member } = via;
+  const rank = (host: Host): number => (member && findMember(member, host) !== undefined ? 0 : 1);
+  for (const host of (await findOutsiders(site, via)).toSorted((a, b) => rank(a) - rank(b))) {
     const isOwnCluster = (await site.write(host)) !== undefined;
     if (!isOwnCluster && !hasLostQuorum && !isAdvised(/member add|add a new member/))
       return `no member says how to bring ${host.name} back`;

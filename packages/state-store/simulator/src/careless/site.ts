@@ -120,6 +120,6 @@ function listMembers(hosts: readonly Pick<Host, 'name' | 'url'>[]): string {
   return hosts.map(({ name, url }) => `${name}=${url}`).join();
 }
 
-function findMember({ machine }: Member, { url }: Host): bigint | undefined {
+export function findMember({ machine }: Member, { url }: Host): bigint | undefined {
   return [...machine.store.membership.members].find(([, { peerUrls }]) => peerUrls.includes(url))?.[0];
 }

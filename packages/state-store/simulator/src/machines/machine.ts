@@ -38,14 +38,6 @@ export interface MachineOptions {
 }
 
 /**
- * How far a member has got in establishing its identity. The state only moves down this list.
- * - `unknown`: the member is new and has not learned its ID yet
- * - `told`: the member knows its ID, from its flags or from half of the voters
- * - `on disk`: the member has run, and its ID is stored in its data directory
- */
-type Identity = 'unknown' | 'told' | 'on disk';
-
-/**
  * Whether and how a removed member has left the cluster. The state only moves down this list.
  * - `none`: the member was not removed, or has not learned of its removal
  * - `left`: the member has reported that it was removed
@@ -58,7 +50,7 @@ export class Machine {
   /** The member's settings. A new member learns some of them, such as its ID, when it joins. */
   settings: BrainSettings;
   readonly #flags: MachineOptions['flags'];
-  #identity: Identity;
+  #knowsId: boolean;
   #departure: Departure = 'none';
   #wasAdmitted = false;
   #notBeforeMs = 0;
@@ -80,7 +72,7 @@ export class Machine {
   constructor({ settings, driveSpeed, flags }: MachineOptions, chance: Chance, runContext: RunContext) {
     this.settings = settings;
     this.#flags = flags;
-    this.#identity = flags ? 'unknown' : 'told';
+    this.#knowsId = !flags;
     this.#chance = chance;
     this.#runContext = runContext;
     this.#background = Chance.about(runContext.seed, `the disk of ${settings.name}`);
@@ -163,7 +155,7 @@ export class Machine {
 
   /** True if the member knows its own member ID. */
   get isSettled(): boolean {
-    return this.#identity !== 'unknown';
+    return this.#knowsId;
   }
 
   get hasLeft(): boolean {
@@ -220,14 +212,13 @@ export class Machine {
     const { ports } = this.#runContext;
     const ask = (url: string): ReturnType<PeerPorts['ask']> => ports.ask(process, url);
     this.settings = await settleMembership(flags, { files: environment.files, ask });
-    if (this.#identity === 'unknown') this.#identity = 'told';
+    this.#knowsId = true;
     return await startMember(this.settings, environment);
   }
 
   #started(run: MemberRun, member: Member, environment: MemberEnvironment): void {
     this.#note(`runs from entry ${member.machine.store.appliedIndex}, revision ${member.machine.store.revision}`);
     run.member = member;
-    this.#identity = 'on disk';
     if (this.hasLeft) this.#runContext.verdict.violate(`${this.name} was removed, and starts again`);
     if (this.#fate.isDamaged) this.#runContext.marks.hit('damage survived');
     checkStart(this.name, member.machine.store, this.#runContext);
