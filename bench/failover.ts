@@ -8,7 +8,7 @@
  * etcd is installed, the standalone store alternates with a three-member etcd, and those rows report ratios.
  */
 import { until } from '@flotilla/base/test/support/until';
-import { type EtcdClient, createEtcdClient } from '@flotilla/etcd-client';
+import { type EtcdClient, createEtcdClient } from '@flotilla/store-client';
 import { type Cluster, startCluster } from '#e2e/support/cluster.js';
 import { isAlive } from '#e2e/support/processes.js';
 import { missingTools } from '#e2e/support/tools.js';

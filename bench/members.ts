@@ -9,7 +9,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { until } from '@flotilla/base/test/support/until';
-import { type EtcdClient, createEtcdClient } from '@flotilla/etcd-client';
+import { type EtcdClient, createEtcdClient } from '@flotilla/store-client';
 import { type StoreAccess, type Teardown, flotillaCommand } from '#e2e/support/cluster.js';
 
 /** The command that starts a store member. etcd-style flags are appended to `args`. */

@@ -5,7 +5,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { deployments } from '@flotilla/api';
 import { until } from '@flotilla/base/test/support/until';
-import { type EtcdClient, createEtcdClient } from '@flotilla/etcd-client';
+import { type EtcdClient, createEtcdClient } from '@flotilla/store-client';
 import { readProcessActivity } from '#e2e/support/processes.js';
 import { withScope } from '#e2e/support/scope.js';
 import type { Benchmark } from '../benchmark.ts';

@@ -4,7 +4,7 @@
  * see owners without their pods.
  */
 import { pods } from '@flotilla/api';
-import { prefixRange } from '@flotilla/etcd-client';
+import { prefixRange } from '@flotilla/store-client';
 import type { Clients } from '../scheduler/copies.ts';
 
 export const modelNamespace = 'model-namespace';

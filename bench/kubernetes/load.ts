@@ -7,7 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { deployments, leases, namespaces, nodes, pods } from '@flotilla/api';
 import { type ApiClient, isExpired, keyOf } from '@flotilla/api-client';
 import { errorMessageOf } from '@flotilla/base';
-import { createEtcdClient } from '@flotilla/etcd-client';
+import { createEtcdClient } from '@flotilla/store-client';
 import type { Cluster } from '#e2e/support/cluster.js';
 import { Connection } from '../api/connection.ts';
 import { checked } from '../api/load.ts';

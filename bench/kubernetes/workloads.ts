@@ -15,7 +15,7 @@ import {
   loadKubeconfig,
 } from '@flotilla/api-client';
 import { createTaskGroup } from '@flotilla/base';
-import { createEtcdClient, prefixRange } from '@flotilla/etcd-client';
+import { createEtcdClient, prefixRange } from '@flotilla/store-client';
 import { type Teardown, flotillaCommand } from '#e2e/support/cluster.js';
 import { type ControlPlane, type Program, startProgram } from './control-planes.ts';
 import { type Turn, reach } from './row.ts';

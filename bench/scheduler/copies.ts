@@ -6,7 +6,7 @@
 import { randomUUID } from 'node:crypto';
 import type { Kind, KubeObject } from '@flotilla/api';
 import { type ApiClient, keyOf } from '@flotilla/api-client';
-import { type EtcdClient, prefixRange } from '@flotilla/etcd-client';
+import { type EtcdClient, prefixRange } from '@flotilla/store-client';
 
 export interface Clients {
   readonly client: ApiClient;

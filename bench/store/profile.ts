@@ -11,7 +11,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { until } from '@flotilla/base/test/support/until';
-import { createEtcdClient } from '@flotilla/etcd-client';
+import { createEtcdClient } from '@flotilla/store-client';
 import type { Teardown } from '#e2e/support/cluster.js';
 import { isAlive } from '#e2e/support/processes.js';
 import { startMembers } from '../members.ts';

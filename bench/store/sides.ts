@@ -3,7 +3,7 @@
  * same flags and on the same disk. The store that is not being measured keeps running idle. Its heartbeats cost almost
  * nothing, whereas pausing its processes would trigger an election when they resume.
  */
-import { type EtcdClient, createEtcdClient } from '@flotilla/etcd-client';
+import { type EtcdClient, createEtcdClient } from '@flotilla/store-client';
 import type { Teardown } from '#e2e/support/cluster.js';
 import { type MemberCommand, type Store, etcd, flotillaBrain, startMembers, untilWhole } from '../members.ts';
 import type { SideName } from './row.ts';

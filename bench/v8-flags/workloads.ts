@@ -6,7 +6,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { deployments } from '@flotilla/api';
 import { type ApiClient, createApiClient, loadKubeconfig } from '@flotilla/api-client';
 import { until } from '@flotilla/base/test/support/until';
-import { createEtcdClient } from '@flotilla/etcd-client';
+import { createEtcdClient } from '@flotilla/store-client';
 import { type Teardown, longTimeouts, smallCluster, startCluster } from '#e2e/support/cluster.js';
 import { readProcessActivity } from '#e2e/support/processes.js';
 import type { Row } from '../benchmark.ts';

@@ -8,9 +8,9 @@ import { cp, mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createManualClock } from '@flotilla/base';
 import { until } from '@flotilla/base/test/support/until';
-import { brainSettings } from '@flotilla/brain';
+import { brainSettings } from '@flotilla/store-server';
 import { type Entry, encodeConfig } from '@flotilla/raft';
-import { createMemoryDatabases, createMemoryStateDirectory, hashState, openState } from '@flotilla/store';
+import { createMemoryDatabases, createMemoryStateDirectory, hashState, openState } from '@flotilla/mvcc';
 import {
   type ClusterPlan,
   type MemberPlan,
@@ -20,7 +20,7 @@ import {
   planCluster,
   spawnMember,
   stopProcess,
-} from '@flotilla/brain/test/support/cluster';
+} from '@flotilla/store-server/test/support/cluster';
 import { startAlone } from './lone-start.ts';
 
 /** Makes the log segments small, so that the log has several. */

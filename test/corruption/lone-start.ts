@@ -9,10 +9,10 @@ import {
   createBrainMetrics,
   createSystemFiles,
   startMember,
-} from '@flotilla/brain';
-import type { MemberPlan } from '@flotilla/brain/test/support/cluster';
+} from '@flotilla/store-server';
+import type { MemberPlan } from '@flotilla/store-server/test/support/cluster';
 import { type Entry, type RaftOptions, createRaft } from '@flotilla/raft';
-import { hashState } from '@flotilla/store';
+import { hashState } from '@flotilla/mvcc';
 
 export interface Started {
   readonly kind: 'started';

@@ -14,7 +14,7 @@ import {
   connect,
   spawnMember,
   stopProcess,
-} from '@flotilla/brain/test/support/cluster';
+} from '@flotilla/store-server/test/support/cluster';
 import { findContentEnd, deletion, filesUnder, flip } from './damage.ts';
 import { type Past, equalState } from './image.ts';
 

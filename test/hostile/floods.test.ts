@@ -8,7 +8,7 @@ import type { ClientHttp2Session } from 'node:http2';
 import { type Socket, connect as connectTcp } from 'node:net';
 import { reportMeasurement } from '@flotilla/base/test/support/measurements';
 import t, { type Test } from 'tap';
-import { connect } from '@flotilla/brain/test/support/cluster';
+import { connect } from '@flotilla/store-server/test/support/cluster';
 import { etcdserverpb } from '@flotilla/wire';
 import { framed, openSession } from './raw-calls.ts';
 import { type Victim, startVictim } from './target-member.ts';

@@ -13,7 +13,7 @@ import t, { type Test } from 'tap';
 import { startCluster } from '@flotilla/apiserver/test/support/cluster';
 import { dialTcp, silentLogger, systemClock } from '@flotilla/base';
 import { retainedBytes } from '@flotilla/base/test/support/retained-bytes';
-import { planCluster, startAll } from '@flotilla/brain/test/support/cluster';
+import { planCluster, startAll } from '@flotilla/store-server/test/support/cluster';
 import { floodsOfClients, sendFlood } from '@flotilla/wire/test/support/client-floods';
 import { type Fields, FrameType, putFields } from '@flotilla/wire/test/support/raw-client';
 import { sampledTests } from '@flotilla/base/test/support/test-run';

@@ -6,7 +6,7 @@ import { reportMeasurement } from '@flotilla/base/test/support/measurements';
 import t from 'tap';
 import { seededRandomness } from '@flotilla/base';
 import { seed, sized } from '@flotilla/base/test/support/test-run';
-import { gatewayRoutes } from '@flotilla/brain';
+import { gatewayRoutes } from '@flotilla/store-server';
 import {
   type Method,
   authService,

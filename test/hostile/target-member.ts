@@ -13,7 +13,7 @@ import {
   planCluster,
   spawnMember,
   stopProcess,
-} from '@flotilla/brain/test/support/cluster';
+} from '@flotilla/store-server/test/support/cluster';
 import { flotillaCommand } from '../e2e/support/cluster.ts';
 import type { MemoryAnswer } from './memory-hook.ts';
 

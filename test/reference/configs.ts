@@ -3,7 +3,7 @@
  * files.
  */
 import { type OptionTable, isRecord, parseOptions } from '@flotilla/base';
-import { brainOptionTable } from '@flotilla/brain';
+import { brainOptionTable } from '@flotilla/store-server';
 import { kubeletOptions } from '@flotilla/kubelet';
 import { brainConfigKeys } from '../../packages/assembly/cluster/dist/components/control-plane/brain-config-file.js';
 import { kubeletConfigKeys } from '../../packages/assembly/cluster/dist/components/node/kubelet-config-file.js';

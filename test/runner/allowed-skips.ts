@@ -23,7 +23,7 @@ export const allowedSkips: readonly AllowedSkips[] = [
   {
     reason: fullSize,
     tests: {
-      'brain/test/cluster/failover.long.test.ts': [
+      'store-server/test/cluster/failover.long.test.ts': [
         'a member that restarts under write load needs only one snapshot, and then catches up from the log',
         'a lease still expires after the leader is killed, but not before its TTL has passed',
       ],

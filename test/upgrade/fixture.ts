@@ -6,8 +6,8 @@
  */
 import { readdirSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import { type BrainOptionValues, brainSettings, startBrain } from '@flotilla/brain';
-import { connect } from '@flotilla/brain/test/support/cluster';
+import { type BrainOptionValues, brainSettings, startBrain } from '@flotilla/store-server';
+import { connect } from '@flotilla/store-server/test/support/cluster';
 import { type KeyRow, toKeyRow } from '@flotilla/simulator';
 import { fromId, toId } from '@flotilla/wire';
 

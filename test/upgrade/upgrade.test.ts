@@ -5,8 +5,8 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import t, { type Test } from 'tap';
 import { crc32 } from '@flotilla/base';
-import { brainSettings, startBrain } from '@flotilla/brain';
-import { openDiskDatabase } from '@flotilla/store';
+import { brainSettings, startBrain } from '@flotilla/store-server';
+import { openDiskDatabase } from '@flotilla/mvcc';
 import { type Contents, readStoreContents, fixtureNames, fixturePath, formatVersion, withMember } from './fixture.ts';
 
 /** Unpacks a fixture into a temporary directory, and returns the path of its data directory. */

@@ -7,7 +7,7 @@
  * also through the restarted follower.
  */
 import { setTimeout as delay } from 'node:timers/promises';
-import { createEtcdClient } from '@flotilla/etcd-client';
+import { createEtcdClient } from '@flotilla/store-client';
 import type { Teardown } from '#e2e/support/cluster.js';
 import { readProcessMemory } from '../../proc.ts';
 import { keyCount, loadMillion, prefix, prefixEnd } from '../load/million-keys.ts';

@@ -212,8 +212,8 @@ mkdirSync(`${outdir}.new`);
 const threads = {
   ...options,
   entryPoints: {
-    'file-thread': 'packages/state-store/brain/dist/log/file-thread.js',
-    'bcrypt-thread': 'packages/state-store/brain/dist/auth/bcrypt-thread.js',
+    'file-thread': 'packages/state-store/store-server/dist/log/file-thread.js',
+    'bcrypt-thread': 'packages/state-store/store-server/dist/auth/bcrypt-thread.js',
     'zstd-thread': 'packages/node/oci/dist/layers/zstd-thread.js',
     'certificate-thread': 'packages/assembly/cluster/dist/pki/certificate-thread.js',
     'renewal-thread': 'packages/control-plane/api-client/dist/renewal/renewal-thread.js',
@@ -245,7 +245,7 @@ const libraries = [
 ].map((entryPoints) => ({ ...script, entryPoints }));
 /** The modules that programs import from the package. */
 const publicEntries = {
-  brain: 'packages/state-store/brain/dist/embedded/start-brain',
+  brain: 'packages/state-store/store-server/dist/embedded/start-brain',
   client: 'packages/sdk/dist/client',
   cluster: 'packages/sdk/dist/cluster',
 };

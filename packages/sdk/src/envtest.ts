@@ -27,7 +27,7 @@ import {
 } from '@flotilla/cluster/ephemeral';
 import { openStoreClient } from '@flotilla/cluster/observe';
 import { unknownControllers } from '@flotilla/controllers';
-import { CompactedError, type EtcdClient, prefixRange } from '@flotilla/etcd-client';
+import { CompactedError, type EtcdClient, prefixRange } from '@flotilla/store-client';
 
 const table = {
   ...apiServer.flags,

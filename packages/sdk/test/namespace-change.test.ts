@@ -1,7 +1,7 @@
 /** Tests `untilNamespaceChanges`, which envtest's API server awaits before it starts its namespace controller. */
-import { startBrain } from '@flotilla/brain/embedded';
+import { startBrain } from '@flotilla/store-server/embedded';
 import { untilNamespaceChanges } from '@flotilla/sdk/envtest';
-import { createEtcdClient } from '@flotilla/etcd-client';
+import { createEtcdClient } from '@flotilla/store-client';
 import t from 'tap';
 
 t.test(

@@ -1,5 +1,5 @@
 /** Manages the clients' connections to the store members, whose set changes during a chaos round. */
-import { type TestClient, createTestClient } from '@flotilla/brain/test/support/cluster';
+import { type TestClient, createTestClient } from '@flotilla/store-server/test/support/cluster';
 import { openChannel, largestMessageBytes } from '@flotilla/wire';
 import type { ChannelTarget } from '../network/network.ts';
 import type { Stage } from '../testbed/testbed.ts';

@@ -11,7 +11,7 @@ import {
   txnOutput,
   txnRequest,
 } from '@flotilla/simulator';
-import type { TestClient } from '@flotilla/brain/test/support/cluster';
+import type { TestClient } from '@flotilla/store-server/test/support/cluster';
 import { callTimeoutMs } from './attempts.ts';
 
 /**

@@ -1,6 +1,6 @@
 /** Chaos clients that grant and renew leases, and record until when the store guaranteed each lease. */
 import { leaseName, rangeRequest } from '@flotilla/simulator';
-import type { TestClient } from '@flotilla/brain/test/support/cluster';
+import type { TestClient } from '@flotilla/store-server/test/support/cluster';
 import { RpcError, clampInteger, fromId } from '@flotilla/wire';
 import { attempt, callTimeoutMs, insistently } from './attempts.ts';
 import { call } from './calls.ts';

@@ -2,7 +2,7 @@
  * The interface of the network between store members, which the testbed (`Stage`) uses. It has two implementations: TCP
  * proxies on loopback, and network namespaces.
  */
-import type { BrainOptionValues } from '@flotilla/brain';
+import type { BrainOptionValues } from '@flotilla/store-server';
 import type { ChannelOptions } from '@flotilla/wire';
 
 export type ChannelTarget = Pick<ChannelOptions, 'target' | 'tls'>;

@@ -5,7 +5,7 @@
 import { reportMeasurement } from '@flotilla/base/test/support/measurements';
 import { sized } from '@flotilla/base/test/support/test-run';
 import { until } from '@flotilla/base/test/support/until';
-import { type EtcdClient, createEtcdClient, prefixRange } from '@flotilla/etcd-client';
+import { type EtcdClient, createEtcdClient, prefixRange } from '@flotilla/store-client';
 import type { Test } from 'tap';
 import type { Cluster } from '../support/cluster.ts';
 import { leadingBrain } from '../support/objects.ts';

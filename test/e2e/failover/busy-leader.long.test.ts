@@ -8,7 +8,7 @@ import { fileURLToPath } from 'node:url';
 import { leases } from '@flotilla/api';
 import { createApiClient, loadKubeconfig, unlessNotFound } from '@flotilla/api-client';
 import { until } from '@flotilla/base/test/support/until';
-import { createEtcdClient, prefixRange } from '@flotilla/etcd-client';
+import { createEtcdClient, prefixRange } from '@flotilla/store-client';
 import t, { type Test } from 'tap';
 import { smallCluster, startCluster } from '../support/cluster.ts';
 import type { CandidateSettings, Order, Report } from './busy-candidate.ts';

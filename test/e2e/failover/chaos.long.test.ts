@@ -9,7 +9,7 @@ import { dirname, join } from 'node:path';
 import { configMaps, leases, microTimestamp, namespaces } from '@flotilla/api';
 import { createApiClient, createLeaderElector, loadKubeconfig } from '@flotilla/api-client';
 import { until } from '@flotilla/base/test/support/until';
-import { createEtcdClient, prefixRange } from '@flotilla/etcd-client';
+import { createEtcdClient, prefixRange } from '@flotilla/store-client';
 import t from 'tap';
 import { flotillaCommand, startCluster } from '../support/cluster.ts';
 import { unprivilegedUser } from '../support/unprivileged.ts';

@@ -14,7 +14,7 @@ import {
   isLeaderFenced,
   loadKubeconfig,
 } from '@flotilla/api-client';
-import { createEtcdClient } from '@flotilla/etcd-client';
+import { createEtcdClient } from '@flotilla/store-client';
 import t from 'tap';
 import { type Cluster, type Teardown, startCluster } from '../support/cluster.ts';
 import { startHoldingProxy } from './holding-proxy.ts';

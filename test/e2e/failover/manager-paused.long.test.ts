@@ -8,7 +8,7 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { timeoutMs, until } from '@flotilla/base/test/support/until';
-import { createEtcdClient, prefixRange } from '@flotilla/etcd-client';
+import { createEtcdClient, prefixRange } from '@flotilla/store-client';
 import t, { type Test } from 'tap';
 import { type Cluster, smallCluster, startCluster } from '../support/cluster.ts';
 import { startHoldingProxy } from './holding-proxy.ts';

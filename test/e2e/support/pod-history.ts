@@ -2,7 +2,7 @@
  * A record of every pod that was created in a cluster. It comes from a watch on the store itself, so it includes
  * short-lived pods that a cache or a list could miss.
  */
-import { createEtcdClient, prefixRange } from '@flotilla/etcd-client';
+import { createEtcdClient, prefixRange } from '@flotilla/store-client';
 import type { Cluster, Teardown } from './cluster.ts';
 
 export interface PodHistory {

@@ -4,7 +4,7 @@
  * long the store was unavailable.
  */
 import { errorCodeOf, markHandled } from '@flotilla/base';
-import type { EtcdClient } from '@flotilla/etcd-client';
+import type { EtcdClient } from '@flotilla/store-client';
 
 export interface WriteStream {
   /** Keys whose writes were acknowledged, in order. */

@@ -7,7 +7,7 @@ import { Agent, request } from 'node:https';
 import type { Kind } from '@flotilla/api';
 import { startCluster } from '@flotilla/apiserver/test/support/cluster';
 import { until } from '@flotilla/base/test/support/until';
-import { createEtcdClient } from '@flotilla/etcd-client';
+import { createEtcdClient } from '@flotilla/store-client';
 import { definition, grownKind } from './custom-kind.ts';
 
 export interface Call {

@@ -1,7 +1,7 @@
 /** Tests how a store member's config file in etcd's YAML format is converted to flags, and which flags it may replace. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { brainOptionTable } from '@flotilla/brain';
+import { brainOptionTable } from '@flotilla/store-server';
 import t from 'tap';
 import { flagsOfConfigFile } from '../dist/components/control-plane/brain-config-file.js';
 import { brain } from '../dist/components/control-plane/brain.js';

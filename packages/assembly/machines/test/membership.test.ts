@@ -1,5 +1,5 @@
 /** Tests the rules for promoting and removing store members, and the description of the store's fault tolerance. */
-import type { Member } from '@flotilla/etcd-client';
+import type { Member } from '@flotilla/store-client';
 import t from 'tap';
 import { faultTolerance, promotionsDue, removalProblem } from '../dist/membership/voters.js';
 

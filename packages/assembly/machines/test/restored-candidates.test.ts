@@ -1,5 +1,5 @@
 /** Tests that a restore revokes the leases of the old cluster's leader election candidates. */
-import { startBrain } from '@flotilla/brain/embedded';
+import { startBrain } from '@flotilla/store-server/embedded';
 import { openStoreClient } from '@flotilla/cluster/observe';
 import t from 'tap';
 import { revokeRestoredCandidates } from '../dist/backup/new-store.js';

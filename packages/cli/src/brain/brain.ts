@@ -11,7 +11,7 @@ import {
   recoverStore,
   restoreMember,
   snapshotStatus,
-} from '@flotilla/brain';
+} from '@flotilla/store-server';
 import { sizeText } from '../terminal/units.ts';
 
 const environment = { env: process.env, envPrefix: 'ETCD_' };

@@ -5,7 +5,7 @@
  * cluster.
  */
 import { decodeUtf8 } from '@flotilla/base';
-import { type EtcdClient, type KeyValue, type Operation, prefixRange } from '@flotilla/etcd-client';
+import { type EtcdClient, type KeyValue, type Operation, prefixRange } from '@flotilla/store-client';
 
 const objects = prefixRange('/registry/');
 const ofThePresent = /^[/]registry[/](events[/]|leases[/]kube-)/;

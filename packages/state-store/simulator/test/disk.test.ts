@@ -3,7 +3,7 @@
  * real one.
  */
 import { seededRandomness } from '@flotilla/base';
-import { stateDatabaseSuite } from '@flotilla/store/test/support/state-database-suite';
+import { stateDatabaseSuite } from '@flotilla/mvcc/test/support/state-database-suite';
 import {
   Chance,
   Drive,

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { errorCodeOf, seededRandomness, silentLogger as logger } from '@flotilla/base';
-import { brainSettings, openDataDirectory, restoreFromContent, saveKeys } from '@flotilla/brain';
+import { brainSettings, openDataDirectory, restoreFromContent, saveKeys } from '@flotilla/store-server';
 import {
   Chance,
   Drive,
@@ -16,7 +16,7 @@ import {
   createSimulatedFiles,
   createStateDirectory,
 } from '@flotilla/simulator';
-import { openState } from '@flotilla/store';
+import { openState } from '@flotilla/mvcc';
 import t from 'tap';
 
 const settings = brainSettings({ 'data-dir': '/data' });

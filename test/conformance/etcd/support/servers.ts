@@ -10,7 +10,7 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { makeRamDirectory } from '@flotilla/base/test/support/ram-disk';
 import { until } from '@flotilla/base/test/support/until';
-import { type Brain, type BrainOptionValues, brainSettings, startBrain } from '@flotilla/brain';
+import { type Brain, type BrainOptionValues, brainSettings, startBrain } from '@flotilla/store-server';
 import { type ChannelTls, connectService, kvService, maintenanceService, openChannel } from '@flotilla/wire';
 import { reservePorts } from '@flotilla/wire/test/support/reserve-ports';
 

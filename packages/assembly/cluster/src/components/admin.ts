@@ -5,7 +5,7 @@
 import { readFileSync } from 'node:fs';
 import { createRenewableClient } from '@flotilla/api-client';
 import { followKubeconfig, loadKubeconfig } from '@flotilla/base/kubeconfig';
-import { type EtcdClient, createEtcdClient } from '@flotilla/etcd-client';
+import { type EtcdClient, createEtcdClient } from '@flotilla/store-client';
 import type { StoreTlsFiles } from '../spec.ts';
 import type { AdminClients, Component } from '../manager/component.ts';
 

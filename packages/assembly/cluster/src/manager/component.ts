@@ -18,7 +18,7 @@ import {
   logLevels,
   parseOptions,
 } from '@flotilla/base';
-import type { EtcdClient } from '@flotilla/etcd-client';
+import type { EtcdClient } from '@flotilla/store-client';
 import type { Acceptor } from '@flotilla/network';
 import type { IngressRoutes, NetworkNode } from '@flotilla/runtime';
 import type { Accept } from './hand-over.ts';

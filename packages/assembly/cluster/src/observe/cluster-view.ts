@@ -2,7 +2,7 @@
 import { type ElectionStatus, type Node, type Pod, isReady, nodes, podSummary, pods } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
 import { timeoutSignal, withAnySignal } from '@flotilla/base';
-import type { EtcdClient } from '@flotilla/etcd-client';
+import type { EtcdClient } from '@flotilla/store-client';
 import type { AdminClients } from '../manager/component.ts';
 import { type ElectionReader, readElections } from './elections.ts';
 

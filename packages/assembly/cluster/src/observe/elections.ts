@@ -2,7 +2,7 @@
 import type { ElectionReport, ElectionStatus } from '@flotilla/api';
 import { openRestConnection, readText } from '@flotilla/api-client/rest';
 import { type Clock, OperatingError, sleep } from '@flotilla/base';
-import { prefixRange } from '@flotilla/etcd-client';
+import { prefixRange } from '@flotilla/store-client';
 import type { AdminClients } from '../manager/component.ts';
 
 export interface ElectionReader {

@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { OperatingError, isRecord, errorMessageOf } from '@flotilla/base';
 import { anyList, anyNumber, anyText, checkDocument, openRecord, optional } from '@flotilla/base/schema';
-import { snapshotStatus } from '@flotilla/brain';
+import { snapshotStatus } from '@flotilla/store-server';
 import { type ClusterSettings, type StateDirectory, clusterKeyFiles, writeKeyFile } from '@flotilla/cluster';
 import { type Archive, type Members, type Unpacking, readArchive } from './archive.ts';
 

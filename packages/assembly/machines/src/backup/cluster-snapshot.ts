@@ -6,7 +6,7 @@ import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { assert } from '@flotilla/base';
 import { type StateDirectory, readMachineRecord } from '@flotilla/cluster';
-import type { EtcdClient } from '@flotilla/etcd-client';
+import type { EtcdClient } from '@flotilla/store-client';
 import { removeTree } from '@flotilla/linux';
 import type { Members } from './archive.ts';
 import { type BackupManifest, gatherMembers, snapshotName } from './backup-file.ts';

@@ -5,8 +5,8 @@
 import { randomUUID } from 'node:crypto';
 import { cp } from 'node:fs/promises';
 import { errorCodeOf, silentLogger as logger } from '@flotilla/base';
-import { brainSettings, restoreMember, saveKeys, saveSurvivor } from '@flotilla/brain';
-import { type EtcdClient, type KeyValue, prefixRange } from '@flotilla/etcd-client';
+import { brainSettings, restoreMember, saveKeys, saveSurvivor } from '@flotilla/store-server';
+import { type EtcdClient, type KeyValue, prefixRange } from '@flotilla/store-client';
 import { removeTree } from '@flotilla/linux';
 
 /**

@@ -4,8 +4,8 @@ import { dirname } from 'node:path';
 import { configMaps } from '@flotilla/api';
 import { type ApiClient, unlessNotFound } from '@flotilla/api-client';
 import { OperatingError, durationMs, writeFileDurably } from '@flotilla/base';
-import { snapshotStatus } from '@flotilla/brain';
-import type { EtcdClient } from '@flotilla/etcd-client';
+import { snapshotStatus } from '@flotilla/store-server';
+import type { EtcdClient } from '@flotilla/store-client';
 import { snapshotSchedule } from '../trust/objects.ts';
 import type { Snapshot } from './snapshot-files.ts';
 

@@ -5,7 +5,7 @@
  */
 import { createTaskGroup, errorMessageOf, sleep, timeoutSignal } from '@flotilla/base';
 import { type Component, requireProvided, readMachineRecord, stateDirectoryAt } from '@flotilla/cluster';
-import type { EtcdClient } from '@flotilla/etcd-client';
+import type { EtcdClient } from '@flotilla/store-client';
 import { type BackupRecords, allRecords, readRecords } from '../backup/schedule/records.ts';
 import { msUntilDue, needsCleanup } from '../backup/schedule/timing.ts';
 

@@ -2,7 +2,7 @@
  * This component publishes the status of the store's members. Only the server whose member is the leader publishes it.
  */
 import { type Component, type StoreTlsFiles, requireProvided } from '@flotilla/cluster';
-import type { Member, MemberStatus } from '@flotilla/etcd-client';
+import type { Member, MemberStatus } from '@flotilla/store-client';
 import { type MemberStatuses, openMemberStatuses } from '../membership/member-statuses.ts';
 import type { StoreAdmin } from '../membership/members.ts';
 import { publishStatusReport } from '../trust/objects.ts';

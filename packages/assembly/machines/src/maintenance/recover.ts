@@ -7,7 +7,7 @@
 import { existsSync, renameSync, rmSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { OperatingError, errorCodeOf, errorMessageOf, syncDirectory } from '@flotilla/base';
-import { removeSpareSegments, snapshotStatus } from '@flotilla/brain';
+import { removeSpareSegments, snapshotStatus } from '@flotilla/store-server';
 import { type MachineRecord, writeMachineRecord } from '@flotilla/cluster';
 import { removeTree } from '@flotilla/linux';
 import { createStore, snapshotOfStopped } from '../backup/new-store.ts';

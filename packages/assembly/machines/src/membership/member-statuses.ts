@@ -4,7 +4,7 @@
  */
 import type { StoreTlsFiles } from '@flotilla/cluster';
 import { openStoreClient } from '@flotilla/cluster/observe';
-import type { EtcdClient, Member, MemberStatus } from '@flotilla/etcd-client';
+import type { EtcdClient, Member, MemberStatus } from '@flotilla/store-client';
 
 export interface MemberStatuses {
   /** Returns the status of each member, or undefined for a member that does not respond. Calls must not overlap. */

@@ -5,7 +5,7 @@
  */
 import { type Clock, OperatingError, errorCodeOf, sleep } from '@flotilla/base';
 import type { StoreTlsFiles } from '@flotilla/cluster';
-import { type EtcdClient, type Member, prefixRange } from '@flotilla/etcd-client';
+import { type EtcdClient, type Member, prefixRange } from '@flotilla/store-client';
 import { openMemberStatuses } from './member-statuses.ts';
 import { promotionsDue, removalProblem, votingMembers } from './voters.ts';
 

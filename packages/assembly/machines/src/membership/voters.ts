@@ -2,7 +2,7 @@
  * Contains the pure functions that decide when store members in a cluster of machines are promoted to voters, and when
  * they may be removed.
  */
-import type { Member } from '@flotilla/etcd-client';
+import type { Member } from '@flotilla/store-client';
 
 /**
  * The voter counts that promotions aim for. They are odd, because an even number of voters tolerates no more failures

@@ -5,7 +5,7 @@
  */
 import { join } from 'node:path';
 import { errorMessageOf, syncDirectory } from '@flotilla/base';
-import { snapshotStatus } from '@flotilla/brain';
+import { snapshotStatus } from '@flotilla/store-server';
 import { type MachineRecord, readRunning } from '@flotilla/cluster';
 import { openStoreClient } from '@flotilla/cluster/observe';
 import { withScratch } from '../backup/cluster-snapshot.ts';

@@ -2,7 +2,7 @@
 import { errorMessageOf } from '@flotilla/base';
 import type { MachineRecord } from '@flotilla/cluster';
 import { openStoreClient } from '@flotilla/cluster/observe';
-import { prefixRange } from '@flotilla/etcd-client';
+import { prefixRange } from '@flotilla/store-client';
 import type { MachineContext } from '../context.ts';
 import type { Datastore } from '../datastore.ts';
 import { overlappingRanges } from '../system/addresses.ts';

@@ -12,7 +12,7 @@ import { type ApiClient, createMemoryServer } from '@flotilla/api-client';
 import { createManualClock } from '@flotilla/base';
 import { until } from '@flotilla/base/test/support/until';
 import { writeMachineRecord } from '@flotilla/cluster';
-import type { EtcdClient } from '@flotilla/etcd-client';
+import type { EtcdClient } from '@flotilla/store-client';
 import { describeFailure } from '@flotilla/linux/test/support/bench';
 import t, { type Test } from 'tap';
 import { WebSocketServer } from 'ws';

@@ -6,7 +6,7 @@ import { buffer } from 'node:stream/consumers';
 import { configMaps } from '@flotilla/api';
 import { createMemoryServer } from '@flotilla/api-client';
 import { writeMachineRecord } from '@flotilla/cluster';
-import type { EtcdClient } from '@flotilla/etcd-client';
+import type { EtcdClient } from '@flotilla/store-client';
 import { createDirectory, describeFailure } from '@flotilla/linux/test/support/bench';
 import { Encrypter } from 'age-encryption';
 import t from 'tap';

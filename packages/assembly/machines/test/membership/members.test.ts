@@ -5,7 +5,7 @@ import { configMaps } from '@flotilla/api';
 import { createMemoryServer } from '@flotilla/api-client';
 import { OperatingError } from '@flotilla/base';
 import { writeMachineRecord } from '@flotilla/cluster';
-import type { EtcdClient, Member } from '@flotilla/etcd-client';
+import type { EtcdClient, Member } from '@flotilla/store-client';
 import { describeFailure } from '@flotilla/linux/test/support/bench';
 import t from 'tap';
 import { observeMembers } from '../../dist/components/store-report.js';

@@ -6,8 +6,8 @@ import { until } from '@flotilla/base/test/support/until';
 import { onOwnMachine, sh, standIn } from '@flotilla/linux/test/support/own-machine';
 import { existsSync, readdirSync, statSync, statfsSync } from 'node:fs';
 import { parseOptions, systemClock } from '@flotilla/base';
-import { brainOptionTable, brainSettings, startBrain } from '@flotilla/brain';
-import { createEtcdClient, prefixRange } from '@flotilla/etcd-client';
+import { brainOptionTable, brainSettings, startBrain } from '@flotilla/store-server';
+import { createEtcdClient, prefixRange } from '@flotilla/store-client';
 import { createRecordingLogger, override, startScript } from '@flotilla/linux/test/support/bench';
 import t, { type Test } from 'tap';
 

@@ -1,6 +1,6 @@
 /** Provides an in-memory, single-member store for tests. */
-import { startBrain } from '@flotilla/brain/embedded';
-import { type EtcdClient, createEtcdClient, prefixRange } from '@flotilla/etcd-client';
+import { startBrain } from '@flotilla/store-server/embedded';
+import { type EtcdClient, createEtcdClient, prefixRange } from '@flotilla/store-client';
 import type { Test } from 'tap';
 
 export async function startStore(t: Test): Promise<EtcdClient> {

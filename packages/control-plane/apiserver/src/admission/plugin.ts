@@ -15,7 +15,7 @@ import {
   namespaces,
   notFound,
 } from '@flotilla/api';
-import type { Operation } from '@flotilla/etcd-client';
+import type { Operation } from '@flotilla/store-client';
 import type { User } from '../request/user.ts';
 import type { Guard } from '../store/guard.ts';
 

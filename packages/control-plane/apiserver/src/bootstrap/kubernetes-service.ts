@@ -7,7 +7,7 @@
 import { randomUUID } from 'node:crypto';
 import { type KubeObject, type Service, applyPatchType, isReason } from '@flotilla/api';
 import { type Clock, type Logger, allEnded, errorMessageOf, sleep } from '@flotilla/base';
-import { type EtcdClient, prefixRange } from '@flotilla/etcd-client';
+import { type EtcdClient, prefixRange } from '@flotilla/store-client';
 import { type StoreWatch, changesBelow } from '../cache/store-watch.ts';
 import type { HealthCheck } from '../discovery/health.ts';
 import type { AddressRange } from '../registry/services/address-range.ts';

@@ -1,7 +1,7 @@
 /** Implements consistent reads from the watch cache, by waiting until the cache is as fresh as a read requires. */
 import { type GroupResource, resourceVersionTooLarge, serverTimeout } from '@flotilla/api';
 import { timeoutSignal } from '@flotilla/base';
-import type { EtcdClient } from '@flotilla/etcd-client';
+import type { EtcdClient } from '@flotilla/store-client';
 import type { KindCache } from './kind-cache.ts';
 
 /** How long a read waits for the cache to catch up. kube-apiserver uses the same value. */

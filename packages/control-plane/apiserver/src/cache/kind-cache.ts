@@ -24,7 +24,7 @@ import {
   unlessAborted,
 } from '@flotilla/base';
 import type { Resource } from '@flotilla/api';
-import { type EtcdClient, type KeyValue, prefixRange } from '@flotilla/etcd-client';
+import { type EtcdClient, type KeyValue, prefixRange } from '@flotilla/store-client';
 import type { DecryptedKeyValue } from '../store/decrypted.ts';
 import { CacheEvent, type Selects, type WatchItem } from './cache-event.ts';
 import type { WindowLimits } from './event-window.ts';

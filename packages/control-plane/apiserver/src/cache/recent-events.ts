@@ -4,7 +4,7 @@
  * them and the window has capacity. This lets clients resume their watches on an API server that has just started.
  */
 import { type Logger, OperatingError, errorMessageOf, timeoutSignal } from '@flotilla/base';
-import { CompactedError, type EtcdClient, type KeyValue, type WatchEvent, allKeys } from '@flotilla/etcd-client';
+import { CompactedError, type EtcdClient, type KeyValue, type WatchEvent, allKeys } from '@flotilla/store-client';
 import { CacheEvent } from './cache-event.ts';
 import { type EventWindow, type WindowOptions, createEventWindow } from './event-window.ts';
 import type { Version } from './version.ts';

@@ -8,7 +8,7 @@
  * same event loop iteration.
  */
 import { type Logger, assert } from '@flotilla/base';
-import { type EtcdClient, CompactedError, type KeyValue, type WatchBatch, allKeys } from '@flotilla/etcd-client';
+import { type EtcdClient, CompactedError, type KeyValue, type WatchBatch, allKeys } from '@flotilla/store-client';
 
 /** One change of a key. */
 export interface StoreChange {

@@ -2,7 +2,7 @@
  * Reads objects from the store or the cache in the form that write operations need: parsed, and with their revision.
  */
 import { type KubeObject, type Resource, deepEqual } from '@flotilla/api';
-import type { EtcdClient } from '@flotilla/etcd-client';
+import type { EtcdClient } from '@flotilla/store-client';
 import type { KindCache } from './kind-cache.ts';
 import { currentObject, decodeStored, parseVersion, withRevision } from './version.ts';
 import type { DecryptedKeyValue } from '../store/decrypted.ts';

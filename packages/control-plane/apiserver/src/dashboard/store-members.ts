@@ -1,7 +1,7 @@
 /** Collects the status of each store member for the dashboard. */
 import type { StoreMember, StoreMembers } from '@flotilla/api';
 import { errorMessageOf } from '@flotilla/base';
-import type { EtcdClient, MemberStatus } from '@flotilla/etcd-client';
+import type { EtcdClient, MemberStatus } from '@flotilla/store-client';
 
 /** Timeout for a member's status request. A member that does not respond in time is shown as down. */
 const timeoutMs = 2_000;

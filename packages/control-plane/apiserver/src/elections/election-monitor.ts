@@ -10,7 +10,7 @@
  */
 import { type ElectionReport, type Lease, builtinElections, leases } from '@flotilla/api';
 import { type Clock, type Logger, errorMessageOf, sleep } from '@flotilla/base';
-import { type EtcdClient, type KeyValue, prefixRange } from '@flotilla/etcd-client';
+import { type EtcdClient, type KeyValue, prefixRange } from '@flotilla/store-client';
 import { type StoreChange, type StoreWatch, decodeStoreKey } from '../cache/store-watch.ts';
 import { storedObject } from '../cache/stored-object.ts';
 import {

@@ -18,7 +18,7 @@
  */
 import { type GroupResource, badRequest, forbidden, leaderFenced } from '@flotilla/api';
 import { decodeUtf8, memoizeRecent } from '@flotilla/base';
-import { type KeyValue, prefixRange } from '@flotilla/etcd-client';
+import { type KeyValue, prefixRange } from '@flotilla/store-client';
 import { controllerAccounts, controllerManager } from '../authorization/bootstrap/bindings.ts';
 import { type Requester, electionIdentity } from '../request/user.ts';
 import type { Guard } from '../store/guard.ts';

@@ -4,7 +4,7 @@
  *
  * The limits apply per user. All ServiceAccounts of a namespace count as one user.
  */
-import { type EtcdClient, prefixRange } from '@flotilla/etcd-client';
+import { type EtcdClient, prefixRange } from '@flotilla/store-client';
 import { RpcError, StatusCode } from '@flotilla/wire';
 import { decodeStoreKey } from '../cache/store-watch.ts';
 import { electionPrefix, electionsPrefix, lastWinnersPrefix, parseCandidateKey } from './keys.ts';

@@ -15,7 +15,7 @@ import type {
   TxnResponse,
   Watch,
   WatchBatch,
-} from '@flotilla/etcd-client';
+} from '@flotilla/store-client';
 import { type DecryptedKeyValue, unexpectedPlaintext } from '../store/decrypted.ts';
 import { type EncryptionRules, standsFor } from './configuration.ts';
 import type { Provider } from './providers.ts';

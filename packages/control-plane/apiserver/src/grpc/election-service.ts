@@ -5,7 +5,7 @@
  * token (see fence.ts).
  */
 import { decodeUtf8 } from '@flotilla/base';
-import { type EtcdClient, type KeyValue, type RangeResponse, prefixRange } from '@flotilla/etcd-client';
+import { type EtcdClient, type KeyValue, type RangeResponse, prefixRange } from '@flotilla/store-client';
 import {
   type CallContext,
   type Handlers,

@@ -2,7 +2,7 @@
  * `flotilla.v1.Lease`: etcd's lease API, implemented on the store's leases. A lease belongs to the identity that
  * granted it. The owner is recorded in the store, so that any API server can check it.
  */
-import { type EtcdClient, type ResponseHeader, prefixRange } from '@flotilla/etcd-client';
+import { type EtcdClient, type ResponseHeader, prefixRange } from '@flotilla/store-client';
 import {
   type CallContext,
   type Handlers,

@@ -3,7 +3,7 @@
  * addresses in the same transaction as the write, and Events are attached to a lease so that they expire.
  */
 import type { KubeObject } from '@flotilla/api';
-import type { Operation } from '@flotilla/etcd-client';
+import type { Operation } from '@flotilla/store-client';
 import type { Guard } from '../store/guard.ts';
 
 /**

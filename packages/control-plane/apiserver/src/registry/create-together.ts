@@ -4,7 +4,7 @@
  */
 import { type Kind, type KubeObject, newUid, timestamp } from '@flotilla/api';
 import type { Clock, Randomness } from '@flotilla/base';
-import type { EtcdClient } from '@flotilla/etcd-client';
+import type { EtcdClient } from '@flotilla/store-client';
 import { encodeStored } from '../cache/version.ts';
 import { objectKey } from '../store/keys.ts';
 

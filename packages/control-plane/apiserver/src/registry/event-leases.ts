@@ -4,7 +4,7 @@
  * extended by that reuse time.
  */
 import type { Clock } from '@flotilla/base';
-import type { EtcdClient } from '@flotilla/etcd-client';
+import type { EtcdClient } from '@flotilla/store-client';
 
 /** Maximum number of objects that are attached to one lease. */
 const objectsPerLease = 1_000;

@@ -14,7 +14,7 @@ import {
   groupResourceOf,
   unknownResource,
 } from '@flotilla/api';
-import type { EtcdClient } from '@flotilla/etcd-client';
+import type { EtcdClient } from '@flotilla/store-client';
 import type { KindCache } from '../cache/kind-cache.ts';
 import { versionToObject } from '../cache/version.ts';
 import type { Guard } from '../store/guard.ts';

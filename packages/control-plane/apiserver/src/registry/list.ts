@@ -16,7 +16,7 @@
  */
 import { ApiError, type Target, badRequest, expired, resourceVersionTooLarge } from '@flotilla/api';
 import { errorCodeOf, unlessAborted } from '@flotilla/base';
-import { CompactedError, type EtcdClient, prefixRange } from '@flotilla/etcd-client';
+import { CompactedError, type EtcdClient, prefixRange } from '@flotilla/store-client';
 import type { Selects } from '../cache/cache-event.ts';
 import type { KindCache } from '../cache/kind-cache.ts';
 import { type Version, ifDecodable, parseVersion, storedVersion } from '../cache/version.ts';

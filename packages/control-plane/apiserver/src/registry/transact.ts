@@ -5,7 +5,7 @@
  * store's version before the error is returned.
  */
 import { type KubeObject, type Target, conflict, deepEqual, objectModified, groupResourceOf } from '@flotilla/api';
-import type { EtcdClient, Operation } from '@flotilla/etcd-client';
+import type { EtcdClient, Operation } from '@flotilla/store-client';
 import type { KindCache } from '../cache/kind-cache.ts';
 import { type Draft, createDraft, withRevision } from '../cache/version.ts';
 import { fenceGuards } from '../elections/fence.ts';

@@ -16,7 +16,7 @@ import {
   groupResourceOf,
   storedIfUnchanged,
 } from '@flotilla/api';
-import type { EtcdClient } from '@flotilla/etcd-client';
+import type { EtcdClient } from '@flotilla/store-client';
 import type { Admission } from '../admission/admission.ts';
 import type { ClusterReaders } from '../admission/cluster-reader.ts';
 import type { AdmissionAttributes, Reservation } from '../admission/plugin.ts';

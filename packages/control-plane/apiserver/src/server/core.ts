@@ -22,7 +22,7 @@ import {
   systemRandomness,
 } from '@flotilla/base';
 import { Metrics } from '@flotilla/base/metrics';
-import { type EtcdClient, createEtcdClient } from '@flotilla/etcd-client';
+import { type EtcdClient, createEtcdClient } from '@flotilla/store-client';
 import { type Admission, admissionChain } from '../admission/admission.ts';
 import { clusterReaders } from '../admission/cluster-reader.ts';
 import { admissionMetrics } from '../admission/metrics.ts';

@@ -12,7 +12,7 @@ import type {
   Operation,
   OperationResponse,
   TxnRequest,
-} from '@flotilla/etcd-client';
+} from '@flotilla/store-client';
 import type { Guard } from './guard.ts';
 
 export interface Write {

@@ -7,7 +7,7 @@
  * in a loop could fill the store's quota within five minutes and block all writes.
  */
 import { type Clock, type Logger, errorMessageOf, sleep } from '@flotilla/base';
-import type { EtcdClient } from '@flotilla/etcd-client';
+import type { EtcdClient } from '@flotilla/store-client';
 
 const compactKey = 'compact_rev_key';
 const sizeCheckMs = 5_000;

@@ -1,6 +1,6 @@
 /** Defines the type of a stored value after decryption, and the check for values that could not be decrypted. */
 import { OperatingError } from '@flotilla/base';
-import type { KeyValue } from '@flotilla/etcd-client';
+import type { KeyValue } from '@flotilla/store-client';
 
 export interface DecryptedKeyValue extends KeyValue {
   /**

@@ -4,7 +4,7 @@
  * free. If the transaction fails, each guard uses the reads of the failure branch to determine whether it was the
  * cause.
  */
-import type { Compare, KeyValue, RangeRequest } from '@flotilla/etcd-client';
+import type { Compare, KeyValue, RangeRequest } from '@flotilla/store-client';
 
 /** The outcome of a guard in a failed transaction. */
 export type Verdict =

@@ -5,7 +5,7 @@
 import { type LiveKinds, type Resource, servesVerb } from '@flotilla/api';
 import { type Clock, createTtlCache } from '@flotilla/base';
 import { type Metric, buildGauge } from '@flotilla/base/metrics';
-import { type EtcdClient, prefixRange } from '@flotilla/etcd-client';
+import { type EtcdClient, prefixRange } from '@flotilla/store-client';
 
 interface Dependencies {
   readonly client: EtcdClient;

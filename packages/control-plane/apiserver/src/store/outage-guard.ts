@@ -4,7 +4,7 @@
  * affected.
  */
 import { OperatingError, errorMessageOf } from '@flotilla/base';
-import type { EtcdClient, Kv } from '@flotilla/etcd-client';
+import type { EtcdClient, Kv } from '@flotilla/store-client';
 
 /**
  * The number of consecutive failed checks that count as an outage. A single timeout may be caused by a leader election

@@ -2,7 +2,7 @@
  * Tests the limits on store leases and election candidacies. They are not API objects, so they need separate limits.
  */
 import { until } from '@flotilla/base/test/support/until';
-import { createEtcdClient, prefixRange } from '@flotilla/etcd-client';
+import { createEtcdClient, prefixRange } from '@flotilla/store-client';
 import { StatusCode, clampInteger, isRpcError } from '@flotilla/wire';
 import t, { type Test } from 'tap';
 import { startCluster } from '../support/cluster.ts';

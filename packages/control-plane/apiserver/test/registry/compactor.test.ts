@@ -1,7 +1,7 @@
 /** Tests the compactor, with which API servers discard old revisions from the store. */
 import { type Clock, createManualClock, silentLogger } from '@flotilla/base';
 import { until } from '@flotilla/base/test/support/until';
-import { createEtcdClient } from '@flotilla/etcd-client';
+import { createEtcdClient } from '@flotilla/store-client';
 import t from 'tap';
 import { runCompactor } from '../../dist/store/compactor.js';
 import { startCluster } from '../support/cluster.ts';

@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import t from 'tap';
 import { type ApiServerOptions, apiServerOptionTable, apiServerOptions } from '@flotilla/apiserver';
 import { parseOptions } from '@flotilla/base';
-import { createEtcdClient } from '@flotilla/etcd-client';
+import { createEtcdClient } from '@flotilla/store-client';
 import { createAuthority } from '../support/certificates.ts';
 import { startCluster } from '../support/cluster.ts';
 import { configMap, configMaps } from '../support/objects.ts';

@@ -4,7 +4,7 @@
  */
 import { markHandled } from '@flotilla/base';
 import { until } from '@flotilla/base/test/support/until';
-import { createEtcdClient } from '@flotilla/etcd-client';
+import { createEtcdClient } from '@flotilla/store-client';
 import { RpcError, StatusCode, toSafeInteger } from '@flotilla/wire';
 import t, { type Test } from 'tap';
 import { parseJson, startCluster } from '../support/cluster.ts';

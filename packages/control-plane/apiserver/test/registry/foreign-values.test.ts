@@ -3,7 +3,7 @@
  * were recorded from Kubernetes 1.34.3.
  */
 import { readFileSync } from 'node:fs';
-import { createEtcdClient } from '@flotilla/etcd-client';
+import { createEtcdClient } from '@flotilla/store-client';
 import t from 'tap';
 import { startCluster } from '../support/cluster.ts';
 import { configMap, configMaps } from '../support/objects.ts';

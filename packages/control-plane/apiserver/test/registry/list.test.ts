@@ -1,6 +1,6 @@
 /** Tests list requests: pagination, resourceVersion semantics, consistency across API servers, and selectors. */
 import { builtinKinds } from '@flotilla/api';
-import { createEtcdClient, prefixRange } from '@flotilla/etcd-client';
+import { createEtcdClient, prefixRange } from '@flotilla/store-client';
 import * as fc from 'fast-check';
 import t from 'tap';
 import { type Json, startCluster } from '../support/cluster.ts';

@@ -1,6 +1,6 @@
 /** Tests how the API server allocates, releases and repairs the cluster IPs and node ports of Services. */
 import { until } from '@flotilla/base/test/support/until';
-import { createEtcdClient, prefixRange } from '@flotilla/etcd-client';
+import { createEtcdClient, prefixRange } from '@flotilla/store-client';
 import type { Service } from '@flotilla/api';
 import t from 'tap';
 import { type Response, startCluster } from '../support/cluster.ts';

@@ -2,7 +2,7 @@
  * Tests the write requests of the REST API: create, update, patch and delete, including subresources, dry runs and
  * finalizers.
  */
-import { createEtcdClient } from '@flotilla/etcd-client';
+import { createEtcdClient } from '@flotilla/store-client';
 import t from 'tap';
 import { parseJson, startCluster } from '../support/cluster.ts';
 import { configMap, configMaps, deployment, deployments, pod, pods } from '../support/objects.ts';

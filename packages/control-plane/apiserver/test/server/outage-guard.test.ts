@@ -1,6 +1,6 @@
 /** Tests the outage guard, which makes calls to the store fail fast while the store is unavailable. */
 import { errorCodeOf } from '@flotilla/base';
-import type { EtcdClient } from '@flotilla/etcd-client';
+import type { EtcdClient } from '@flotilla/store-client';
 import t from 'tap';
 import { guardAgainstOutage } from '../../dist/store/outage-guard.js';
 

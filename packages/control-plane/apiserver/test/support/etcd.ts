@@ -10,7 +10,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import process from 'node:process';
 import { fileURLToPath } from 'node:url';
-import { createEtcdClient } from '@flotilla/etcd-client';
+import { createEtcdClient } from '@flotilla/store-client';
 import { reservePort } from '@flotilla/wire/test/support/reserve-ports';
 
 export interface TestEtcd {

@@ -2,7 +2,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { configMaps } from '@flotilla/api';
 import { createManualClock, seededRandomness, silentLogger } from '@flotilla/base';
-import type { EtcdClient, KeyValue } from '@flotilla/etcd-client';
+import type { EtcdClient, KeyValue } from '@flotilla/store-client';
 import t, { type Test } from 'tap';
 import { KindCache } from '../../dist/cache/kind-cache.js';
 import type { StoreChange } from '../../dist/cache/store-watch.js';

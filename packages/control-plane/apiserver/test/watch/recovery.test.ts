@@ -2,7 +2,7 @@
 import { EventEmitter, once } from 'node:events';
 import { silentLogger } from '@flotilla/base';
 import { until } from '@flotilla/base/test/support/until';
-import { createEtcdClient } from '@flotilla/etcd-client';
+import { createEtcdClient } from '@flotilla/store-client';
 import t from 'tap';
 import { type Response, startCluster } from '../support/cluster.ts';
 import { cuttable } from '../support/cut.ts';

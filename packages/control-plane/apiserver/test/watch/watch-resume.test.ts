@@ -4,7 +4,7 @@
  */
 import { EventEmitter, once } from 'node:events';
 import { silentLogger, systemClock } from '@flotilla/base';
-import { createEtcdClient } from '@flotilla/etcd-client';
+import { createEtcdClient } from '@flotilla/store-client';
 import t from 'tap';
 import { type Json, type RestClient, startCluster } from '../support/cluster.ts';
 import { configMap, configMaps } from '../support/objects.ts';

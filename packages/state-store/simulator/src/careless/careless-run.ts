@@ -5,7 +5,7 @@
  * Several histories can exist at once here, so the ledger and the linearizability check of the other runs do not apply.
  */
 import { errorMessageOf } from '@flotilla/base';
-import type { BrainMetrics } from '@flotilla/brain';
+import type { BrainMetrics } from '@flotilla/store-server';
 import { Verdict } from '../checks/verdict.ts';
 import { Chance } from '../environment/chance.ts';
 import { Marks } from '../environment/marks.ts';

@@ -15,7 +15,7 @@ import {
   restoreFromContent,
   settleMembership,
   startMember,
-} from '@flotilla/brain';
+} from '@flotilla/store-server';
 import { type Entry, createRaft } from '@flotilla/raft';
 import { Drive } from '../disk/drive.ts';
 import { createSimulatedFiles } from '../disk/volume-files.ts';

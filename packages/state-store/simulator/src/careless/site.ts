@@ -1,5 +1,5 @@
 /** The hosts of a careless run, and the commands that its operator and its clients have. */
-import { type Member, clusterHandlers } from '@flotilla/brain';
+import { type Member, clusterHandlers } from '@flotilla/store-server';
 import { etcdserverpb, fromUnsignedId } from '@flotilla/wire';
 import { buildCallContext } from '../clients/calls.ts';
 import { keyOfWrite } from './directory.ts';

@@ -3,7 +3,7 @@
  * and for the permissions that a request needs. States are immutable. Features that the workload never uses (passwords,
  * prev_kv, nested transactions) are not modeled.
  */
-import type { Caller, EntryType } from '@flotilla/store';
+import type { Caller, EntryType } from '@flotilla/mvcc';
 import { authpb, etcdserverpb } from '@flotilla/wire';
 import type { EtcdInput, KeyInterval, KeyspaceState } from '../linearizability/etcd-model.ts';
 import { textOfBytes } from './entry-inputs.ts';

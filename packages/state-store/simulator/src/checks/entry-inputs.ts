@@ -1,5 +1,5 @@
 /** Converts Raft log entries into inputs for the simulator's model of etcd. */
-import type { Entry } from '@flotilla/store';
+import type { Entry } from '@flotilla/mvcc';
 import { clampInteger, etcdserverpb, toId } from '@flotilla/wire';
 import type { Compare, EtcdInput, KeyOperation } from '../linearizability/etcd-model.ts';
 

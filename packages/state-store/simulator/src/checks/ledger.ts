@@ -5,7 +5,7 @@
  */
 import { crc32 } from 'node:zlib';
 import type { Entry } from '@flotilla/raft';
-import { decodeEntry } from '@flotilla/store';
+import { decodeEntry } from '@flotilla/mvcc';
 import {
   type EtcdInput,
   type EtcdOutput,

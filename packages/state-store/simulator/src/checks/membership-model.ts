@@ -4,7 +4,7 @@
  * that the Cluster service proposes.
  */
 import { type ConfChange, type Config, type Entry, type NodeId, decodeConfChange, isJoint } from '@flotilla/raft';
-import { decodeEntry, decodeMemberAdd } from '@flotilla/store';
+import { decodeEntry, decodeMemberAdd } from '@flotilla/mvcc';
 import { etcdserverpb, toId } from '@flotilla/wire';
 import type { Marks } from '../environment/marks.ts';
 

@@ -5,7 +5,7 @@
  * leader needs to revoke it, and the extension that each leader change may add (docs/divergence/etcd.md).
  */
 import { createAsyncQueue } from '@flotilla/base';
-import { checkpointStepMs } from '@flotilla/store';
+import { checkpointStepMs } from '@flotilla/mvcc';
 import { clampInteger, etcdserverpb, fromId, toId } from '@flotilla/wire';
 import type { Machine } from '../machines/machine.ts';
 import type { Chance } from '../environment/chance.ts';

@@ -2,7 +2,7 @@
  * The simulated on-disk form of a state database: a list of atomic batches. After a power failure, the synced batches
  * survive, and the unsynced batches are lost from a random point onward.
  */
-import type { Row, RowChange } from '@flotilla/store';
+import type { Row, RowChange } from '@flotilla/mvcc';
 import type { Chance } from '../environment/chance.ts';
 import type { Process } from '../environment/process.ts';
 

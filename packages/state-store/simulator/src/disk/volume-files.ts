@@ -1,6 +1,6 @@
 /** Implements the `Files` interface for one simulated process, on top of a simulated volume and drive. */
 import { dirname } from 'node:path';
-import type { Files, OpenFile } from '@flotilla/brain';
+import type { Files, OpenFile } from '@flotilla/store-server';
 import type { Process } from '../environment/process.ts';
 import { type Drive, errnoError } from './drive.ts';
 import { StoredFile, type Volume } from './volume.ts';

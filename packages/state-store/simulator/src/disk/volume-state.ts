@@ -13,7 +13,7 @@ import {
   type StateDirectory,
   isDiskFull,
   stateSpentError,
-} from '@flotilla/store';
+} from '@flotilla/mvcc';
 import type { Chance } from '../environment/chance.ts';
 import type { Marks } from '../environment/marks.ts';
 import type { Process } from '../environment/process.ts';

@@ -2,7 +2,7 @@
  * Manages the machines of a simulator run: the initial machines, and those that are added and retired as the cluster's
  * membership changes.
  */
-import { type BrainSettings, brainSettings } from '@flotilla/brain';
+import { type BrainSettings, brainSettings } from '@flotilla/store-server';
 import type { DriveSpeed } from '../disk/drive.ts';
 import type { Chance } from '../environment/chance.ts';
 import { Machine } from './machine.ts';

@@ -10,7 +10,7 @@ import {
   publishMemberAttributes,
   settleMembership,
   startMember,
-} from '@flotilla/brain';
+} from '@flotilla/store-server';
 import { Drive, type DriveSpeed } from '../disk/drive.ts';
 import { Volume } from '../disk/volume.ts';
 import { Chance } from '../environment/chance.ts';

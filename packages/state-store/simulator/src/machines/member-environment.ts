@@ -3,7 +3,7 @@
  * instance that reports to the simulator's invariant checks.
  */
 import { type LogFields, type Logger, errorMessageOf } from '@flotilla/base';
-import type { MemberEnvironment, Membership } from '@flotilla/brain';
+import type { MemberEnvironment, Membership } from '@flotilla/store-server';
 import { ObservedRaft } from '../checks/observed-raft.ts';
 import type { Drive } from '../disk/drive.ts';
 import { createSimulatedFiles } from '../disk/volume-files.ts';

@@ -1,5 +1,5 @@
 /** The state of one simulated member process, from its start until it exits or is killed. */
-import type { Member } from '@flotilla/brain';
+import type { Member } from '@flotilla/store-server';
 import type { ObservedRaft } from '../checks/observed-raft.ts';
 import type { Process } from '../environment/process.ts';
 import type { Services } from './services.ts';

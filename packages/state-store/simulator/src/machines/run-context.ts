@@ -1,5 +1,5 @@
 /** The context that all machines of a run share. */
-import type { BrainMetrics } from '@flotilla/brain';
+import type { BrainMetrics } from '@flotilla/store-server';
 import type { Transition } from '@flotilla/raft';
 import type { DurableLogs } from '../checks/durable-logs.ts';
 import type { Ledger } from '../checks/ledger.ts';

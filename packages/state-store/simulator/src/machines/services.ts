@@ -18,7 +18,7 @@ import {
   maintenanceHandlers,
   rejectedByLearners,
   watchHandlers,
-} from '@flotilla/brain';
+} from '@flotilla/store-server';
 import {
   type Handlers,
   type ServiceTable,

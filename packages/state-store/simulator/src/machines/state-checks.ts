@@ -2,8 +2,8 @@
  * Compares a member's state with the ledger (the simulator's record of everything committed), and with the other
  * members' states at the same entry.
  */
-import type { Member } from '@flotilla/brain';
-import { hashState } from '@flotilla/store';
+import type { Member } from '@flotilla/store-server';
+import { hashState } from '@flotilla/mvcc';
 import { rangeOutput, rangeRequest } from '../checks/requests.ts';
 import type { KeyRow } from '../linearizability/etcd-model.ts';
 import type { RunContext } from './run-context.ts';

@@ -2,7 +2,7 @@
  * Simulates the members' peer ports. It tracks which member listens at which URL, so that one member's transport can
  * reach another's.
  */
-import type { KnownCluster, PeerReceiver } from '@flotilla/brain';
+import type { KnownCluster, PeerReceiver } from '@flotilla/store-server';
 import type { Message, NodeId } from '@flotilla/raft';
 import type { Process } from '../environment/process.ts';
 import type { Network } from './network.ts';

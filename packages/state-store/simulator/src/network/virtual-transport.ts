@@ -15,7 +15,7 @@ import {
   decodeFrame,
   encodeFrames,
   introductionTimeoutMs,
-} from '@flotilla/brain';
+} from '@flotilla/store-server';
 import type { Message, NodeId } from '@flotilla/raft';
 import type { Marks } from '../environment/marks.ts';
 import { Connection } from './network.ts';

@@ -2,7 +2,7 @@
  * Derives the plan of a simulator run from its seed, before the run starts. The plan fixes the cluster, its options,
  * its environment and the fault rate.
  */
-import { type BrainSettings, brainSettings } from '@flotilla/brain';
+import { type BrainSettings, brainSettings } from '@flotilla/store-server';
 import type { RaftOptions } from '@flotilla/raft';
 import type { DriveSpeed } from '../disk/drive.ts';
 import type { NetworkPlan } from '../network/network.ts';

@@ -6,7 +6,7 @@
  *   every watcher must receive every event, and every lease that is not renewed must expire.
  */
 import { seededRandomness } from '@flotilla/base';
-import { type BrainMetrics, createBrainMetrics } from '@flotilla/brain';
+import { type BrainMetrics, createBrainMetrics } from '@flotilla/store-server';
 import { CarelessRun } from '../careless/careless-run.ts';
 import { CommitPace } from '../checks/commit-pace.ts';
 import { DurableLogs } from '../checks/durable-logs.ts';

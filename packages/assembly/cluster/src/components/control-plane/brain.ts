@@ -20,7 +20,7 @@ import {
   protectiveFlags,
   serverVersion,
   startBrain,
-} from '@flotilla/brain';
+} from '@flotilla/store-server';
 import type { ComponentContext, Daemon } from '../../manager/component.ts';
 import { tuneForStore } from '../v8-flags.ts';
 import { openLogOutputs } from './brain-log-outputs.ts';

@@ -1,7 +1,7 @@
 /**
  * A component that runs a single-member store. The store keeps its data in memory and requires a client certificate.
  */
-import { startBrain } from '@flotilla/brain/embedded';
+import { startBrain } from '@flotilla/store-server/embedded';
 import type { StoreTlsFiles } from '../../spec.ts';
 import type { Component } from '../../manager/component.ts';
 

@@ -3,7 +3,7 @@
  * lease attached.
  */
 import { OperatingError } from '@flotilla/base';
-import type { EtcdClient } from '@flotilla/etcd-client';
+import type { EtcdClient } from '@flotilla/store-client';
 import { type BackupRecords, recordKeys } from './records.ts';
 
 export interface BackupLock {

@@ -8,7 +8,7 @@ import { createCipheriv, createDecipheriv, createPrivateKey, hkdfSync, randomByt
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { StateDirectory } from '@flotilla/cluster';
-import { type EtcdClient, prefixRange } from '@flotilla/etcd-client';
+import { type EtcdClient, prefixRange } from '@flotilla/store-client';
 import type { RepositoryAccess } from '../repository/access.ts';
 import type { PodHook } from './hooks.ts';
 

@@ -14,7 +14,7 @@ import {
   timestamp,
 } from '@flotilla/api';
 import { type Clock, type IpFamily, type Randomness, ipFamilyOf } from '@flotilla/base';
-import type { EtcdClient } from '@flotilla/etcd-client';
+import type { EtcdClient } from '@flotilla/store-client';
 import { encodeStored } from '../../cache/version.ts';
 import type { Plan } from '../behavior.ts';
 import type { AddressRange } from './address-range.ts';

@@ -1,6 +1,6 @@
 /** Allocates cluster IPs and node ports to Services. */
 import { type Clock, type Logger, type Randomness, isLoopbackAddress } from '@flotilla/base';
-import type { EtcdClient, Operation } from '@flotilla/etcd-client';
+import type { EtcdClient, Operation } from '@flotilla/store-client';
 import { type KubeObject, type Service, invalidField, invalidObject, services } from '@flotilla/api';
 import type { StoreWatch } from '../../cache/store-watch.ts';
 import { type Behavior, type Plan, plainBehavior } from '../behavior.ts';

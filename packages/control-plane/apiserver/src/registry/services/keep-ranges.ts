@@ -5,7 +5,7 @@
  */
 import { type ServiceCIDR, deepEqual, ipAddresses, isReady, isReason, serviceCidrs, timestamp } from '@flotilla/api';
 import { type Clock, type Logger, errorMessageOf, sleep } from '@flotilla/base';
-import { prefixRange } from '@flotilla/etcd-client';
+import { prefixRange } from '@flotilla/store-client';
 import { decodableObjects } from '../../cache/version.ts';
 import type { StoreWatch } from '../../cache/store-watch.ts';
 import { buildCreateWrite, buildMergePatchWrite } from '../own-writes.ts';

@@ -1,6 +1,6 @@
 /** Reads the ranges of Service addresses from the ServiceCIDR objects in the store. */
 import { type ServiceCIDR, serviceCidrs } from '@flotilla/api';
-import { type EtcdClient, prefixRange } from '@flotilla/etcd-client';
+import { type EtcdClient, prefixRange } from '@flotilla/store-client';
 import { decodeStored, ifDecodable } from '../../cache/version.ts';
 import type { Guard } from '../../store/guard.ts';
 import { type AddressRange, parseAddressRange } from './address-range.ts';

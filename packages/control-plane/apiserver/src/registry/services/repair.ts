@@ -5,7 +5,7 @@
  */
 import { type KubeObject, type Service, ipAddresses, services } from '@flotilla/api';
 import { type Clock, type Randomness, ipFamilyOf } from '@flotilla/base';
-import { type Compare, type EtcdClient, type KeyValue, type Operation, prefixRange } from '@flotilla/etcd-client';
+import { type Compare, type EtcdClient, type KeyValue, type Operation, prefixRange } from '@flotilla/store-client';
 import { decodableObjects, decodeStored, encodeStored, ifDecodable } from '../../cache/version.ts';
 import { buildMergePatchWrite } from '../own-writes.ts';
 import type { Registry } from '../registry.ts';

@@ -4,7 +4,7 @@
  * value, with any number of API servers.
  */
 import type { Randomness } from '@flotilla/base';
-import { type EtcdClient, type Operation, prefixRange } from '@flotilla/etcd-client';
+import { type EtcdClient, type Operation, prefixRange } from '@flotilla/store-client';
 import type { Guard } from '../../store/guard.ts';
 
 /** An indexed range of values that can be allocated. */

@@ -9,7 +9,7 @@
  */
 import { type ResourceQuota, isCounted, resourceQuotas } from '@flotilla/api';
 import type { Clock } from '@flotilla/base';
-import type { Operation } from '@flotilla/etcd-client';
+import type { Operation } from '@flotilla/store-client';
 import { encodeStored } from '../../../cache/version.ts';
 import { storedObject } from '../../../cache/stored-object.ts';
 import type { Guard } from '../../../store/guard.ts';

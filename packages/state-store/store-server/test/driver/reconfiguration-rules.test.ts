@@ -1,0 +1,80 @@
+/** Tests which membership changes a member rejects because they would endanger the quorum, following etcd 3.7. */
+import t from 'tap';
+import { createManualClock } from '@flotilla/base';
+import { ReconfigurationRules, type ReconfigurationRulesOptions } from '@flotilla/store-server';
+
+interface Voters {
+  readonly voters: number;
+  /** Number of voters that are unreachable. */
+  readonly down?: number;
+  /** Number of voters that were added but never started. */
+  readonly unstarted?: number;
+  readonly learners?: number;
+}
+
+const self = 1n;
+
+/**
+ * Creates member 1's `ReconfigurationRules` for a cluster with the given numbers of voters and learners. The
+ * unreachable and unstarted voters are those with the highest ids.
+ */
+function rulesOf({ voters, down = 0, unstarted = 0, learners = 0 }: Voters): ReconfigurationRules {
+  const ids = Array.from({ length: voters + learners }, (_, i) => BigInt(i + 1));
+  const members = new Map(
+    ids.map((id) => [id, { name: id > voters - unstarted ? '' : `m${id}`, isLearner: id > voters }]),
+  );
+  const options = {
+    settings: { strictReconfigCheck: true, membership: { self: { id: self } } },
+    machine: { store: { membership: { members } } },
+    peerList: { aliveSinceMs: (id: bigint) => (id > voters - down ? undefined : -60_000) },
+    clock: createManualClock(),
+  };
+  return new ReconfigurationRules(options as unknown as ReconfigurationRulesOptions);
+}
+
+t.test('adding a member is allowed only if the reachable voters are a majority of the enlarged cluster', async (t) => {
+  const allowed: readonly Voters[] = [
+    { voters: 1 },
+    { voters: 2 },
+    { voters: 3 },
+    { voters: 4, down: 1 },
+    { voters: 5, down: 1 },
+    { voters: 6, down: 2 },
+    { voters: 4, down: 1, learners: 1 },
+  ];
+  const rejected: readonly Voters[] = [
+    { voters: 2, down: 1 },
+    { voters: 3, down: 1 },
+    { voters: 4, down: 2 },
+    { voters: 5, down: 2 },
+  ];
+  for (const isLearner of [false, true]) {
+    for (const cluster of allowed) t.equal(rulesOf(cluster).rejectedAdd({ isLearner }), undefined, told(cluster));
+    for (const cluster of rejected) t.equal(rulesOf(cluster).rejectedAdd({ isLearner }), 'unhealthy', told(cluster));
+  }
+});
+
+t.test('adding a voter is allowed only if the started voters are a majority of the enlarged cluster', async (t) => {
+  const [two, three] = [
+    { voters: 2, unstarted: 1 },
+    { voters: 4, unstarted: 1 },
+  ];
+  t.equal(rulesOf(two).rejectedAdd({ isLearner: false }), 'notEnoughStartedMembers');
+  t.equal(rulesOf(two).rejectedAdd({ isLearner: true }), undefined, 'a learner does not count');
+  t.equal(rulesOf(three).rejectedAdd({ isLearner: false }), undefined);
+});
+
+t.test(
+  'removing a voter is refused if the remaining voters would lack a quorum because too many of them are unreachable or have never started',
+  async (t) => {
+    t.equal(rulesOf({ voters: 3 }).rejectedRemoval(2n), undefined);
+    t.equal(rulesOf({ voters: 3, down: 1 }).rejectedRemoval(2n), 'unhealthy');
+    t.equal(rulesOf({ voters: 3, down: 1 }).rejectedRemoval(3n), undefined);
+    t.equal(rulesOf({ voters: 5, down: 1 }).rejectedRemoval(2n), undefined);
+    t.equal(rulesOf({ voters: 2, unstarted: 1 }).rejectedRemoval(self), 'notEnoughStartedMembers');
+  },
+);
+
+function told(cluster: Voters): string {
+  return JSON.stringify(cluster);
+}

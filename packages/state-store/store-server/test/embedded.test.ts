@@ -1,0 +1,242 @@
+/** Tests the embedded store, which the npm package exports as `flotilla/brain`. */
+import { existsSync, mkdirSync, readFileSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:net';
+import { until } from '@flotilla/base/test/support/until';
+import { join } from 'node:path';
+import t, { type Test } from 'tap';
+import { makeRamDirectory } from '@flotilla/base/test/support/ram-disk';
+import { recoverStore } from '@flotilla/store-server';
+import { type Brain, startBrain } from '@flotilla/store-server/embedded';
+import { StatusCode } from '@flotilla/wire';
+import { type TestClient, connect } from './support/cluster.ts';
+
+const bytes = (text: string): Uint8Array => Buffer.from(text);
+
+function ramDirectory(t: Test): string {
+  const directory = makeRamDirectory('flotilla-embedded-');
+  t.teardown(() => rmSync(directory, { recursive: true }));
+  return directory;
+}
+
+async function withClient<T>(endpoint: string | undefined, act: (client: TestClient) => Promise<T>): Promise<T> {
+  const client = connect(endpoint ?? '');
+  try {
+    return await act(client);
+  } finally {
+    client.close();
+  }
+}
+
+async function read({ endpoints }: Brain, member: number, key: string): Promise<string | undefined> {
+  const { kvs } = await withClient(endpoints[member], ({ kv }) => kv.Range({ key: bytes(key) }));
+  return kvs[0] && Buffer.from(kvs[0].value ?? []).toString();
+}
+
+async function write({ endpoints }: Brain, member: number, key: string, value: string): Promise<void> {
+  await withClient(endpoints[member], ({ kv }) => kv.Put({ key: bytes(key), value: bytes(value) }));
+}
+
+for (const members of [1, 3]) {
+  t.test(
+    `an embedded in-memory store of ${members} member(s) serves a write from every member, and creates no files`,
+    async (t) => {
+      const brain = await startBrain({ members });
+      t.teardown(() => brain.close());
+      t.equal(brain.members.length, members);
+      t.equal(brain.members.filter(({ leads }) => leads).length, 1, 'it is ready: one leads');
+      await write(brain, 0, 'a', '1');
+      for (const i of brain.members.keys()) t.equal(await read(brain, i, 'a'), '1');
+      t.notOk(existsSync('/memory'));
+      const { dbSize } = await withClient(brain.endpoints[0], ({ maintenance }) => maintenance.Status({}));
+      t.ok(Number(dbSize) >= 0);
+    },
+  );
+
+  t.test(
+    `an embedded store of ${members} member(s) with a dataDir keeps its data across a close and a new start`,
+    async (t) => {
+      const dataDir = ramDirectory(t);
+      const first = await startBrain({ members, dataDir });
+      await write(first, 0, 'a', '1');
+      await first.close();
+      const second = await startBrain({ members, dataDir });
+      t.teardown(() => second.close());
+      for (const i of second.members.keys()) t.equal(await read(second, i, 'a'), '1');
+    },
+  );
+}
+
+t.test('an embedded in-memory store handles many large writes, a delete and a compaction', async (t) => {
+  const brain = await startBrain({ flags: { 'snapshot-count': 100, 'snapshot-catchup-entries': 10 } });
+  t.teardown(() => brain.close());
+  await withClient(brain.endpoints[0], async ({ kv }) => {
+    const value = Buffer.alloc(64 * 1024);
+    for (let i = 0; i < 300; i++) await kv.Put({ key: bytes(`k${i % 10}`), value });
+    const { header } = await kv.DeleteRange({ key: bytes('k1') });
+    await kv.Compact({ revision: header?.revision ?? 0, physical: true });
+    const { count } = await kv.Range({ key: bytes('k'), range_end: bytes('l'), count_only: true });
+    t.equal(Number(count), 9);
+  });
+});
+
+t.test(
+  'an embedded store of three members elects a new leader and keeps serving after its leader is closed',
+  async (t) => {
+    const brain = await startBrain({ members: 3 });
+    t.teardown(() => brain.close());
+    await write(brain, 0, 'a', '1');
+    const leader = brain.members.findIndex(({ leads }) => leads);
+    const member = brain.members[leader];
+    if (!member) throw new Error('nobody leads');
+    await member.close();
+    await t.resolves(member.stopped);
+    const other = (leader + 1) % 3;
+    await until(() => brain.members.some(({ leads }, i) => leads && i !== leader));
+    await write(brain, other, 'b', '2');
+    t.equal(await read(brain, other, 'a'), '1');
+  },
+);
+
+t.test('two embedded stores in one process have separate data, and Symbol.asyncDispose closes a store', async (t) => {
+  const [a, b] = await Promise.all([startBrain(), startBrain()]);
+  t.teardown(() => b.close());
+  await write(a, 0, 'a', 'of a');
+  t.equal(await read(b, 0, 'a'), undefined);
+  await a[Symbol.asyncDispose]();
+  await t.resolves(a.close(), 'once more does nothing');
+});
+
+t.test('startBrain rejects invalid options with one error that lists all the problems', async (t) => {
+  const flags = { 'max-txn-ops': 'many', 'no-such-flag': 1 };
+  await t.rejects(startBrain({ flags }), {
+    code: 'INVALID_OPTIONS',
+    message: /max-txn-ops[\s\S]*no-such-flag|no-such-flag[\s\S]*max-txn-ops/,
+  });
+  await t.rejects(startBrain({ members: 0, flags: { name: 'x', 'data-dir': 'y' } }), {
+    code: 'INVALID_OPTIONS',
+    message:
+      'members: 0 is not an integer from 1 to 7\nflags: name is set by startBrain\nflags: data-dir is set by startBrain',
+  });
+});
+
+t.test('startBrain rejects a dataDir that is in use or was created for a different number of members', async (t) => {
+  const dataDir = t.testdir();
+  const brain = await startBrain({ dataDir });
+  await t.rejects(startBrain({ dataDir }), { code: 'STATE_LOCKED' });
+  await brain.close();
+  await t.rejects(startBrain({ dataDir, members: 3 }), { code: 'DATA_DIRECTORY', message: /1 members, not of 3/ });
+  const again = await startBrain({ dataDir });
+  await again.close();
+});
+
+t.test(
+  'an embedded store reopens when its first peer ports are taken, and when their record is empty or gone',
+  async (t) => {
+    const options = { members: 3, dataDir: ramDirectory(t) };
+    const first = await startBrain(options);
+    await write(first, 0, 'a', '1');
+    await first.close();
+    const file = join(options.dataDir, 'peer-ports.json');
+    for (const port of JSON.parse(readFileSync(file, 'utf8')) as number[]) {
+      const server = createServer()
+        .on('error', () => 'taken already')
+        .listen(port, '127.0.0.1');
+      t.teardown(() => void server.close());
+    }
+    for (const damage of [() => undefined, () => writeFileSync(file, ''), () => rmSync(file)]) {
+      damage();
+      await t.rejects(startBrain({ ...options, members: 1 }), { message: /3 members, not of 1/ });
+      const again = await startBrain(options);
+      t.equal(await read(again, 2, 'a'), '1');
+      await again.close();
+    }
+  },
+);
+
+t.test("startBrain refuses etcd's directory and that of a single member, and leaves them unchanged", async (t) => {
+  const root = t.testdir({ etcd: { member: { snap: { db: '' } } }, single: { witness: '' } });
+  for (const dataDir of [join(root, 'etcd'), join(root, 'single')]) {
+    await t.rejects(startBrain({ dataDir }), { code: 'DATA_FOREIGN' });
+    t.equal(readdirSync(dataDir).length, 1);
+  }
+});
+
+t.test('an embedded store whose only member has lost its data is not founded again', async (t) => {
+  const dataDir = ramDirectory(t);
+  const brain = await startBrain({ dataDir });
+  const member = await brain.leader();
+  await member.kill();
+  rmSync(join(dataDir, 'm1'), { recursive: true });
+  const refusal = { code: 'DATA_LOST', message: /m1 has lost its data.*move .* aside/ };
+  await t.rejects(member.restart(), refusal);
+  await brain.close();
+  await t.rejects(startBrain({ dataDir }), refusal);
+  await t.rejects(recoverStore(dataDir), { message: /none of its subdirectories/ });
+});
+
+for (const [lost, outcome] of [
+  [['m2'], /No acknowledged write is lost/],
+  [['m1', 'm2'], /A majority had lost/],
+] as const) {
+  t.test(
+    `after the loss of ${lost.join(' and ')}, recoverStore rebuilds the store from the most recent survivor`,
+    async (t) => {
+      const dataDir = ramDirectory(t);
+      const first = await startBrain({ members: 3, dataDir });
+      await first.members[0]?.close();
+      await first.leader();
+      await write(first, 2, 'a', 'm1 never saw this');
+      await t.rejects(recoverStore(dataDir), { message: /m2 is running/ });
+      await first.close();
+      await t.rejects(recoverStore(dataDir), { message: /no member has lost its data/ });
+      for (const name of lost) rmSync(join(dataDir, name), { recursive: true });
+      await t.rejects(startBrain({ members: 3, dataDir }), { code: 'DATA_LOST', message: `brain recover ${dataDir}` });
+      t.match((await recoverStore(dataDir))[0], outcome);
+      t.ok(existsSync(join(dataDir, 'm3.before-1', 'witness')));
+
+      // This is what a recovery leaves if it is killed before its last rename.
+      mkdirSync(join(dataDir, '.recovered'));
+      renameSync(join(dataDir, 'm2'), join(dataDir, '.recovered', 'm2'));
+      await t.rejects(startBrain({ members: 3, dataDir }), { code: 'DATA_LOST' });
+      await recoverStore(dataDir);
+
+      const second = await startBrain({ members: 3, dataDir });
+      for (const member of [0, 1, 2]) t.equal(await read(second, member, 'a'), 'm1 never saw this');
+      await second.close();
+    },
+  );
+}
+
+for (const place of ['in memory', 'on a directory']) {
+  t.test(
+    `in an embedded store ${place}, a killed leader is replaced, and restarts with the same address and all data`,
+    async (t) => {
+      const brain = await startBrain({ members: 3, ...(place === 'on a directory' && { dataDir: ramDirectory(t) }) });
+      t.teardown(() => brain.close());
+      const first = await brain.leader();
+      const index = brain.members.indexOf(first);
+      await write(brain, index, 'before', '1');
+      await t.rejects(first.restart(), { code: 'MEMBER_RUNNING' });
+
+      await first.kill();
+      t.notOk(first.leads);
+      await t.rejects(
+        read(brain, index, 'before'),
+        { name: 'RpcError', status: StatusCode.UNAVAILABLE },
+        'it is unavailable',
+      );
+      const second = await brain.leader();
+      t.not(second, first);
+      await write(brain, brain.members.indexOf(second), 'during', '2');
+      await first.restart();
+      t.same([await read(brain, index, 'before'), await read(brain, index, 'during')], ['1', '2']);
+
+      await Promise.all(brain.members.map((member) => member.kill()));
+      await Promise.all(brain.members.map((member) => member.restart()));
+      t.equal(await read(brain, index, 'during'), '2', 'the data outlives all members');
+      await brain.close();
+      await t.rejects(first.restart(), { code: 'BRAIN_CLOSED' });
+      await t.rejects(brain.leader(), { code: 'NO_LEADER' });
+    },
+  );
+}

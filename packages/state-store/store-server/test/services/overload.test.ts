@@ -1,0 +1,64 @@
+/** Tests the limits with which Proposals protects a member from overload. */
+import t from 'tap';
+import { Proposals } from '@flotilla/store-server';
+import { systemRandomness } from '@flotilla/base';
+import { createTestClock } from '@flotilla/mvcc/test/support/test-clock';
+
+function begin() {
+  const state = { applyLag: 0, hasSpace: true, nowMs: 0 };
+  const clock = createTestClock();
+  const proposals = new Proposals({
+    self: 1n,
+    clock,
+    randomness: systemRandomness,
+    requestTimeoutMs: 7000,
+    maxRequestBytes: 1000,
+    schedule: () => undefined,
+    applyLag: () => state.applyLag,
+    quota: { hasSpaceFor: () => state.hasSpace, alarm: new Uint8Array() },
+    durations: { add: () => undefined },
+    timeoutReason: () => 'timeout',
+  });
+  const submit = (bytes = 1) => proposals.submit('put', new Uint8Array(bytes));
+  return { state, clock, proposals, submit };
+}
+
+const tooMany = { status: 2, message: 'etcdserver: too many requests' };
+
+t.test('Proposals rejects new proposals while more than 5,000 committed entries are unapplied', async (t) => {
+  const { state, proposals, submit } = begin();
+  state.applyLag = 5001;
+  await t.rejects(submit(), tooMany);
+  state.applyLag = 5000;
+  const taken = submit();
+  t.equal(proposals.pendingCount, 1);
+  proposals.failAll('serverStopped');
+  await t.rejects(taken, { status: 14, message: 'etcdserver: server stopped' });
+});
+
+t.test('Proposals queues 65,536 pending proposals, and rejects the next with "too many requests"', async (t) => {
+  const { proposals, submit } = begin();
+  const waiting: Promise<unknown>[] = [];
+  for (let i = 0; i < 65_536; i++) waiting.push(submit());
+  await t.rejects(submit(), tooMany);
+  proposals.failAll('serverStopped');
+  const outcomes = await Promise.allSettled(waiting);
+  t.ok(outcomes.every(({ status }) => status === 'rejected'));
+  t.equal(proposals.failedCount, 65_536);
+  t.equal(proposals.pendingCount, 0, 'then there is room again');
+});
+
+t.test('a proposal that was never sent to a leader times out with "context deadline exceeded"', async (t) => {
+  const { proposals, clock, submit } = begin();
+  const waiting = submit();
+  proposals.expire(clock.monotonicMs() + 6999);
+  t.equal(proposals.pendingCount, 1);
+  proposals.expire(clock.monotonicMs() + 7000);
+  await t.rejects(waiting, { status: 4, message: 'context deadline exceeded' });
+});
+
+t.test('Proposals rejects a request above maxRequestBytes with "request is too large"', async (t) => {
+  const { proposals, submit } = begin();
+  await t.rejects(submit(1001), { status: 3, message: 'etcdserver: request is too large' });
+  t.equal(proposals.pendingCount, 0);
+});
