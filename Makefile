@@ -53,7 +53,7 @@ BUNDLED := $(filter-out %/simulator/dist %/dashboard/dist,$(PACKAGES:=/dist)) $(
 # output means that the bundle must be rebuilt.
 newer = find $(BUNDLED) -path $(BUNDLE) -prune -o -type f -newer $(BUNDLE)/$(1) -print -quit 2>&1
 
-# The build depends on the bundle because programs outside of `packages/` import `flotilla/brain` as a user does, and
+# The build depends on the bundle because programs outside of `packages/` import `flotilla/store` as a user does, and
 # the type declarations of that module are in the bundle.
 build: bundle ## compile everything
 	$(TSC)
@@ -120,7 +120,7 @@ test-long: $(if $(ONLY),build,tools) other-nodes ## run all tests at full size w
 tools: build ## install kubectl, helm, docker-compose, the real Kubernetes (with micromamba) and client libraries for tests
 	node dist-test/tools/build.js
 
-docs: build ## generate the API reference of flotilla/client, flotilla/cluster and flotilla/brain, in reference/
+docs: build ## generate the API reference of flotilla/client, flotilla/cluster and flotilla/store, in reference/
 	node dist-test/tools/build.js package-tools
 	node dist-test/tools/reference.js reference
 

@@ -1,5 +1,5 @@
 /**
- * Measures startup times of the embedded APIs. First, how long `startBrain` of `flotilla/brain` takes until an
+ * Measures startup times of the embedded APIs. First, how long `startStore` of `flotilla/store` takes until an
  * in-process store is ready, with one and three members, in memory and on an empty directory. The first call in a
  * process also loads and warms up the code, so it is reported separately. Second, how long a test waits for
  * `startCluster` of `flotilla/cluster`, including the import, measured in a new process each time.
@@ -9,19 +9,19 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { type StartBrainOptions, startBrain } from 'flotilla/brain';
+import { type StartStoreOptions, startStore } from 'flotilla/store';
 import type { Benchmark } from './benchmark.ts';
 import { Samples } from './samples.ts';
 
-async function readyMs(options: StartBrainOptions): Promise<number> {
+async function readyMs(options: StartStoreOptions): Promise<number> {
   const startMs = performance.now();
-  const brain = await startBrain(options);
+  const store = await startStore(options);
   const tookMs = performance.now() - startMs;
-  await brain.close();
+  await store.close();
   return tookMs;
 }
 
-async function readyOnDiskMs(options: StartBrainOptions): Promise<number> {
+async function readyOnDiskMs(options: StartStoreOptions): Promise<number> {
   const directory = await mkdtemp(join(tmpdir(), 'flotilla-bench-'));
   try {
     return await readyMs({ ...options, dataDir: join(directory, 'data') });

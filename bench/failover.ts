@@ -14,7 +14,7 @@ import { isAlive } from '#e2e/support/processes.js';
 import { missingTools } from '#e2e/support/tools.js';
 import { startWriteStream } from '#e2e/support/write-stream.js';
 import type { Benchmark, BenchmarkContext, Row } from './benchmark.ts';
-import { type Store, etcd, flotillaBrain, startMembers, untilWhole } from './members.ts';
+import { type Store, etcd, flotillaStore, startMembers, untilWhole } from './members.ts';
 import { Samples } from './samples.ts';
 import { withScope } from '#e2e/support/scope.js';
 
@@ -104,7 +104,7 @@ export async function strikeInRounds(
 }
 
 function storeOf(cluster: Cluster): Store {
-  const nameOf = (index: number): string => `brain-${index + 1}`;
+  const nameOf = (index: number): string => `store-${index + 1}`;
   return {
     ...cluster.store,
     pidOf: (index) => cluster.pidOf(nameOf(index)),
@@ -126,7 +126,7 @@ export const benchmark: Benchmark = {
     });
     const bare = await withScope(async (scope) => {
       const of = 'three members';
-      const ours: Subject = { side: 'flotilla', of, store: await startMembers(scope, flotillaBrain()) };
+      const ours: Subject = { side: 'flotilla', of, store: await startMembers(scope, flotillaStore()) };
       const noEtcd = missingTools('etcd');
       if (noEtcd !== false) {
         context.say(`${noEtcd}: no ratios`);

@@ -35,7 +35,7 @@ export const benchmark: Benchmark = {
     const [settleMs, measuredMs] = [fullSettleMs * scale, fullMeasuredMs * scale];
     const samples = new Samples();
     await withScope(async (scope) => {
-      const shape = { brains: 1, apiServers: 1, schedulers: 1, controllers: 1, kubelets: 1 };
+      const shape = { storeMembers: 1, apiServers: 1, schedulers: 1, controllers: 1, kubelets: 1 };
       const cluster = await startCluster(scope, { ...shape, runtime: 'sandbox', monitorGraceSeconds: 40 });
       await fill(cluster.kubeconfig, podCount);
       say(`${podCount} pods run; idle for ${settleMs / 1000} s`);

@@ -22,8 +22,8 @@ export interface MemberCommand {
  * Returns the command that starts a member of Flotilla's store.
  * @param node the path of the Node.js binary to use. Default: the one that runs this process.
  */
-export function flotillaBrain(node: string = process.execPath): MemberCommand {
-  return { command: node, args: [flotillaCommand, 'brain'] };
+export function flotillaStore(node: string = process.execPath): MemberCommand {
+  return { command: node, args: [flotillaCommand, 'store'] };
 }
 
 /**

@@ -5,8 +5,8 @@ name: cell
 processes: separate
 ports: auto
 
-brain:
-  members: [{ name: brain-1 }, { name: brain-2 }, { name: brain-3 }, { name: brain-4 }, { name: brain-5 }]
+store:
+  members: [{ name: store-1 }, { name: store-2 }, { name: store-3 }, { name: store-4 }, { name: store-5 }]
 
 apiServers: [{ name: apiserver-1 }, { name: apiserver-2 }, { name: apiserver-3 }]
 schedulers: 2

@@ -5,13 +5,13 @@ processes: separate
 
 apiLoadBalancer: { port: 6443 }
 
-brain:
+store:
   heartbeatIntervalMs: 200
   electionTimeoutMs: 1000
   members:
-    - { name: brain-1, clientPort: 2379, peerPort: 2380 }
-    - { name: brain-2, clientPort: 22379, peerPort: 22380 }
-    - { name: brain-3, clientPort: 32379, peerPort: 32380 }
+    - { name: store-1, clientPort: 2379, peerPort: 2380 }
+    - { name: store-2, clientPort: 22379, peerPort: 22380 }
+    - { name: store-3, clientPort: 32379, peerPort: 32380 }
 
 apiServers:
   - { name: apiserver-1, port: 16443 }

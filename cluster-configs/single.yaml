@@ -5,9 +5,9 @@ name: single
 processes: one
 ports: auto
 
-brain:
+store:
   members:
-    - name: brain-1
+    - name: store-1
 
 apiServers:
   - name: apiserver-1

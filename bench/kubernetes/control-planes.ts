@@ -57,7 +57,7 @@ export async function startFlotilla(scope: Teardown, shape: Shape): Promise<Cont
     name: 'e2e',
     processes: 'separate',
     ports: 'auto',
-    brain: { members: named('brain', members) },
+    store: { members: named('store', members) },
     apiServers: named('apiserver', apiServers),
     schedulers,
     controllers,

@@ -225,7 +225,7 @@ async function measureKills(test: Test): Promise<void> {
   const store = createEtcdClient(plane.cluster.store);
   const leader = await untilWhole(store).finally(() => store.close());
   const { spec } = await api.resource(leases).get({ namespace: 'kube-system', name: 'kube-controller-manager' });
-  const victims = [`brain-${leader + 1}`, 'apiserver-1', spec?.holderIdentity ?? ''];
+  const victims = [`store-${leader + 1}`, 'apiserver-1', spec?.holderIdentity ?? ''];
 
   const history = await followPods(test);
   await create(test, planPlainDeployment({ namespace: 'churn', name: 'big' }, 250));

@@ -17,7 +17,7 @@ import { parseArgs } from 'node:util';
 import { until } from '@flotilla/base/test/support/until';
 import type { Teardown } from '#e2e/support/cluster.js';
 import { markHandled } from '@flotilla/base';
-import { flotillaBrain } from '../members.ts';
+import { flotillaStore } from '../members.ts';
 import { describeMachine } from '../report.ts';
 import { endWithScopes, withScope } from '#e2e/support/scope.js';
 import { type LeanConnection, callLean, connectLean, deferred } from './load/lean-client.ts';
@@ -272,10 +272,10 @@ async function main(): Promise<void> {
   const measured = await withScope(async (scope) => {
     const directory = mkdtempSync(join(tmpdir(), 'flotilla-bench-turns-'));
     scope.teardown(() => rmSync(directory, { recursive: true, force: true }));
-    const brain = flotillaBrain(values.node);
+    const store = flotillaStore(values.node);
     const meter = new URL(meterFile);
     meter.searchParams.set('directory', directory);
-    const flotilla = { command: brain.command, args: ['--import', meter.href, ...brain.args] };
+    const flotilla = { command: store.command, args: ['--import', meter.href, ...store.args] };
     return await measure(scope, { flotilla, etcd: { command: '', args: [] } }, directory);
   });
   process.stdout.write(`Turns of the event loop, Node ${node}\n\n${tableOf(measured)}\n`);

@@ -42,7 +42,7 @@ async function profileLeader(scope: Teardown, node: string, seconds: number): Pr
   const directory = mkdtempSync(join(tmpdir(), 'flotilla-bench-profile-'));
   scope.teardown(() => rmSync(directory, { recursive: true, force: true }));
   const flags = ['--cpu-prof', `--cpu-prof-interval=${samplingMicros}`, `--cpu-prof-dir=${directory}`];
-  const store = await startMembers(scope, { command: node, args: [...flags, unbundledCommand, 'brain'] });
+  const store = await startMembers(scope, { command: node, args: [...flags, unbundledCommand, 'store'] });
   const client = createEtcdClient({ endpoints: store.endpoints });
   scope.teardown(() => client.close());
   const side: Side = { name: 'flotilla', store, client };

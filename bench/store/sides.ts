@@ -5,7 +5,7 @@
  */
 import { type EtcdClient, createEtcdClient } from '@flotilla/store-client';
 import type { Teardown } from '#e2e/support/cluster.js';
-import { type MemberCommand, type Store, etcd, flotillaBrain, startMembers, untilWhole } from '../members.ts';
+import { type MemberCommand, type Store, etcd, flotillaStore, startMembers, untilWhole } from '../members.ts';
 import type { SideName } from './row.ts';
 
 export interface Side {
@@ -22,7 +22,7 @@ export interface Commands {
 }
 
 export function memberCommands({ node, peerEtcd }: { readonly node: string; readonly peerEtcd: string }): Commands {
-  return { flotilla: flotillaBrain(node), etcd: etcd(peerEtcd) };
+  return { flotilla: flotillaStore(node), etcd: etcd(peerEtcd) };
 }
 
 /** The names of the compared stores, in the order in which each round measures them. */

@@ -12,7 +12,7 @@ import { readProcessActivity } from '#e2e/support/processes.js';
 import type { Row } from '../benchmark.ts';
 import { startSimulatedCluster } from '../controllers/simulated-cluster.ts';
 import { callAll, buildDeployment, followReadyPods } from '../kubernetes/workloads.ts';
-import { flotillaBrain, startMembers } from '../members.ts';
+import { flotillaStore, startMembers } from '../members.ts';
 import { readProcessMemory } from '../proc.ts';
 import { numbered } from '../scheduler/copies.ts';
 
@@ -36,7 +36,7 @@ async function measureCost(pids: readonly number[], work: () => Promise<unknown>
 /** Returns a workload that starts a new three-member store and sends it `count` sequential puts. */
 export function puts({ count, valueBytes }: { readonly count: number; readonly valueBytes: number }): Workload {
   return async (scope, env) => {
-    const { command, args } = flotillaBrain();
+    const { command, args } = flotillaStore();
     const variables = Object.entries(env).map(([name, value]) => `${name}=${value}`);
     const store = await startMembers(scope, { command: 'env', args: [...variables, command, ...args] });
     const client = createEtcdClient({ endpoints: store.endpoints });
@@ -81,7 +81,7 @@ export const controlPlaneRollout: Workload = async (scope, env) => {
   const pids = cluster
     .running()
     .processes.flatMap(({ component, pid }) =>
-      ['brain', 'apiserver', 'scheduler', 'controllers'].includes(component) ? (pid ?? []) : [],
+      ['store', 'apiserver', 'scheduler', 'controllers'].includes(component) ? (pid ?? []) : [],
     );
   const objects = numbered('load', 200).map((name) => buildDeployment({ namespace: 'default', name }, 15));
   return measureCost(pids, () => rollOut(scope, api, objects));

@@ -6,7 +6,7 @@ import type { Pod } from '@flotilla/api';
 import { seededRandomness } from '@flotilla/base';
 import { until } from '@flotilla/base/test/support/until';
 import { type Cluster, type Teardown, exampleManifest, startCluster } from '../e2e/support/cluster.ts';
-import { isReady, readLeaseHolder, leadingBrain, listPods, untilReady } from '../e2e/support/objects.ts';
+import { isReady, readLeaseHolder, leadingStore, listPods, untilReady } from '../e2e/support/objects.ts';
 import { watchPods } from '../e2e/support/pod-history.ts';
 import { pause } from './pause.ts';
 
@@ -31,7 +31,7 @@ export interface RollingReport {
 const replicas = 3;
 
 const leaders: readonly ((cluster: Cluster) => Promise<string>)[] = [
-  leadingBrain,
+  leadingStore,
   (cluster) => readLeaseHolder(cluster, 'kube-scheduler'),
   (cluster) => readLeaseHolder(cluster, 'kube-controller-manager'),
 ];

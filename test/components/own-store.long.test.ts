@@ -15,7 +15,7 @@ import { root } from '../runner/suites.ts';
 const directory = mkdtempSync(join(tmpdir(), 'flotilla-own-store-'));
 t.teardown(() => rmSync(directory, { recursive: true, force: true }));
 const store = join(directory, 'store');
-writeFileSync(store, `#!/bin/sh\nexec '${process.execPath}' '${flotillaCommand}' brain "$@"\n`);
+writeFileSync(store, `#!/bin/sh\nexec '${process.execPath}' '${flotillaCommand}' store "$@"\n`);
 chmodSync(store, 0o755);
 
 const sources = [

@@ -7,7 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { type LogFields, type Logger, decodeUtf8 } from '@flotilla/base';
 import { fullSizeOnly, sized } from '@flotilla/base/test/support/test-run';
 import { until } from '@flotilla/base/test/support/until';
-import { type Brain, brainSettings, startBrain } from '@flotilla/store-server';
+import { type Store, storeSettings, startStore } from '@flotilla/store-server';
 import { type TestClient, connect, planCluster, startMember } from '@flotilla/store-server/test/support/cluster';
 import { reservePorts } from '@flotilla/wire/test/support/reserve-ports';
 import { type OpenDatabase, type RowChange, type ValueWriter, openDiskDatabase } from '@flotilla/mvcc';
@@ -27,7 +27,7 @@ t.test('a store member survives a full disk under write load, and loses no ackno
   const [clientPort = 0, peerPort = 0] = await reservePorts(2);
   const peerUrl = `http://127.0.0.1:${peerPort}`;
   const target = `127.0.0.1:${clientPort}`;
-  const settings = brainSettings({
+  const settings = storeSettings({
     name: 'm',
     'data-dir': join(directory, 'm'),
     'listen-client-urls': [`http://${target}`],
@@ -37,11 +37,11 @@ t.test('a store member survives a full disk under write load, and loses no ackno
     'initial-cluster': `m=${peerUrl}`,
   });
   const start = async () => {
-    const brain = await startBrain({ settings });
-    brain.stopped.catch((error: Error) => t.fail(`it stopped: ${error.message}`));
-    await brain.ready;
+    const store = await startStore({ settings });
+    store.stopped.catch((error: Error) => t.fail(`it stopped: ${error.message}`));
+    await store.ready;
     const channel = openChannel({ target, maxReceiveBytes: largestMessageBytes });
-    return { brain, channel, kv: connectService(channel, kvService) };
+    return { store, channel, kv: connectService(channel, kvService) };
   };
   const acknowledged = new Map<string, number>();
   const member = await start();
@@ -77,18 +77,18 @@ t.test('a store member survives a full disk under write load, and loses no ackno
   t.ok(acknowledged.size > 0);
   await check(member.kv);
   member.channel.close();
-  await member.brain.close();
+  await member.store.close();
   const again = await start();
   await check(again.kv);
   again.channel.close();
-  await again.brain.close();
+  await again.store.close();
   await disk.fill();
-  await t.rejects(startBrain({ settings }), { message: /no room|no space left/ }, 'a start without room says so');
+  await t.rejects(startStore({ settings }), { message: /no room|no space left/ }, 'a start without room says so');
   disk.empty();
   const last = await start();
   await check(last.kv);
   last.channel.close();
-  await last.brain.close();
+  await last.store.close();
 });
 
 t.test(
@@ -202,17 +202,17 @@ t.test(
     });
     const database = new FillingDatabase(disk);
     const lines: string[] = [];
-    const start = (): Promise<readonly Brain[]> =>
+    const start = (): Promise<readonly Store[]> =>
       Promise.all(
         plan.members.map(async (member) => {
           const onSmall = member === small ? { openDatabase: database.open, logger: linesOf(lines) } : {};
-          const brain = await startMember(member, { segmentBytes: 8 * 1024 * 1024, ...onSmall });
-          brain.stopped.catch((error: Error) => t.fail(`${member.name} stopped: ${error.message}`));
-          return brain;
+          const store = await startMember(member, { segmentBytes: 8 * 1024 * 1024, ...onSmall });
+          store.stopped.catch((error: Error) => t.fail(`${member.name} stopped: ${error.message}`));
+          return store;
         }),
       );
-    const brains = await start();
-    await Promise.all(brains.map((brain) => brain.ready));
+    const storeMembers = await start();
+    await Promise.all(storeMembers.map((store) => store.ready));
     const clients = plan.endpoints.map((target) => connect(target));
     const [onSmall] = clients as [TestClient];
     const readiness = async (): Promise<string> =>
@@ -304,7 +304,7 @@ t.test(
     };
     await check(clients);
     for (const client of clients) client.close();
-    await Promise.all(brains.map((brain) => brain.close()));
+    await Promise.all(storeMembers.map((store) => store.close()));
     t.ok(acknowledged.size > 0);
   },
 );

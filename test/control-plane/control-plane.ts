@@ -26,7 +26,7 @@ export type Maker = 'real' | 'flotilla';
  * returns 200.
  */
 const parts = {
-  store: { real: 'etcd', flotilla: 'brain', health: 'http://127.0.0.1:2381/health' },
+  store: { real: 'etcd', flotilla: 'store', health: 'http://127.0.0.1:2381/health' },
   apiserver: { real: 'kube-apiserver', flotilla: 'apiserver', health: 'https://127.0.0.1:6443/readyz' },
   controllers: { real: 'kube-controller-manager', flotilla: 'controllers', health: 'https://127.0.0.1:10257/healthz' },
   scheduler: { real: 'kube-scheduler', flotilla: 'scheduler', health: 'https://127.0.0.1:10259/livez' },

@@ -8,7 +8,7 @@ import { cp, mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createManualClock } from '@flotilla/base';
 import { until } from '@flotilla/base/test/support/until';
-import { brainSettings } from '@flotilla/store-server';
+import { storeSettings } from '@flotilla/store-server';
 import { type Entry, encodeConfig } from '@flotilla/raft';
 import { createMemoryDatabases, createMemoryStateDirectory, hashState, openState } from '@flotilla/mvcc';
 import {
@@ -24,7 +24,7 @@ import {
 import { startAlone } from './lone-start.ts';
 
 /** Makes the log segments small, so that the log has several. */
-const env = { BRAIN_SEGMENT_BYTES: String(48 * 1024) };
+const env = { STORE_SEGMENT_BYTES: String(48 * 1024) };
 const forgetful = { 'snapshot-count': 300, 'snapshot-catchup-entries': 400 };
 /** A snapshot threshold that is never reached, so that this member's log still begins with entry 1. */
 const keepsAll = { 'snapshot-count': 1_000_000 };
@@ -114,7 +114,7 @@ async function imageOf(place: Pick<Image, 'name' | 'plan' | 'directory'>): Promi
  * entry.
  */
 async function hashesOf(plan: MemberPlan, entries: readonly Entry[]): Promise<readonly number[]> {
-  const { clusterId, members, self } = brainSettings(plan.options).membership;
+  const { clusterId, members, self } = storeSettings(plan.options).membership;
   const config = { voters: members.map(({ id }) => id), votersOutgoing: [], learners: [] };
   const databases = createMemoryDatabases();
   const { store, state } = await openState({

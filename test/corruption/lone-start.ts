@@ -5,8 +5,8 @@
 import { errorCodeOf, createManualClock, errorMessageOf, seededRandomness, silentLogger } from '@flotilla/base';
 import {
   type MemberEnvironment,
-  brainSettings,
-  createBrainMetrics,
+  storeSettings,
+  createStoreMetrics,
   createSystemFiles,
   startMember,
 } from '@flotilla/store-server';
@@ -39,7 +39,7 @@ export async function startAlone(plan: MemberPlan, directory: string): Promise<L
     randomness: seededRandomness(1),
     logger: silentLogger,
     files: createSystemFiles(),
-    metrics: createBrainMetrics(),
+    metrics: createStoreMetrics(),
     endOfTurn: (callback) => void setImmediate(callback),
     soon: (callback) => void setImmediate(callback),
     createRaft(options) {
@@ -58,7 +58,7 @@ export async function startAlone(plan: MemberPlan, directory: string): Promise<L
     onFailure: (error) => failures.push(error),
   };
   try {
-    const member = await startMember(brainSettings({ ...plan.options, 'data-dir': directory }), environment);
+    const member = await startMember(storeSettings({ ...plan.options, 'data-dir': directory }), environment);
     const { store } = member.machine;
     const told = { appliedIndex: store.appliedIndex, stateHash: hashState(store) };
     await member.close();

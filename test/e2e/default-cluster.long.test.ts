@@ -3,7 +3,7 @@
  * one after another, because they measure or kill parts of the cluster.
  */
 import t from 'tap';
-import { testBrainKilled } from './failover/brain-killed.ts';
+import { testStoreKilled } from './failover/store-killed.ts';
 import { testLeaderFailover } from './failover/leader-failover.ts';
 import { testNodeKilled } from './failover/node-killed.ts';
 import { testIdle } from './lifecycle/idle.ts';
@@ -31,7 +31,7 @@ t.test(
       (t) => testStoreAccess(t, cluster),
     );
     await t.test('the store loses no acknowledged write when its members are killed', (t) =>
-      testBrainKilled(t, cluster),
+      testStoreKilled(t, cluster),
     );
   },
 );

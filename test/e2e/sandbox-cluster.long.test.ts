@@ -28,7 +28,7 @@ t.test(
       env: { HTTPS_PROXY: proxy.url },
       registries: await startMirror(t),
       ...longTimeouts,
-      ...sized({ small: { brains: 1, apiServers: 1 }, full: { brains: 3, apiServers: 2 } }),
+      ...sized({ small: { storeMembers: 1, apiServers: 1 }, full: { storeMembers: 3, apiServers: 2 } }),
       runtime: 'sandbox',
       kubelets: 2,
       schedulers: 1,

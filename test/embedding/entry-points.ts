@@ -1,5 +1,5 @@
 /**
- * A sample program that uses all three entry points of the installed package (`flotilla/brain`, `flotilla/cluster` and
+ * A sample program that uses all three entry points of the installed package (`flotilla/store`, `flotilla/cluster` and
  * `flotilla/client`), as an ES module and as a CommonJS module.
  */
 import { execFile } from 'node:child_process';
@@ -8,12 +8,12 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 
 const work = `
-  const brain = await startBrain({ dataDir: 'data-' + process.pid });
-  await brain.close();
+  const store = await startStore({ dataDir: 'data-' + process.pid });
+  await store.close();
   const cluster = await startCluster({ nodes: 2 });
   const { items } = await cluster.client.resource(nodes).list();
   await cluster.close();
-  console.log(brain.members.length, 'member,', items.length, 'nodes');`;
+  console.log(store.members.length, 'member,', items.length, 'nodes');`;
 
 /** The output of the sample program when it succeeds. */
 export const doorsWork = '1 member, 2 nodes\n';
@@ -22,7 +22,7 @@ const programs = {
   'an ES module': {
     file: 'program.mjs',
     text: `
-      import { startBrain } from 'flotilla/brain';
+      import { startStore } from 'flotilla/store';
       import { nodes } from 'flotilla/client';
       import { startCluster } from 'flotilla/cluster';
       ${work}`,
@@ -30,7 +30,7 @@ const programs = {
   'a CommonJS module': {
     file: 'program.cjs',
     text: `
-      const { startBrain } = require('flotilla/brain');
+      const { startStore } = require('flotilla/store');
       const { nodes } = require('flotilla/client');
       const { startCluster } = require('flotilla/cluster');
       (async () => { ${work} })();`,

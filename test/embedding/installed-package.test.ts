@@ -88,7 +88,7 @@ t.test('the packed npm package installs and works in a new project', async (t) =
   );
 
   const program = `
-    import { startBrain } from 'flotilla/brain';
+    import { startStore } from 'flotilla/store';
     import { type Pod, createApiClient, pods } from 'flotilla/client';
     import { type Cluster, startCluster } from 'flotilla/cluster';
     export async function main(): Promise<string | undefined> {
@@ -98,7 +98,7 @@ t.test('the packed npm package installs and works in a new project', async (t) =
       const phase: number = pod.status?.phase;
       // @ts-expect-error: no such option
       await startCluster({ node: 2 });
-      return [phase, startBrain, createApiClient].join();
+      return [phase, startStore, createApiClient].join();
     }
   `;
   const ways = [

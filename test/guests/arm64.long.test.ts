@@ -48,7 +48,7 @@ const etcdctl = (...args: string[]): Promise<Output> =>
   runCommand('etcdctl', ['--endpoints', storeUrl, '--command-timeout=5m', ...args]);
 
 async function startMember(t: Teardown, guest: Guest): Promise<void> {
-  const command = shellWords([guest.node, flotillaCommand, 'brain', '--data-dir=/tmp/store', '--log-level=error']);
+  const command = shellWords([guest.node, flotillaCommand, 'store', '--data-dir=/tmp/store', '--log-level=error']);
   const checkMember = startDaemon(t, guest, 'member', `exec ${command}`);
   const isHealthy = async (): Promise<boolean> => {
     checkMember();

@@ -9,7 +9,7 @@ import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
 import { seededRandomness } from '@flotilla/base';
 import { seed } from '@flotilla/base/test/support/test-run';
-import { brainSettings, encodeFrames, encodeValue } from '@flotilla/store-server';
+import { storeSettings, encodeFrames, encodeValue } from '@flotilla/store-server';
 import { connect } from '@flotilla/store-server/test/support/cluster';
 import type { Message } from '@flotilla/raft';
 import { clampInteger } from '@flotilla/wire';
@@ -21,7 +21,7 @@ const [FAILED_PRECONDITION, INVALID_ARGUMENT] = [9, 3];
 
 /** Returns the valid request headers that another member of the cluster would send to the attacked member. */
 function greetingTo({ plan }: Victim) {
-  const { membership } = brainSettings(plan.members[0]?.options ?? {});
+  const { membership } = storeSettings(plan.members[0]?.options ?? {});
   const other = membership.members.find((member) => member !== membership.self);
   if (!other) throw new Error('no other member');
   const identity = readFileSync(join(plan.members[0]?.dataDir ?? '', 'identity'), 'utf8');

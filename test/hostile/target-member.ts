@@ -21,7 +21,7 @@ import type { MemoryAnswer } from './memory-hook.ts';
 export const maxRequestBytes = 256 * 1024;
 
 const hook = fileURLToPath(new URL('memory-hook.js', import.meta.url));
-const command = ['--expose-gc', `--import=${hook}`, flotillaCommand, 'brain'];
+const command = ['--expose-gc', `--import=${hook}`, flotillaCommand, 'store'];
 
 export interface Victim {
   readonly plan: ClusterPlan;

@@ -86,10 +86,10 @@ t.test(
   async (t) => {
     const cluster = await startCluster(t, { ...smallCluster, ...longTimeouts });
     const { directory, kubeconfig } = cluster;
-    const { brainEndpoints, storeCredential } = cluster.running();
+    const { storeEndpoints, storeCredential } = cluster.running();
     const server = await startExtensionServer({
       folder: join(directory, 'extension'),
-      etcdServers: brainEndpoints,
+      etcdServers: storeEndpoints,
       trust: { kubeconfig },
       flags: [
         '--etcd-prefix=/extension',

@@ -321,29 +321,29 @@ for (const kind of [serverKinds[0], serverKinds[2]]) {
         });
 
         await t.test(
-          'etcdctl snapshot save writes a snapshot that flotilla brain can inspect and restore',
+          'etcdctl snapshot save writes a snapshot that flotilla store can inspect and restore',
           async (t) => {
             const file = join(directory, 'snapshot.db');
             const { code, stdout } = await run(target, ['snapshot', 'save', file]);
             t.strictSame([code, stdout], [0, `Snapshot saved at ${file}\n`]);
             if (kind !== serverKinds[0]) return;
-            const [hash = '', revision, keys, size] = (await restore(['brain', 'snapshot', 'status', file]))
+            const [hash = '', revision, keys, size] = (await restore(['store', 'snapshot', 'status', file]))
               .trim()
               .split(', ');
             t.match([hash, revision, keys, size], [/^[0-9a-f]{1,8}$/, /^\d+$/, /^\d+$/, /^[\d.]+ k?B$/]);
-            const told: unknown = JSON.parse(await restore(['brain', 'snapshot', 'status', file, '--write-out=json']));
+            const told: unknown = JSON.parse(await restore(['store', 'snapshot', 'status', file, '--write-out=json']));
             t.match(told, {
               hash: parseInt(hash, 16),
               revision: Number(revision),
               totalKey: Number(keys),
               totalSize: Number,
             });
-            t.match(await restore(['brain', 'snapshot', 'save', file]), /name the snapshot/);
+            t.match(await restore(['store', 'snapshot', 'save', file]), /name the snapshot/);
             const dataDir = join(directory, 'restored');
-            const restored = await restore(['brain', 'restore', file, '--name=r', `--data-dir=${dataDir}`]);
+            const restored = await restore(['store', 'restore', file, '--name=r', `--data-dir=${dataDir}`]);
             t.match(restored, `restored revision ${revision} into `);
-            t.match(await restore(['brain', 'restore', file, '--name=r', `--data-dir=${dataDir}`]), /is not empty/);
-            const raised = ['brain', 'restore', file, '--name=r', `--data-dir=${join(directory, 'raised')}`];
+            t.match(await restore(['store', 'restore', file, '--name=r', `--data-dir=${dataDir}`]), /is not empty/);
+            const raised = ['store', 'restore', file, '--name=r', `--data-dir=${join(directory, 'raised')}`];
             t.match(await restore([...raised, '--bump-revision=1000']), /go together/);
             t.match(await restore([...raised, '--mark-compacted']), /go together/);
             const [, plain = 0] = /revision (\d+)/.exec(restored) ?? [];

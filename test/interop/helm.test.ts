@@ -21,7 +21,7 @@ interface Helm {
 }
 
 async function startHelm(t: Test): Promise<Helm> {
-  const cluster = await startCluster(t, { ...longTimeouts, processes: 'one', brains: 1, apiServers: 1, kubelets: 1 });
+  const cluster = await startCluster(t, { ...longTimeouts, processes: 'one', storeMembers: 1, apiServers: 1, kubelets: 1 });
   const { directory, kubeconfig } = cluster;
   const env = {
     ...process.env,

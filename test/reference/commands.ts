@@ -2,7 +2,7 @@
 import type { OptionTable } from '@flotilla/base';
 import { daemons } from '@flotilla/cluster/daemon';
 import { envtest } from '@flotilla/sdk/envtest';
-import { subcommands as brainSubcommands } from '../../packages/cli/dist/brain/brain.js';
+import { subcommands as storeSubcommands } from '../../packages/cli/dist/store/store.js';
 import { createProgram } from '../../packages/cli/dist/program.js';
 import { environmentName } from '../../packages/foundation/base/dist/config/options.js';
 import { code, defaultSentence, listItem, page, sentence } from './markdown.ts';
@@ -94,7 +94,7 @@ export async function loadComponentCommands(): Promise<readonly TableCommand[]> 
   }));
   return [
     ...(await Promise.all(components)),
-    ...Object.values(brainSubcommands),
+    ...Object.values(storeSubcommands),
     { usage: 'flotilla envtest', summary: 'with flags, run as the kube-apiserver that envtest starts', ...envtest },
   ];
 }

@@ -3,9 +3,9 @@
  * files.
  */
 import { type OptionTable, isRecord, parseOptions } from '@flotilla/base';
-import { brainOptionTable } from '@flotilla/store-server';
+import { storeOptionTable } from '@flotilla/store-server';
 import { kubeletOptions } from '@flotilla/kubelet';
-import { brainConfigKeys } from '../../packages/assembly/cluster/dist/components/control-plane/brain-config-file.js';
+import { storeConfigKeys } from '../../packages/assembly/cluster/dist/components/control-plane/store-config-file.js';
 import { kubeletConfigKeys } from '../../packages/assembly/cluster/dist/components/node/kubelet-config-file.js';
 import { clusterConfigSchema } from '../../packages/assembly/local-cluster/dist/config/cluster-config.js';
 import { sharedSettings } from '../../packages/assembly/machines/dist/config/agreement.js';
@@ -58,8 +58,8 @@ export function keyItems(keys: readonly Key[], descriptions: KeyDescriptions): s
 export function clusterConfigPage(): string {
   return page('The config of a local cluster', [
     `This page lists every key of the YAML file that you pass to \`flotilla up --config\`. A dot in a key stands for nesting, and
-\`[]\` stands for each entry of a list. For example, \`brain.members[].name\` is written as
-\`brain: { members: [{ name: first }] }\`. Relative paths start at the directory of the config file.
+\`[]\` stands for each entry of a list. For example, \`store.members[].name\` is written as
+\`store: { members: [{ name: first }] }\`. Relative paths start at the directory of the config file.
 [\`local.yaml\`](../../cluster-configs/local.yaml) is an example of such a file.`,
     '## Keys',
     keyItems(schemaKeys(clusterConfigSchema), clusterConfigDescriptions),
@@ -137,16 +137,16 @@ the host name of a registry, with its port if it has one. Relative paths start a
   ];
 }
 
-function brainBlocks(): readonly string[] {
-  const keys = Object.entries(brainConfigKeys.sections).flatMap(([section, flags]) =>
+function storeBlocks(): readonly string[] {
+  const keys = Object.entries(storeConfigKeys.sections).flatMap(([section, flags]) =>
     Object.entries(flags).map(([key, flag]) => [`${section}.${key}`, flag] as const),
   );
   return [
     '## The config file of a store member',
-    `\`flotilla brain --config-file\` reads a file in etcd's format. [Every other flag of \`flotilla brain\`](components.md#flotilla-brain)
+    `\`flotilla store --config-file\` reads a file in etcd's format. [Every other flag of \`flotilla store\`](components.md#flotilla-store)
 is a top-level key of that file, with the flag's name and default. The file also accepts the following nested keys:`,
-    flagKeyItems(keys, brainOptionTable),
-    `A store member ignores these keys of older etcd releases: ${[...brainConfigKeys.retired].map(code).join(', ')}.`,
+    flagKeyItems(keys, storeOptionTable),
+    `A store member ignores these keys of older etcd releases: ${[...storeConfigKeys.retired].map(code).join(', ')}.`,
   ];
 }
 
@@ -171,7 +171,7 @@ for nesting.`,
 KubeSchedulerConfiguration, an AdmissionConfiguration or an audit policy. [The component reference](components.md) lists the
 flags that name those files, and [divergence](../divergence.md) lists where Flotilla differs from Kubernetes.`,
     ...registriesBlocks(),
-    ...brainBlocks(),
+    ...storeBlocks(),
     ...kubeletBlocks(),
   ]);
 }

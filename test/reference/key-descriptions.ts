@@ -15,8 +15,8 @@ const allocatedPort = 'a free port, unless `ports` is `fixed`';
 const addressRange = 'chosen at the first start ([address ranges](../networking.md#address-ranges))';
 
 const timings = {
-  'brain.heartbeatIntervalMs': "The time in milliseconds between two heartbeats of the store's leader.",
-  'brain.electionTimeoutMs':
+  'store.heartbeatIntervalMs': "The time in milliseconds between two heartbeats of the store's leader.",
+  'store.electionTimeoutMs':
     'The time in milliseconds without a heartbeat after which the store elects a new leader. It must be at least five heartbeat intervals.',
   electionTtlSeconds:
     'The longest time in seconds until another replica takes over from a dead scheduler or controller manager.',
@@ -36,12 +36,12 @@ export const clusterConfigDescriptions: KeyDescriptions = {
     'The port of the API address in the kubeconfig. The former name of `apiLoadBalancer`, `frontDoor`, is still accepted.',
     allocatedPort,
   ],
-  'brain.tls':
+  'store.tls':
     "Whether the store's peers and clients use mutual TLS. **With `false`, every user of the machine can read and change all of the cluster's data.**",
-  'brain.members': 'The members of the store. Their number must be odd.',
-  'brain.members[].name': ['The name of the store member.', '`brain-N` for the Nth member'],
-  'brain.members[].clientPort': ['The port at which the store member serves clients.', allocatedPort],
-  'brain.members[].peerPort': ['The port at which the store member serves the other members.', allocatedPort],
+  'store.members': 'The members of the store. Their number must be odd.',
+  'store.members[].name': ['The name of the store member.', '`store-N` for the Nth member'],
+  'store.members[].clientPort': ['The port at which the store member serves clients.', allocatedPort],
+  'store.members[].peerPort': ['The port at which the store member serves the other members.', allocatedPort],
   apiServers: 'The API servers.',
   'apiServers[].name': ['The name of the API server.', '`apiserver-N` for the Nth API server'],
   'apiServers[].port': ['The port of the API server.', allocatedPort],

@@ -7,7 +7,7 @@ import { isRecord } from '@flotilla/base';
 import { type Path, type Schema, checkDocument, pathText } from '@flotilla/base/schema';
 
 export interface SchemaKey {
-  /** The key's full path, such as `brain.members[].name`. */
+  /** The key's full path, such as `store.members[].name`. */
   readonly name: string;
   /** A phrase that describes the key's allowed values. It completes the sentence "must be …". */
   readonly allowed: string;

@@ -280,9 +280,9 @@ export const allowedSkips: readonly AllowedSkips[] = [
         'the commands of the example GitLab job start a cluster without the sandbox, deploy to it and stop it',
       ],
       'embedding/every-node.long.test.ts': ['the packed npm package works on all older supported releases of Node'],
-      'embedding/flotilla-brain.test.ts': [
+      'embedding/flotilla-store.test.ts': [
         'the failover example in docs/testing.md works, and its process exits by itself',
-        'the type declarations of flotilla/brain are complete and compile in strict mode',
+        'the type declarations of flotilla/store are complete and compile in strict mode',
       ],
       'embedding/installed-package.test.ts': ['npx flotilla up runs a pod on a system that imitates macOS'],
       'embedding/test-runners.test.ts': ['the example test for Vitest passes'],

@@ -26,7 +26,7 @@ const mebibyte = 2 ** 20;
  * the watch caches are still filling when that half begins.
  */
 const warmUpRunMinutes = 90;
-const withStoreOrApiServer = /^flotilla (up|brain|control-plane)$/;
+const withStoreOrApiServer = /^flotilla (up|store|control-plane)$/;
 const nodePrograms = /^(flotilla |log-process$|node -e$)/;
 
 /**
@@ -35,7 +35,7 @@ const nodePrograms = /^(flotilla |log-process$|node -e$)/;
 export const bounds: readonly Bound[] = [
   { quantity: 'live heap', processes: withStoreOrApiServer, isForWarmUp: true, limit: { aboveLevel: 24 * mebibyte } },
   { quantity: 'live heap', processes: /^flotilla (up|control-plane)$/, limit: { aboveLevel: 8 * mebibyte } },
-  { quantity: 'live heap', processes: /^flotilla brain$/, limit: { aboveLevel: 3 * mebibyte } },
+  { quantity: 'live heap', processes: /^flotilla store$/, limit: { aboveLevel: 3 * mebibyte } },
   { quantity: 'live heap', processes: /^flotilla (kubelet|agent)$/, limit: { aboveLevel: 2 * mebibyte } },
   { quantity: 'live heap', limit: { aboveLevel: mebibyte } },
   {

@@ -158,8 +158,8 @@ async function listRules(pid: number): Promise<readonly string[]> {
  * file belongs to the first group whose pattern matches.
  */
 const rotatedFiles: readonly (readonly [Quantity, RegExp])[] = [
-  ['disk: store log', /\/brain\/[^/]+\/(log|reserve)\//],
-  ['disk: store data', /\/brain\//],
+  ['disk: store log', /\/store\/[^/]+\/(log|reserve)\//],
+  ['disk: store data', /\/store\//],
   ['disk: snapshots', /^\/var\/lib\/flotilla\/snapshots\//],
   ['disk: logs', /\/(flotilla|single)\/logs\//],
   ['disk: shared images', /^\/var\/lib\/flotilla\/shared-images\//],

@@ -29,7 +29,7 @@ function sample({ quantity, name, valueAt, pidAt = () => 1, minutes = 120 }: Run
 
 /** Rises from 0 to 1 and drops, again and again. */
 const sawtooth = (minute: number, periodMinutes: number): number => (minute % periodMinutes) / periodMinutes;
-const heap = (mebibytesAt: (minute: number) => number, name = 'flotilla brain'): Run => ({
+const heap = (mebibytesAt: (minute: number) => number, name = 'flotilla store'): Run => ({
   quantity: 'live heap',
   name,
   valueAt: (minute) => mebibytesAt(minute) * mebibyte,

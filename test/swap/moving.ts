@@ -36,14 +36,14 @@ async function restoreSnapshot({ plane: { host } }: MixedCluster): Promise<void>
   const [, ...stock] = staticContainer(host, 'etcd').command ?? [];
   const flags = stock.filter((flag) => !flag.startsWith('--data-dir='));
   await host.sh(`${etcdctl.join(' ')} snapshot save /var/lib/etcd.db`);
-  await host.sh('flotilla brain restore /var/lib/etcd.db "$@"', ...flags, newDataDirectory);
+  await host.sh('flotilla store restore /var/lib/etcd.db "$@"', ...flags, newDataDirectory);
 }
 
 async function restoreIntoEtcd({ plane: { host } }: MixedCluster): Promise<void> {
   const stock = staticContainer(host, 'etcd').command ?? [];
   const identity = stock.filter((flag) => /^--(name|initial-cluster|initial-advertise-peer-urls)=/.test(flag));
   await host.sh(`${etcdctl.join(' ')} snapshot save /var/lib/flotilla.db`);
-  await host.sh('flotilla brain convert /var/lib/flotilla.db --to-etcd /var/lib/etcd.db');
+  await host.sh('flotilla store convert /var/lib/flotilla.db --to-etcd /var/lib/etcd.db');
   await host.sh('etcdctl snapshot restore /var/lib/etcd.db "$@"', ...identity, newDataDirectory);
 }
 

@@ -54,7 +54,7 @@ export async function startTraced(
       `--initial-cluster=${initialCluster}`,
       ...more,
     ];
-    const argv = [...strace, process.execPath, command, 'brain', ...flags];
+    const argv = [...strace, process.execPath, command, 'store', ...flags];
     const env = { ...process.env, ...(preload !== undefined && { NODE_OPTIONS: `--import=${preload}` }) };
     const child = spawn('strace', argv, { stdio: 'ignore', env });
     const exited = once(child, 'exit');

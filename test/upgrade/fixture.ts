@@ -6,7 +6,7 @@
  */
 import { readdirSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import { type BrainOptionValues, brainSettings, startBrain } from '@flotilla/store-server';
+import { type StoreOptionValues, storeSettings, startStore } from '@flotilla/store-server';
 import { connect } from '@flotilla/store-server/test/support/cluster';
 import { type KeyRow, toKeyRow } from '@flotilla/simulator';
 import { fromId, toId } from '@flotilla/wire';
@@ -45,7 +45,7 @@ export type Client = ReturnType<typeof connect>;
  * Returns the member's options for a fixture directory. They must not change, because the member and cluster IDs in the
  * fixtures were derived from them.
  */
-function optionsOf(directory: string): Partial<BrainOptionValues> {
+function optionsOf(directory: string): Partial<StoreOptionValues> {
   const anyPort = ['http://127.0.0.1:0'];
   return {
     name: 'kept',
@@ -61,17 +61,17 @@ function optionsOf(directory: string): Partial<BrainOptionValues> {
 
 /** Starts a store member on `directory`, calls `use` with a client, and then stops the member. */
 export async function withMember<T>(directory: string, use: (client: Client) => Promise<T>): Promise<T> {
-  const brain = await startBrain({ settings: brainSettings(optionsOf(directory)), segmentBytes: 8 * 1024 });
+  const store = await startStore({ settings: storeSettings(optionsOf(directory)), segmentBytes: 8 * 1024 });
   try {
-    await brain.ready;
-    const client = connect(new URL(brain.clientUrls[0] ?? '').host);
+    await store.ready;
+    const client = connect(new URL(store.clientUrls[0] ?? '').host);
     try {
       return await use(client);
     } finally {
       client.close();
     }
   } finally {
-    await brain.close();
+    await store.close();
   }
 }
 

@@ -5,7 +5,7 @@ import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import t, { type Test } from 'tap';
 import { crc32 } from '@flotilla/base';
-import { brainSettings, startBrain } from '@flotilla/store-server';
+import { storeSettings, startStore } from '@flotilla/store-server';
 import { openDiskDatabase } from '@flotilla/mvcc';
 import { type Contents, readStoreContents, fixtureNames, fixturePath, formatVersion, withMember } from './fixture.ts';
 
@@ -41,7 +41,7 @@ t.test("a store member refuses an earlier development build's directory, unchang
   const directory = unpacked(t, withoutIdentity);
   const before = readTree(directory);
   for (const isForced of [false, true]) {
-    const settings = brainSettings({
+    const settings = storeSettings({
       'data-dir': directory,
       'listen-client-urls': ['https://127.0.0.1:0'],
       'listen-peer-urls': ['http://127.0.0.1:0'],
@@ -49,8 +49,8 @@ t.test("a store member refuses an earlier development build's directory, unchang
       'spare-log-segments': 1,
       'force-new-cluster': isForced,
     });
-    const message = /development build.*`etcdctl snapshot save FILE`.*`flotilla brain restore FILE --name=default /;
-    await t.rejects(startBrain({ settings }), { code: 'DATA_FORMAT', message });
+    const message = /development build.*`etcdctl snapshot save FILE`.*`flotilla store restore FILE --name=default /;
+    await t.rejects(startStore({ settings }), { code: 'DATA_FORMAT', message });
     t.strictSame(readTree(directory), before, 'nothing has changed');
   }
 });
@@ -58,11 +58,11 @@ t.test("a store member refuses an earlier development build's directory, unchang
 t.test("`up` refuses an earlier development build's store, unchanged, and says what to do", async (t) => {
   const original = unpacked(t, withoutIdentity);
   const home = dirname(original);
-  const directory = join(home, 'state/old/brain/brain-1');
+  const directory = join(home, 'state/old/store/store-1');
   mkdirSync(directory, { recursive: true, mode: 0o700 });
   cpSync(original, directory, { recursive: true });
   const before = readTree(directory);
-  writeFileSync(join(home, 'old.yaml'), '{ name: old, runtime: process, brain: { members: 1, tls: false } }');
+  writeFileSync(join(home, 'old.yaml'), '{ name: old, runtime: process, store: { members: 1, tls: false } }');
   const command = fileURLToPath(new URL('../../packages/cli/bin/flotilla.js', import.meta.url));
   const { status, stderr } = spawnSync(process.execPath, [command, 'up', '--config=old.yaml', '--state-dir=state'], {
     cwd: home,
@@ -71,7 +71,7 @@ t.test("`up` refuses an earlier development build's store, unchanged, and says w
     timeout: 120_000,
   });
   t.equal(status, 1);
-  t.match(stderr, /development build.*`flotilla brain restore FILE --name=brain-1 /);
+  t.match(stderr, /development build.*`flotilla store restore FILE --name=store-1 /);
   t.strictSame(readTree(directory), before, 'nothing has changed');
 });
 

@@ -1,10 +1,10 @@
 /**
  * Bundles the compiled command into packages/cli/dist/bundle: a process loads one file instead of hundreds, which takes a
- * fraction of the time, and a cluster on a laptop is fifteen processes. The threads that write the files of a brain,
+ * fraction of the time, and a cluster on a laptop is fifteen processes. The threads that write the files of a store,
  * hash passwords, make certificates and renew leases are entries of their own, found by name beside the others.
  *
  * The bundle is all that the npm package has of our code and of every library, LevelDB's binaries included: the package depends on none. What programs
- * import from it (`flotilla/brain`, …) is one CommonJS file each, which every module system of Node loads.
+ * import from it (`flotilla/store`, …) is one CommonJS file each, which every module system of Node loads.
  *
  * `--for-up` leaves out what a cluster runs without: the daemons' own scripts, in whose place `start.cjs` runs `program.cjs`, the
  * type declarations, sbom.cdx.json and LICENSES.txt. The Makefile knows a complete bundle by that last file. `--into DIRECTORY` writes the bundle elsewhere.
@@ -245,7 +245,7 @@ const libraries = [
 ].map((entryPoints) => ({ ...script, entryPoints }));
 /** The modules that programs import from the package. */
 const publicEntries = {
-  brain: 'packages/state-store/store-server/dist/embedded/start-brain',
+  store: 'packages/state-store/store-server/dist/embedded/start-store',
   client: 'packages/sdk/dist/client',
   cluster: 'packages/sdk/dist/cluster',
 };
@@ -316,7 +316,7 @@ const program = { ...kept, entryPoints: { program: main } };
 const clusterScript = {
   ...kept,
   entryPoints: { 'cluster-script': 'packages/sdk/dist/test-cluster/cluster-script.js' },
-  plugins: [onlyImports((path) => !/[/](node[/](?!nodes[.])|brain[.]js$)/.test(path)), ...kept.plugins],
+  plugins: [onlyImports((path) => !/[/](node[/](?!nodes[.])|store[.]js$)/.test(path)), ...kept.plugins],
 };
 /** Build options for the web dashboard, which the API server serves. */
 const dashboard = {

@@ -20,10 +20,10 @@ async function main(): Promise<number> {
   const [word, ...rest] = args;
   const wantsHelp = rest.includes('--help') || rest.includes('-h');
   if (
-    word === 'brain' &&
+    word === 'store' &&
     (rest[0] === 'restore' || rest[0] === 'recover' || rest[0] === 'snapshot' || rest[0] === 'convert')
   ) {
-    const commands = await import('./brain/brain.ts');
+    const commands = await import('./store/store.ts');
     process.stdout.write(
       `${wantsHelp ? commands.describeSubcommand(rest[0]) : await commands[rest[0]](rest.slice(1))}\n`,
     );

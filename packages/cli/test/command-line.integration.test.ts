@@ -71,17 +71,17 @@ void t.test(
   "the flotilla executable runs daemons such as dns and the store's snapshot commands, but rejects the internal command `agent`",
   needs('bash'),
   (t) => {
-    const script = `flotilla dns -h | head -1; flotilla brain snapshot --help | head -1; flotilla brain restore; echo "exit $?"; flotilla agent`;
+    const script = `flotilla dns -h | head -1; flotilla store snapshot --help | head -1; flotilla store restore; echo "exit $?"; flotilla agent`;
     t.match(
       bash(script),
-      /^flotilla dns: \w.*\nflotilla brain snapshot status FILE: .*\nflotilla: name the snapshot first: .*\nexit 1\nerror: unknown command 'agent'/,
+      /^flotilla dns: \w.*\nflotilla store snapshot status FILE: .*\nflotilla: name the snapshot first: .*\nexit 1\nerror: unknown command 'agent'/,
     );
     t.end();
   },
 );
 
-void t.test('`flotilla help brain` prints the flags of that daemon', needs('bash'), (t) => {
-  t.match(bash('flotilla help brain'), /^flotilla brain: .*--data-dir/s);
+void t.test('`flotilla help store` prints the flags of that daemon', needs('bash'), (t) => {
+  t.match(bash('flotilla help store'), /^flotilla store: .*--data-dir/s);
   t.end();
 });
 

@@ -48,7 +48,7 @@ interface Place {
   running(): {
     pid: number;
     server: string;
-    brainEndpoints: readonly string[];
+    storeEndpoints: readonly string[];
     processes: { name: string; pid: number; restarts: number; state: string }[];
   };
 }
@@ -88,7 +88,7 @@ function config(processes: 'one' | 'separate', extra = ''): string {
 name: test
 processes: ${processes}
 ports: auto
-brain: { members: [{ name: brain-1 }] }
+store: { members: [{ name: store-1 }] }
 apiServers: [{ name: apiserver-1 }, { name: apiserver-2 }]
 kubelets: [{ name: node-1 }]
 ${extra}`;
@@ -283,7 +283,7 @@ void t.test(
     t.same(processes.map(({ name }) => name).sort(), [
       'apiserver-1',
       'apiserver-2',
-      'brain-1',
+      'store-1',
       'controllers-1',
       'dns-1',
       'dns-2',
@@ -368,7 +368,7 @@ void t.test(
       code: 1,
       stderr: /cannot read the cluster config nowhere\.yaml/,
     });
-    t.match(await place.run('brain', '--nonsense'), { code: 1, stderr: 'flotilla brain: unknown flag --nonsense\n' });
+    t.match(await place.run('store', '--nonsense'), { code: 1, stderr: 'flotilla store: unknown flag --nonsense\n' });
     t.match(await place.run('kubelet'), { code: 1, stderr: /--tls-cert-file is required/ });
     t.match(await place.run('apiserver', '--secure-port=x'), {
       code: 1,
@@ -432,7 +432,7 @@ void t.test(
     for (const file of ['drawn.json', 'first-ports.json']) rmSync(place.state(file));
     const foreign = await place.run('up', '--config', 'test.yaml', '--detach');
     t.equal(foreign.code, 1);
-    t.match(foreign.stderr, /^flotilla: brain-1: .*brain-1/);
+    t.match(foreign.stderr, /^flotilla: store-1: .*store-1/);
     t.same(processesOf(place.directory), []);
   },
 );
@@ -446,11 +446,11 @@ void t.test(
       'kubelets: [{ name: node-1 }]',
       'kubelets: []',
     );
-    place.write('test.yaml', alone.replace('brain: {', 'brain: { tls: false,'));
+    place.write('test.yaml', alone.replace('store: {', 'store: { tls: false,'));
     t.teardown(() => place.run('down'));
     const up = await place.run('up', '--config', 'test.yaml', '--detach');
     t.equal(up.code, 0, up.stderr);
-    const [endpoint = ''] = place.running().brainEndpoints;
+    const [endpoint = ''] = place.running().storeEndpoints;
     t.equal((await fetch(`http://${endpoint}/health`)).status, 200);
     t.equal((await place.run('down')).code, 0);
 
@@ -458,14 +458,14 @@ void t.test(
     t.match(await place.run('up', '--config', 'test.yaml'), {
       code: 1,
       stderr:
-        /^flotilla: the store of cluster test was created without TLS, .* write `tls: false` below `brain:` in test\.yaml/,
+        /^flotilla: the store of cluster test was created without TLS, .* write `tls: false` below `store:` in test\.yaml/,
     });
     rmSync(place.state(''), { recursive: true });
     t.equal((await place.run('up', '--config', 'test.yaml', '--detach')).code, 0);
-    t.match(place.running().brainEndpoints, [/^https:/]);
+    t.match(place.running().storeEndpoints, [/^https:/]);
     const variables = place.state('etcdctl.env');
     t.equal(statSync(variables).mode & 0o777, 0o600);
-    t.match(readFileSync(variables, 'utf8'), place.running().brainEndpoints[0]);
+    t.match(readFileSync(variables, 'utf8'), place.running().storeEndpoints[0]);
   },
 );
 
@@ -476,7 +476,7 @@ void t.test('a component exits if its supervisor disconnects before the componen
     '--listen-client-urls=http://127.0.0.1:0',
     '--listen-peer-urls=http://127.0.0.1:0',
   ];
-  const component = spawn(process.execPath, [command, 'brain', ...flags], {
+  const component = spawn(process.execPath, [command, 'store', ...flags], {
     stdio: ['ignore', 'ignore', 'ignore', 'ipc'],
   });
   t.teardown(() => component.kill('SIGKILL'));
@@ -507,8 +507,8 @@ void t.test(
     const place = freshPlace(t);
     t.match(await place.run('version'), { code: 0, stdout: /^flotilla \d+\.\d+\.\d+/ });
     t.same(await place.run('--version'), await place.run('version'));
-    t.match(await place.run('--help'), { code: 0, stdout: /up[^]*down[^]*status[^]*brain/ });
-    t.match(await place.run('brain', '--help'), { code: 0, stdout: /--initial-cluster[^]*\[ETCD_INITIAL_CLUSTER\]/ });
+    t.match(await place.run('--help'), { code: 0, stdout: /up[^]*down[^]*status[^]*store/ });
+    t.match(await place.run('store', '--help'), { code: 0, stdout: /--initial-cluster[^]*\[ETCD_INITIAL_CLUSTER\]/ });
     t.match(await place.run('up', '--help'), { code: 0, stdout: /--detach/ });
   },
 );

@@ -28,9 +28,9 @@ t.test(
 
     await Promise.all(killed.map((name) => cluster.restart(name)));
     await cluster.kill(await cluster.leader('store'));
-    t.match(await cluster.leader('store'), /^brain-\d$/, 'the restarted member is part of the quorum');
+    t.match(await cluster.leader('store'), /^store-\d$/, 'the restarted member is part of the quorum');
 
     await t.rejects(cluster.restart('apiserver-1'), { code: 'COMPONENT_RUNNING' });
-    await t.rejects(cluster.kill('brain-9'), { code: 'NO_SUCH_PROCESS', message: /it has .*brain-1/ });
+    await t.rejects(cluster.kill('store-9'), { code: 'NO_SUCH_PROCESS', message: /it has .*store-1/ });
   },
 );

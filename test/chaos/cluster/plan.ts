@@ -23,7 +23,7 @@ const sicknessKinds = ['slow', 'full', 'flush', 'port'] as const;
 export const faultKinds = [...outageKinds, ...operationKinds, ...volumeKinds, ...sicknessKinds];
 export type FaultKind = (typeof faultKinds)[number];
 
-export type Component = 'supervisor' | 'agent' | 'control-plane' | 'brain';
+export type Component = 'supervisor' | 'agent' | 'control-plane' | 'store';
 
 export type Outage = { readonly seconds: number } & (
   | { readonly kind: 'power' | 'pause' | 'disk'; readonly machine: MachineName }
@@ -162,7 +162,7 @@ function drawOutage(random: Randomness, kind: Outage['kind'], machine: MachineNa
     case 'kill': {
       const isServer = serverNames.some((name) => name === machine);
       const all: readonly Component[] = isServer
-        ? ['supervisor', 'agent', 'control-plane', 'brain']
+        ? ['supervisor', 'agent', 'control-plane', 'store']
         : ['supervisor', 'agent'];
       return { kind, machine, components: [pick(random, all), pick(random, all), pick(random, all)], seconds };
     }

@@ -2,7 +2,7 @@
  * The interface of the network between store members, which the testbed (`Stage`) uses. It has two implementations: TCP
  * proxies on loopback, and network namespaces.
  */
-import type { BrainOptionValues } from '@flotilla/store-server';
+import type { StoreOptionValues } from '@flotilla/store-server';
 import type { ChannelOptions } from '@flotilla/wire';
 
 export type ChannelTarget = Pick<ChannelOptions, 'target' | 'tls'>;
@@ -17,7 +17,7 @@ export interface Link {
 /** The network location of one store member: its addresses, and how to start a process there. */
 export interface Place {
   /** The member's command-line options for this location: its URLs, and its certificates if it uses TLS. */
-  readonly options: Partial<BrainOptionValues>;
+  readonly options: Partial<StoreOptionValues>;
   /** The member's address for clients, and the CA that they trust. */
   readonly endpoint: ChannelTarget;
   /** The command prefix that runs a program at this location. Empty if no prefix is needed. */

@@ -1,5 +1,5 @@
 /**
- * The testbed of a chaos round (`Stage`): `flotilla brain` processes, each with its own data directory, on a network
+ * The testbed of a chaos round (`Stage`): `flotilla store` processes, each with its own data directory, on a network
  * into which faults can be injected. Members are added and removed, but each member index keeps its address and
  * directory for the whole round. Every unexpected exit of a member is recorded.
  */
@@ -182,7 +182,7 @@ export class Stage {
     seat.runs++;
     seat.lastWords = undefined;
     const env = { CHAOS_FAULTS: this.#faultsPath(i), NODE_OPTIONS: `--import=${hooks}` };
-    const started = spawnMember(seat.plan, env, [flotillaCommand, 'brain']);
+    const started = spawnMember(seat.plan, env, [flotillaCommand, 'store']);
     seat.process = started;
     void started.exited.then((code) => this.#ended(i, started, code));
   }

@@ -14,7 +14,7 @@ import { loadClusterConfig } from '@flotilla/local-cluster';
 import { startSimulatedNodes } from '@flotilla/simulated-nodes';
 import t, { type Test } from 'tap';
 import { type Cluster, type ClusterShape, flotillaCommand, startCluster } from '../support/cluster.ts';
-import { adminClient, kubectlOutput, leadingBrain, listPods, pollApi, untilReady } from '../support/objects.ts';
+import { adminClient, kubectlOutput, leadingStore, listPods, pollApi, untilReady } from '../support/objects.ts';
 import { missingTools } from '../support/tools.ts';
 
 const inPackage = (path: string): string => fileURLToPath(new URL(`../../../${path}`, import.meta.url));
@@ -41,10 +41,10 @@ async function testTwoDeadMembers(t: Test, cluster: Cluster): Promise<void> {
         { type: 'application/apply-patch+yaml', body: { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name } } },
       );
   const { metadata } = await write('before');
-  const leader = await leadingBrain(cluster);
+  const leader = await leadingStore(cluster);
   // Freeze two store members, including the leader, until a write has succeeded, and kill them only then, because the
   // supervisor would restart a killed member immediately.
-  const dead = [leader, leader === 'brain-1' ? 'brain-2' : 'brain-1'];
+  const dead = [leader, leader === 'store-1' ? 'store-2' : 'store-1'];
   const pids = dead.map((name) => cluster.pidOf(name));
   for (const pid of pids) process.kill(pid, 'SIGSTOP');
   try {
@@ -62,10 +62,10 @@ await t.test(
   async (t) => {
     const cell = loadClusterConfig(shippedConfig('cell'));
     const [apiServers, kubelets] = [cell.apiServers.slice(0, 1), cell.kubelets.slice(0, 1)];
-    const brain = { ...cell.brain, heartbeatIntervalMs: 1000, electionTimeoutMs: 10_000 };
+    const store = { ...cell.store, heartbeatIntervalMs: 1000, electionTimeoutMs: 10_000 };
     const small = {
       ...cell,
-      brain,
+      store,
       electionTtlSeconds: 120,
       processes: 'one',
       apiServers,

@@ -11,7 +11,7 @@ t.test('killing an API server does not interrupt kubectl access, change any lead
   const ttlSeconds = 15;
   const cluster = await startCluster(t, {
     ...longTimeouts,
-    brains: sized({ small: 1, full: 3 }),
+    storeMembers: sized({ small: 1, full: 3 }),
     kubelets: sized({ small: 1, full: 2 }),
     electionTtlSeconds: ttlSeconds,
   });

@@ -116,9 +116,9 @@ await t.test(
   'the output of flotilla up reports a killed leader, and flotilla status lists the leader changes',
   async (t) => {
     await t.resolves(untilPrinted(/scheduler-\d was killed \(SIGKILL\)[^]*\nkube-scheduler is led by scheduler-\d/));
-    const stdout = await untilStatusShows(/^(?=[^]*\nkube-scheduler +scheduler-)(?=[^]*\nstore \(Raft\) +brain-)/);
+    const stdout = await untilStatusShows(/^(?=[^]*\nkube-scheduler +scheduler-)(?=[^]*\nstore \(Raft\) +store-)/);
     t.match(stdout, /\nkube-scheduler +(scheduler-\d) +[\d:]+ \1, [\d:]+ scheduler-\d/);
-    t.match(stdout, /\nstore \(Raft\) +(brain-\d) +[\d:]+ \1, .*brain-\d/);
+    t.match(stdout, /\nstore \(Raft\) +(store-\d) +[\d:]+ \1, .*store-\d/);
     const remote = await untilStatusShows(
       /\nkube-controller-manager +controllers-/,
       '--kubeconfig',
@@ -216,11 +216,11 @@ await t.test(
       stranger.kill();
       writeFileSync(file, original);
     });
-    const processes = running.processes.map((one) => (one.component === 'brain' ? { ...one, pid: stranger.pid } : one));
+    const processes = running.processes.map((one) => (one.component === 'store' ? { ...one, pid: stranger.pid } : one));
     writeFileSync(file, JSON.stringify({ ...running, processes }));
     const { code, stdout } = await (await startChaos('store')).ended;
     t.equal(code, 1);
-    t.match(stdout, /brain-\d is not a process of this cluster/);
+    t.match(stdout, /store-\d is not a process of this cluster/);
     t.equal(stranger.signalCode, null);
   },
 );

@@ -29,7 +29,7 @@ const at = { namespace: 'default', name: 'guarded' };
 const storeKey = '/registry/endpointslices/default/guarded';
 
 /** The cluster has only the store and one API server, because the test runs its own candidates. */
-const shape = { brains: 1, apiServers: 1, schedulers: 0, controllers: 0, kubelets: 0 };
+const shape = { storeMembers: 1, apiServers: 1, schedulers: 0, controllers: 0, kubelets: 0 };
 
 /**
  * Environment variables that disable fencing. They mutate the API server's code, so that its store transactions omit

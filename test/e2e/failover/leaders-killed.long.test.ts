@@ -17,8 +17,8 @@ t.test(
   async (t) => {
     const randomness = seededRandomness(seed);
     const size = sized({
-      small: { brains: 1, apiServers: 1, kubelets: 1 },
-      full: { brains: 3, apiServers: 2, kubelets: 3 },
+      small: { storeMembers: 1, apiServers: 1, kubelets: 1 },
+      full: { storeMembers: 3, apiServers: 2, kubelets: 3 },
     });
     const cluster = await startCluster(t, { ...longTimeouts, ...size, electionTtlSeconds: 2, runtime: 'process' });
     const history = await watchPods(t, cluster);

@@ -75,7 +75,7 @@ const podOf = (name: string): Pod => ({
 t.test(
   'no pod is bound twice and no node is overcommitted while the leading scheduler is repeatedly killed or paused',
   async (t) => {
-    const shape = { brains: 1, apiServers: 1, schedulers: 2, controllers: 0, kubelets: 0, runtime: 'process' } as const;
+    const shape = { storeMembers: 1, apiServers: 1, schedulers: 2, controllers: 0, kubelets: 0, runtime: 'process' } as const;
     const cluster = await startCluster(t, { ...shape, electionTtlSeconds: 2 });
     const client = createApiClient({ ...(await loadKubeconfig(cluster.kubeconfig)), transport: 'grpc' });
     t.teardown(() => client.close());

@@ -49,7 +49,7 @@ const directory = mkdtempSync(join(tmpdir(), 'flotilla-kills-'));
 const user = unprivilegedUser(flotillaCommand);
 const config = join(directory, 'kills.yaml');
 const images = join(directory, '.local/share/flotilla/images');
-const shape = { name: 'kills', ports: 'auto', brain: { members: [{ name: 'brain-1' }] } };
+const shape = { name: 'kills', ports: 'auto', store: { members: [{ name: 'store-1' }] } };
 const rest = { apiServers: [{ name: 'apiserver-1' }], schedulers: 1, controllers: 1, kubelets: [{ name: 'node-1' }] };
 const network = { podRange: '127.20.0.0/16', serviceRange: '127.21.0.0/16', loadBalancerRange: '127.22.0.0/16' };
 copyFileSync(archive, join(directory, 'box.tar'));

@@ -15,7 +15,7 @@ name: upkeep
 processes: one
 ports: auto
 runtime: sandbox
-brain: { members: [{ name: brain-1 }] }
+store: { members: [{ name: store-1 }] }
 apiServers: [{ name: apiserver-1 }]
 schedulers: 1
 controllers: 1

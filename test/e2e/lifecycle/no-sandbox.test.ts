@@ -16,7 +16,7 @@ t.test(
     t.teardown(() => rmSync(programs, { recursive: true }));
     chmodSync(programs, 0o755);
     const node = writeNodeWithoutNamespaces(programs);
-    const cluster = await startCluster(t, { processes: 'one', brains: 1, apiServers: 1, kubelets: 1, node });
+    const cluster = await startCluster(t, { processes: 'one', storeMembers: 1, apiServers: 1, kubelets: 1, node });
 
     const sentence = /images will not run, .* a sandbox did not start .* `flotilla doctor` shows what to do/;
     const { stdout } = await runCommand(process.execPath, [flotillaCommand, 'status'], { cwd: cluster.directory });

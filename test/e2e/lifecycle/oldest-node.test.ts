@@ -25,7 +25,7 @@ t.test('a cluster runs on the oldest supported Node.js', { skip }, async (t) => 
   // Use the process runtime, because a kubelet in its own network namespace has no port that this test can reach.
   const shape: ClusterShape = {
     runtime: 'process',
-    brains: 1,
+    storeMembers: 1,
     apiServers: 1,
     schedulers: 1,
     controllers: 1,

@@ -24,7 +24,7 @@ export interface Machine {
   /** Resolves when the running `flotilla` command prints that the machine is part of the cluster. */
   ready(): Promise<void>;
   /**
-   * Returns the process that runs a component (`agent`, `control-plane` or `brain`), including its PID on the test
+   * Returns the process that runs a component (`agent`, `control-plane` or `store`), including its PID on the test
    * host.
    */
   processOf(component: string): RunningProcess | undefined;

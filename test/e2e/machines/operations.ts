@@ -27,7 +27,7 @@ export async function testOperations(t: Test, { servers, worker, api }: MachineC
     'the supervisor restarts killed components, and restarting Flotilla does not restart any pod',
     async (t) => {
       const before = [b, worker].map(sleeperPid);
-      await Promise.all([killAndAwait(b, 'control-plane'), killAndAwait(b, 'brain'), killAndAwait(worker, 'agent')]);
+      await Promise.all([killAndAwait(b, 'control-plane'), killAndAwait(b, 'store'), killAndAwait(worker, 'agent')]);
       t.equal(await worker.daemon.stop(), 0);
       worker.start();
       await worker.ready();

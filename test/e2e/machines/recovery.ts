@@ -68,7 +68,7 @@ export async function testRecovery(t: Test, { hosts, servers, worker, api }: Mac
     await statusShows(worker, whole);
     t.match(
       (await b.host.flotilla('status')).stdout,
-      /voter +leader[^]*PROCESS[^]*\nbrain +ready[^]*Last backup: none/,
+      /voter +leader[^]*PROCESS[^]*\nstore +ready[^]*Last backup: none/,
     );
     t.match((await a.host.flotilla('status', '--kubeconfig', `${stateDirectory}/kubeconfig`)).stdout, /MEMBER[^]*NODE/);
   });

@@ -267,7 +267,7 @@ scenario('a cluster runs on an existing etcd, over TLS', { skip: missingTools('e
     `--datastore-keyfile=${certs}/root-client.key`,
   ];
   const a = await started(first, 'init', ...datastore);
-  t.notOk(existsSync(first.path(`${stateDirectory}/brain`)));
+  t.notOk(existsSync(first.path(`${stateDirectory}/store`)));
   t.same(await nodeNames(await adminClient(hosts, a)), ['a']);
 
   const skip = fullSizeOnly.skip || missingTools('containerd');
@@ -278,7 +278,7 @@ scenario('a cluster runs on an existing etcd, over TLS', { skip: missingTools('e
       const second = await hosts.add('b');
       await hosts.startContainerd(second);
       const b = await started(second, 'join', await createToken(a, 'server'), '--runtime', 'containerd');
-      t.notOk(existsSync(second.path(`${stateDirectory}/brain`)));
+      t.notOk(existsSync(second.path(`${stateDirectory}/store`)));
       await startSleeper(await adminClient(hosts, b), b, busyboxImage);
       t.match(await second.sh('flotilla get nodes -o wide'), /\nb .*containerd:/);
       t.match(await second.flotilla('leave', '--force'), { code: 0 });

@@ -53,9 +53,9 @@ void t.test(
       async (t) => {
         // Remove the disk space that the store member has reserved for itself. Truncating a log file to its own size
         // frees the blocks that were preallocated beyond its end.
-        const dropReserve = `cd "$1/brain/a"; kill -STOP "$2"; sleep 0.2; rm -r reserve
+        const dropReserve = `cd "$1/store/a"; kill -STOP "$2"; sleep 0.2; rm -r reserve
       perl -e 'truncate $_, -s for @ARGV' log/*; kill -CONT "$2"`;
-        await first.sh(dropReserve, stateDirectory, String(a.processOf('brain')?.pid));
+        await first.sh(dropReserve, stateDirectory, String(a.processOf('store')?.pid));
         const free = await first.fillDisk();
         for (let i = 0; i < 4; i++)
           await eventually('a write succeeds', () => writeLargeObject(healthy, `large-${Date.now()}`).then(() => true));
@@ -66,7 +66,7 @@ void t.test(
     await t.test(
       'a server whose store member is frozen is removed from the endpoints of the kubernetes Service, but still answers requests',
       async (t) => {
-        const pid = String(a.processOf('brain')?.pid);
+        const pid = String(a.processOf('store')?.pid);
         await first.sh('kill -STOP "$1"', pid);
         await checkOutage(t, () => first.sh('kill -CONT "$1"', pid));
       },
@@ -77,7 +77,7 @@ void t.test(
       async (t) => {
         const signalMembers = (signal: string) =>
           Promise.all(
-            servers.map(({ host, processOf }) => host.sh('kill "$1" "$2"', signal, String(processOf('brain')?.pid))),
+            servers.map(({ host, processOf }) => host.sh('kill "$1" "$2"', signal, String(processOf('store')?.pid))),
           );
         await signalMembers('-STOP');
         const get = 'kubectl --kubeconfig "$1/kubeconfig" --request-timeout 5s get --raw "$2" 2>&1 || :';

@@ -13,7 +13,7 @@ const ranges = ['fd00:10:244::', 'fd00:10:244:1::'];
 
 const trial = await trySandbox();
 const skip = trial.works ? missingTools('kubectl', 'curl', 'nft') : `${trial.reason}; ${trial.remedy}`;
-const small = { brains: 1, apiServers: 1, schedulers: 1, controllers: 1 } as const;
+const small = { storeMembers: 1, apiServers: 1, schedulers: 1, controllers: 1 } as const;
 
 t.test('a rootless dual-stack cluster routes to pods over IPv4 and IPv6', { skip }, async (t) => {
   const cluster = await startCluster(t, {

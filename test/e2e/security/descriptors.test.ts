@@ -152,7 +152,7 @@ for (const [config = '', runtime, userName] of all) {
     const { pid } = JSON.parse(readFileSync(join(state, 'running.json'), 'utf8')) as { readonly pid: number };
     const holders = (): readonly string[] =>
       withDescendants(String(pid)).flatMap((one) =>
-        openFiles(one).flatMap((path) => (path === secretFile || path.includes('/brain/') ? [`${one} ${path}`] : [])),
+        openFiles(one).flatMap((path) => (path === secretFile || path.includes('/store/') ? [`${one} ${path}`] : [])),
       );
     const before = holders();
 

@@ -37,13 +37,13 @@ async function shortcutsAt(address: string, files: Readonly<Record<'certificate'
  * use the process runtime, because only then does the kubelet listen on the host's network.
  */
 export async function testHandshakes(t: Test, cluster: Cluster): Promise<void> {
-  const { brainEndpoints, storeCredential, apiServers } = cluster.running();
+  const { storeEndpoints, storeCredential, apiServers } = cluster.running();
   const pki = join(cluster.state, 'pki');
   const admin = { certificate: join(pki, 'admin.crt'), key: join(pki, 'admin.key') };
   const address = 'jsonpath={.status.addresses[0].address}:{.status.daemonEndpoints.kubeletEndpoint.Port}';
   const { stdout: kubelet } = await cluster.kubectl('get', 'node', 'node-1', '-o', address);
   const none = { isResumed: false, renegotiation: 'ERR_SSL_NO_RENEGOTIATION' };
-  t.strictSame(await shortcutsAt(brainEndpoints[0] ?? '', storeCredential), none, 'the store');
+  t.strictSame(await shortcutsAt(storeEndpoints[0] ?? '', storeCredential), none, 'the store');
   t.strictSame(await shortcutsAt(apiServers[0]?.endpoint ?? '', admin), none, 'the API server');
   t.strictSame(await shortcutsAt(kubelet, admin), none, 'a kubelet');
 }

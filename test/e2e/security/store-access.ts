@@ -30,7 +30,7 @@ async function answers(url: string, options: https.RequestOptions = {}): Promise
 }
 
 export async function testStoreAccess(t: Test, cluster: Cluster): Promise<void> {
-  const { storeCredential, brainEndpoints } = cluster.running();
+  const { storeCredential, storeEndpoints } = cluster.running();
 
   await t.test('with a TLS-protected store, pods run and etcdctl reports all members as healthy', async (t) => {
     t.equal((await cluster.kubectl('apply', '-f', exampleManifest)).code, 0);
@@ -78,7 +78,7 @@ export async function testStoreAccess(t: Test, cluster: Cluster): Promise<void> 
   await t.test(
     'the store rejects clients that use plain HTTP, no certificate, or a certificate meant for another purpose',
     async (t) => {
-      const [endpoint = ''] = brainEndpoints;
+      const [endpoint = ''] = storeEndpoints;
       t.match(endpoint, /^https:/);
       const read = (file: string): string => readFileSync(file, 'utf8');
       const { authority, certificate, key } = storeCredential;
@@ -110,9 +110,9 @@ export async function testStoreAccess(t: Test, cluster: Cluster): Promise<void> 
   );
 
   await t.test('a store member that is killed is restarted and becomes healthy again', async (t) => {
-    const pid = cluster.pidOf('brain-2');
-    cluster.kill('brain-2');
-    await cluster.untilBack('brain-2', pid);
+    const pid = cluster.pidOf('store-2');
+    cluster.kill('store-2');
+    await cluster.untilBack('store-2', pid);
     await until('all members are healthy', async () => (await cluster.etcdctl('endpoint', 'health')).code, {
       equals: 0,
     });

@@ -16,7 +16,7 @@ void t.test(
   async (t) => {
     const host = await (await openHosts(t)).boot('a', { shared: ['/usr/bin/etcdctl'] });
     for (const file of debianFiles) copyFileSync(file, host.path(file));
-    writeFileSync(host.path('/usr/bin/etcd'), '#!/bin/sh\nexec flotilla brain "$@"\n', { mode: 0o755 });
+    writeFileSync(host.path('/usr/bin/etcd'), '#!/bin/sh\nexec flotilla store "$@"\n', { mode: 0o755 });
     await host.sh(`useradd --system --home-dir /var/lib/etcd etcd; install -d -o etcd -m 700 /var/lib/etcd
       mkdir /etc/systemd/system/etcd.service.d
       printf '[Service]\\nNotifyAccess=all\\n' >/etc/systemd/system/etcd.service.d/notify.conf
@@ -109,7 +109,7 @@ void t.test(
     for (const [chart, render] of Object.entries(charts)) {
       const members = machines.map((machine) => {
         const { args = [], env, probes } = render({ pod: machine.name, tokenKey });
-        const daemon = machine.start(['flotilla', 'brain', ...args], { env: { ...env, ETCD_ALLOW_PLAINTEXT: 'true' } });
+        const daemon = machine.start(['flotilla', 'store', ...args], { env: { ...env, ETCD_ALLOW_PLAINTEXT: 'true' } });
         return { machine, daemon, probes };
       });
       await Promise.all(members.map(({ daemon }) => daemon.printed(/ready to serve client requests/)));

@@ -13,18 +13,18 @@ void t.test(
     const cluster = await startCluster(t, {
       ...smallCluster,
       processes: 'separate',
-      brains: 3,
+      storeMembers: 3,
       schedulers: 0,
       controllers: 0,
     });
     const etcdctl = async (...args: string[]) =>
       (await cluster.etcdctl('--dial-timeout=60s', '--command-timeout=60s', ...args)).stdout;
     t.equal(await etcdctl('put', 'payment', 'acknowledged'), 'OK\n');
-    cluster.kill('brain-2', 'SIGSTOP');
-    rmSync(join(cluster.state, 'brain', 'brain-2'), { recursive: true });
-    cluster.kill('brain-2');
-    await until('the restarted member refuses to start', () => cluster.printed().includes('brain-2 has lost its data'));
-    const command = /`flotilla (brain recover \S+)`/.exec(cluster.printed())?.[1]?.split(' ') ?? [];
+    cluster.kill('store-2', 'SIGSTOP');
+    rmSync(join(cluster.state, 'store', 'store-2'), { recursive: true });
+    cluster.kill('store-2');
+    await until('the restarted member refuses to start', () => cluster.printed().includes('store-2 has lost its data'));
+    const command = /`flotilla (store recover \S+)`/.exec(cluster.printed())?.[1]?.split(' ') ?? [];
     t.match(await cluster.flotilla(...command), { code: 1, stderr: /Stop the store first/ });
     await cluster.stop();
     await t.rejects(cluster.start(), { message: /ended before the cluster was ready/ });

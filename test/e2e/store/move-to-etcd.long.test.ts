@@ -68,7 +68,7 @@ void t.test(
     const worker = await join('w', 'worker');
     await a.host.sh('flotilla certs etcd=192.0.2.1 --dir "$1"', `${hosts.directory}/certs`);
     const [stale, latest] = [`${hosts.directory}/stale.db`, `${hosts.directory}/latest.db`];
-    await a.host.sh('flotilla brain convert "$(flotilla snapshot save)" --to-etcd "$1"', stale);
+    await a.host.sh('flotilla store convert "$(flotilla snapshot save)" --to-etcd "$1"', stale);
     const before = await adminClient(hosts, a);
     await startSleeper(before, a);
     const pod = sleeperPid(a);
@@ -91,17 +91,17 @@ void t.test(
         return {
           host,
           file,
-          revision: Number(await host.sh('flotilla brain snapshot status "$1" | cut -d, -f2', file)),
+          revision: Number(await host.sh('flotilla store snapshot status "$1" | cut -d, -f2', file)),
         };
       }),
     );
     const newest = snapshots.reduce((best, one) => (one.revision > best.revision ? one : best));
-    await newest.host.sh('flotilla brain convert "$1" --to-etcd "$2"', newest.file, latest);
+    await newest.host.sh('flotilla store convert "$1" --to-etcd "$2"', newest.file, latest);
     const datastore = await startEtcd(hosts, [1, 2, 3], latest);
     for (const { host } of servers) {
       const moved = startMachine(host, 'init', ...datastore);
       await moved.ready();
-      t.equal(moved.processOf('brain'), undefined, `${host.name} runs no store member`);
+      t.equal(moved.processOf('store'), undefined, `${host.name} runs no store member`);
       const api = await adminClient(hosts, moved);
       t.strictSame(await api.resource(secrets).get(metadata), secret, 'the Secret has its data and resourceVersion');
     }

@@ -39,7 +39,7 @@ export interface ClusterShape {
   /** A complete config to run instead of a generated one. Set `shipped` to the cluster name that it declares. */
   readonly config?: object;
   readonly processes?: 'separate' | 'one';
-  readonly brains?: number;
+  readonly storeMembers?: number;
   /** Whether the store uses TLS. Default: true. */
   readonly storeTls?: boolean;
   readonly apiServers?: number;
@@ -82,7 +82,7 @@ export interface ClusterShape {
 export const smallCluster: ClusterShape = {
   processes: 'one',
   runtime: 'process',
-  brains: 1,
+  storeMembers: 1,
   apiServers: 1,
   schedulers: 1,
   controllers: 1,
@@ -120,7 +120,7 @@ export interface StoreAccess {
 interface RunningFile {
   readonly pid: number;
   readonly kubeconfig: string;
-  readonly brainEndpoints: readonly string[];
+  readonly storeEndpoints: readonly string[];
   readonly storeCredential: StoreCredential;
   readonly apiServers: readonly { readonly name: string; readonly endpoint: string }[];
   readonly ready: boolean;
@@ -178,7 +178,7 @@ function configOf(shape: ClusterShape): unknown {
     name: 'e2e',
     processes: shape.processes ?? 'separate',
     ports: 'auto',
-    brain: { members: named('brain', shape.brains ?? 3), tls: shape.storeTls ?? true },
+    store: { members: named('store', shape.storeMembers ?? 3), tls: shape.storeTls ?? true },
     apiServers: named('apiserver', shape.apiServers ?? 2),
     schedulers: shape.schedulers ?? 2,
     controllers: shape.controllers ?? 2,
@@ -314,10 +314,10 @@ export function interruptAndKillPods(supervisor: ChildProcess): void {
   supervisor.kill('SIGINT');
 }
 
-function storeAccess({ brainEndpoints, storeCredential }: RunningFile): StoreAccess {
+function storeAccess({ storeEndpoints, storeCredential }: RunningFile): StoreAccess {
   const { authority, certificate, key } = storeCredential;
   const tls = { ca: readFileSync(authority), cert: readFileSync(certificate), key: readFileSync(key) };
-  return { endpoints: brainEndpoints, tls };
+  return { endpoints: storeEndpoints, tls };
 }
 
 export interface RunOptions {

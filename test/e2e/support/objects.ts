@@ -154,13 +154,13 @@ export async function untilLed(cluster: Cluster, election: string, otherThan = '
   return leader;
 }
 
-/** Returns the component name, such as `brain-2`, of the store member that is the Raft leader. */
-export async function leadingBrain(cluster: Cluster): Promise<string> {
+/** Returns the component name, such as `store-2`, of the store member that is the Raft leader. */
+export async function leadingStore(cluster: Cluster): Promise<string> {
   const { stdout } = await cluster.etcdctl('endpoint', 'status', '-w', 'json');
   const statuses = JSON.parse(stdout) as {
     Endpoint: string;
     Status: { leader: number; header: { member_id: number } };
   }[];
   const leading = statuses.find(({ Status }) => Status.leader === Status.header.member_id);
-  return `brain-${cluster.store.endpoints.indexOf(leading?.Endpoint ?? '') + 1}`;
+  return `store-${cluster.store.endpoints.indexOf(leading?.Endpoint ?? '') + 1}`;
 }

@@ -42,7 +42,7 @@ const variableParts: readonly RegExp[] = [
   /\b(?=[a-f]*\d)[\da-f]{8,}\b|\b[a-f]{8,}\b/g,
   /\b(\d+m)?\d+(\.\d+)? ?(ms|s|m|[kKMG]i?B|B)\b/g,
   /(?<=\bpid |\bprocess |Revision" : |\brevision |\bAll |localhost:)\d+/g,
-  /\b(?<=brain-|scheduler-|controllers-)\d\b/g,
+  /\b(?<=store-|scheduler-|controllers-)\d\b/g,
 ];
 
 /** Masks the variable parts, and removes the padding of tables and the empty lines. */

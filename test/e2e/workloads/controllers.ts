@@ -1,6 +1,6 @@
 /**
  * End-to-end tests of the DaemonSet, CronJob and StatefulSet controllers, with real processes and kubectl. The
- * StatefulSet runs a store of three `flotilla brain` members. This is a strict test, because a member that lost its
+ * StatefulSet runs a store of three `flotilla store` members. This is a strict test, because a member that lost its
  * name or its volume could not rejoin, and data would be lost.
  */
 import type { Pod } from '@flotilla/api';
@@ -9,9 +9,9 @@ import type { Test } from 'tap';
 import { type Cluster, flotillaCommand, runCommand } from '../support/cluster.ts';
 import { apply, isReady, kubectlOutput, listPods, untilReady } from '../support/objects.ts';
 
-const members = ['brain-0', 'brain-1', 'brain-2'];
+const members = ['store-0', 'store-1', 'store-2'];
 const [clientPort, peerPort] = [12_379, 12_380];
-const selector = { matchLabels: { app: 'brain' } };
+const selector = { matchLabels: { app: 'store' } };
 const timeout = '--timeout=300s';
 
 /**
@@ -39,7 +39,7 @@ const serviceOf = (name: string): object => ({
 const scriptOf = (addresses: readonly string[]): string => `
   echo $$$$ > "$CONTAINER_ROOT/data/pid"
   case $HOSTNAME in ${members.map((name, i) => `${name}) own=${addresses[i]};;`).join(' ')} esac
-  exec '${process.execPath}' '${flotillaCommand}' brain --name $HOSTNAME --data-dir "$CONTAINER_ROOT/data/member" \\
+  exec '${process.execPath}' '${flotillaCommand}' store --name $HOSTNAME --data-dir "$CONTAINER_ROOT/data/member" \\
     --listen-client-urls http://$POD_IP:${clientPort} --advertise-client-urls http://$own:${clientPort} \\
     --listen-peer-urls http://$POD_IP:${peerPort} --initial-advertise-peer-urls http://$own:${peerPort} \\
     --initial-cluster ${members.map((name, i) => `${name}=http://${addresses[i]}:${peerPort}`).join(',')}`;
@@ -47,7 +47,7 @@ const scriptOf = (addresses: readonly string[]): string => `
 const storeAt = (addresses: readonly string[]): object => ({
   apiVersion: 'apps/v1',
   kind: 'StatefulSet',
-  metadata: { name: 'brain' },
+  metadata: { name: 'store' },
   spec: {
     replicas: members.length,
     // Start the pods in parallel, because no member becomes ready until a majority is running.
@@ -65,7 +65,7 @@ const storeAt = (addresses: readonly string[]): object => ({
         },
         containers: [
           {
-            name: 'brain',
+            name: 'store',
             image: 'none',
             command: ['sh', '-c', scriptOf(addresses)],
             env: [{ name: 'POD_IP', valueFrom: { fieldRef: { fieldPath: 'status.podIP' } } }],
@@ -164,8 +164,8 @@ export async function testStatefulSet(t: Test, cluster: Cluster, others: Promise
     written.push(key);
   };
   const untilWhole = async (): Promise<readonly Pod[]> => {
-    await kubectl('rollout', 'status', 'statefulset/brain', timeout);
-    const pods = await untilReady(cluster, members.length, 'app=brain');
+    await kubectl('rollout', 'status', 'statefulset/store', timeout);
+    const pods = await untilReady(cluster, members.length, 'app=store');
     for (const [member, name] of members.entries()) {
       await until(`${name} has all that was written`, async () => {
         const { code, stdout } = await etcdctl(member, 'get', '--prefix', '', '--keys-only');
@@ -179,30 +179,30 @@ export async function testStatefulSet(t: Test, cluster: Cluster, others: Promise
     await apply(cluster, storeAt(addresses));
     const before = await untilWhole();
     await write('first');
-    await kubectl('rollout', 'restart', 'statefulset/brain');
+    await kubectl('rollout', 'restart', 'statefulset/store');
     t.equal(new Set(uidsOf([...before, ...(await untilWhole())])).size, 6);
   });
 
   await t.test(
     'a store member that is removed by scaling its StatefulSet down rejoins and catches up after scaling up',
     async (t) => {
-      await kubectl('scale', 'statefulset/brain', '--replicas=2');
-      const left = await untilReady(cluster, 2, 'app=brain');
+      await kubectl('scale', 'statefulset/store', '--replicas=2');
+      const left = await untilReady(cluster, 2, 'app=store');
       t.same(
         left.map(({ metadata }) => metadata.name),
-        ['brain-0', 'brain-1'],
+        ['store-0', 'store-1'],
       );
-      await write('without brain-2');
-      await kubectl('scale', 'statefulset/brain', '--replicas=3');
+      await write('without store-2');
+      await kubectl('scale', 'statefulset/store', '--replicas=3');
       await untilWhole();
     },
   );
 
   await t.test('a store member in a StatefulSet is restarted after it is killed, and catches up', async () => {
     // Ignore the result of this exec, which may fail because its command kills the container.
-    await cluster.kubectl('exec', 'brain-1', '--', 'sh', '-c', 'kill -9 $(cat "$CONTAINER_ROOT/data/pid")');
+    await cluster.kubectl('exec', 'store-1', '--', 'sh', '-c', 'kill -9 $(cat "$CONTAINER_ROOT/data/pid")');
     await write('after the kill');
-    await kubectl('wait', 'pod/brain-1', '--for=jsonpath={.status.containerStatuses[0].restartCount}=1', timeout);
+    await kubectl('wait', 'pod/store-1', '--for=jsonpath={.status.containerStatuses[0].restartCount}=1', timeout);
     await untilWhole();
   });
 
@@ -210,16 +210,16 @@ export async function testStatefulSet(t: Test, cluster: Cluster, others: Promise
     "a PodDisruptionBudget allows one node to be drained, and blocks a second drain that would break the store's quorum",
     async (t) => {
       await others;
-      await kubectl('create', 'pdb', 'brain', '--selector=app=brain', '--min-available=2');
+      await kubectl('create', 'pdb', 'store', '--selector=app=store', '--min-available=2');
       const [, second, third] = (await untilWhole()).map(({ spec }) => spec.nodeName ?? '');
-      await kubectl('wait', 'pdb/brain', '--for=jsonpath={.status.disruptionsAllowed}=1', timeout);
-      t.match(await kubectl('drain', third ?? '', '--ignore-daemonsets', timeout), /pod\/brain-2 evicted/u);
+      await kubectl('wait', 'pdb/store', '--for=jsonpath={.status.disruptionsAllowed}=1', timeout);
+      t.match(await kubectl('drain', third ?? '', '--ignore-daemonsets', timeout), /pod\/store-2 evicted/u);
       await until('a drain is refused', async () => {
         const { code, stderr } = await cluster.kubectl('drain', second ?? '', '--ignore-daemonsets', '--timeout=1s');
         if (code === 0) throw new Error('a second member was evicted');
         return stderr.includes("would violate the pod's disruption budget");
       });
-      t.equal((await listPods(cluster, 'app=brain')).filter(isReady).length, 2);
+      t.equal((await listPods(cluster, 'app=store')).filter(isReady).length, 2);
       await write('while drained');
       await kubectl('uncordon', second ?? '', third ?? '');
       await untilWhole();

@@ -43,7 +43,7 @@ t.test(
   async (t) => {
     const cluster = await startCluster(t, {
       ...smallCluster,
-      ...sized<ClusterShape>({ small: { processes: 'one', brains: 1 }, full: { processes: 'separate', brains: 3 } }),
+      ...sized<ClusterShape>({ small: { processes: 'one', storeMembers: 1 }, full: { processes: 'separate', storeMembers: 3 } }),
       monitorGraceSeconds: 300,
     });
     const dashboard = await openDashboard(t, cluster);
@@ -65,7 +65,7 @@ t.test(
       async (t) => {
         await page.goto(link);
         await shows(t, region('Needs attention'), 'Nothing is pending');
-        await shows(t, rows('Store'), /brain-\d.*\dleader\d/);
+        await shows(t, rows('Store'), /store-\d.*\dleader\d/);
         await shows(t, rows('Elections'), /kube-scheduler.*scheduler-\d.*scheduler-\d, \w+ ago/);
         await shows(t, rows('Nodes'), /node-1.*Ready/);
         await kubectl('apply -f -', readFileSync(exampleManifest, 'utf8'));
@@ -186,8 +186,8 @@ t.test(
 
     await t.test('the dashboard shows a store member that does not respond as down', fullSizeOnly, async (t) => {
       await follow('Overview');
-      cluster.kill('brain-3', 'SIGSTOP');
-      t.teardown(() => cluster.kill('brain-3', 'SIGCONT'));
+      cluster.kill('store-3', 'SIGSTOP');
+      t.teardown(() => cluster.kill('store-3', 'SIGCONT'));
       await shows(t, rows('Store'), /\ddown/);
       await fitsScreens(t, page, 'member-down');
     });

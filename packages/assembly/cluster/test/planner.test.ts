@@ -27,7 +27,7 @@ void t.test(
       planComponents(spec, ephemeralCatalog)
         .map(({ kind }) => kind)
         .join(' ');
-    t.equal(kinds(specs.startCluster), 'tokens kubeconfigs memory-brain apiserver scheduler controllers nodes admin');
+    t.equal(kinds(specs.startCluster), 'tokens kubeconfigs memory-store apiserver scheduler controllers nodes admin');
     t.equal(kinds(specs.envtest), 'tokens kubeconfigs apiserver controllers admin');
     t.end();
   },

@@ -11,7 +11,7 @@ export type LeaderRole = (typeof leaderRoles)[number];
 
 /** The component kind for each leader role, as used in the catalog and in `RunningProcess.component`. */
 export const componentKinds: Readonly<Record<LeaderRole, string>> = {
-  store: 'brain',
+  store: 'store',
   scheduler: 'scheduler',
   controllers: 'controllers',
 };

@@ -251,7 +251,7 @@ void t.test(
   },
 );
 
-const processes = Object.entries({ s1: 'scheduler', c1: 'controllers', m1: 'brain', m2: 'brain', m3: 'brain' }).map(
+const processes = Object.entries({ s1: 'scheduler', c1: 'controllers', m1: 'store', m2: 'store', m3: 'store' }).map(
   ([name, component]) => ({ name, component }),
 );
 

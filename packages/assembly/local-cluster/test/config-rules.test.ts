@@ -65,22 +65,22 @@ const rules: readonly (readonly [string, string])[] = [
     'apiServers[0].port 1 is also the port of the API load balancer: give each its own',
   ],
   [
-    `{ brain: { members: [{ clientPort: 1, peerPort: 2 }] }, kubelets: [{ port: 1 }, { port: 2 }] }`,
-    "kubelets[0].port 1 is also the port of brain-1's clients: give each its own\nkubelets[1].port 2 is also the port of brain-1's peers: give each its own",
+    `{ store: { members: [{ clientPort: 1, peerPort: 2 }] }, kubelets: [{ port: 1 }, { port: 2 }] }`,
+    "kubelets[0].port 1 is also the port of store-1's clients: give each its own\nkubelets[1].port 2 is also the port of store-1's peers: give each its own",
   ],
   [
-    '{ brain: { members: [{ name: a }, { name: a }, {}] }, apiServers: [{ name: a }], kubelets: [{ name: a }] }',
-    ['brain.members[1]', 'apiServers[0]', 'kubelets[0]']
+    '{ store: { members: [{ name: a }, { name: a }, {}] }, apiServers: [{ name: a }], kubelets: [{ name: a }] }',
+    ['store.members[1]', 'apiServers[0]', 'kubelets[0]']
       .map((path) => `${path}.name "a" is taken: names are unique in a cluster`)
       .join('\n'),
   ],
   [
-    'brain: { electionTimeoutMs: 999 }',
-    'brain.electionTimeoutMs must be at least 5 heartbeat intervals, 1000 ms: else a single late heartbeat deposes the leader',
+    'store: { electionTimeoutMs: 999 }',
+    'store.electionTimeoutMs must be at least 5 heartbeat intervals, 1000 ms: else a single late heartbeat deposes the leader',
   ],
   [
-    'brain: { members: 2 }',
-    'brain.members must be an odd number of members: 4 members tolerate no more failures than 3',
+    'store: { members: 2 }',
+    'store.members must be an odd number of members: 4 members tolerate no more failures than 3',
   ],
   ['{ dualStack: true, runtime: process }', `dualStack ${needsSandbox}`],
   ['{ network: { hostPorts: [1] }, runtime: process }', `network.hostPorts ${needsSandbox}`],
@@ -146,7 +146,7 @@ void t.test(
   'parseClusterConfig accepts valid field values, and rejects invalid ones with a message that states the rule',
   async (t) => {
     for (const [text, expected] of rules) t.equal(await problems(text), expected, text);
-    for (const text of ['brain: { members: 9 }', 'apiServers: 0', 'kubelets: 201'])
+    for (const text of ['store: { members: 9 }', 'apiServers: 0', 'kubelets: 201'])
       t.match(await problems(text), /^[\w.]+ must be .*, or their number$/, text);
     t.match(await problems('nodes: 3'), /; the nodes themselves are `kubelets`$/);
     t.match(await problems('[]'), /^the config must/);
@@ -190,10 +190,10 @@ void t.test(
     const added = (name: string) => ({ name, port: 0, labels: {}, taints: [] });
     t.strictSame(withSize(config, {}), config);
     t.strictSame(withSize(config, { nodes: 1 }).kubelets, config.kubelets.slice(0, 1));
-    const { kubelets, brain } = withSize({ ...config, ports: 'fixed' }, { nodes: 3, members: 3 });
+    const { kubelets, store } = withSize({ ...config, ports: 'fixed' }, { nodes: 3, members: 3 });
     t.strictSame(
-      [kubelets.slice(2), brain.members.slice(2)],
-      [[added('node-4')], [{ name: 'brain-3', clientPort: 0, peerPort: 0 }]],
+      [kubelets.slice(2), store.members.slice(2)],
+      [[added('node-4')], [{ name: 'store-3', clientPort: 0, peerPort: 0 }]],
     );
     t.strictSame(
       withNodes(config, [added('b'), added('c')]).kubelets.map(({ name }) => name),
@@ -201,7 +201,7 @@ void t.test(
     );
     t.match(
       await describeFailure(() => withSize(config, { members: 2 })),
-      /^CONFIG_INVALID: brain\.members must be an odd/,
+      /^CONFIG_INVALID: store\.members must be an odd/,
     );
     const full = withNodes(parse('kubelets: 199'), [added('x')]);
     t.equal(

@@ -26,7 +26,7 @@ function problemsOf(source: string): readonly string[] {
 }
 
 const small = `
-brain: { members: [{ name: b }] }
+store: { members: [{ name: b }] }
 apiServers: [{ name: a }]
 kubelets: [{ name: n }]
 network: { podRange: 127.20.0.0/16, serviceRange: 127.21.0.0/16 }
@@ -50,7 +50,7 @@ void t.test('local.yaml has the documented replica counts, ports and timings', (
     nodes: { monitorGraceSeconds: 10 },
   });
   t.same(
-    config.brain.members.map(({ clientPort, peerPort }) => [clientPort, peerPort]),
+    config.store.members.map(({ clientPort, peerPort }) => [clientPort, peerPort]),
     [
       [2379, 2380],
       [22379, 22380],
@@ -68,7 +68,7 @@ void t.test('parseClusterConfig fills in the documented defaults for omitted fie
     processes: 'separate',
     schedulers: 1,
     electionTtlSeconds: 5,
-    brain: { heartbeatIntervalMs: 200, electionTimeoutMs: 1000, members: [{ clientPort: 0 }] },
+    store: { heartbeatIntervalMs: 200, electionTimeoutMs: 1000, members: [{ clientPort: 0 }] },
   });
   t.end();
 });
@@ -77,7 +77,7 @@ void t.test(
   'parseClusterConfig reports all problems together, each with its file, line, field path and remedy',
   (t) => {
     const source = `name: Bad_Name
-brain:
+store:
   members:
     - { name: b, clientPort: 99999 }
     - { name: c, clientPort: x, port: 1 }
@@ -88,12 +88,12 @@ scheduler: 2
 `;
     t.same(problemsOf(source), [
       'test.yaml:1: name must be a name of lower case letters, digits and dashes, not "Bad_Name"',
-      'test.yaml:4: brain.members[0].clientPort must be a whole number from 0 to 65535, not 99999',
-      'test.yaml:5: brain.members[1].clientPort must be a whole number from 0 to 65535, not "x"',
-      'test.yaml:5: brain.members[1].port is not known here; known are name, clientPort, peerPort',
+      'test.yaml:4: store.members[0].clientPort must be a whole number from 0 to 65535, not 99999',
+      'test.yaml:5: store.members[1].clientPort must be a whole number from 0 to 65535, not "x"',
+      'test.yaml:5: store.members[1].port is not known here; known are name, clientPort, peerPort',
       'test.yaml:6: apiServers must be a list of 1 to 16 entries, or their number',
       'test.yaml:8: network.podRange must be an IPv4 range such as 10.50.0.0/16, not "10.0.0.0"',
-      'test.yaml:9: scheduler is not known here; known are name, processes, restart, ports, apiLoadBalancer, brain, apiServers, apiServerFlags, admissionConfig, schedulerConfig, initialObjects, manifests, schedulers, controllers, dns, kubelets, metricsPorts, runtime, dualStack, images, electionTtlSeconds, nodes, network',
+      'test.yaml:9: scheduler is not known here; known are name, processes, restart, ports, apiLoadBalancer, store, apiServers, apiServerFlags, admissionConfig, schedulerConfig, initialObjects, manifests, schedulers, controllers, dns, kubelets, metricsPorts, runtime, dualStack, images, electionTtlSeconds, nodes, network',
     ]);
     t.end();
   },
@@ -165,7 +165,7 @@ void t.test(
       /nodeRange .* `runtime: process`/,
       /hostPorts .* `runtime: process`/,
     ]);
-    t.match(meaning('brain: {', 'brain: { electionTimeoutMs: 300,'), [/at least 5 heartbeat intervals/]);
+    t.match(meaning('store: {', 'store: { electionTimeoutMs: 300,'), [/at least 5 heartbeat intervals/]);
     t.end();
   },
 );
@@ -186,7 +186,7 @@ void t.test('examples/web.yaml contains a Deployment and a Service', (t) => {
 void t.test(
   'claimRanges keeps the legacy fixed IP address ranges for an existing cluster that has no recorded ranges',
   async (t) => {
-    const state = stateDirectoryAt(t.testdir({ brain: {} }));
+    const state = stateDirectoryAt(t.testdir({ store: {} }));
     const config = parseClusterConfig(small.replace(/^network.*/m, 'runtime: process'), 'cell.yaml');
     const { ranges, release } = await claimRanges(config, state, systemRandomness);
     release();

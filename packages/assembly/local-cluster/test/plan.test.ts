@@ -14,7 +14,7 @@ import { localSpec } from '../dist/plan/local-spec.js';
 
 const source = `
 name: planned
-brain: { members: [{ name: b1, clientPort: 1, peerPort: 2 }] }
+store: { members: [{ name: b1, clientPort: 1, peerPort: 2 }] }
 apiLoadBalancer: { port: 3 }
 apiServers: [{ name: a1, port: 4 }, { name: a2, port: 5 }]
 schedulers: 2
@@ -52,7 +52,7 @@ void t.test(
   'planComponents plans a process for each daemon in the config, a proxy for each kubelet, and one ingress controller',
   (t) => {
     t.same(daemonsOf(planned), [
-      'brain b1',
+      'store b1',
       'apiserver a1',
       'apiserver a2',
       'scheduler scheduler-1',
@@ -87,7 +87,7 @@ for (const [title, spec] of Object.entries(specs)) {
       const plans = planComponents(spec, localCatalog);
       t.equal(new Set(plans.map(({ name }) => name)).size, plans.length);
       const kinds = new Set(
-        [...localCatalog.entries, standardComponents.tokens, standardComponents.memoryBrain].map(({ kind }) => kind),
+        [...localCatalog.entries, standardComponents.tokens, standardComponents.memoryStore].map(({ kind }) => kind),
       );
       t.same(
         plans.flatMap(({ waitsFor, uses }) => [...waitsFor, ...uses]).filter((kind) => !kinds.has(kind)),
@@ -127,7 +127,7 @@ void t.test("a comma in the state directory's path is not treated as a list sepa
 });
 
 void t.test(
-  'store members require client certificates, and API servers connect with TLS, unless the config sets brain.tls to false',
+  'store members require client certificates, and API servers connect with TLS, unless the config sets store.tls to false',
   async (t) => {
     const pki = `${stateDirectory}/pki/store`;
     t.hasStrict(await optionsOf(planned, 'b1'), {
@@ -142,7 +142,7 @@ void t.test(
       'etcd-servers': ['https://127.0.0.1:1'],
       'etcd-cafile': `${pki}/ca.crt`,
     });
-    const open = planComponents(specOf(source.replace('brain: {', 'brain: { tls: false,')), localCatalog);
+    const open = planComponents(specOf(source.replace('store: {', 'store: { tls: false,')), localCatalog);
     t.notMatch(JSON.stringify(open.filter(({ isDaemon }) => isDaemon)), /https:\/\/127|etcd-cafile|peer-cert/);
   },
 );

@@ -27,7 +27,7 @@ const specFor = (text: string, more: Partial<LocalSpecOptions>) =>
 const specs = {
   sandbox: specFor(sandboxed, { nodeChanges, initialNodes: 2, contextName: 'ctx' }),
   process: specFor(
-    '{ restart: never, admissionConfig: /a, brain: { members: 3 }, controllers: 2, images: { fallback: true } }',
+    '{ restart: never, admissionConfig: /a, store: { members: 3 }, controllers: 2, images: { fallback: true } }',
     { runtime: { type: 'process', advice: 'x' } },
   ),
   bare: specFor('{ kubelets: 0, dns: 0, schedulers: 0 }', {}),
@@ -128,15 +128,15 @@ void t.test('the plan of a local cluster contains only the components that its c
     'ingress addon-watch capacity compose host-ingress(ingress) multicluster multicluster-agent image-registry(registry) storage-class(storage)';
   t.equal(
     names('sandbox'),
-    `${first} namespaces api-load-balancer brain-1 apiserver-1 scheduler-1 controllers-1 dns-1 dns-2 a late a-proxy late-proxy ${upkeep} late-networks csr-approver service-routes host-proxy ${addons}`,
+    `${first} namespaces api-load-balancer store-1 apiserver-1 scheduler-1 controllers-1 dns-1 dns-2 a late a-proxy late-proxy ${upkeep} late-networks csr-approver service-routes host-proxy ${addons}`,
   );
   t.equal(
     names('process'),
-    `${first} api-load-balancer brain-1 brain-2 brain-3 apiserver-1 scheduler-1 controllers-1 controllers-2 node-1 node-1-proxy ${upkeep} csr-approver host-proxy ${addons}`,
+    `${first} api-load-balancer store-1 store-2 store-3 apiserver-1 scheduler-1 controllers-1 controllers-2 node-1 node-1-proxy ${upkeep} csr-approver host-proxy ${addons}`,
   );
   t.equal(
     names('bare'),
-    `${first} namespaces api-load-balancer brain-1 apiserver-1 controllers-1 ${upkeep} csr-approver service-routes ${addons}`,
+    `${first} namespaces api-load-balancer store-1 apiserver-1 controllers-1 ${upkeep} csr-approver service-routes ${addons}`,
   );
   t.strictSame(
     plans('sandbox')

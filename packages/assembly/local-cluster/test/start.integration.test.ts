@@ -60,10 +60,10 @@ void t.test(
   async (t) => {
     const { prepare, state } = setUp(t);
     prepareStateDirectory(state);
-    createFiles(state.root, { 'founded/brain-1': '' });
-    t.match(await describeFailure(prepare()), /^DATA_LOST: .* of brain-1 in .* move .* aside/);
-    createFiles(state.root, { 'founded/brain-2': '', 'brain/brain-2/witness': '', 'brain/brain-1/lost+found/': '' });
-    t.match(await describeFailure(prepare()), /^DATA_LOST: .* of brain-1 in .*`flotilla brain recover .*brain`$/);
+    createFiles(state.root, { 'founded/store-1': '' });
+    t.match(await describeFailure(prepare()), /^DATA_LOST: .* of store-1 in .* move .* aside/);
+    createFiles(state.root, { 'founded/store-2': '', 'store/store-2/witness': '', 'store/store-1/lost+found/': '' });
+    t.match(await describeFailure(prepare()), /^DATA_LOST: .* of store-1 in .*`flotilla store recover .*store`$/);
   },
 );
 
@@ -76,7 +76,7 @@ void t.test(
     t.strictSame(await ports('apiServers: [{ port: 20002 }]'), [1, 3, 4, 2, 5]);
     t.strictSame([await ports(), clock.monotonicMs()], [[1, 3, 4, 6, 5], 0]);
     createFiles(state.root, {
-      'brain/brain-1/': '',
+      'store/store-1/': '',
       'pki/store/ca.crt': '',
       'kept-world.json': '',
       'nodes/n/runtime/x': '',
@@ -87,7 +87,7 @@ void t.test(
     for (let i = 0; i < 2; i++)
       t.strictSame(
         [await ports(), clock.monotonicMs(), readJson(state.firstPeerPorts)],
-        [[1, 3, 7, 6, 5], 3_100, { 'brain-1': 20_004 }],
+        [[1, 3, 7, 6, 5], 3_100, { 'store-1': 20_004 }],
       );
     const copy = stateDirectory('copy', base);
     cpSync(state.root, copy.root, { recursive: true });
@@ -174,25 +174,25 @@ void t.test(
       await refusal('{ kubelets: [{ port: 7001 }], runtime: process }'),
       `PORT_IN_USE: ${inUse(7001, 'node-1', 'kubelets[0].port')}`,
     );
-    t.equal(await refusal('brain: { members: 3 }'), 'no failure', 'members may change until one has data');
-    createFiles(state.root, { 'brain/brain-1/': '' });
+    t.equal(await refusal('store: { members: 3 }'), 'no failure', 'members may change until one has data');
+    createFiles(state.root, { 'store/store-1/': '' });
     const changed = (remedy: string) =>
-      `MEMBERS_CHANGED: this cluster's store consists of brain-1, brain-2, brain-3, and a local cluster's members can't change: start it with ${remedy}, or create another cluster with --name`;
+      `MEMBERS_CHANGED: this cluster's store consists of store-1, store-2, store-3, and a local cluster's members can't change: start it with ${remedy}, or create another cluster with --name`;
     t.equal(await refusal(), changed('--members 3'));
-    t.equal(await refusal('brain: { members: [{ name: x }, {}, {}] }'), changed('those `brain.members`'));
-    t.equal(await refusal('brain: { tls: false, members: [{ name: brain-2 }, { name: brain-1 }, {}] }'), 'no failure');
+    t.equal(await refusal('store: { members: [{ name: x }, {}, {}] }'), changed('those `store.members`'));
+    t.equal(await refusal('store: { tls: false, members: [{ name: store-2 }, { name: store-1 }, {}] }'), 'no failure');
     t.equal(
-      await refusal('brain: { members: 3 }'),
-      `STORE_TLS_CHANGED: the store of cluster c was created without TLS, so every user of this machine can access it, and TLS can't be turned on later: write \`tls: false\` below \`brain:\` in c.yaml to keep using it, or remove ${state.root} to start over`,
+      await refusal('store: { members: 3 }'),
+      `STORE_TLS_CHANGED: the store of cluster c was created without TLS, so every user of this machine can access it, and TLS can't be turned on later: write \`tls: false\` below \`store:\` in c.yaml to keep using it, or remove ${state.root} to start over`,
     );
     createFiles(state.root, { 'pki/store/ca.crt': '' });
     t.equal(
-      await refusal('brain: { members: 3, tls: false }'),
+      await refusal('store: { members: 3, tls: false }'),
       `STORE_TLS_CHANGED: the store of cluster c was created with TLS, which can't be turned off: take \`tls: false\` out of c.yaml, or remove ${state.root} to start over`,
     );
     writeFileSync(state.drawn, '{');
     t.equal(
-      await refusal('brain: { members: 3 }'),
+      await refusal('store: { members: 3 }'),
       `STATE_BROKEN: ${state.drawn} is damaged: repair it, or choose another --state-dir`,
     );
     writeFileSync(state.machine, '');
@@ -213,9 +213,9 @@ void t.test(
       'a/': '',
       'b/': '',
       'c/kept-world.json': '',
-      'single/brain/': '',
-      'cell/brain/': '',
-      'old/brain/': '',
+      'single/store/': '',
+      'cell/store/': '',
+      'old/store/': '',
     });
     const claim = async (name: string, text = '', keeps = false) => {
       const { ranges, notices, release } = await claimRanges(

@@ -13,7 +13,7 @@ import { addLocalNode, removeLocalNode, startLocalNode, stopLocalNode } from '..
 
 const signal = new AbortController().signal;
 const config = parseClusterConfig(
-  '{ processes: one, runtime: process, brain: { heartbeatIntervalMs: 50, electionTimeoutMs: 250 } }',
+  '{ processes: one, runtime: process, store: { heartbeatIntervalMs: 50, electionTimeoutMs: 250 } }',
   'c.yaml',
 );
 
@@ -22,7 +22,7 @@ async function checkStart(
   { state, admin, unready, onProblem, processes }: LocalCluster,
   progress: Progress[],
 ): Promise<void> {
-  const names = ['brain-1', 'apiserver-1', 'scheduler-1', 'controllers-1', 'node-1', 'node-1-proxy'];
+  const names = ['store-1', 'apiserver-1', 'scheduler-1', 'controllers-1', 'node-1', 'node-1-proxy'];
   t.strictSame(
     [unready, processes().map(({ name }) => name), readFileSync(state.firstName, 'utf8')],
     [undefined, names, 'c'],

@@ -119,7 +119,7 @@ export function machineSpec(record: MachineRecord, options: MachineSpecOptions):
     store: datastore ?? {
       type: 'replicated',
       tls: true,
-      ...config.brain,
+      ...config.store,
       joins: record.initialCluster,
       otherMembers: servers.filter((other) => other !== address),
       prefersFirst: true,

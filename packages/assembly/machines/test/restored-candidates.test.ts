@@ -1,5 +1,5 @@
 /** Tests that a restore revokes the leases of the old cluster's leader election candidates. */
-import { startBrain } from '@flotilla/store-server/embedded';
+import { startStore } from '@flotilla/store-server/embedded';
 import { openStoreClient } from '@flotilla/cluster/observe';
 import t from 'tap';
 import { revokeRestoredCandidates } from '../dist/backup/new-store.js';
@@ -7,11 +7,11 @@ import { revokeRestoredCandidates } from '../dist/backup/new-store.js';
 t.test(
   "revokeRestoredCandidates revokes the leases of the old cluster's election candidates, and no other leases",
   async (t) => {
-    const brain = await startBrain();
-    const etcd = openStoreClient({ endpoints: brain.endpoints.map((one) => `http://${one}`), tls: undefined });
+    const store = await startStore();
+    const etcd = openStoreClient({ endpoints: store.endpoints.map((one) => `http://${one}`), tls: undefined });
     t.teardown(async () => {
       etcd.close();
-      await brain.close();
+      await store.close();
     });
     const putWithOneLease = async (...keys: readonly string[]): Promise<void> => {
       const { id: lease } = await etcd.lease.grant({ ttlSeconds: 3_600 });

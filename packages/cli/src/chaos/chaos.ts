@@ -63,7 +63,7 @@ export async function runChaos(
     if (current.identity === first.identity) return current;
     throw new OperatingError('NOT_UP', `cluster ${first.cluster} was restarted during the test`);
   };
-  const store = { endpoints: first.brainEndpoints, tls: first.storeCredential };
+  const store = { endpoints: first.storeEndpoints, tls: first.storeCredential };
   const admin = await openAdminClients({ kubeconfig: first.kubeconfig, store });
   const subject = {
     running,

@@ -65,9 +65,9 @@ function readRunningServer(state: StateDirectory): RunningCluster {
 }
 
 function describeEndpoints(running: RunningCluster, state: StateDirectory): Endpoints {
-  const { server, brainEndpoints, storeCredential } = running;
+  const { server, storeEndpoints, storeCredential } = running;
   const admin = certificateFiles(state.pki, 'admin');
-  const members = brainEndpoints.map(withoutScheme);
+  const members = storeEndpoints.map(withoutScheme);
   const [firstMember = ''] = members;
   const isOwnStore = storeCredential !== undefined && dirname(storeCredential.authority) === state.storePki;
   return {

@@ -12,9 +12,9 @@ export async function localStatus(
   running: RunningCluster,
   limits: Pick<CheckContext, 'timeoutMs' | 'clock' | 'signal'>,
 ): Promise<ShownStatus> {
-  const { cluster, configFile, server, brainEndpoints, storeCredential, kubeconfig, processes, ready, pods, pid } =
+  const { cluster, configFile, server, storeEndpoints, storeCredential, kubeconfig, processes, ready, pods, pid } =
     running;
-  const admin = await openAdminClients({ kubeconfig, store: { endpoints: brainEndpoints, tls: storeCredential } });
+  const admin = await openAdminClients({ kubeconfig, store: { endpoints: storeEndpoints, tls: storeCredential } });
   try {
     const view = await observeCluster(admin, limits.signal);
     const context = { api: admin.api, access: admin.access, ...limits };

@@ -28,7 +28,7 @@ export interface SummaryOptions extends Frame, ScreenSize {
 const maxProblemLines = 4;
 /** Maps each component to the name of its leader election. */
 const componentElections: Readonly<Record<string, string>> = {
-  brain: builtinElections.store,
+  store: builtinElections.store,
   scheduler: builtinElections.scheduler,
   controllers: builtinElections.controllers,
 };

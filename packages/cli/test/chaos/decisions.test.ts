@@ -93,7 +93,7 @@ t.test("chaos waits for a recovery for three minutes plus the cluster's leader e
   t.strictSame([waitLimitMs({}), waitLimitMs({ config: { electionTtlSeconds: 15 } })], [180_000, 195_000]);
 });
 
-function clusterWith(counts: { brain: number; scheduler: number; controllers: number }) {
+function clusterWith(counts: { store: number; scheduler: number; controllers: number }) {
   const processes = Object.entries(counts).flatMap(([component, length]) =>
     Array.from({ length }, (_, i) => ({
       name: `${component}-${i + 1}`,
@@ -105,8 +105,8 @@ function clusterWith(counts: { brain: number; scheduler: number; controllers: nu
   );
   return { cluster: 'dev', pid: 1, ready: true, processes };
 }
-const replicated = clusterWith({ brain: 3, scheduler: 2, controllers: 2 });
-const threeMembers = clusterWith({ brain: 3, scheduler: 1, controllers: 1 });
+const replicated = clusterWith({ store: 3, scheduler: 2, controllers: 2 });
+const threeMembers = clusterWith({ store: 3, scheduler: 1, controllers: 1 });
 
 t.test(
   'chooseTargets picks the named components, or by default all components that have enough replicas',
@@ -123,10 +123,10 @@ t.test(
     const inOneProcess = { ...replicated, pid: 100 };
     const neverRestarts = { ...replicated, config: { restart: 'never' } };
     const cases = [
-      [clusterWith({ brain: 1, scheduler: 1, controllers: 1 }), [], 'has no replicas'],
-      [clusterWith({ brain: 2, scheduler: 2, controllers: 2 }), ['store'], 'needs 3 replicas of the store, and has 2'],
+      [clusterWith({ store: 1, scheduler: 1, controllers: 1 }), [], 'has no replicas'],
+      [clusterWith({ store: 2, scheduler: 2, controllers: 2 }), ['store'], 'needs 3 replicas of the store, and has 2'],
       [threeMembers, ['scheduler'], 'needs 2 replicas of the scheduler, and has 1'],
-      [clusterWith({ brain: 3, scheduler: 0, controllers: 2 }), [], 'runs without the scheduler'],
+      [clusterWith({ store: 3, scheduler: 0, controllers: 2 }), [], 'runs without the scheduler'],
       [inOneProcess, [], 'in one process'],
       [neverRestarts, [], 'would stay dead'],
     ] as const;
@@ -182,10 +182,10 @@ t.test(
     for (const [change, expected] of cases) {
       t.strictSame(findDegradations({ running: replicated, view: { ...view, ...change }, paused: [] }), expected);
     }
-    t.strictSame(findDegradations({ running: replicated, view, paused: ['brain-2'] }), ['brain-2 is paused']);
+    t.strictSame(findDegradations({ running: replicated, view, paused: ['store-2'] }), ['store-2 is paused']);
     const starting = {
       ready: false,
-      processes: replicated.processes.map((one) => (one.name === 'brain-1' ? { ...one, state: 'waiting' } : one)),
+      processes: replicated.processes.map((one) => (one.name === 'store-1' ? { ...one, state: 'waiting' } : one)),
     };
     t.strictSame(
       findDegradations({
@@ -193,7 +193,7 @@ t.test(
         view: { ...view, members: [{ ...member, status: 'no leader' }] },
         paused: [],
       }),
-      ['it is still starting', 'brain-1 is not ready (waiting)', 'member host:1 has no leader'],
+      ['it is still starting', 'store-1 is not ready (waiting)', 'member host:1 has no leader'],
     );
   },
 );

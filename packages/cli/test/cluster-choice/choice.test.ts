@@ -57,7 +57,7 @@ void t.test(
       [
         {
           env,
-          config: write('a.yaml', 'name: a\nbrain: {members: [{name: b}]}\napiServers: [{name: s}]\nports: auto'),
+          config: write('a.yaml', 'name: a\nstore: {members: [{name: b}]}\napiServers: [{name: s}]\nports: auto'),
         },
         a.kubeconfig,
       ],
@@ -190,7 +190,7 @@ void t.test(
   'flotilla list shows the clusters of all projects, and how to destroy those whose project directory no longer exists',
   async (t) => {
     t.equal(await output('list'), 'No clusters. `flotilla up` creates one.\n');
-    const processes = ['kubelet', 'kubelet', 'brain'].map((component) => ({ component }));
+    const processes = ['kubelet', 'kubelet', 'store'].map((component) => ({ component }));
     const [b, a] = [markUp(addCluster('b'), { processes }), markUp(addCluster('a'), { ready: false })];
     const base = dirname(b.root);
     const table = async (flags = '') => rows((await output(`list${flags}`)).replaceAll(/-[0-9a-f]{6} /g, '-HASH '));
@@ -258,7 +258,7 @@ void t.test(
     const state = addCluster('a');
     const store = (directory: string) => ({
       server: 'https://127.0.0.1:6443',
-      brainEndpoints: ['https://db:2379', 'http://b:1'],
+      storeEndpoints: ['https://db:2379', 'http://b:1'],
       storeCredential: { authority: `${directory}/ca.crt`, certificate: '/c', key: '/k' },
     });
     markUp(state, store(state.storePki));

@@ -21,7 +21,7 @@ const config = {
   ports: 'auto',
   runtime: 'process',
   initialObjects,
-  brain: { members: [{ name: 'brain-1' }] },
+  store: { members: [{ name: 'store-1' }] },
   apiServers: [{ name: 'apiserver-1' }],
   schedulers: 1,
   controllers: 1,

@@ -48,7 +48,7 @@ const [single, local] = [shippedConfig('single'), shippedConfig('local')];
 
 function request(flags: object = {}) {
   const { state, config, start, resetsNodes } = toStartRequest({ stateDir: '.flotilla', ...flags }, '/base');
-  const { name, processes, kubelets, brain, manifests, images } = config;
+  const { name, processes, kubelets, store, manifests, images } = config;
   return {
     root: state.root,
     start,
@@ -56,7 +56,7 @@ function request(flags: object = {}) {
     name,
     processes,
     nodes: kubelets.length,
-    members: brain.members.length,
+    members: store.members.length,
     manifests,
     registries: images.registries,
   };

@@ -40,13 +40,13 @@ const terminal = {
   columns: 80,
   footer: ['kubectl get pods'],
   scheduledPerSecond: 0,
-  processes: ['brain', 'apiserver', 'scheduler', 'controllers', 'dns', 'kubelet', 'proxy'].flatMap((component) =>
+  processes: ['store', 'apiserver', 'scheduler', 'controllers', 'dns', 'kubelet', 'proxy'].flatMap((component) =>
     [1, 2].map((i) => ({ name: `${component}-${i}`, component, pid: i, state: 'ready', restarts: 0 })),
   ),
 };
 
 void t.test('renderView prints tables of the store members, processes, elections, nodes and pods', (t) => {
-  const processes = [{ name: 'brain-1', component: 'brain', pid: 7, state: 'ready', restarts: 1 }];
+  const processes = [{ name: 'store-1', component: 'store', pid: 7, state: 'ready', restarts: 1 }];
   t.equal(
     renderView(view, processes),
     `MEMBER        STATE      TERM   REVISION
@@ -54,7 +54,7 @@ void t.test('renderView prints tables of the store members, processes, elections
 127.0.0.1:2   follower   2      10
 
 PROCESS   STATE   PID   RESTARTS
-brain-1   ready   7     1
+store-1   ready   7     1
 
 ELECTION         LEADER        RECENT CHANGES
 kube-scheduler   scheduler-1   11:00:00 scheduler-1, 10:00:00 scheduler-2
@@ -123,7 +123,7 @@ void t.test('renderSummary prints one status line for each component', (t) => {
     renderSummary(view, terminal).join('\n'),
     `Cluster local: all is well
 
-brain         2/2 ready
+store         2/2 ready
 apiserver     2/2 ready
 scheduler     2/2 ready   scheduler-1 leads since 11:00:00, after scheduler-2
 controllers   2/2 ready

@@ -20,7 +20,7 @@ export interface StartClusterOptions {
    */
   readonly imageFallback?: boolean;
   /**
-   * Set this to test failover. The cluster then runs three store members (`brain-1` to `brain-3`) and two each of
+   * Set this to test failover. The cluster then runs three store members (`store-1` to `store-3`) and two each of
    * `apiserver-N`, `scheduler-N` and `controllers-N`, as separate processes that `kill` can terminate. Such a cluster
    * does not support snapshots. Default: false.
    */
@@ -101,7 +101,7 @@ export interface Cluster extends Scope {
    */
   leader(election: string): Promise<string>;
   /**
-   * Kills one of the cluster's processes, such as `brain-2` or `apiserver-1`, with SIGKILL. It stays down until
+   * Kills one of the cluster's processes, such as `store-2` or `apiserver-1`, with SIGKILL. It stays down until
    * `restart` is called. Rejects with the code `NO_SUCH_PROCESS` if the name is unknown, and with `NOT_SUPPORTED`
    * unless the cluster is `replicated`.
    */

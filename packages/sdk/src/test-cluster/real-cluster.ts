@@ -43,7 +43,7 @@ function drawConfig({ nodes, pods, imageFallback, replicated }: RealClusterOptio
     name: `test-${randomBytes(4).toString('hex')}`,
     processes: replicated ? 'separate' : 'one',
     ports: 'auto',
-    brain: { members: named('brain', replicated ? 3 : 1) },
+    store: { members: named('store', replicated ? 3 : 1) },
     apiServers: named('apiserver', replicas),
     schedulers: replicas,
     controllers: replicas,

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { errorCodeOf, seededRandomness, silentLogger as logger } from '@flotilla/base';
-import { brainSettings, openDataDirectory, restoreFromContent, saveKeys } from '@flotilla/store-server';
+import { storeSettings, openDataDirectory, restoreFromContent, saveKeys } from '@flotilla/store-server';
 import {
   Chance,
   Drive,
@@ -19,7 +19,7 @@ import {
 import { openState } from '@flotilla/mvcc';
 import t from 'tap';
 
-const settings = brainSettings({ 'data-dir': '/data' });
+const settings = storeSettings({ 'data-dir': '/data' });
 const identity = { clusterId: settings.membership.clusterId, memberId: settings.membership.self.id };
 const whole = 'revision 4, log at 3';
 

@@ -11,7 +11,7 @@ import { defaultSegmentBytes } from './log/durable-log.ts';
 import type { Files } from './log/files.ts';
 import { reserveSegments } from './log/segment-reserve.ts';
 import { createSystemFiles } from './log/system-files.ts';
-import type { BrainSettings } from './config/options.ts';
+import type { StoreSettings } from './config/options.ts';
 
 export interface Disk {
   readonly files: Files;
@@ -20,7 +20,7 @@ export interface Disk {
 }
 
 interface DiskOptions {
-  readonly settings: BrainSettings;
+  readonly settings: StoreSettings;
   readonly clock?: Clock;
   readonly segmentBytes?: number;
 }

@@ -11,7 +11,7 @@ export {
   leaseGuards,
   maintenanceGuards,
 } from './services/auth-guard.ts';
-export { type Brain, startBrain } from './brain.ts';
+export { type Store, startStore } from './store.ts';
 export { serverVersion } from './cluster/version.ts';
 export { gatewayRoutes } from './gateway/routes.ts';
 export { type PortMux, type PortMuxOptions, openPortMux } from './http/port-mux.ts';
@@ -38,13 +38,13 @@ export { removeSpareSegments } from './log/segment-reserve.ts';
 export { createSystemFiles } from './log/system-files.ts';
 export { type Member, startMember } from './member/member.ts';
 export type { MemberEnvironment } from './member/environment.ts';
-export { type BrainMetrics, createBrainMetrics } from './metrics/metrics.ts';
+export { type StoreMetrics, createStoreMetrics } from './metrics/metrics.ts';
 export {
   type AutoCompactionRule,
-  type BrainOptionValues,
-  type BrainSettings,
-  brainOptionTable,
-  brainSettings,
+  type StoreOptionValues,
+  type StoreSettings,
+  storeOptionTable,
+  storeSettings,
   protectiveFlags,
 } from './config/options.ts';
 export { recoverStore } from './recover.ts';
@@ -61,8 +61,8 @@ export { localClient } from './services/local-client.ts';
 export { lockHandlers } from './services/lock.ts';
 export { maintenanceHandlers } from './services/maintenance.ts';
 export { watchHandlers } from './services/watch.ts';
-export type { BrainStatus } from './status.ts';
-export type { BrainOptions } from './system-environment.ts';
+export type { StoreStatus } from './status.ts';
+export type { StoreOptions } from './system-environment.ts';
 export { createFrameEncoder, decodeFrame, decodeValue, encodeFrames, encodeValue } from './transport/frame.ts';
 export { type GrpcTransportOptions, startGrpcTransport } from './transport/grpc-transport.ts';
 export { type PeerAddress } from './transport/peer-link.ts';

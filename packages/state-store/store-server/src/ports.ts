@@ -9,7 +9,7 @@ import { urlToAddress, urlToListenAddress, parseUnixSocketUrl, withPort } from '
 import type { ClientRequests } from './http/client-requests.ts';
 import { type PortMux, type PortMuxOptions, openPortMux } from './http/port-mux.ts';
 import type { ListenPlace } from './http/listening.ts';
-import type { BrainSettings } from './config/options.ts';
+import type { StoreSettings } from './config/options.ts';
 import type { Servers } from './servers.ts';
 import type { MemberTls } from './tls/member-tls.ts';
 import type { ServerTls } from './tls/server-tls.ts';
@@ -46,7 +46,7 @@ interface Behind {
  * Binds all peer, client and metrics ports of a member.
  * @throws OperatingError `LISTEN_FAILED` if a port is in use. No port stays bound in that case.
  */
-export async function openPorts(settings: BrainSettings, { servers, tls, peerListeners = [] }: Behind): Promise<Ports> {
+export async function openPorts(settings: StoreSettings, { servers, tls, peerListeners = [] }: Behind): Promise<Ports> {
   const { client, peer } = servers;
   const { listenClientUrls, listenClientHttpUrls, listenPeerUrls, listenMetricsUrls } = settings;
   const [clients, clientsHttp, peers, metrics]: [PortMux[], PortMux[], PortMux[], PortMux[]] = [[], [], [], []];

@@ -1,5 +1,5 @@
 /**
- * Implements `flotilla brain recover`, which rebuilds a stopped store from the members that still have their data. It is
+ * Implements `flotilla store recover`, which rebuilds a stopped store from the members that still have their data. It is
  * for a local cluster or an embedded store, whose members all have a subdirectory of one directory and start together.
  *
  * The survivor with the most up-to-date log has every entry that was committed and is in any survivor's log, as the
@@ -21,7 +21,7 @@ import {
 import type { EntryId } from '@flotilla/raft';
 import { applyAll } from './bootstrap/force-new-cluster.ts';
 import { type ClusterMember, byId } from './cluster/membership.ts';
-import { brainSettings } from './config/options.ts';
+import { storeSettings } from './config/options.ts';
 import { witnessPath } from './log/witness.ts';
 import { openSurvivor, restoreMember, saveSurvivor } from './restore.ts';
 
@@ -65,10 +65,10 @@ async function stageMembers(directory: string, staged: string): Promise<string> 
   try {
     await mkdir(restored, { recursive: true, mode: 0o700 });
     await cp(join(directory, name), copy, { recursive: true, dereference: true });
-    await saveSurvivor(brainSettings({ 'data-dir': copy }), { file, logger });
+    await saveSurvivor(storeSettings({ 'data-dir': copy }), { file, logger });
     for (const self of members) {
       const membership = { clusterId, members, self, isInitial: true };
-      const settings = { ...brainSettings({ 'data-dir': join(restored, self.name) }), membership };
+      const settings = { ...storeSettings({ 'data-dir': join(restored, self.name) }), membership };
       await restoreMember(settings, { file, logger, bumpRevisionBy: mayLoseWrites ? revisionGap : 0 });
     }
     await syncDirectory(restored);
@@ -117,7 +117,7 @@ async function readSurvivors(directory: string): Promise<readonly Survivor[]> {
 
 /** Reads what a stopped member's data directory says about the member and its cluster. */
 async function readSurvivor(path: string): Promise<Survivor> {
-  const { settings, data, opened } = await openSurvivor(brainSettings({ 'data-dir': path }), logger);
+  const { settings, data, opened } = await openSurvivor(storeSettings({ 'data-dir': path }), logger);
   const { store, state } = opened;
   try {
     // The members' names are among the first entries, which a killed member may not have written to its state. They

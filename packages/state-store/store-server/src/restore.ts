@@ -33,11 +33,11 @@ import { createIdentity } from './identity/identity.ts';
 import { type StatePlace, restoreDataDirectory } from './log/data-directory.ts';
 import { holdsOnlyLeftovers, markIncarnation } from './identity/restore-leftovers.ts';
 import { createSystemFiles } from './log/system-files.ts';
-import { type BrainSettings, checkInitialCluster } from './config/options.ts';
+import { type StoreSettings, checkInitialCluster } from './config/options.ts';
 import { openData, recoverMember } from './member/data.ts';
 import type { MemberEnvironment } from './member/environment.ts';
 import { checkSnapshotFile, snapshotBlobs, snapshotContent } from './member/snapshot-file.ts';
-import { createBrainMetrics } from './metrics/metrics.ts';
+import { createStoreMetrics } from './metrics/metrics.ts';
 
 const systemFiles = createSystemFiles();
 
@@ -62,7 +62,7 @@ export interface RestoreMemberOptions {
  * @throws OperatingError if the file is not a complete snapshot, or the directory already holds a store's data.
  */
 export function restoreMember(
-  settings: BrainSettings,
+  settings: StoreSettings,
   { file, logger, bumpRevisionBy = 0 }: RestoreMemberOptions,
 ): Promise<RestoredState> {
   checkInitialCluster(settings);
@@ -81,7 +81,7 @@ type RestoreEnvironment = Pick<
 
 /** Like {@link restoreMember}, but takes the chunks of an exported state, and writes to any disk, such as a simulated one. */
 export function restoreFromContent(
-  { dataDir, walDir, membership }: BrainSettings,
+  { dataDir, walDir, membership }: StoreSettings,
   environment: RestoreEnvironment,
   { content, bumpRevisionBy = 0 }: { readonly content: AsyncIterable<Uint8Array>; readonly bumpRevisionBy?: number },
 ): Promise<RestoredState> {
@@ -145,7 +145,7 @@ export function restoreFromContent(
  *   is corrupt.
  */
 export async function saveSurvivor(
-  given: BrainSettings,
+  given: StoreSettings,
   { file, logger }: Pick<RestoreMemberOptions, 'file' | 'logger'>,
 ): Promise<void> {
   const { settings, environment, data, opened, identityFile } = await openSurvivor(given, logger);
@@ -161,14 +161,14 @@ export async function saveSurvivor(
 }
 
 /** Opens the log and the state of a stopped member, whatever its identity. The caller closes both. */
-export async function openSurvivor(given: BrainSettings, logger: Logger) {
+export async function openSurvivor(given: StoreSettings, logger: Logger) {
   const settings = { ...(await settleAlone(given, systemFiles)), forceNewCluster: true };
   const environment = {
     files: systemFiles,
     clock: systemClock,
     randomness: systemRandomness,
     endOfTurn: atTurnEnd,
-    metrics: createBrainMetrics(),
+    metrics: createStoreMetrics(),
     logger,
   };
   const { data, opened, identityFile } = await openData(settings, environment, fail);

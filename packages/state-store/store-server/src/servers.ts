@@ -30,8 +30,8 @@ import {
 import { HandlerMap } from './gateway/handler-map.ts';
 import type { Member } from './member/member.ts';
 import type { MemberEnvironment } from './member/environment.ts';
-import type { BrainMetrics } from './metrics/metrics.ts';
-import type { BrainSettings } from './config/options.ts';
+import type { StoreMetrics } from './metrics/metrics.ts';
+import type { StoreSettings } from './config/options.ts';
 import { authHandlers } from './services/auth.ts';
 import { countCalls } from './services/call-counts.ts';
 import { readableClients } from './services/client-version.ts';
@@ -53,8 +53,8 @@ export interface Servers {
 }
 
 export function createServers(
-  { grpcServer, maxRequestBytes, clientConnections }: BrainSettings,
-  { metrics, logger }: { readonly metrics: BrainMetrics; readonly logger: Logger },
+  { grpcServer, maxRequestBytes, clientConnections }: StoreSettings,
+  { metrics, logger }: { readonly metrics: StoreMetrics; readonly logger: Logger },
 ): Servers {
   const onBug: RpcServerOptions['onBug'] = (path, error) => logger.error('a handler failed', { path, err: error });
   return {

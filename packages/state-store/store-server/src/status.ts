@@ -4,7 +4,7 @@ import type { MemberGauges } from './metrics/member-gauges.ts';
 import { isLearner } from './services/learner-rules.ts';
 
 /** A member's identity, and its current view of leadership and progress. */
-export interface BrainStatus {
+export interface StoreStatus {
   readonly clusterId: bigint;
   readonly memberId: bigint;
   readonly name: string;
@@ -18,7 +18,7 @@ export interface BrainStatus {
   readonly appliedIndex: number;
 }
 
-export function readMemberStatus({ settings, leadership, raft, machine }: Member): BrainStatus {
+export function readMemberStatus({ settings, leadership, raft, machine }: Member): StoreStatus {
   const { membership } = settings;
   return {
     clusterId: membership.clusterId,

@@ -20,16 +20,16 @@ import { createDiskSpaceCheck } from './log/disk-space.ts';
 import type { Files } from './log/files.ts';
 import { idText } from './log/startup-errors.ts';
 import type { MemberEnvironment } from './member/environment.ts';
-import type { BrainMetrics } from './metrics/metrics.ts';
-import type { BrainSettings } from './config/options.ts';
+import type { StoreMetrics } from './metrics/metrics.ts';
+import type { StoreSettings } from './config/options.ts';
 import { type Servers, servePeers } from './servers.ts';
 import type { CallerTls } from './tls/caller-tls.ts';
 import { startGrpcTransport } from './transport/grpc-transport.ts';
 import { peerHandlers } from './transport/peer-handlers.ts';
 import type { PeerReceiver } from './transport/transport.ts';
 
-export interface BrainOptions {
-  readonly settings: BrainSettings;
+export interface StoreOptions {
+  readonly settings: StoreSettings;
   /** The member's logger. Default: nothing is logged. */
   readonly logger?: Logger;
   /** Default: the system clock. */
@@ -50,9 +50,9 @@ export interface BrainOptions {
 }
 
 export function createSystemEnvironment(
-  options: BrainOptions & { readonly files: Files },
+  options: StoreOptions & { readonly files: Files },
   given: {
-    readonly metrics: BrainMetrics;
+    readonly metrics: StoreMetrics;
     readonly servers: Servers;
     readonly callerTls: CallerTls | undefined;
     readonly onFailure: (error: Error) => void;

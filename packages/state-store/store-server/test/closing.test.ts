@@ -3,7 +3,7 @@
  * must get the error.
  */
 import { connect as connectSocket } from 'node:net';
-import { type Brain, type BrainOptions, type Files, createSystemFiles } from '@flotilla/store-server';
+import { type Store, type StoreOptions, type Files, createSystemFiles } from '@flotilla/store-server';
 import { openDiskDatabase } from '@flotilla/mvcc';
 import t, { type Test } from 'tap';
 import { type MemberPlan, planCluster, startMember } from './support/cluster.ts';
@@ -16,7 +16,7 @@ interface Disk {
 
 const errorOf = (what: string): Error => Object.assign(new Error(`EIO: ${what}`), { code: 'EIO' });
 
-function environmentOf(disk: Disk): Omit<BrainOptions, 'settings'> {
+function environmentOf(disk: Disk): Omit<StoreOptions, 'settings'> {
   const files: Files = createSystemFiles();
   return {
     files: {
@@ -61,10 +61,10 @@ async function plannedMember(t: Test): Promise<MemberPlan> {
   return member;
 }
 
-async function serving(member: MemberPlan, disk: Disk): Promise<Brain> {
-  const brain = await startMember(member, environmentOf(disk));
-  await brain.ready;
-  return brain;
+async function serving(member: MemberPlan, disk: Disk): Promise<Store> {
+  const store = await startMember(member, environmentOf(disk));
+  await store.ready;
+  return store;
 }
 
 /** Resolves to true if something accepts connections on the port. */
@@ -85,11 +85,11 @@ for (const what of ['witness', 'state'] as const) {
     async (t) => {
       const member = await plannedMember(t);
       const disk: Disk = { fails: 'nothing', open: 0 };
-      const brain = await serving(member, disk);
-      const stopped = t.rejects(brain.stopped, { code: 'EIO', message: `EIO: the ${what}` });
+      const store = await serving(member, disk);
+      const stopped = t.rejects(store.stopped, { code: 'EIO', message: `EIO: the ${what}` });
       t.ok(disk.open > 0);
       disk.fails = what;
-      await t.rejects(brain.close(), { code: 'EIO', message: `EIO: the ${what}` });
+      await t.rejects(store.close(), { code: 'EIO', message: `EIO: the ${what}` });
       await stopped;
       for (const port of [member.clientPort, member.peerPort]) t.notOk(await answers(port), `port ${port}`);
       t.equal(disk.open, 0);

@@ -4,7 +4,7 @@
 import { crc32 } from 'node:zlib';
 import { until } from '@flotilla/base/test/support/until';
 import t, { type Test } from 'tap';
-import type { Brain } from '@flotilla/store-server';
+import type { Store } from '@flotilla/store-server';
 import { type OpenDatabase, type Row, openDiskDatabase } from '@flotilla/mvcc';
 import { etcdserverpb, toId } from '@flotilla/wire';
 import { type ClusterPlan, type TestClient, connect, planCluster, startMember } from './support/cluster.ts';
@@ -63,7 +63,7 @@ async function fill(client: TestClient): Promise<void> {
 
 interface Setting {
   readonly plan: ClusterPlan;
-  readonly brains: Brain[];
+  readonly servers: Store[];
   readonly clients: readonly TestClient[];
   readonly liars: readonly LyingDatabase[];
 }
@@ -72,20 +72,20 @@ interface Setting {
 async function withCluster(t: Test, options: Parameters<typeof planCluster>[1]): Promise<Setting> {
   const plan = await planCluster(3, { 'initial-cluster-token': 'checked', ...options });
   const liars = plan.members.map(() => createLyingDatabase());
-  const brains = await Promise.all(
+  const servers = await Promise.all(
     plan.members.map((member, i) => startMember(member, { openDatabase: liars[i]?.open ?? openDiskDatabase })),
   );
-  await Promise.all(brains.map((brain) => brain.ready));
+  await Promise.all(servers.map((store) => store.ready));
   const clients = plan.endpoints.map(connect);
   t.teardown(async () => {
     for (const client of clients) client.close();
-    await Promise.all(brains.map((brain) => brain.close()));
+    await Promise.all(servers.map((store) => store.close()));
     await plan.clean();
   });
-  return { plan, brains, clients, liars };
+  return { plan, servers, clients, liars };
 }
 
-const idOf = (brain: Brain | undefined): bigint => brain?.status().memberId ?? 0n;
+const idOf = (store: Store | undefined): bigint => store?.status().memberId ?? 0n;
 
 async function corruptMembers({ maintenance }: TestClient): Promise<bigint[]> {
   const { alarms } = await maintenance.Alarm({ action: etcdserverpb.AlarmRequest.AlarmAction.GET, alarm: CORRUPT });
@@ -95,20 +95,20 @@ async function corruptMembers({ maintenance }: TestClient): Promise<bigint[]> {
 t.test(
   'the periodic corruption check raises CORRUPT for the member whose data differs, and writes are then rejected',
   async (t) => {
-    const { brains, clients, liars } = await withCluster(t, { 'corrupt-check-time': '100ms' });
+    const { servers, clients, liars } = await withCluster(t, { 'corrupt-check-time': '100ms' });
     const [client] = clients;
     if (!client) throw new Error('no client');
     await fill(client);
     await clients[1]?.kv.Compact({ revision: 20 });
     const { leader } = await client.maintenance.Status({});
-    const follower = brains.findIndex((brain) => idOf(brain) !== BigInt.asUintN(64, toId(leader)));
+    const follower = servers.findIndex((store) => idOf(store) !== BigInt.asUintN(64, toId(leader)));
     await new Promise((resolve) => setTimeout(resolve, 500));
     t.strictSame(await corruptMembers(client), [], 'healthy members raise nothing');
 
     const liar = liars[follower];
     if (liar) liar.honestScans = 0;
     await until(async () => (await corruptMembers(client)).length > 0);
-    t.strictSame(await corruptMembers(client), [idOf(brains[follower])]);
+    t.strictSame(await corruptMembers(client), [idOf(servers[follower])]);
     await t.rejects(client.kv.Put({ key: bytes('k') }), { message: /corrupt cluster/ });
     t.ok((await client.kv.Range({ key: bytes('k1') })).kvs.length, 'reads are answered');
   },
@@ -118,36 +118,36 @@ t.test(
   'the compaction hash check raises CORRUPT for the member in the minority, even if it is the leader',
   async (t) => {
     const options = { 'feature-gates': 'CompactHashCheck=true', 'compact-hash-check-time': '100ms' };
-    const { brains, clients, liars } = await withCluster(t, options);
+    const { servers, clients, liars } = await withCluster(t, options);
     const [client] = clients;
     if (!client) throw new Error('no client');
     await fill(client);
     const { leader } = await client.maintenance.Status({});
-    const leading = brains.findIndex((brain) => idOf(brain) === BigInt.asUintN(64, toId(leader)));
+    const leading = servers.findIndex((store) => idOf(store) === BigInt.asUintN(64, toId(leader)));
     const liar = liars[leading];
     if (liar) liar.honestScans = 0;
     await client.kv.Compact({ revision: 51 });
     await until(async () => (await corruptMembers(client)).length > 0);
-    t.strictSame(await corruptMembers(client), [idOf(brains[leading])]);
+    t.strictSame(await corruptMembers(client), [idOf(servers[leading])]);
   },
 );
 
 t.test(
   "with InitialCorruptCheck, a member whose data differs from its peers' refuses to start, and an intact one starts",
   async (t) => {
-    const { plan, brains, clients, liars } = await withCluster(t, { 'feature-gates': 'InitialCorruptCheck=true' });
+    const { plan, servers, clients, liars } = await withCluster(t, { 'feature-gates': 'InitialCorruptCheck=true' });
     const [client] = clients;
     const [member] = plan.members;
     const [liar] = liars;
     if (!client || !member || !liar) throw new Error('no member');
     await fill(client);
-    await brains[0]?.close();
+    await servers[0]?.close();
     // The first scan, which loads the state, sees the true data. The second, which computes the hash, sees altered data.
     liar.honestScans = 1;
     await t.rejects(startMember(member, { openDatabase: liar.open }), { code: 'STATE_DIFFERS', message: /HashKV/ });
     liar.honestScans = Number.POSITIVE_INFINITY;
     const again = await startMember(member, { openDatabase: liar.open });
-    brains[0] = again;
+    servers[0] = again;
     await again.ready;
     t.ok((await client.kv.Range({ key: bytes('k1') })).kvs.length);
   },

@@ -1,4 +1,4 @@
-/** Tests the embedded store, which the npm package exports as `flotilla/brain`. */
+/** Tests the embedded store, which the npm package exports as `flotilla/store`. */
 import { existsSync, mkdirSync, readFileSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { until } from '@flotilla/base/test/support/until';
@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { makeRamDirectory } from '@flotilla/base/test/support/ram-disk';
 import { recoverStore } from '@flotilla/store-server';
-import { type Brain, startBrain } from '@flotilla/store-server/embedded';
+import { type Store, startStore } from '@flotilla/store-server/embedded';
 import { StatusCode } from '@flotilla/wire';
 import { type TestClient, connect } from './support/cluster.ts';
 
@@ -27,12 +27,12 @@ async function withClient<T>(endpoint: string | undefined, act: (client: TestCli
   }
 }
 
-async function read({ endpoints }: Brain, member: number, key: string): Promise<string | undefined> {
+async function read({ endpoints }: Store, member: number, key: string): Promise<string | undefined> {
   const { kvs } = await withClient(endpoints[member], ({ kv }) => kv.Range({ key: bytes(key) }));
   return kvs[0] && Buffer.from(kvs[0].value ?? []).toString();
 }
 
-async function write({ endpoints }: Brain, member: number, key: string, value: string): Promise<void> {
+async function write({ endpoints }: Store, member: number, key: string, value: string): Promise<void> {
   await withClient(endpoints[member], ({ kv }) => kv.Put({ key: bytes(key), value: bytes(value) }));
 }
 
@@ -40,14 +40,14 @@ for (const members of [1, 3]) {
   t.test(
     `an embedded in-memory store of ${members} member(s) serves a write from every member, and creates no files`,
     async (t) => {
-      const brain = await startBrain({ members });
-      t.teardown(() => brain.close());
-      t.equal(brain.members.length, members);
-      t.equal(brain.members.filter(({ leads }) => leads).length, 1, 'it is ready: one leads');
-      await write(brain, 0, 'a', '1');
-      for (const i of brain.members.keys()) t.equal(await read(brain, i, 'a'), '1');
+      const store = await startStore({ members });
+      t.teardown(() => store.close());
+      t.equal(store.members.length, members);
+      t.equal(store.members.filter(({ leads }) => leads).length, 1, 'it is ready: one leads');
+      await write(store, 0, 'a', '1');
+      for (const i of store.members.keys()) t.equal(await read(store, i, 'a'), '1');
       t.notOk(existsSync('/memory'));
-      const { dbSize } = await withClient(brain.endpoints[0], ({ maintenance }) => maintenance.Status({}));
+      const { dbSize } = await withClient(store.endpoints[0], ({ maintenance }) => maintenance.Status({}));
       t.ok(Number(dbSize) >= 0);
     },
   );
@@ -56,10 +56,10 @@ for (const members of [1, 3]) {
     `an embedded store of ${members} member(s) with a dataDir keeps its data across a close and a new start`,
     async (t) => {
       const dataDir = ramDirectory(t);
-      const first = await startBrain({ members, dataDir });
+      const first = await startStore({ members, dataDir });
       await write(first, 0, 'a', '1');
       await first.close();
-      const second = await startBrain({ members, dataDir });
+      const second = await startStore({ members, dataDir });
       t.teardown(() => second.close());
       for (const i of second.members.keys()) t.equal(await read(second, i, 'a'), '1');
     },
@@ -67,9 +67,9 @@ for (const members of [1, 3]) {
 }
 
 t.test('an embedded in-memory store handles many large writes, a delete and a compaction', async (t) => {
-  const brain = await startBrain({ flags: { 'snapshot-count': 100, 'snapshot-catchup-entries': 10 } });
-  t.teardown(() => brain.close());
-  await withClient(brain.endpoints[0], async ({ kv }) => {
+  const store = await startStore({ flags: { 'snapshot-count': 100, 'snapshot-catchup-entries': 10 } });
+  t.teardown(() => store.close());
+  await withClient(store.endpoints[0], async ({ kv }) => {
     const value = Buffer.alloc(64 * 1024);
     for (let i = 0; i < 300; i++) await kv.Put({ key: bytes(`k${i % 10}`), value });
     const { header } = await kv.DeleteRange({ key: bytes('k1') });
@@ -82,23 +82,23 @@ t.test('an embedded in-memory store handles many large writes, a delete and a co
 t.test(
   'an embedded store of three members elects a new leader and keeps serving after its leader is closed',
   async (t) => {
-    const brain = await startBrain({ members: 3 });
-    t.teardown(() => brain.close());
-    await write(brain, 0, 'a', '1');
-    const leader = brain.members.findIndex(({ leads }) => leads);
-    const member = brain.members[leader];
+    const store = await startStore({ members: 3 });
+    t.teardown(() => store.close());
+    await write(store, 0, 'a', '1');
+    const leader = store.members.findIndex(({ leads }) => leads);
+    const member = store.members[leader];
     if (!member) throw new Error('nobody leads');
     await member.close();
     await t.resolves(member.stopped);
     const other = (leader + 1) % 3;
-    await until(() => brain.members.some(({ leads }, i) => leads && i !== leader));
-    await write(brain, other, 'b', '2');
-    t.equal(await read(brain, other, 'a'), '1');
+    await until(() => store.members.some(({ leads }, i) => leads && i !== leader));
+    await write(store, other, 'b', '2');
+    t.equal(await read(store, other, 'a'), '1');
   },
 );
 
 t.test('two embedded stores in one process have separate data, and Symbol.asyncDispose closes a store', async (t) => {
-  const [a, b] = await Promise.all([startBrain(), startBrain()]);
+  const [a, b] = await Promise.all([startStore(), startStore()]);
   t.teardown(() => b.close());
   await write(a, 0, 'a', 'of a');
   t.equal(await read(b, 0, 'a'), undefined);
@@ -106,26 +106,26 @@ t.test('two embedded stores in one process have separate data, and Symbol.asyncD
   await t.resolves(a.close(), 'once more does nothing');
 });
 
-t.test('startBrain rejects invalid options with one error that lists all the problems', async (t) => {
+t.test('startStore rejects invalid options with one error that lists all the problems', async (t) => {
   const flags = { 'max-txn-ops': 'many', 'no-such-flag': 1 };
-  await t.rejects(startBrain({ flags }), {
+  await t.rejects(startStore({ flags }), {
     code: 'INVALID_OPTIONS',
     message: /max-txn-ops[\s\S]*no-such-flag|no-such-flag[\s\S]*max-txn-ops/,
   });
-  await t.rejects(startBrain({ members: 0, flags: { name: 'x', 'data-dir': 'y' } }), {
+  await t.rejects(startStore({ members: 0, flags: { name: 'x', 'data-dir': 'y' } }), {
     code: 'INVALID_OPTIONS',
     message:
-      'members: 0 is not an integer from 1 to 7\nflags: name is set by startBrain\nflags: data-dir is set by startBrain',
+      'members: 0 is not an integer from 1 to 7\nflags: name is set by startStore\nflags: data-dir is set by startStore',
   });
 });
 
-t.test('startBrain rejects a dataDir that is in use or was created for a different number of members', async (t) => {
+t.test('startStore rejects a dataDir that is in use or was created for a different number of members', async (t) => {
   const dataDir = t.testdir();
-  const brain = await startBrain({ dataDir });
-  await t.rejects(startBrain({ dataDir }), { code: 'STATE_LOCKED' });
-  await brain.close();
-  await t.rejects(startBrain({ dataDir, members: 3 }), { code: 'DATA_DIRECTORY', message: /1 members, not of 3/ });
-  const again = await startBrain({ dataDir });
+  const store = await startStore({ dataDir });
+  await t.rejects(startStore({ dataDir }), { code: 'STATE_LOCKED' });
+  await store.close();
+  await t.rejects(startStore({ dataDir, members: 3 }), { code: 'DATA_DIRECTORY', message: /1 members, not of 3/ });
+  const again = await startStore({ dataDir });
   await again.close();
 });
 
@@ -133,7 +133,7 @@ t.test(
   'an embedded store reopens when its first peer ports are taken, and when their record is empty or gone',
   async (t) => {
     const options = { members: 3, dataDir: ramDirectory(t) };
-    const first = await startBrain(options);
+    const first = await startStore(options);
     await write(first, 0, 'a', '1');
     await first.close();
     const file = join(options.dataDir, 'peer-ports.json');
@@ -145,32 +145,32 @@ t.test(
     }
     for (const damage of [() => undefined, () => writeFileSync(file, ''), () => rmSync(file)]) {
       damage();
-      await t.rejects(startBrain({ ...options, members: 1 }), { message: /3 members, not of 1/ });
-      const again = await startBrain(options);
+      await t.rejects(startStore({ ...options, members: 1 }), { message: /3 members, not of 1/ });
+      const again = await startStore(options);
       t.equal(await read(again, 2, 'a'), '1');
       await again.close();
     }
   },
 );
 
-t.test("startBrain refuses etcd's directory and that of a single member, and leaves them unchanged", async (t) => {
+t.test("startStore refuses etcd's directory and that of a single member, and leaves them unchanged", async (t) => {
   const root = t.testdir({ etcd: { member: { snap: { db: '' } } }, single: { witness: '' } });
   for (const dataDir of [join(root, 'etcd'), join(root, 'single')]) {
-    await t.rejects(startBrain({ dataDir }), { code: 'DATA_FOREIGN' });
+    await t.rejects(startStore({ dataDir }), { code: 'DATA_FOREIGN' });
     t.equal(readdirSync(dataDir).length, 1);
   }
 });
 
 t.test('an embedded store whose only member has lost its data is not founded again', async (t) => {
   const dataDir = ramDirectory(t);
-  const brain = await startBrain({ dataDir });
-  const member = await brain.leader();
+  const store = await startStore({ dataDir });
+  const member = await store.leader();
   await member.kill();
   rmSync(join(dataDir, 'm1'), { recursive: true });
   const refusal = { code: 'DATA_LOST', message: /m1 has lost its data.*move .* aside/ };
   await t.rejects(member.restart(), refusal);
-  await brain.close();
-  await t.rejects(startBrain({ dataDir }), refusal);
+  await store.close();
+  await t.rejects(startStore({ dataDir }), refusal);
   await t.rejects(recoverStore(dataDir), { message: /none of its subdirectories/ });
 });
 
@@ -182,7 +182,7 @@ for (const [lost, outcome] of [
     `after the loss of ${lost.join(' and ')}, recoverStore rebuilds the store from the most recent survivor`,
     async (t) => {
       const dataDir = ramDirectory(t);
-      const first = await startBrain({ members: 3, dataDir });
+      const first = await startStore({ members: 3, dataDir });
       await first.members[0]?.close();
       await first.leader();
       await write(first, 2, 'a', 'm1 never saw this');
@@ -190,17 +190,17 @@ for (const [lost, outcome] of [
       await first.close();
       await t.rejects(recoverStore(dataDir), { message: /no member has lost its data/ });
       for (const name of lost) rmSync(join(dataDir, name), { recursive: true });
-      await t.rejects(startBrain({ members: 3, dataDir }), { code: 'DATA_LOST', message: `brain recover ${dataDir}` });
+      await t.rejects(startStore({ members: 3, dataDir }), { code: 'DATA_LOST', message: `store recover ${dataDir}` });
       t.match((await recoverStore(dataDir))[0], outcome);
       t.ok(existsSync(join(dataDir, 'm3.before-1', 'witness')));
 
       // This is what a recovery leaves if it is killed before its last rename.
       mkdirSync(join(dataDir, '.recovered'));
       renameSync(join(dataDir, 'm2'), join(dataDir, '.recovered', 'm2'));
-      await t.rejects(startBrain({ members: 3, dataDir }), { code: 'DATA_LOST' });
+      await t.rejects(startStore({ members: 3, dataDir }), { code: 'DATA_LOST' });
       await recoverStore(dataDir);
 
-      const second = await startBrain({ members: 3, dataDir });
+      const second = await startStore({ members: 3, dataDir });
       for (const member of [0, 1, 2]) t.equal(await read(second, member, 'a'), 'm1 never saw this');
       await second.close();
     },
@@ -211,32 +211,32 @@ for (const place of ['in memory', 'on a directory']) {
   t.test(
     `in an embedded store ${place}, a killed leader is replaced, and restarts with the same address and all data`,
     async (t) => {
-      const brain = await startBrain({ members: 3, ...(place === 'on a directory' && { dataDir: ramDirectory(t) }) });
-      t.teardown(() => brain.close());
-      const first = await brain.leader();
-      const index = brain.members.indexOf(first);
-      await write(brain, index, 'before', '1');
+      const store = await startStore({ members: 3, ...(place === 'on a directory' && { dataDir: ramDirectory(t) }) });
+      t.teardown(() => store.close());
+      const first = await store.leader();
+      const index = store.members.indexOf(first);
+      await write(store, index, 'before', '1');
       await t.rejects(first.restart(), { code: 'MEMBER_RUNNING' });
 
       await first.kill();
       t.notOk(first.leads);
       await t.rejects(
-        read(brain, index, 'before'),
+        read(store, index, 'before'),
         { name: 'RpcError', status: StatusCode.UNAVAILABLE },
         'it is unavailable',
       );
-      const second = await brain.leader();
+      const second = await store.leader();
       t.not(second, first);
-      await write(brain, brain.members.indexOf(second), 'during', '2');
+      await write(store, store.members.indexOf(second), 'during', '2');
       await first.restart();
-      t.same([await read(brain, index, 'before'), await read(brain, index, 'during')], ['1', '2']);
+      t.same([await read(store, index, 'before'), await read(store, index, 'during')], ['1', '2']);
 
-      await Promise.all(brain.members.map((member) => member.kill()));
-      await Promise.all(brain.members.map((member) => member.restart()));
-      t.equal(await read(brain, index, 'during'), '2', 'the data outlives all members');
-      await brain.close();
-      await t.rejects(first.restart(), { code: 'BRAIN_CLOSED' });
-      await t.rejects(brain.leader(), { code: 'NO_LEADER' });
+      await Promise.all(store.members.map((member) => member.kill()));
+      await Promise.all(store.members.map((member) => member.restart()));
+      t.equal(await read(store, index, 'during'), '2', 'the data outlives all members');
+      await store.close();
+      await t.rejects(first.restart(), { code: 'STORE_CLOSED' });
+      await t.rejects(store.leader(), { code: 'NO_LEADER' });
     },
   );
 }

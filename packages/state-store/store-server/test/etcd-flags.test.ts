@@ -1,10 +1,10 @@
 /** Tests that each flag of etcd 3.7 takes effect, is ignored with a log line, or is refused with a reason. */
 import t from 'tap';
 import type { OptionTable } from '@flotilla/base';
-import { brainOptionTable } from '@flotilla/store-server';
+import { storeOptionTable } from '@flotilla/store-server';
 import { reservePorts } from '@flotilla/wire/test/support/reserve-ports';
 import { planCluster, startAll } from './support/cluster.ts';
-import { parseBrainSettings } from './support/parse-settings.ts';
+import { parseStoreSettings } from './support/parse-settings.ts';
 import { recordingLogger } from './support/tls-members.ts';
 
 const words = (text: string): readonly string[] => text.split(/\s+/).filter(Boolean);
@@ -13,7 +13,7 @@ const nameOf = (flag: string): string => flag.replace(/=.*/, '');
 /** Parses flags that are written without dashes. A later one replaces an earlier one. */
 function parse(text: string) {
   const flags = new Map(words(text).map((flag) => [nameOf(flag), `--${flag}`]));
-  return parseBrainSettings({ argv: [...flags.values()], env: {} });
+  return parseStoreSettings({ argv: [...flags.values()], env: {} });
 }
 
 const https = 'listen-client-urls=https://a:1 listen-peer-urls=https://a:2';
@@ -63,7 +63,7 @@ const ignored = words(`backend-batch-interval=7s backend-batch-limit=7 backend-b
 
 const refused = words('enable-distributed-tracing enable-log-rotation');
 
-/** The tests in `tls/` and those of the `flotilla brain` daemon cover these. */
+/** The tests in `tls/` and those of the `flotilla store` daemon cover these. */
 const testedElsewhere = words('auto-tls peer-auto-tls peer-client-cert-auth config-file log-level log-outputs version');
 
 t.test('the lists of working, ignored and refused flags cover all 113 documented flags of etcd 3.7', async (t) => {
@@ -82,7 +82,7 @@ t.test("each working etcd flag changes a member's settings", async (t) => {
 });
 
 t.test('each ignored etcd flag is reported with the reason that the help gives', async (t) => {
-  const table: OptionTable = brainOptionTable;
+  const table: OptionTable = storeOptionTable;
   for (const given of ignored) {
     const flag = nameOf(given);
     t.strictSame(parse(given).idleFlags, [{ flag, reason: table[flag]?.help.replace('Ignored: ', '') }]);

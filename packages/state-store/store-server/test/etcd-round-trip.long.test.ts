@@ -8,7 +8,7 @@ import fc from 'fast-check';
 import t, { type Test } from 'tap';
 import { silentLogger } from '@flotilla/base';
 import { seed, sized } from '@flotilla/base/test/support/test-run';
-import { brainSettings, convertSnapshotForEtcd, restoreMember } from '@flotilla/store-server';
+import { storeSettings, convertSnapshotForEtcd, restoreMember } from '@flotilla/store-server';
 import { askEndpoint, withoutIds } from '@flotilla/mvcc/test/support/differential';
 import { hasEtcd, runEtcdutl, startEtcd } from '@flotilla/mvcc/test/support/etcd';
 import { text, typed, write } from '@flotilla/mvcc/test/support/operations';
@@ -54,12 +54,12 @@ const randomStore = fc.record({
 async function startFlotilla(t: Test, snapshot?: string): Promise<TestClient & { readonly directory: string }> {
   const plan = await planCluster(1, { 'bcrypt-cost': 4 }, { onRamDisk: true });
   if (snapshot !== undefined)
-    await restoreMember(brainSettings(plan.members[0]?.options ?? {}), { file: snapshot, logger: silentLogger });
-  const [brain] = await startAll(plan);
+    await restoreMember(storeSettings(plan.members[0]?.options ?? {}), { file: snapshot, logger: silentLogger });
+  const [store] = await startAll(plan);
   const client = connect(plan.endpoints[0] ?? '');
   t.teardown(async () => {
     client.close();
-    await brain?.close();
+    await store?.close();
     await plan.clean();
   });
   return { ...client, directory: plan.directory };

@@ -7,7 +7,7 @@ import path from 'node:path';
 import { markHandled } from '@flotilla/base';
 import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
-import { type Brain, type Files, type OpenFile, createSystemFiles } from '@flotilla/store-server';
+import { type Store, type Files, type OpenFile, createSystemFiles } from '@flotilla/store-server';
 import type { etcdserverpb } from '@flotilla/wire';
 import {
   agreeOnNewLeader,
@@ -23,29 +23,29 @@ import { stallingFiles } from './support/stalling-files.ts';
 const key = (text: string): Uint8Array => Buffer.from(text);
 const hasLeader = { metadata: { hasleader: 'true' } };
 
-async function closeAll(brains: readonly (Brain | undefined)[]): Promise<void> {
-  await Promise.all(brains.map((brain) => brain?.close() ?? Promise.resolve()));
+async function closeAll(servers: readonly (Store | undefined)[]): Promise<void> {
+  await Promise.all(servers.map((store) => store?.close() ?? Promise.resolve()));
 }
 
 t.test('a leader whose disk stalls transfers leadership, and writes continue', async (t) => {
   const plan = await planCluster(3);
   t.teardown(() => plan.clean());
   const files = plan.members.map(() => stallingFiles());
-  const brains = await Promise.all(
+  const servers = await Promise.all(
     plan.members.map((member, i) => startMember(member, files[i] ? { files: files[i] } : {})),
   );
   t.teardown(async () => {
     for (const disk of files) disk.release();
-    await closeAll(brains);
+    await closeAll(servers);
   });
-  await Promise.all(brains.map((brain) => brain.ready));
-  const sick = brains.findIndex((brain) => brain.status().isLeader);
+  await Promise.all(servers.map((store) => store.ready));
+  const sick = servers.findIndex((store) => store.status().isLeader);
   const client = connect(plan.endpoints[(sick + 1) % 3] ?? '');
   t.teardown(() => client.close());
   files[sick]?.stall();
   // This write commits through the two healthy members, and gives the stalled leader a write to hang on.
   await client.kv.Put({ key: key('a') });
-  await until(() => agreeOnNewLeader(brains, sick));
+  await until(() => agreeOnNewLeader(servers, sick));
   await client.kv.Put({ key: key('b') });
   files[sick]?.release();
   const healed = connect(plan.endpoints[sick] ?? '');
@@ -71,12 +71,12 @@ t.test('followers may write their log synchronously, but the leader never does',
       },
     };
   };
-  const brains = await Promise.all(plan.members.map((member, i) => startMember(member, { files: recording(i) })));
-  t.teardown(() => closeAll(brains));
-  await Promise.all(brains.map((brain) => brain.ready));
+  const servers = await Promise.all(plan.members.map((member, i) => startMember(member, { files: recording(i) })));
+  t.teardown(() => closeAll(servers));
+  await Promise.all(servers.map((store) => store.ready));
   const client = connect(plan.endpoints[0] ?? '');
   t.teardown(() => client.close());
-  const leaderIndex = (): number => brains.findIndex((brain) => brain.status().isLeader);
+  const leaderIndex = (): number => servers.findIndex((store) => store.status().isLeader);
   // Repeats `act` until the leader is the same before and after it, and returns the leader's index.
   const whileOneLeads = async (act: () => Promise<unknown>): Promise<number> => {
     for (;;) {
@@ -126,8 +126,8 @@ t.test(
     // Short timeouts, because this test waits for them.
     const plan = await planCluster(3, { 'heartbeat-interval': 20, 'election-timeout': 200 });
     t.teardown(() => plan.clean());
-    const brains = await startAll(plan);
-    t.teardown(() => closeAll(brains));
+    const servers = await startAll(plan);
+    t.teardown(() => closeAll(servers));
     const client = connect(plan.endpoints[0] ?? '');
     t.teardown(() => client.close());
     const ended = (async (): Promise<unknown> => {
@@ -139,8 +139,8 @@ t.test(
       return undefined;
     })();
     markHandled(ended);
-    await closeAll(brains.slice(1));
-    await until(() => brains[0]?.status().leaderId === 0n);
+    await closeAll(servers.slice(1));
+    await until(() => servers[0]?.status().leaderId === 0n);
     await t.rejects(client.kv.Put({ key: key('a') }, hasLeader), { message: 'etcdserver: no leader', status: 14 });
     await t.rejects(ended, { message: 'etcdserver: no leader', status: 14 });
     t.equal((await client.kv.Range({ key: key('a'), serializable: true })).kvs.length, 0, 'local reads need nobody');
@@ -156,22 +156,22 @@ t.test(
   async (t) => {
     const plan = await planCluster(3);
     t.teardown(() => plan.clean());
-    const brains: (Brain | undefined)[] = [...(await startAll(plan))];
-    t.teardown(() => closeAll(brains));
-    const leader = brains.findIndex((brain) => brain?.status().isLeader);
+    const servers: (Store | undefined)[] = [...(await startAll(plan))];
+    t.teardown(() => closeAll(servers));
+    const leader = servers.findIndex((store) => store?.status().isLeader);
     const victim = (leader + 1) % 3;
     const planned = plan.members[victim];
     if (!planned) throw new Error('no member');
-    await brains[victim]?.close();
+    await servers[victim]?.close();
     const copy = path.join(plan.directory, 'yesterday');
     await fs.cp(planned.dataDir, copy, { recursive: true });
     const restarted = await startMember(planned);
-    brains[victim] = restarted;
+    servers[victim] = restarted;
     await restarted.ready;
     const client = connect(plan.endpoints[leader] ?? '');
     t.teardown(() => client.close());
     for (let i = 0; i < 20; i++) await client.kv.Put({ key: key(`k${i}`) });
-    await until(() => new Set(brains.map((brain) => brain?.status().revision)).size, { equals: 1 });
+    await until(() => new Set(servers.map((store) => store?.status().revision)).size, { equals: 1 });
     await restarted.close();
     await fs.rm(planned.dataDir, { recursive: true });
     await fs.rename(copy, planned.dataDir);
@@ -180,7 +180,7 @@ t.test(
       code: 'DISK_ROLLED_BACK',
       message: /its disk was rolled back\. .*`etcdctl member remove \w+`/,
     });
-    brains[victim] = undefined;
+    servers[victim] = undefined;
   },
 );
 
@@ -189,14 +189,14 @@ t.test('a second member on a data directory that is in use fails with STATE_LOCK
   const [member] = plan.members;
   const spare = await planCluster(1);
   if (!member) throw new Error('no member');
-  const brain = await startMember(member);
-  await brain.ready;
+  const store = await startMember(member);
+  await store.ready;
   const elsewhere = {
     'listen-client-urls': spare.members[0]?.options['listen-client-urls'] ?? [],
     'listen-peer-urls': spare.members[0]?.options['listen-peer-urls'] ?? [],
   };
   await t.rejects(startMember({ ...member, options: { ...member.options, ...elsewhere } }), { code: 'STATE_LOCKED' });
-  await brain.close();
+  await store.close();
   const again = await startMember(member);
   await again.close();
   await Promise.all([plan.clean(), spare.clean()]);

@@ -1,9 +1,9 @@
 /** Tests parsing and validation of a member's flags and environment variables. */
 import t from 'tap';
-import { brainSettings, deriveMemberId } from '@flotilla/store-server';
-import { parseBrainSettings } from './support/parse-settings.ts';
+import { storeSettings, deriveMemberId } from '@flotilla/store-server';
+import { parseStoreSettings } from './support/parse-settings.ts';
 
-const parse = (...argv: string[]): ReturnType<typeof parseBrainSettings> => parseBrainSettings({ argv, env: {} });
+const parse = (...argv: string[]): ReturnType<typeof parseStoreSettings> => parseStoreSettings({ argv, env: {} });
 
 t.test("a member's default settings match etcd's defaults", (t) => {
   const settings = parse();
@@ -39,7 +39,7 @@ t.test("a member's flags override ETCD_* environment variables, which override t
     ETCD_INITIAL_CLUSTER: 'b=http://127.0.0.1:1',
     ETCD_INITIAL_ADVERTISE_PEER_URLS: 'http://127.0.0.1:1',
   };
-  const settings = parseBrainSettings({ argv: ['--name', 'b'], env });
+  const settings = parseStoreSettings({ argv: ['--name', 'b'], env });
   t.match(settings, { name: 'b', snapshotCount: 7, dataDir: 'b.etcd' });
   t.end();
 });
@@ -76,7 +76,7 @@ t.test("a member's corruption checks are off by default, and are enabled by flag
   t.end();
 });
 
-t.test('parseBrainSettings reports all invalid options in one error, naming the flag for each', (t) => {
+t.test('parseStoreSettings reports all invalid options in one error, naming the flag for each', (t) => {
   const argv = [
     '--listen-client-urls=http://0.0.0.0:2379,ftp://x:1',
     '--heartbeat-interval=0',
@@ -101,7 +101,7 @@ t.test('parseBrainSettings reports all invalid options in one error, naming the 
   t.throws(() => parse('--listen-client-http-urls=https://127.0.0.1:2381'), {
     message: /--cert-file and --key-file must/,
   });
-  t.throws(() => brainSettings({ 'listen-peer-urls': [] }), { message: /at least one URL is needed/ });
+  t.throws(() => storeSettings({ 'listen-peer-urls': [] }), { message: /at least one URL is needed/ });
   t.end();
 });
 
@@ -116,7 +116,7 @@ const [client, peer] = [
   ],
 ];
 
-t.test('parseBrainSettings combines the TLS flags into client and peer TLS settings', (t) => {
+t.test('parseStoreSettings combines the TLS flags into client and peer TLS settings', (t) => {
   t.match(parse(...client, '--trusted-ca-file=a', '--client-cert-auth'), {
     clientTls: { pair: { cert: 'c', key: 'k' }, ca: 'a', protocol: { minVersion: 'TLSv1.2' } },
     peerTls: undefined,
@@ -137,7 +137,7 @@ t.test('parseBrainSettings combines the TLS flags into client and peer TLS setti
   t.end();
 });
 
-t.test('parseBrainSettings rejects incomplete or conflicting TLS flags', (t) => {
+t.test('parseStoreSettings rejects incomplete or conflicting TLS flags', (t) => {
   const rejected = (argv: readonly string[], message: RegExp): void => void t.throws(() => parse(...argv), { message });
   rejected(
     ['--listen-client-urls=https://127.0.0.1:1'],
@@ -233,7 +233,7 @@ t.test('etcd flags that have no effect on a member are validated, accepted and l
   t.end();
 });
 
-t.test('parseBrainSettings rejects a negative --auto-compaction-retention', async (t) => {
+t.test('parseStoreSettings rejects a negative --auto-compaction-retention', async (t) => {
   for (const [mode, retention] of [
     ['revision', '-1'],
     ['periodic', '-1'],

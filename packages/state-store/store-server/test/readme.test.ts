@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import t from 'tap';
 
-t.test("the example in the brain package's README runs and its assertions hold", async (t) => {
+t.test("the example in the store package's README runs and its assertions hold", async (t) => {
   const readme = readFileSync(new URL('../README.md', import.meta.url), 'utf8');
   const [, example] = /```js\n([\s\S]*?)```/.exec(readme) ?? [];
   t.ok(example);

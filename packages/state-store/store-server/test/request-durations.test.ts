@@ -8,12 +8,12 @@ const key = Buffer.from('k');
 t.test("a member's /metrics has request, apply and range latency histograms by request type and success", async (t) => {
   const plan = await planCluster(1);
   t.teardown(plan.clean);
-  const [brain] = await startAll(plan);
+  const [store] = await startAll(plan);
   const [target = ''] = plan.endpoints;
   const client = connect(target);
   t.teardown(async () => {
     client.close();
-    await brain?.close();
+    await store?.close();
   });
   await client.kv.Put({ key });
   await client.kv.Put({ key });
@@ -53,11 +53,11 @@ t.test('a member logs requests that exceed a --warning-… duration, and the end
   const plan = await planCluster(1, { 'warning-unary-request-duration': '1us', 'warning-apply-duration': '1h' });
   t.teardown(plan.clean);
   const lines: string[] = [];
-  const [brain] = await startAll(plan, { logger: recordingLogger(lines) });
+  const [store] = await startAll(plan, { logger: recordingLogger(lines) });
   const client = connect(plan.endpoints[0] ?? '');
   t.teardown(async () => {
     client.close();
-    await brain?.close();
+    await store?.close();
   });
   await client.kv.Put({ key });
   await client.kv.Compact({ revision: 2, physical: true });

@@ -10,7 +10,7 @@ import { promisify } from 'node:util';
 import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
 import { silentLogger } from '@flotilla/base';
-import { brainSettings, restoreMember, saveSurvivor, snapshotStatus } from '@flotilla/store-server';
+import { storeSettings, restoreMember, saveSurvivor, snapshotStatus } from '@flotilla/store-server';
 import { hasEtcd, startEtcd } from '@flotilla/mvcc/test/support/etcd';
 import { type etcdserverpb, toId, toSafeInteger } from '@flotilla/wire';
 import { type TestClient, connect, planCluster, startAll } from './support/cluster.ts';
@@ -32,7 +32,7 @@ t.test(
   'restoreMember turns the snapshot of a single member into a new three-member cluster with the same data',
   async (t) => {
     const old = await planCluster(1);
-    const oldBrains = await startAll(old);
+    const oldServers = await startAll(old);
     const oldClient = connect(old.endpoints[0] ?? '');
     const { ID } = await oldClient.lease.LeaseGrant({ TTL: 600 });
     for (let i = 0; i < 300; i++) await oldClient.kv.Put({ key: bytes(`k${i % 70}`), value: bytes(`v${i}`) });
@@ -45,17 +45,17 @@ t.test(
     const past = await oldClient.kv.Range({ ...everything, revision: 250 });
     const hash = await oldClient.maintenance.HashKV({});
     oldClient.close();
-    await Promise.all(oldBrains.map((brain) => brain.close()));
+    await Promise.all(oldServers.map((store) => store.close()));
 
     const plan = await planCluster(3, { 'initial-cluster-token': 'restored' });
     for (const { options } of plan.members) {
-      const restored = await restoreMember(brainSettings(options), { file, logger: silentLogger });
+      const restored = await restoreMember(storeSettings(options), { file, logger: silentLogger });
       t.equal(restored.revision, toSafeInteger(before.header?.revision));
     }
-    const brains = await startAll(plan);
+    const servers = await startAll(plan);
     const clients = plan.endpoints.map(connect);
     try {
-      t.not(brains[0]?.status().clusterId, oldBrains[0]?.status().clusterId, 'another cluster');
+      t.not(servers[0]?.status().clusterId, oldServers[0]?.status().clusterId, 'another cluster');
       for (const client of clients) {
         const after = await client.kv.Range(everything);
         t.strictSame(plain(after), plain(before));
@@ -69,17 +69,17 @@ t.test(
       t.equal(toSafeInteger(put?.header?.revision), toSafeInteger(before.header?.revision) + 1);
       await clients[2]?.lease.LeaseRevoke({ ID });
       t.equal(toSafeInteger((await clients[0]?.kv.Range({ key: bytes('leased') }))?.count), 0);
-      t.equal(new Set(brains.map((brain) => brain.status().memberId)).size, 3);
+      t.equal(new Set(servers.map((store) => store.status().memberId)).size, 3);
       t.equal(toId((await clients[0]?.maintenance.Status({}))?.leader) > 0n, true);
     } finally {
       for (const client of clients) client.close();
-      await Promise.all(brains.map((brain) => brain.close()));
+      await Promise.all(servers.map((store) => store.close()));
     }
     const again = await startAll(plan);
     const client = connect(plan.endpoints[0] ?? '');
     t.equal(Buffer.from((await client.kv.Range({ key: bytes('new') })).kvs[0]?.value ?? []).toString(), 'life');
     client.close();
-    await Promise.all(again.map((brain) => brain.close()));
+    await Promise.all(again.map((store) => store.close()));
     for (const one of [old, plan]) await one.clean();
   },
 );
@@ -103,13 +103,13 @@ t.test(
     await etcdctl('snapshot', 'save', file);
 
     t.equal((await snapshotStatus(file)).revision, 8);
-    for (const { options } of plan.members) await restoreMember(brainSettings(options), { file, logger: silentLogger });
-    const brains = await startAll(plan);
+    for (const { options } of plan.members) await restoreMember(storeSettings(options), { file, logger: silentLogger });
+    const servers = await startAll(plan);
     const [endpoint = ''] = plan.endpoints;
     const client = connect(endpoint);
     t.teardown(async () => {
       for (const one of [old, client]) one.close();
-      await Promise.all([etcd.stop(), ...brains.map((brain) => brain.close())]);
+      await Promise.all([etcd.stop(), ...servers.map((store) => store.close())]);
       await plan.clean();
     });
     for (const revision of [0, 4, 7]) {
@@ -144,15 +144,15 @@ t.test(
   'restoreMember rejects a missing, truncated or corrupt snapshot file, and a data directory that is not empty',
   async (t) => {
     const plan = await planCluster(1);
-    const brains = await startAll(plan);
+    const servers = await startAll(plan);
     const client = connect(plan.endpoints[0] ?? '');
     await client.kv.Put({ key: bytes('a'), value: bytes('1') });
     const file = path.join(plan.directory, 'snapshot.db');
     await saveSnapshot(client, file);
     client.close();
-    await Promise.all(brains.map((brain) => brain.close()));
+    await Promise.all(servers.map((store) => store.close()));
     const [member] = plan.members;
-    const into = (name: string) => brainSettings({ ...member?.options, 'data-dir': path.join(plan.directory, name) });
+    const into = (name: string) => storeSettings({ ...member?.options, 'data-dir': path.join(plan.directory, name) });
     const restore = (name: string, from: string) => restoreMember(into(name), { file: from, logger: silentLogger });
 
     await t.rejects(restore('m1', file), { code: 'DATA_DIRECTORY', message: /is not empty/ });
@@ -173,7 +173,7 @@ t.test(
   'a restore with bumpRevisionBy keeps all keys, raises the revision, and compacts all earlier revisions',
   async (t) => {
     const old = await planCluster(1);
-    const [oldBrain] = await startAll(old);
+    const [oldStore] = await startAll(old);
     const oldClient = connect(old.endpoints[0] ?? '');
     for (let i = 0; i < 50; i++) await oldClient.kv.Put({ key: bytes(`k${i % 7}`), value: bytes(`v${i}`) });
     await oldClient.kv.DeleteRange({ key: bytes('k3') });
@@ -191,15 +191,15 @@ t.test(
     for (let i = 0; i < 20; i++) await oldClient.kv.Put({ key: bytes('later') });
     const before = await oldClient.kv.Range({ ...everything, revision: 52 });
     oldClient.close();
-    await oldBrain?.close();
+    await oldStore?.close();
 
     const plan = await planCluster(1);
     const [member] = plan.members;
-    const settings = brainSettings(member?.options ?? {});
+    const settings = storeSettings(member?.options ?? {});
     const restored = await restoreMember(settings, { file, logger: silentLogger, bumpRevisionBy: 1000 });
     t.equal(restored.revision, 1052);
     for (const round of ['after the restore', 'after another start']) {
-      const [brain] = await startAll(plan);
+      const [store] = await startAll(plan);
       const client = connect(plan.endpoints[0] ?? '');
       const after = await client.kv.Range(everything);
       t.strictSame(plain(after).slice(0, 6), plain(before), round);
@@ -216,10 +216,10 @@ t.test(
       const put = await client.kv.Put({ key: bytes('z'), value: bytes(round) });
       t.equal(toSafeInteger(put.header?.revision), round === 'after the restore' ? 1053 : 1054);
       client.close();
-      await brain?.close();
+      await store?.close();
     }
     const other = await planCluster(1);
-    const beyond = restoreMember(brainSettings(other.members[0]?.options ?? {}), {
+    const beyond = restoreMember(storeSettings(other.members[0]?.options ?? {}), {
       file,
       logger: silentLogger,
       bumpRevisionBy: Number.MAX_SAFE_INTEGER,
@@ -233,18 +233,18 @@ t.test(
   'saveSurvivor builds a snapshot at the latest acknowledged revision from the data directory of any one member of a stopped cluster',
   async (t) => {
     const lost = await planCluster(2);
-    const brains = await startAll(lost);
+    const servers = await startAll(lost);
     const client = connect(lost.endpoints[0] ?? '');
     for (let i = 0; i < 20; i++) await client.kv.Put({ key: bytes(`k${i}`), value: bytes('v') });
     client.close();
-    await Promise.all(brains.map((brain) => brain.close()));
+    await Promise.all(servers.map((store) => store.close()));
 
     for (const { options } of lost.members) {
       const file = path.join(lost.directory, 'snapshot.db');
-      await saveSurvivor(brainSettings(options), { file, logger: silentLogger });
+      await saveSurvivor(storeSettings(options), { file, logger: silentLogger });
       t.equal((await snapshotStatus(file)).revision, 21);
     }
-    const empty = brainSettings({ 'data-dir': path.join(lost.directory, 'nothing') });
+    const empty = storeSettings({ 'data-dir': path.join(lost.directory, 'nothing') });
     await t.rejects(saveSurvivor(empty, { file: 'unused', logger: silentLogger }), { code: 'FORCE_REFUSED' });
     await lost.clean();
   },

@@ -10,7 +10,7 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { makeRamDirectory } from '@flotilla/base/test/support/ram-disk';
 import { until } from '@flotilla/base/test/support/until';
-import { type Brain, type BrainOptionValues, brainSettings, startBrain } from '@flotilla/store-server';
+import { type Store, type StoreOptionValues, storeSettings, startStore } from '@flotilla/store-server';
 import { type ChannelTls, connectService, kvService, maintenanceService, openChannel } from '@flotilla/wire';
 import { reservePorts } from '@flotilla/wire/test/support/reserve-ports';
 
@@ -26,9 +26,9 @@ const flotillaLevel: Level = '3.7';
 /** The server flags that a suite of conformance tests needs. */
 export interface Flags {
   /** Flags that are passed to every server. */
-  readonly all?: Partial<BrainOptionValues>;
+  readonly all?: Partial<StoreOptionValues>;
   /** Flags that are passed only to servers of the given release or later, because earlier releases do not know them. */
-  readonly since?: Partial<Record<Level, Partial<BrainOptionValues>>>;
+  readonly since?: Partial<Record<Level, Partial<StoreOptionValues>>>;
   /** The TLS settings of the clients. The servers need matching TLS flags in `all`. Default: no TLS. */
   readonly tls?: ChannelTls;
 }
@@ -110,7 +110,7 @@ export interface RunningMember {
 interface RunningServer extends Server {
   readonly members: readonly RunningMember[];
   /** Restarts the first member in `targets` with additional flags, and resolves when it is serving. */
-  restart(more: Partial<BrainOptionValues>): Promise<void>;
+  restart(more: Partial<StoreOptionValues>): Promise<void>;
 }
 
 async function survivor(starting: Promise<RunningServer>): Promise<Server> {
@@ -193,38 +193,38 @@ function flagsOf({ name, clientUrl, peerUrl, dataDir }: Place, initialCluster: s
   } as const;
 }
 
-function flagsFor(level: string, { all, since = {} }: Flags): Partial<BrainOptionValues> {
+function flagsFor(level: string, { all, since = {} }: Flags): Partial<StoreOptionValues> {
   const known = Object.entries(since).filter(([first]) => first <= level);
-  return Object.assign({}, all, ...known.map(([, flags]) => flags)) as Partial<BrainOptionValues>;
+  return Object.assign({}, all, ...known.map(([, flags]) => flags)) as Partial<StoreOptionValues>;
 }
 
-interface StartedBrain extends RunningMember {
-  readonly brain: Brain;
+interface StartedStore extends RunningMember {
+  readonly store: Store;
 }
 
-async function startBrainAt(
+async function startStoreAt(
   place: Place,
   initialCluster: string,
-  more: Partial<BrainOptionValues>,
-): Promise<StartedBrain> {
+  more: Partial<StoreOptionValues>,
+): Promise<StartedStore> {
   const { name, ...rest } = flagsOf(place, initialCluster);
   const urls = Object.fromEntries(
     Object.entries(rest).map(([flag, value]) => [flag, flag.endsWith('-urls') ? [value] : value]),
   );
-  const brain = await startBrain({ settings: brainSettings({ name, ...urls, ...more }) });
-  const ended = brain.stopped.then(
+  const store = await startStore({ settings: storeSettings({ name, ...urls, ...more }) });
+  const ended = store.stopped.then(
     () => false,
     () => true,
   );
-  return { target: place.target, brain, ended, stop: () => brain.close() };
+  return { target: place.target, store, ended, stop: () => store.close() };
 }
 
 async function startFlotilla(size: number, flags: Flags): Promise<RunningServer> {
   const { directory, places, initialCluster } = await placesOf(size, flags);
   const more = flagsFor(flotillaLevel, flags);
-  const members = await Promise.all(places.map((place) => startBrainAt(place, initialCluster, more)));
-  await Promise.all(members.map(({ brain }) => brain.ready));
-  const leader = members.findIndex(({ brain }) => brain.status().isLeader);
+  const members = await Promise.all(places.map((place) => startStoreAt(place, initialCluster, more)));
+  await Promise.all(members.map(({ store }) => store.ready));
+  const leader = members.findIndex(({ store }) => store.status().isLeader);
   const inOrder = members.map((_, i) => (leader + i) % size);
   const all: RunningMember[] = [...members];
   return {
@@ -236,12 +236,12 @@ async function startFlotilla(size: number, flags: Flags): Promise<RunningServer>
     async restart(flag) {
       const place = places[inOrder[0] ?? 0];
       if (!place) throw new Error('a server without members');
-      const member = await startBrainAt(place, initialCluster, { ...more, ...flag });
+      const member = await startStoreAt(place, initialCluster, { ...more, ...flag });
       all.push(member);
-      await member.brain.ready;
+      await member.store.ready;
     },
     async join(place, joined) {
-      const member = await startBrainAt(place, joined, { ...more, 'initial-cluster-state': 'existing' });
+      const member = await startStoreAt(place, joined, { ...more, 'initial-cluster-state': 'existing' });
       all.push(member);
       return member;
     },
@@ -252,7 +252,7 @@ async function startFlotilla(size: number, flags: Flags): Promise<RunningServer>
   };
 }
 
-function startEtcdAt(place: Place, initialCluster: string, more: Partial<BrainOptionValues>): RunningMember {
+function startEtcdAt(place: Place, initialCluster: string, more: Partial<StoreOptionValues>): RunningMember {
   // Disable fsync, because etcd allows the write behind `/health` only one second, which a sync on a busy disk can
   // exceed. No test simulates a power cut.
   const own = { logger: 'zap', 'log-outputs': '/dev/null', 'unsafe-no-fsync': true };

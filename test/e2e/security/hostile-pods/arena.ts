@@ -152,6 +152,6 @@ export async function runAttack(arena: Arena, hostile: HostilePod): Promise<read
  * grep on stdin, so that it does not appear in any command line.
  */
 export function filesWith(text: string, ...paths: readonly string[]): readonly string[] {
-  const args = ['-rlsF', '--devices=skip', '--exclude-dir=brain', '--file=-', ...paths];
+  const args = ['-rlsF', '--devices=skip', '--exclude-dir=store', '--file=-', ...paths];
   return spawnSync('grep', args, { input: text, encoding: 'utf8' }).stdout.split('\n').filter(Boolean);
 }

@@ -33,7 +33,7 @@ export const ephemeralCatalog: Catalog = {
   entries: [
     standardComponents.tokens,
     standardComponents.kubeconfigs,
-    standardComponents.memoryBrain,
+    standardComponents.memoryStore,
     standardComponents.apiServer,
     standardComponents.scheduler,
     standardComponents.controllers,

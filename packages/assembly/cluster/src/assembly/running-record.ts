@@ -14,7 +14,7 @@ export function runningRecord(input: ClusterInput, configFile: string): RunningC
     server: apiUrl(input),
     kubeconfig: state.kubeconfig,
     registries: spec.images?.registries,
-    brainEndpoints: clientEndpoints(input),
+    storeEndpoints: clientEndpoints(input),
     storeCredential: storeTls(input, 'admin'),
     apiServers: listApiServers(spec).map(({ name, host, port }) => ({ name, endpoint: `${host}:${port}` })),
     ready: false,

@@ -221,7 +221,7 @@ const semiSpaceMebibytes: Readonly<Record<string, number>> = {
   apiserver: 16,
   'control-plane': 16,
   controllers: 8,
-  brain: 4,
+  store: 4,
   scheduler: 4,
   ingress: 4,
 };

@@ -20,7 +20,7 @@ export const timingSchemas = {
 } as const;
 
 /**
- * Validates the store timings in the config's `brain` section: the election timeout must be at least five heartbeat
+ * Validates the store timings in the config's `store` section: the election timeout must be at least five heartbeat
  * intervals.
  */
 export function checkStoreTimings(
@@ -32,7 +32,7 @@ export function checkStoreTimings(
 ): void {
   if (electionTimeoutMs >= 5 * heartbeatIntervalMs) return;
   report(
-    ['brain', 'electionTimeoutMs'],
+    ['store', 'electionTimeoutMs'],
     `must be at least 5 heartbeat intervals, ${5 * heartbeatIntervalMs} ms: else a single late heartbeat deposes the leader`,
   );
 }

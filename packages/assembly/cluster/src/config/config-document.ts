@@ -6,7 +6,7 @@ import { type Document, LineCounter, isNode, parseDocument } from 'yaml';
 export interface ConfigDocument {
   /** The parsed content of the file. An empty file yields an empty mapping. */
   readonly value: unknown;
-  /** Returns a line such as `FILE:3: brain.members is missing` for each problem, in the order of the file. */
+  /** Returns a line such as `FILE:3: store.members is missing` for each problem, in the order of the file. */
   describe(problems: readonly Problem[]): readonly string[];
 }
 

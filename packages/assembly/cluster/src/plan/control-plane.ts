@@ -3,7 +3,7 @@
  * manager.
  */
 import type { apiServer } from '../components/control-plane/apiserver.ts';
-import type { brain } from '../components/control-plane/brain.ts';
+import type { store } from '../components/control-plane/store.ts';
 import type { controllers } from '../components/control-plane/controllers.ts';
 import type { scheduler } from '../components/control-plane/scheduler.ts';
 import type { ReplicaSettings } from '../components/replication.ts';
@@ -30,7 +30,7 @@ import {
   tokenFile,
 } from './planning.ts';
 
-export type PlannedMemberOptions = OptionsOf<typeof brain>;
+export type PlannedMemberOptions = OptionsOf<typeof store>;
 export type PlannedControllersOptions = OptionsOf<typeof controllers>;
 type ApiServerOptions = OptionsOf<typeof apiServer>;
 
@@ -51,7 +51,7 @@ export function planMember(input: PlanInput): readonly Planned<PlannedMemberOpti
   const moved = peersAt().filter((peer) => !peers.includes(peer));
   const options: PlannedMemberOptions = {
     name,
-    'data-dir': state.brain(name),
+    'data-dir': state.store(name),
     'founded-marker': state.founded(name),
     'listen-client-urls': [memberUrl(spec, machine, clientPort)],
     'advertise-client-urls': [memberUrl(spec, machine, clientPort)],
@@ -152,8 +152,8 @@ export function planApiServer(input: PlanInput): readonly Planned<ApiServerOptio
       options,
       argv: (spec.apiServer.flags ?? []).map((flag) => flag.replaceAll('{name}', name)),
       serves: `${machine.address}:${port}`,
-      waitsFor: ['certificates', 'tokens', 'memory-brain'],
-      uses: ['brain', 'api-load-balancer'],
+      waitsFor: ['certificates', 'tokens', 'memory-store'],
+      uses: ['store', 'api-load-balancer'],
       stopGraceMs: serverGraceMs,
     },
   ];

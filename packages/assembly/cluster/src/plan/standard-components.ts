@@ -40,16 +40,16 @@ export const standardComponents = {
     load: async () => (await import('../pki/credential-jobs.ts')).kubeconfigs,
     plan: credentials.planKubeconfigs,
   }),
-  brain: defineCatalogEntry({
-    kind: 'brain',
-    load: async () => (await import('../components/control-plane/brain.ts')).brain,
+  store: defineCatalogEntry({
+    kind: 'store',
+    load: async () => (await import('../components/control-plane/store.ts')).store,
     summary:
-      "run one member of the replicated store; takes etcd's flags (also: brain restore, brain recover, brain convert, brain snapshot status)",
+      "run one member of the replicated store; takes etcd's flags (also: store restore, store recover, store convert, store snapshot status)",
     plan: controlPlane.planMember,
   }),
-  memoryBrain: defineCatalogEntry({
-    kind: 'memory-brain',
-    load: async () => (await import('../components/control-plane/memory-brain.ts')).memoryBrain,
+  memoryStore: defineCatalogEntry({
+    kind: 'memory-store',
+    load: async () => (await import('../components/control-plane/memory-store.ts')).memoryStore,
     plan: controlPlane.planMemoryMember,
   }),
   apiServer: defineCatalogEntry({

@@ -39,7 +39,7 @@ export interface RunningCluster {
   /** Absolute path of the `registries.yaml` that the cluster's nodes use to pull images. */
   readonly registries?: string | undefined;
   /** The endpoint of each store member for etcd clients: `host:port`, or a URL if the member uses TLS. */
-  readonly brainEndpoints: readonly string[];
+  readonly storeEndpoints: readonly string[];
   /** The files that clients need to connect to members over TLS. */
   readonly storeCredential?: StoreTlsFiles | undefined;
   readonly apiServers: readonly { readonly name: string; readonly endpoint: string }[];

@@ -8,7 +8,7 @@
  *   pki/                 the CA, a certificate and key for each component, and the keys of ServiceAccount tokens
  *   pki/store/           the CA of the store, and the certificates of its members and clients, if they use TLS
  *   kubeconfigs/<id>     the components' credentials
- *   brain/<member>/      the data of a store member
+ *   store/<member>/      the data of a store member
  *   founded/<member>     records that a store member has had data, so that it never founds the store again
  *   nodes/<node>/        a kubelet's root directory
  *   volumes/<volume>/    the data of a local PersistentVolume
@@ -79,7 +79,7 @@ export interface StateDirectory {
   readonly logs: string;
   readonly volumes: string;
   readonly sharedImages: string;
-  brain(member: string): string;
+  store(member: string): string;
   founded(member: string): string;
   node(name: string): string;
   log(process: string): string;
@@ -149,7 +149,7 @@ export function stateDirectoryAt(root: string): StateDirectory {
     logs: join(root, 'logs'),
     volumes: join(root, 'volumes'),
     sharedImages: join(root, 'shared-images'),
-    brain: (member) => join(root, 'brain', member),
+    store: (member) => join(root, 'store', member),
     founded: (member) => join(root, 'founded', member),
     node: (name) => join(root, 'nodes', name),
     log: (process) => join(root, 'logs', `${process}.log`),
@@ -223,5 +223,5 @@ export function replaceFile(file: string, content: string, { mode = 0o600, flush
 
 /** Returns true if a store member has had data in this state directory, and now has none. */
 export function hasMemberLostData(state: StateDirectory, member: string): boolean {
-  return existsSync(state.founded(member)) && !existsSync(join(state.brain(member), 'witness'));
+  return existsSync(state.founded(member)) && !existsSync(join(state.store(member), 'witness'));
 }

@@ -6,8 +6,8 @@ import { Metrics } from '@flotilla/base/metrics';
 import { createDirectory, describeFailure, onLinux, override } from '@flotilla/linux/test/support/bench';
 import t from 'tap';
 import { parseLeaseSeconds, transportNamed } from '../../dist/components/api-client.js';
-import { flagsOfConfigFile } from '../../dist/components/control-plane/brain-config-file.js';
-import { brain } from '../../dist/components/control-plane/brain.js';
+import { flagsOfConfigFile } from '../../dist/components/control-plane/store-config-file.js';
+import { store } from '../../dist/components/control-plane/store.js';
 import { readKubeletConfig } from '../../dist/components/node/kubelet-config-file.js';
 import { openRuntime, reopenRuntime } from '../../dist/components/node/kubelet-runtime.js';
 import { chooseRuntime, kubelet } from '../../dist/components/node/kubelet.js';
@@ -260,7 +260,7 @@ void t.test(
     const file = join(createDirectory(t), 'config');
     const read = (path: string) => {
       writeFileSync(file, JSON.stringify(nested(path, 'x')));
-      return flagsOfConfigFile(file, brain.flags).join();
+      return flagsOfConfigFile(file, store.flags).join();
     };
     const tls = 'cert-file key-file client-cert-auth trusted-ca-file auto-tls';
     for (const [section, prefix, keys] of [
@@ -285,7 +285,7 @@ void t.test(
       t.equal(read(key), '');
     t.match(
       await describeFailure(
-        startComponent(brain, { argv: [] }, componentContext(undefined, { env: { ETCD_CONFIG_FILE: '/none' } })),
+        startComponent(store, { argv: [] }, componentContext(undefined, { env: { ETCD_CONFIG_FILE: '/none' } })),
       ),
       "CONFIG_UNREADABLE: can't read the configuration /none: ENOENT",
     );

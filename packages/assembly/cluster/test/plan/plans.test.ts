@@ -58,8 +58,8 @@ void t.test(
         'member-certificates member-certificates 0 in-process:  |  | 10000',
         'certificates certificates 0 in-process:  |  | 10000',
         'kubeconfigs kubeconfigs 0 in-process: certificates,tokens,apiserver |  | 0',
-        'brain m1 0 10.0.0.1:2379: member-certificates |  | 400',
-        'apiserver api 1 10.0.0.1:6443: certificates,tokens,memory-brain | brain,api-load-balancer | 400',
+        'store m1 0 10.0.0.1:2379: member-certificates |  | 400',
+        'apiserver api 1 10.0.0.1:6443: certificates,tokens,memory-store | store,api-load-balancer | 400',
         `scheduler s1 1 process: ${apiClient} | 1900`,
         `controllers c1 1 process: ${apiClient} | 1900`,
         `kubelet w 0 10.0.0.2:10250: ${apiClient} | 11900`,
@@ -89,7 +89,7 @@ void t.test(
     t.throws(() => loadComponent(catalog, 'x'), { message: 'there is no component "x"' });
     t.strictSame(
       catalog.entries.flatMap(({ kind, summary }) => (summary ? kind : [])),
-      ['brain', 'apiserver', 'scheduler', 'controllers', 'dns', 'kubelet', 'proxy', 'nodes', 'ingress'],
+      ['store', 'apiserver', 'scheduler', 'controllers', 'dns', 'kubelet', 'proxy', 'nodes', 'ingress'],
     );
     t.strictSame(
       addons
@@ -114,7 +114,7 @@ void t.test(
 
 const plainMember = {
   name: 'm1',
-  'data-dir': '/s/brain/m1',
+  'data-dir': '/s/store/m1',
   'founded-marker': '/s/founded/m1',
   'listen-client-urls': ['http://10.0.0.1:2379'],
   'advertise-client-urls': ['http://10.0.0.1:2379'],
@@ -252,7 +252,7 @@ const whole: readonly (readonly [name: string, change: Partial<ClusterSpec>, opt
       store: { endpoints: ['https://etcd'], tls: { authority: '/ca' }, prefersFirst: false },
     },
   ],
-  ['memory-brain', tokens, { authority: '/s/pki/ca.crt', ...pair('shared') }],
+  ['memory-store', tokens, { authority: '/s/pki/ca.crt', ...pair('shared') }],
   ['compose', {}, { kubeconfig: '/s/kubeconfigs/compose', userName: 'flotilla:compose', ...addonOptions }],
   ['multicluster-agent', {}, { kubeconfig: '/s/kubeconfig', userName: 'flotilla-admin', ...addonOptions }],
   [
@@ -577,7 +577,7 @@ void t.test(
       server: 'https://127.0.0.1:7',
       kubeconfig: '/s/kubeconfig',
       registries: undefined,
-      brainEndpoints: ['https://10.0.0.1:2379'],
+      storeEndpoints: ['https://10.0.0.1:2379'],
       storeCredential: { authority: '/s/pki/store/ca.crt', ...pair('store/admin') },
       apiServers: [{ name: 'api', endpoint: '10.0.0.1:6443' }],
       ready: false,

@@ -37,14 +37,14 @@ void t.test('the files in a state directory have the same names as in earlier Fl
   const state = stateDirectory('c', '/b');
   const paths = [
     ...Object.values(state).filter((path) => typeof path === 'string'),
-    state.brain('m'),
+    state.store('m'),
     state.node('n'),
     state.log('p'),
     state.kubeconfigOf('k'),
   ];
   t.equal(
     paths.join(' ').replaceAll('/b/c/', ''),
-    '/b/c kubeconfig etcdctl.env pki pki/store drawn.json ranges.json first-ports.json first-name origin egress.json egress.sock resolv.conf registries.sock registry-port kept-world.json node-copy/node running.json machine.json accepted-config addresses.json api-servers.json generation snapshots restore.json up.json registrations.json members.json nodes.json removed-nodes logs volumes shared-images brain/m nodes/n logs/p.log kubeconfigs/k',
+    '/b/c kubeconfig etcdctl.env pki pki/store drawn.json ranges.json first-ports.json first-name origin egress.json egress.sock resolv.conf registries.sock registry-port kept-world.json node-copy/node running.json machine.json accepted-config addresses.json api-servers.json generation snapshots restore.json up.json registrations.json members.json nodes.json removed-nodes logs volumes shared-images store/m nodes/n logs/p.log kubeconfigs/k',
   );
   t.strictSame(
     [cluster.projectMarker, cluster.defaultMachineState, cluster.machineRunDirectory],

@@ -91,7 +91,7 @@ export const clusterConfigSchema = mapping({
   ports: withDefault(oneOf(['fixed', 'auto']), 'auto'),
   /** The load balancer in front of the API servers. The kubeconfig points to its port. */
   apiLoadBalancer: withDefault(mapping({ port }), {}),
-  brain: withDefault(
+  store: withDefault(
     mapping({
       heartbeatIntervalMs: withDefault(timingSchemas.heartbeatIntervalMs, 200),
       electionTimeoutMs: withDefault(timingSchemas.electionTimeoutMs, 1000),
@@ -100,7 +100,7 @@ export const clusterConfigSchema = mapping({
        * and change all cluster data.
        */
       tls: withDefault(boolean, true),
-      members: namedComponents('brain', mapping({ name, clientPort: port, peerPort: port }), { min: 1, max: 7 }),
+      members: namedComponents('store', mapping({ name, clientPort: port, peerPort: port }), { min: 1, max: 7 }),
     }),
     {},
   ),
@@ -235,9 +235,9 @@ function metricsPortsOf({ metricsPorts }: ClusterConfig, names: readonly string[
 export function controlPlanePorts(config: ClusterConfig): readonly PortUse[] {
   return [
     { path: ['apiLoadBalancer', 'port'], owner: 'the API load balancer', port: config.apiLoadBalancer.port },
-    ...config.brain.members.flatMap(({ name, clientPort, peerPort }, i) => [
-      { path: ['brain', 'members', i, 'clientPort'], owner: `${name}'s clients`, port: clientPort },
-      { path: ['brain', 'members', i, 'peerPort'], owner: `${name}'s peers`, port: peerPort },
+    ...config.store.members.flatMap(({ name, clientPort, peerPort }, i) => [
+      { path: ['store', 'members', i, 'clientPort'], owner: `${name}'s clients`, port: clientPort },
+      { path: ['store', 'members', i, 'peerPort'], owner: `${name}'s peers`, port: peerPort },
     ]),
     ...config.apiServers.map(({ name, port }, i) => ({ path: ['apiServers', i, 'port'], owner: name, port })),
     ...metricsPortsOf(config, monitoredComponents(config).ofServers),

@@ -40,8 +40,8 @@ export async function settlePorts(
 ): Promise<ClusterConfig> {
   const kept = await drawPorts(config, state.drawn, options);
   const first = readFirstPeerPorts(state);
-  const hasData = kept.brain.members.some(({ name }) => existsSync(state.brain(name)));
-  for (const { name, peerPort } of kept.brain.members) if (!hasData || !first.has(name)) first.set(name, peerPort);
+  const hasData = kept.store.members.some(({ name }) => existsSync(state.store(name)));
+  for (const { name, peerPort } of kept.store.members) if (!hasData || !first.has(name)) first.set(name, peerPort);
   writePorts(state.firstPeerPorts, first);
   const drawn = [...readPorts(state.drawn).values()];
   const lost = isCopy(state) ? drawn : await reserveSavedPorts(drawn, options.portLocks, options.clock);
@@ -105,12 +105,12 @@ export async function drawPorts(
   return {
     ...config,
     apiLoadBalancer: { port: resolve(config.apiLoadBalancer.port, 'apiLoadBalancer.port') },
-    brain: {
-      ...config.brain,
-      members: config.brain.members.map((member, i) => ({
+    store: {
+      ...config.store,
+      members: config.store.members.map((member, i) => ({
         ...member,
-        clientPort: resolve(member.clientPort, `brain.members[${i}].clientPort`),
-        peerPort: resolve(member.peerPort, `brain.members[${i}].peerPort`),
+        clientPort: resolve(member.clientPort, `store.members[${i}].clientPort`),
+        peerPort: resolve(member.peerPort, `store.members[${i}].peerPort`),
       })),
     },
     apiServers: config.apiServers.map((server, i) => ({

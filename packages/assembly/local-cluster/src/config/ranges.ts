@@ -155,7 +155,7 @@ function keptRanges({ name }: ClusterConfig, state: StateDirectory): Partial<Ran
     isRecord(value) &&
     Object.values(value).every((cidr) => typeof cidr === 'string' && parseIpv4Range(cidr) !== undefined);
   if (existsSync(state.ranges)) return readJson(state.ranges, isRanges) ?? {};
-  if (!existsSync(state.brain(''))) return {};
+  if (!existsSync(state.store(''))) return {};
   // This state directory predates `ranges.json`, so return the ranges that the shipped configs used at that time.
   return { ...rangesFrom(name === 'single' ? 20 : name === 'cell' ? 30 : 10), services: '10.96.0.0/12' };
 }

@@ -15,13 +15,13 @@ export interface ClusterSize {
  * @throws OperatingError `CONFIG_INVALID` if the result is invalid
  */
 export function withSize(config: ClusterConfig, { nodes, members }: ClusterSize): ClusterConfig {
-  const { brain, kubelets } = config;
+  const { store, kubelets } = config;
   return validated({
     ...config,
     kubelets: resized(kubelets, nodes, (all) => ({ name: nextName('node', all), port: 0, labels: {}, taints: [] })),
-    brain: {
-      ...brain,
-      members: resized(brain.members, members, (all) => ({ name: nextName('brain', all), clientPort: 0, peerPort: 0 })),
+    store: {
+      ...store,
+      members: resized(store.members, members, (all) => ({ name: nextName('store', all), clientPort: 0, peerPort: 0 })),
     },
   });
 }

@@ -16,9 +16,9 @@ export function validateConfig(config: ClusterConfig, report: Report): void {
   if (config.dualStack && config.runtime === 'process') {
     report(['dualStack'], needsSandbox);
   }
-  checkStoreTimings(config.brain, report);
-  if (config.brain.members.length % 2 === 0) {
-    report(['brain', 'members'], 'must be an odd number of members: 4 members tolerate no more failures than 3');
+  checkStoreTimings(config.store, report);
+  if (config.store.members.length % 2 === 0) {
+    report(['store', 'members'], 'must be an odd number of members: 4 members tolerate no more failures than 3');
   }
 }
 
@@ -44,7 +44,7 @@ function checkNames(config: ClusterConfig, report: Report): void {
       seen.add(name);
     });
   };
-  check(config.brain.members, ['brain', 'members']);
+  check(config.store.members, ['store', 'members']);
   check(config.apiServers, ['apiServers']);
   check(config.kubelets, ['kubelets']);
   const monitored = Object.values(monitoredComponents(config)).flat();

@@ -34,7 +34,7 @@ export const localCatalog: Catalog<LocalSpec> = {
       load: async () => (await import('../components/host-access.ts')).apiLoadBalancer,
       plan: localhost.planApiLoadBalancer,
     }),
-    standard.brain,
+    standard.store,
     extendEntry(standard.apiServer, ({ state }) => ({
       ...afterNamespaces(),
       options: { 'cluster-state-dir': state.root },

@@ -59,8 +59,8 @@ export function localSpec(config: ClusterConfig, options: LocalSpecOptions): Loc
     initialNodes = Infinity,
     simulatedNodes = 0,
   } = options;
-  const { name, brain, nodes, images, electionTtlSeconds } = config;
-  const { tls, heartbeatIntervalMs, electionTimeoutMs } = brain;
+  const { name, store, nodes, images, electionTtlSeconds } = config;
+  const { tls, heartbeatIntervalMs, electionTimeoutMs } = store;
   const { keepPods, ...nodeTimings } = nodes;
   const sandbox = runtime.type === 'sandbox' ? sandboxSpec(config, ranges) : undefined;
   return {
@@ -160,7 +160,7 @@ function localhostSpec({ network }: ClusterConfig, ranges: Ranges): LocalhostSpe
   };
 }
 
-function servers({ brain: { members }, apiServers, schedulers, controllers }: ClusterConfig): readonly Machine[] {
+function servers({ store: { members }, apiServers, schedulers, controllers }: ClusterConfig): readonly Machine[] {
   const length = Math.max(members.length, apiServers.length, schedulers, controllers);
   return Array.from({ length }, (_, i) => ({
     // The dot in this name prevents a collision with a node, because local node names cannot contain dots.

@@ -12,13 +12,13 @@ import { readRecord, writeRecord } from './records.ts';
  */
 export function pinMembers(state: StateDirectory, members: readonly { readonly name: string }[]): void {
   const wanted = members.map(({ name }) => name).toSorted();
-  const withData = existsSync(state.brain(''))
-    ? readdirSync(state.brain('')).filter((name) => !name.includes('.'))
+  const withData = existsSync(state.store(''))
+    ? readdirSync(state.store('')).filter((name) => !name.includes('.'))
     : [];
   const founders =
     withData.length === 0 ? wanted : (readRecord(state.members, anyList(anyText)) ?? withData.toSorted());
   if (founders.join() !== wanted.join()) {
-    const remedy = founders.length === wanted.length ? 'those `brain.members`' : `--members ${founders.length}`;
+    const remedy = founders.length === wanted.length ? 'those `store.members`' : `--members ${founders.length}`;
     throw new OperatingError(
       'MEMBERS_CHANGED',
       `this cluster's store consists of ${founders.join(', ')}, and a local cluster's members can't change: ` +
@@ -35,10 +35,10 @@ export function describeLostMembers(state: StateDirectory): string | undefined {
   if (lost.length === 0) return undefined;
   const remedy =
     lost.length < founders.length
-      ? `rebuild the store from the other members with \`flotilla brain recover ${state.brain('')}\``
+      ? `rebuild the store from the other members with \`flotilla store recover ${state.store('')}\``
       : `move ${state.root} aside to start over with an empty cluster; the files of its volumes stay in it`;
   return (
-    `the store has lost the data of ${lost.join(', ')} in ${state.brain('')}. If it was moved or its disk is not mounted, ` +
+    `the store has lost the data of ${lost.join(', ')} in ${state.store('')}. If it was moved or its disk is not mounted, ` +
     `put it back. Otherwise, while the cluster is down, ${remedy}`
   );
 }

@@ -179,7 +179,7 @@ async function launchCluster(
   const first = { ...runningRecord({ spec: currentSpec(), state, outputs: {} }, configFile), honorsGracePeriods: true };
   const current = () => ({ config: startConfig, processes: assembly.processes });
   const status = createStatusFile({ file: state.running, first, current, onProgress, ended });
-  replaceFile(state.etcdctl, etcdctlEnvironment(first.brainEndpoints, first.storeCredential));
+  replaceFile(state.etcdctl, etcdctlEnvironment(first.storeEndpoints, first.storeCredential));
 
   const fd = openSync(state.log('supervisor'), 'a', 0o600);
   const assembly: Assembly<LocalSpec> = assembleCluster(currentSpec(), localCatalog, {
@@ -236,7 +236,7 @@ async function serve(cluster: Launched, whileUp: (cluster: LocalCluster) => Prom
   const signal = AbortSignal.any([options.signal, cluster.ended]);
   const waiting = { assembly, clock, signal, waits: options.waits, logs: state.log('*') };
   await untilStarted(['apiserver'], waiting);
-  await untilStarted(['brain', 'admin', 'api-load-balancer'], waiting);
+  await untilStarted(['store', 'admin', 'api-load-balancer'], waiting);
   // Record the cluster's original name only after a successful start. A state directory from an older version may have
   // been renamed, and must still be able to start under its old name.
   if (!existsSync(state.firstName)) replaceFile(state.firstName, options.config.name, { flush: true });
@@ -332,6 +332,6 @@ async function stopPodsIn(directories: readonly string[], { options }: Launched)
 async function preloadControlPlane(): Promise<void> {
   await setImmediate();
   await Promise.all(
-    ['brain', 'apiserver', 'scheduler', 'controllers'].map((kind) => loadComponent(localCatalog, kind)),
+    ['store', 'apiserver', 'scheduler', 'controllers'].map((kind) => loadComponent(localCatalog, kind)),
   );
 }

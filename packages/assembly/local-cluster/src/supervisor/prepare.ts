@@ -42,7 +42,7 @@ export async function prepareStart(options: Preparation, state: StateDirectory):
   prepareStateDirectory(state);
   const loss = describeLostMembers(state);
   if (loss !== undefined) throw new OperatingError('DATA_LOST', loss);
-  pinMembers(state, options.config.brain.members);
+  pinMembers(state, options.config.store.members);
   const config = await settlePorts(options.config, state, options);
   if (isCopy(state)) {
     await disownPods(state);
@@ -61,16 +61,16 @@ export async function prepareStart(options: Preparation, state: StateDirectory):
 }
 
 /**
- * Checks that `brain.tls` has not changed since the store was created, because store members keep their initial URLs,
+ * Checks that `store.tls` has not changed since the store was created, because store members keep their initial URLs,
  * including the scheme.
  * @throws OperatingError `STORE_TLS_CHANGED` if the setting has changed
  */
-function checkStoreTls({ config: { brain, name }, configFile }: Preparation, state: StateDirectory): void {
-  const hasData = brain.members.some((member) => existsSync(state.brain(member.name)));
+function checkStoreTls({ config: { store, name }, configFile }: Preparation, state: StateDirectory): void {
+  const hasData = store.members.some((member) => existsSync(state.store(member.name)));
   const hadTls = existsSync(certificateFiles(state.storePki, 'ca').certificate);
-  if (!hasData || hadTls === brain.tls) return;
+  if (!hasData || hadTls === store.tls) return;
   const text = hadTls
     ? `the store of cluster ${name} was created with TLS, which can't be turned off: take \`tls: false\` out of ${configFile}`
-    : `the store of cluster ${name} was created without TLS, so every user of this machine can access it, and TLS can't be turned on later: write \`tls: false\` below \`brain:\` in ${configFile} to keep using it`;
+    : `the store of cluster ${name} was created without TLS, so every user of this machine can access it, and TLS can't be turned on later: write \`tls: false\` below \`store:\` in ${configFile} to keep using it`;
   throw new OperatingError('STORE_TLS_CHANGED', `${text}, or remove ${state.root} to start over`);
 }

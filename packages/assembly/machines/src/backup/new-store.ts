@@ -5,7 +5,7 @@
 import { randomUUID } from 'node:crypto';
 import { cp } from 'node:fs/promises';
 import { errorCodeOf, silentLogger as logger } from '@flotilla/base';
-import { brainSettings, restoreMember, saveKeys, saveSurvivor } from '@flotilla/store-server';
+import { storeSettings, restoreMember, saveKeys, saveSurvivor } from '@flotilla/store-server';
 import { type EtcdClient, type KeyValue, prefixRange } from '@flotilla/store-client';
 import { removeTree } from '@flotilla/linux';
 
@@ -34,7 +34,7 @@ export async function createStore(
   { directory, name, peerUrl, datastoreRevision = 0 }: NewStore,
 ): Promise<void> {
   await removeTree(directory);
-  const settings = brainSettings({
+  const settings = storeSettings({
     name,
     'data-dir': directory,
     'initial-advertise-peer-urls': [peerUrl],
@@ -52,7 +52,7 @@ export async function snapshotOfStopped(directory: string, file: string): Promis
   try {
     await removeTree(copy);
     await cp(directory, copy, { recursive: true });
-    await saveSurvivor(brainSettings({ 'data-dir': copy }), { file, logger });
+    await saveSurvivor(storeSettings({ 'data-dir': copy }), { file, logger });
   } finally {
     await removeTree(copy);
   }

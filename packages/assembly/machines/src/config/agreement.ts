@@ -34,8 +34,8 @@ export function sharedSettings({ machines, timings, store, apiServer }: ClusterS
     'nodes.notReadyEvictionSeconds': timings.notReadyEvictionSeconds,
     electionTtlSeconds: timings.electionTtlSeconds,
     ...(store.type === 'replicated' && {
-      'brain.heartbeatIntervalMs': store.heartbeatIntervalMs,
-      'brain.electionTimeoutMs': store.electionTimeoutMs,
+      'store.heartbeatIntervalMs': store.heartbeatIntervalMs,
+      'store.electionTimeoutMs': store.electionTimeoutMs,
     }),
     apiServerFlags: summarizeFlags(apiServer.flags ?? []),
   };

@@ -58,7 +58,7 @@ export const machineConfigSchema = mapping({
   manifests: optional(folder, undefined),
   /** Addresses at which clients can reach this machine, in addition to those given with `--external-address`. */
   externalAddresses: withDefault(list(address, { min: 0, max: 16 }), []),
-  brain: withDefault(
+  store: withDefault(
     mapping({
       heartbeatIntervalMs: withDefault(timingSchemas.heartbeatIntervalMs, 200),
       electionTimeoutMs: withDefault(timingSchemas.electionTimeoutMs, 1_000),
@@ -91,7 +91,7 @@ export const defaultMachineConfig = (): MachineConfig => checkDocument(machineCo
 export const serverKeys: readonly Path[] = [
   ['apiServerFlags'],
   ['manifests'],
-  ['brain'],
+  ['store'],
   ['electionTtlSeconds'],
   ['nodes', 'podEvictionSeconds'],
   ['nodes', 'notReadyEvictionSeconds'],
@@ -99,7 +99,7 @@ export const serverKeys: readonly Path[] = [
 
 /** Checks the rules that span several fields. */
 export function validateMachineConfig(config: MachineConfig, report: Report): void {
-  checkStoreTimings(config.brain, report);
+  checkStoreTimings(config.store, report);
   checkKubeletConfig(config.kubelet, report);
 }
 

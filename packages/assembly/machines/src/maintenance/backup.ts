@@ -88,7 +88,7 @@ export async function takeSnapshot(context: MachineContext): Promise<string> {
   const { nodeName } = requireMember(state);
   const file = snapshotFile(state.snapshots, clock.wallMs());
   if (readRunning(state.running)) await withServerStore(context, ({ etcd }) => saveSnapshot(etcd, file, signal));
-  else await snapshotOfStopped(state.brain(nodeName), file);
+  else await snapshotOfStopped(state.store(nodeName), file);
   return file;
 }
 

@@ -49,7 +49,7 @@ export async function recoverCluster({ snapshot, force }: RecoverRequest, contex
   if (snapshot !== undefined) await snapshotStatus(snapshot);
   report('stopping Flotilla on this machine; its pods keep running');
   await stopMachine(context);
-  const data = state.brain(record.nodeName);
+  const data = state.store(record.nodeName);
   const file = snapshot ?? (await saveOwnData(data, context));
   const { revision } = await snapshotStatus(file);
   await createStore(file, { directory: `${data}.new`, ...ownMember(record) });

@@ -122,7 +122,7 @@ export async function machineStatus(context: MachineContext, timeoutMs: number):
   const record = requireRecord(state);
   const isReplaced = record.role === 'server' && newestGeneration(state) > ownGeneration(state);
   const checkOwnDisks = async (): Promise<readonly Finding[]> => {
-    const paths = [state.root, dirname(state.brain(record.nodeName)), state.volumes];
+    const paths = [state.root, dirname(state.store(record.nodeName)), state.volumes];
     const disks = await measureDisks(paths.map((path) => ({ path })));
     return disks.flatMap((disk) => diskFindings(record.nodeName, disk));
   };

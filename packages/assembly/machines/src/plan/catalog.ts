@@ -37,7 +37,7 @@ const ungrouped: readonly Entry[] = [
     load: async () => (await import('../components/loopback-balancer.ts')).loopbackBalancer,
     plan: dataPlane.planLoopbackBalancer,
   }),
-  extendEntry(standard.brain, server.extendMember),
+  extendEntry(standard.store, server.extendMember),
   defineCatalogEntry({
     kind: 'virtual-address',
     restartsOnRenewal: true,
@@ -132,7 +132,7 @@ export const machineCatalog: Catalog<MachineSpec> = {
   groups: {
     // The control plane waits for the local store member. If the other members reject it, for example after a restore
     // on another machine, this server must not serve the API through the other members.
-    'control-plane': { waitsFor: ['kubeconfigs', 'brain'], uses: [] },
+    'control-plane': { waitsFor: ['kubeconfigs', 'store'], uses: [] },
     agent: { waitsFor: ['kubeconfigs', 'loopback-balancer'], uses: ['control-plane'] },
   },
 };

@@ -25,7 +25,7 @@ import { removePodsCgroup } from '../system/systemd-units.ts';
 export function ownDirectories(state: StateDirectory): readonly string[] {
   const { root, acceptedConfig, logs, snapshots, sharedImages, pki } = state;
   return [
-    ...['nodes', 'brain', 'founded', 'kubeconfigs'].map((name) => join(root, name)),
+    ...['nodes', 'store', 'founded', 'kubeconfigs'].map((name) => join(root, name)),
     acceptedConfig,
     sharedImages,
     logs,

@@ -28,7 +28,7 @@ export async function moveToDatastore(
   const { state, report } = context;
   if (readRunning(state.running))
     throwOnProblems([`this server is running on its own store: to leave that store, ${steps}`]);
-  const data = state.brain(record.nodeName);
+  const data = state.store(record.nodeName);
   const { revision } = await withScratch(join(state.snapshots, 'move'), async (directory) => {
     const file = join(directory, 'snapshot.db');
     await snapshotOfStopped(data, file);

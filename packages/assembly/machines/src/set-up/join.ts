@@ -238,7 +238,7 @@ export function withLearner(record: MachineRecord, context: MachineContext, star
       const problem = await findLastingProblem(context, isDialed, { stallMs: 5_000, retries: isTransient });
       if (problem !== undefined) throwOnProblems([problem, ...adviseOpeningHere(await readFirewallSite(record))]);
       await removeTree(state.founded(''));
-      await removeTree(dirname(state.brain(record.nodeName)));
+      await removeTree(dirname(state.store(record.nodeName)));
       writeMachineRecord(state, { ...record, initialCluster });
       report('joined the store as a learner');
       await start();

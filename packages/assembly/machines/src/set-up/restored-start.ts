@@ -24,7 +24,7 @@ export async function startRestored(
   await installKeys(backup, state);
   await beginGeneration(state, clock.wallMs());
   await createStore(join(backup.directory, snapshotName), {
-    directory: state.brain(record.nodeName),
+    directory: state.store(record.nodeName),
     datastoreRevision: backup.datastoreRevision,
     ...ownMember(record),
   });

@@ -226,7 +226,7 @@ async function joinSteps(
       if (record.role === 'worker' || readDatastore(state)) return await service.start();
       await withLearner(record, options, async () => {
         await service.start();
-        await awaitProcesses(options, ({ component }) => component === 'brain');
+        await awaitProcesses(options, ({ component }) => component === 'store');
       });
     },
   };

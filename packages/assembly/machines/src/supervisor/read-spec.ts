@@ -53,7 +53,7 @@ export function resumedCluster(record: Pick<MachineRecord, 'nodeName' | 'address
 
 /** Returns true once this machine's store member has recorded that it was removed from the store. */
 export function isMemberRemoved(state: StateDirectory, { nodeName }: MachineRecord): boolean {
-  return existsSync(join(state.brain(nodeName), 'removed'));
+  return existsSync(join(state.store(nodeName), 'removed'));
 }
 
 /** Says what has happened and what to do if this machine's store member has lost its data. */
@@ -63,7 +63,7 @@ export function describeLostData(
 ): { readonly cause: string; readonly remedy: string } | undefined {
   if (readDatastore(state) || !hasMemberLostData(state, nodeName)) return undefined;
   return {
-    cause: `the store's member has lost its data in ${state.brain(nodeName)}`,
+    cause: `the store's member has lost its data in ${state.store(nodeName)}`,
     remedy:
       `if its disk is not mounted, mount it. If the other servers have a quorum, run \`flotilla node remove ${nodeName}\` on one of them ` +
       'and `flotilla leave --force` here, and join again. Otherwise run `flotilla recover` on a server that has its data or, ' +

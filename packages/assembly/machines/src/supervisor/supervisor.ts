@@ -129,7 +129,7 @@ async function runAtAddress(record: MachineRecord, context: SupervisorContext): 
       tuneForKubelet();
       publish();
       if (record.role === 'server')
-        replaceFile(state.etcdctl, etcdctlEnvironment(running.brainEndpoints.slice(0, 1), running.storeCredential));
+        replaceFile(state.etcdctl, etcdctlEnvironment(running.storeEndpoints.slice(0, 1), running.storeCredential));
       return assembly.failed;
     });
     const signal = AbortSignal.any([context.signal, over.signal]);

@@ -43,7 +43,7 @@ t.test(
       differences({
         nodes: nodeTimings,
         electionTtlSeconds: 99,
-        brain: { heartbeatIntervalMs: 99, electionTimeoutMs: 999 },
+        store: { heartbeatIntervalMs: 99, electionTimeoutMs: 999 },
       }),
       Object.keys(own),
     );

@@ -57,8 +57,8 @@ t.test("checkMachineConfig reports each problem in a machine's config with its l
       /^c:1: electionTtlSeconds must be a whole number from 1 to 3600, not 0\nc:2: manifests must be the path of a folder, not 1$/,
     ],
     [
-      'brain: { heartbeatIntervalMs: 500 }',
-      /^c:1: brain.electionTimeoutMs must be at least 5 heartbeat intervals, 2500 ms/,
+      'store: { heartbeatIntervalMs: 500 }',
+      /^c:1: store.electionTimeoutMs must be at least 5 heartbeat intervals, 2500 ms/,
     ],
     [
       'kubelet: { allowedUnsafeSysctls: [vm.*] }',
@@ -147,7 +147,7 @@ t.test("each key in a machine's config is passed to the right component as an op
   const checked = await createConfigDirectory(t).check(`
     apiServerFlags: ["--oidc-client-id={name}", --oidc-issuer-url=https://a.example]
     manifests: objects
-    brain: { heartbeatIntervalMs: 300, electionTimeoutMs: 3000 }
+    store: { heartbeatIntervalMs: 300, electionTimeoutMs: 3000 }
     electionTtlSeconds: 21
     nodes: { monitorGraceSeconds: 22, podEvictionSeconds: 23, notReadyEvictionSeconds: 24, pressureTransitionSeconds: 25 }
     kubelet:
@@ -163,7 +163,7 @@ t.test("each key in a machine's config is passed to the right component as an op
   const find = planOptions(checked?.config);
   const cases = {
     manifests: { folder: '/etc/flotilla/objects', isRequired: true },
-    brain: { 'heartbeat-interval': 300, 'election-timeout': 3_000 },
+    store: { 'heartbeat-interval': 300, 'election-timeout': 3_000 },
     scheduler: { 'leader-elect-lease-duration': '21s' },
     controllers: { 'leader-elect-lease-duration': '21s', 'node-monitor-grace-seconds': 22, 'pod-eviction-seconds': 23 },
     apiserver: { 'default-unreachable-toleration-seconds': 23, 'default-not-ready-toleration-seconds': 24 },

@@ -66,7 +66,7 @@ await t.test(
         const readAuthority = () => readFileSync(`${one.state.storePki}/ca.crt`, 'utf8');
         const before = readAuthority();
         rememberApiServers(one.state.apiServers, ['192.0.2.2:6443']);
-        mkdirSync('/var/lib/one/brain/one/reserve', { recursive: true });
+        mkdirSync('/var/lib/one/store/one/reserve', { recursive: true });
         const { revision, keptIn } = await recoverCluster({ snapshot: undefined, force: true }, one);
         t.notOk(existsSync(`${keptIn}/reserve`), 'the old data keeps no spare segments');
         t.strictSame(one.said(), [
@@ -75,7 +75,7 @@ await t.test(
           'node one is Ready',
         ]);
         const kept = `one.before-${ownGeneration(one.state)}`;
-        t.strictSame([keptIn, readdirSync('/var/lib/one/brain').sort()], [`/var/lib/one/brain/${kept}`, ['one', kept]]);
+        t.strictSame([keptIn, readdirSync('/var/lib/one/store').sort()], [`/var/lib/one/store/${kept}`, ['one', kept]]);
         t.strictSame(await notes(), ['first', 'second']);
         t.ok(
           (await founder().etcd.kv.range({ key: '/' })).header.revision >= revision + 1e9,
@@ -108,7 +108,7 @@ await t.test(
 
     await t.test('recover fails on a server that has lost its data, unless it is given a snapshot', async (t) => {
       await one.service.remove();
-      rmSync('/var/lib/one/brain/one', { recursive: true });
+      rmSync('/var/lib/one/store/one', { recursive: true });
       t.match(
         await describeFailure(recoverCluster({ snapshot: undefined, force: false }, one)),
         /^NO_DATA: this server's data can't be read \(ENOENT.*\): recover on another server, or pass --snapshot .* Flotilla is stopped here$/,

@@ -6,7 +6,7 @@ import { until } from '@flotilla/base/test/support/until';
 import { onOwnMachine, sh, standIn } from '@flotilla/linux/test/support/own-machine';
 import { existsSync, readdirSync, statSync, statfsSync } from 'node:fs';
 import { parseOptions, systemClock } from '@flotilla/base';
-import { brainOptionTable, brainSettings, startBrain } from '@flotilla/store-server';
+import { storeOptionTable, storeSettings, startStore } from '@flotilla/store-server';
 import { createEtcdClient, prefixRange } from '@flotilla/store-client';
 import { createRecordingLogger, override, startScript } from '@flotilla/linux/test/support/bench';
 import t, { type Test } from 'tap';
@@ -17,15 +17,15 @@ const value = Buffer.alloc(100_000, 'x');
 
 async function startMember(t: Test) {
   const argv = [`--data-dir=${disk}/data`, '--spare-log-segments=3'];
-  const settings = brainSettings(parseOptions(brainOptionTable, { argv, env: {} }));
+  const settings = storeSettings(parseOptions(storeOptionTable, { argv, env: {} }));
   const after: typeof systemClock.after = (delayMs, ...rest) =>
     systemClock.after(delayMs === 10_000 ? 20 : delayMs, ...rest);
   const logger = createRecordingLogger();
-  const brain = await startBrain({ settings, segmentBytes, logger, clock: { ...systemClock, after } });
-  const { kv, close } = createEtcdClient({ endpoints: brain.clientUrls });
-  const stop = (): Promise<void> => brain.close().finally(close);
+  const store = await startStore({ settings, segmentBytes, logger, clock: { ...systemClock, after } });
+  const { kv, close } = createEtcdClient({ endpoints: store.clientUrls });
+  const stop = (): Promise<void> => store.close().finally(close);
   t.teardown(stop);
-  await brain.ready;
+  await store.ready;
   return { kv, stop, logger };
 }
 

@@ -53,7 +53,7 @@ t.test(
     t.strictSame(processes(server), [
       ['one', ['member-certificates'], [], '/s/logs/one.log'],
       ['ingress', ['kubeconfigs', 'loopback-balancer'], ['control-plane'], '/s/logs/ingress.log'],
-      ['control-plane', ['kubeconfigs', 'brain'], [], '/s/logs/control-plane.log'],
+      ['control-plane', ['kubeconfigs', 'store'], [], '/s/logs/control-plane.log'],
       agent,
     ]);
     t.strictSame(processes(worker), [agent]);
@@ -148,7 +148,7 @@ t.test('machine-specific components are planned with their files, addresses and 
 t.test('the standard components are planned with the options that a cluster of machines needs', async (t) => {
   const policies = { 'policies-loaded-file': '/run/flotilla/policies-loaded' };
   const cases = {
-    brain: {
+    store: {
       'strict-reconfig-check': false,
       'max-learners': 32,
       'follow-peer-urls': true,
@@ -239,7 +239,7 @@ t.test(
     const runtime = { type: 'containerd', endpoint: 'unix:///cri.sock' } as const;
     const { find, spec } = planMachine({ ...serverRecord, runtime, tlsSans: ['k8s.example'], initialCluster: 'a=b' });
     t.hasStrict(find('kubelet')?.options, { runtime: 'containerd', 'container-runtime-endpoint': 'unix:///cri.sock' });
-    t.hasStrict(find('brain')?.options, { 'initial-cluster': 'a=b', 'initial-cluster-state': 'existing' });
+    t.hasStrict(find('store')?.options, { 'initial-cluster': 'a=b', 'initial-cluster-state': 'existing' });
     t.strictSame(spec.apiServer.certSans, ['192.0.2.1', 'one', '127.0.0.1', '10.96.0.1', 'host', 'k8s.example']);
   },
 );
@@ -270,7 +270,7 @@ t.test(
     const { find } = planMachine(serverRecord, {
       datastore: { type: 'external', endpoints: ['http://etcd:2379'], tls: undefined },
     });
-    t.strictSame(['brain', 'member-upkeep', 'snapshots', 'store-report'].filter(find), []);
+    t.strictSame(['store', 'member-upkeep', 'snapshots', 'store-report'].filter(find), []);
     t.hasStrict(find('backup-schedule')?.options, { isDatastore: true });
     t.hasStrict(find('apiserver')?.options, { 'etcd-servers': ['http://etcd:2379'] });
   },

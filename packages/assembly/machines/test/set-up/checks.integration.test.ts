@@ -290,7 +290,7 @@ t.test(
       await describeFailure(setUpMachine(init, { ...context, service: { ...service, problem } })),
       'COMPONENT_FAILED: the unit has failed',
     );
-    createFiles(context.state.root, { 'brain/one/removed': '' });
+    createFiles(context.state.root, { 'store/one/removed': '' });
     t.match(
       await describeFailure(setUpMachine(init, { ...context, service })),
       /^PREFLIGHT_FAILED: this server was removed from its cluster/,

@@ -62,10 +62,10 @@ t.test(
       ]);
     }
     t.strictSame(preflight.directoryProblems(directoryWith({ 'nodes/': '', 'photos/cat': '' }).state), []);
-    const { state } = directoryWith({ 'nodes/a': '', brain: '', 'kubeconfigs/a': '', 'logs/a': '', kubeconfig: '' });
+    const { state } = directoryWith({ 'nodes/a': '', store: '', 'kubeconfigs/a': '', 'logs/a': '', kubeconfig: '' });
     t.strictSame(
       preflight.directoryProblems(state),
-      ['nodes', 'brain', 'kubeconfigs', 'logs', 'kubeconfig'].map(
+      ['nodes', 'store', 'kubeconfigs', 'logs', 'kubeconfig'].map(
         (name) =>
           `${state.root}/${name} is not Flotilla's, and \`flotilla leave\` would delete it: choose another --state-dir`,
       ),

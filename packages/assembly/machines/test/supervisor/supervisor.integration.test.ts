@@ -211,20 +211,20 @@ t.test('awaitProcesses includes the last logged warning of a process that is not
   });
   const late = 'NOT_READY: gave up after 120 s without progress:';
   t.equal(await wait(), `${late} the supervisor has not started`);
-  t.equal(await wait('brain'), `${late} the supervisor has not started`);
-  const member = processIn('brain', 'ready', 5, 'one');
+  t.equal(await wait('store'), `${late} the supervisor has not started`);
+  const member = processIn('store', 'ready', 5, 'one');
   const cases = [
     [processIn('control-plane', 'starting', 2), `${late} the control plane is not ready: no store: refused`],
     [processIn('agent', 'starting'), `${late} the agent is not ready: slow disk`],
     [processIn('other', 'starting'), `${late} the other is not ready`],
-    [processIn('brain', 'waiting', 3, 'one'), "COMPONENT_FAILED: the store's member ended with code 1"],
+    [processIn('store', 'waiting', 3, 'one'), "COMPONENT_FAILED: the store's member ended with code 1"],
   ] as const;
   for (const [one, expected] of cases) {
     markRunning(context, { processes: [member, one] });
     t.equal(await wait(), expected);
   }
   markRunning(context, { processes: [member, processIn('agent', 'starting')] });
-  t.equal(await wait('brain'), 'no failure');
+  t.equal(await wait('store'), 'no failure');
   t.match(await wait('agent'), /the agent is not ready/);
   markRunning(context, { processes: [member], ready: true });
   t.equal(await wait(), 'no failure');
@@ -307,7 +307,7 @@ t.test(
     });
 
     const agent = processNamed('agent')?.pid ?? NaN;
-    createFiles(state.brain('one'), { removed: '' });
+    createFiles(state.store('one'), { removed: '' });
     killProcess('one');
     t.strictSame(await hear(1), [
       'this server was removed from the store, and runs nothing more; `flotilla leave` cleans it',

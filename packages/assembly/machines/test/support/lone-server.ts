@@ -44,7 +44,7 @@ const kinds = [
   'member-certificates',
   'certificates',
   'kubeconfigs',
-  'brain',
+  'store',
   'apiserver',
   'admin',
   'join-objects',

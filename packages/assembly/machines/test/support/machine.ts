@@ -47,10 +47,10 @@ export const kubelets: Readonly<Record<string, NodeFacts>> = {
   two: { address: '192.0.2.2', kubeletPort: 20252 },
 };
 
-const memberKinds = ['member-certificates', 'certificates', 'kubeconfigs', 'brain'];
+const memberKinds = ['member-certificates', 'certificates', 'kubeconfigs', 'store'];
 const controlPlaneKinds = ['apiserver', 'admin', 'join-objects', 'controllers'];
 const founderOptions: Readonly<Record<string, object>> = {
-  brain: { 'listen-client-urls': ['https://192.0.2.1:12379'], 'listen-peer-urls': ['https://192.0.2.1:12380'] },
+  store: { 'listen-client-urls': ['https://192.0.2.1:12379'], 'listen-peer-urls': ['https://192.0.2.1:12380'] },
   apiserver: { 'secure-port': 16443 },
 };
 const natRules = [6443, 2379, 2380].map(
@@ -104,7 +104,7 @@ async function runMachine(context: TestContext) {
     closers.unshift(() => started.close?.());
     started.stopped?.catch(() => undefined);
     shared = { ...shared, ...started.shared };
-    if (plan.kind === 'brain') await started.ready;
+    if (plan.kind === 'store') await started.ready;
   };
   const planned = (kinds: readonly string[]) => kinds.flatMap((kind) => plans.filter((plan) => plan.kind === kind));
   for (const plan of planned(
@@ -124,7 +124,7 @@ async function runMachine(context: TestContext) {
       annotations: { [removedVolumesAnnotation]: '' },
     };
     if (!(await findNode(founder().api, nodeName, signal))) await addNode(founder().api, nodeName, facts);
-    const processes = [{ name: nodeName, component: 'brain', pid, state: 'ready', restarts: 0 }];
+    const processes = [{ name: nodeName, component: 'store', pid, state: 'ready', restarts: 0 }];
     writeRunning(state.running, { ...running, pid, identity: processIdentity(pid) ?? '', ready: true, processes });
   };
   let agent: Promise<void> | undefined;

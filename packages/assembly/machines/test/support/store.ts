@@ -1,14 +1,14 @@
 /** Provides an in-memory, single-member store for tests. */
-import { startBrain } from '@flotilla/store-server/embedded';
+import { startStore as startMember } from '@flotilla/store-server/embedded';
 import { type EtcdClient, createEtcdClient, prefixRange } from '@flotilla/store-client';
 import type { Test } from 'tap';
 
 export async function startStore(t: Test): Promise<EtcdClient> {
-  const brain = await startBrain({});
-  const etcd = createEtcdClient({ endpoints: brain.endpoints });
+  const store = await startMember({});
+  const etcd = createEtcdClient({ endpoints: store.endpoints });
   t.teardown(async () => {
     etcd.close();
-    await brain.close();
+    await store.close();
   });
   return etcd;
 }

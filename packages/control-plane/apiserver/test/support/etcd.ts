@@ -22,7 +22,7 @@ export interface TestEtcd {
 
 const etcd = process.env['ETCD_PATH'] ?? ['/usr/bin/etcd'].find(existsSync);
 const flotilla = fileURLToPath(new URL('../../../../cli/bin/flotilla.js', import.meta.url));
-const [program, ...args] = etcd === undefined ? ([process.execPath, flotilla, 'brain'] as const) : ([etcd] as const);
+const [program, ...args] = etcd === undefined ? ([process.execPath, flotilla, 'store'] as const) : ([etcd] as const);
 
 export async function startEtcd(): Promise<TestEtcd> {
   const directory = await mkdtemp(join(tmpdir(), 'flotilla-etcd-'));

@@ -22,7 +22,7 @@ export type Report = (path: Path, message: string) => void;
  */
 export type Schema<T> = (value: unknown, path: Path, report: Report) => T;
 
-/** Formats a path for a message, for example `brain.members[1].clientPort`. */
+/** Formats a path for a message, for example `store.members[1].clientPort`. */
 export function pathText(path: Path): string {
   return path.reduce<string>((text, part) => {
     if (typeof part === 'number') return `${text}[${part}]`;

@@ -5,7 +5,7 @@
  * Several histories can exist at once here, so the ledger and the linearizability check of the other runs do not apply.
  */
 import { errorMessageOf } from '@flotilla/base';
-import type { BrainMetrics } from '@flotilla/store-server';
+import type { StoreMetrics } from '@flotilla/store-server';
 import { Verdict } from '../checks/verdict.ts';
 import { Chance } from '../environment/chance.ts';
 import { Marks } from '../environment/marks.ts';
@@ -29,7 +29,7 @@ export class CarelessRun {
   readonly #kinds = new Set<string>();
   #isCareless = false;
 
-  constructor(seed: number, { keepsTrace, metrics }: { readonly keepsTrace: boolean; readonly metrics: BrainMetrics }) {
+  constructor(seed: number, { keepsTrace, metrics }: { readonly keepsTrace: boolean; readonly metrics: StoreMetrics }) {
     const [chance, scheduler, marks] = [Chance.about(seed, 'a careless operator'), new Scheduler(), new Marks()];
     const plan = {
       manner: chance.pick(['streams', 'parcels'] as const),

@@ -5,12 +5,12 @@
 import { Readable } from 'node:stream';
 import { type LogFields, type Logger, errorCodeOf, errorMessageOf } from '@flotilla/base';
 import {
-  type BrainMetrics,
-  type BrainOptionValues,
-  type BrainSettings,
+  type StoreMetrics,
+  type StoreOptionValues,
+  type StoreSettings,
   type Member,
   type MemberEnvironment,
-  brainSettings,
+  storeSettings,
   publishMemberAttributes,
   restoreFromContent,
   settleMembership,
@@ -32,7 +32,7 @@ import type { Invariant, Participant } from './invariant.ts';
 
 export interface World extends Pick<RunContext, 'scheduler' | 'trace' | 'marks' | 'ports'> {
   readonly chance: Chance;
-  readonly metrics: BrainMetrics;
+  readonly metrics: StoreMetrics;
   readonly invariant: Invariant;
   readonly participants: WeakMap<PeerEnd, Participant>;
   /** The errors and warnings that the members have printed. */
@@ -66,7 +66,7 @@ export class Host {
   member: Member | undefined;
   /** True once the member has caught up, which is when a real member opens its client port. */
   isReady = false;
-  flags: Partial<BrainOptionValues>;
+  flags: Partial<StoreOptionValues>;
   readonly #world: World;
 
   constructor(world: World, { name, url, flags }: Pick<Host, 'name' | 'url' | 'flags'>) {
@@ -95,7 +95,7 @@ export class Host {
     if (losesPower) this.directory.volume.losePower(this.#world.chance, this.#world.marks);
   }
 
-  start(extraFlags: Partial<BrainOptionValues> = {}): void {
+  start(extraFlags: Partial<StoreOptionValues> = {}): void {
     const { trace, marks, invariant, printed, scheduler, chance } = this.#world;
     const process = this.#spawn();
     const driveFailures = new DriveFailures(this.drive);
@@ -111,7 +111,7 @@ export class Host {
       this.downUntilMs = Math.max(this.downUntilMs, scheduler.nowMs + chance.between(300, 3000));
     };
     const onFailure = (error: Error): void => void process.after(0, () => fail(error, 'stops'));
-    this.#run(process, brainSettings({ ...this.flags, ...extraFlags }), onFailure).catch((error: unknown) =>
+    this.#run(process, storeSettings({ ...this.flags, ...extraFlags }), onFailure).catch((error: unknown) =>
       fail(error, 'refuses to start'),
     );
   }
@@ -123,7 +123,7 @@ export class Host {
     directory.restoredKeys = keys;
     directory.home = this.url;
     const content = Readable.from(chunks);
-    void restoreFromContent(brainSettings(this.flags), this.#diskOf(process), { content, bumpRevisionBy })
+    void restoreFromContent(storeSettings(this.flags), this.#diskOf(process), { content, bumpRevisionBy })
       .then(() => 'done', errorMessageOf)
       .then((outcome) => {
         this.#world.trace.note(this.name, `restore: ${outcome}`);
@@ -138,7 +138,7 @@ export class Host {
     return (this.process = new Process({ name: this.name, scheduler: this.#world.scheduler, pace: 1, turnMs: 0.05 }));
   }
 
-  async #run(process: Process, flags: BrainSettings, onFailure: (error: Error) => void): Promise<void> {
+  async #run(process: Process, flags: StoreSettings, onFailure: (error: Error) => void): Promise<void> {
     const { ports, metrics, invariant, trace } = this.#world;
     const { directory, name } = this;
     const disk = this.#diskOf(process);

@@ -2,7 +2,7 @@
  * Manages the machines of a simulator run: the initial machines, and those that are added and retired as the cluster's
  * membership changes.
  */
-import { type BrainSettings, brainSettings } from '@flotilla/store-server';
+import { type StoreSettings, storeSettings } from '@flotilla/store-server';
 import type { DriveSpeed } from '../disk/drive.ts';
 import type { Chance } from '../environment/chance.ts';
 import { Machine } from './machine.ts';
@@ -52,7 +52,7 @@ export class Fleet {
     const driveSpeed = isSlow ? slowButElecting(this.#plan) : (this.#plan.driveSpeeds.at(-1) as DriveSpeed);
     // The URL is looked up at each start, because the member's peer URL may have been updated before its data directory
     // was created.
-    const flags = (id?: bigint): BrainSettings => this.#flags(name, this.#urlOf(id) ?? url);
+    const flags = (id?: bigint): StoreSettings => this.#flags(name, this.#urlOf(id) ?? url);
     const machine = new Machine({ settings: flags(), driveSpeed, flags }, this.#chance.fork(), this.#runContext);
     machine.isHeld = true;
     if (this.#plan.scenario === 'newcomers lose power') this.#losePowerAsItBegins(machine);
@@ -91,11 +91,11 @@ export class Fleet {
    * Returns the settings for a joining member, with the flags that `etcdctl member add` would print for the current
    * membership.
    */
-  #flags(name: string, url: string): BrainSettings {
-    const [template] = this.#plan.settings as [BrainSettings];
+  #flags(name: string, url: string): StoreSettings {
+    const [template] = this.#plan.settings as [StoreSettings];
     const urls = [...this.#runContext.ledger.membership.now.byId.values()].map(({ peerUrls }) => peerUrls[0] as string);
     const others = urls.filter((other) => other !== url).map((other, i) => `other${i + 1}=${other}`);
-    const own = brainSettings({
+    const own = storeSettings({
       name,
       'data-dir': `/${name}`,
       'listen-peer-urls': [url],

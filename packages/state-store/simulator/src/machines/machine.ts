@@ -4,7 +4,7 @@
  */
 import { errorCodeOf, errorMessageOf } from '@flotilla/base';
 import {
-  type BrainSettings,
+  type StoreSettings,
   type Member,
   type MemberEnvironment,
   publishMemberAttributes,
@@ -28,13 +28,13 @@ import { checkCaughtUp, checkStart, compareState } from './state-checks.ts';
 const joinAgainMs = 400;
 
 export interface MachineOptions {
-  readonly settings: BrainSettings;
+  readonly settings: StoreSettings;
   readonly driveSpeed: DriveSpeed;
   /**
    * Set only for a machine that joins a running cluster. Returns the settings that an operator would start it with,
    * given the current membership and the member's ID, if known.
    */
-  readonly flags?: (id: bigint | undefined) => BrainSettings;
+  readonly flags?: (id: bigint | undefined) => StoreSettings;
 }
 
 /**
@@ -48,7 +48,7 @@ type Departure = 'none' | 'left' | 'left blank';
 
 export class Machine {
   /** The member's settings. A new member learns some of them, such as its ID, when it joins. */
-  settings: BrainSettings;
+  settings: StoreSettings;
   readonly #flags: MachineOptions['flags'];
   #knowsId: boolean;
   #departure: Departure = 'none';
@@ -208,7 +208,7 @@ export class Machine {
   }
 
   /** Joins the running cluster and starts the member, as a process with `--initial-cluster-state=existing` does. */
-  async #join({ process }: MemberRun, environment: MemberEnvironment, flags: BrainSettings): Promise<Member> {
+  async #join({ process }: MemberRun, environment: MemberEnvironment, flags: StoreSettings): Promise<Member> {
     const { ports } = this.#runContext;
     const ask = (url: string): ReturnType<PeerPorts['ask']> => ports.ask(process, url);
     this.settings = await settleMembership(flags, { files: environment.files, ask });

@@ -1,5 +1,5 @@
 /** The context that all machines of a run share. */
-import type { BrainMetrics } from '@flotilla/store-server';
+import type { StoreMetrics } from '@flotilla/store-server';
 import type { Transition } from '@flotilla/raft';
 import type { DurableLogs } from '../checks/durable-logs.ts';
 import type { Ledger } from '../checks/ledger.ts';
@@ -21,7 +21,7 @@ export interface RunContext {
   readonly checks: RaftChecks;
   readonly durable: DurableLogs;
   readonly ports: PeerPorts;
-  readonly metrics: BrainMetrics;
+  readonly metrics: StoreMetrics;
   readonly turnMs: number;
   readonly drift: number;
   readonly segmentBytes: number;

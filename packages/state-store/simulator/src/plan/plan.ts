@@ -2,7 +2,7 @@
  * Derives the plan of a simulator run from its seed, before the run starts. The plan fixes the cluster, its options,
  * its environment and the fault rate.
  */
-import { type BrainSettings, brainSettings } from '@flotilla/store-server';
+import { type StoreSettings, storeSettings } from '@flotilla/store-server';
 import type { RaftOptions } from '@flotilla/raft';
 import type { DriveSpeed } from '../disk/drive.ts';
 import type { NetworkPlan } from '../network/network.ts';
@@ -43,7 +43,7 @@ export type RaftLimits = Pick<RaftOptions, 'maxMessageBytes' | 'maxInflightMessa
 export interface Plan {
   readonly seed: number;
   readonly profile: ProfileName;
-  readonly settings: readonly BrainSettings[];
+  readonly settings: readonly StoreSettings[];
   readonly network: NetworkPlan;
   /** The speed of each member's drive. */
   readonly driveSpeeds: readonly DriveSpeed[];
@@ -153,7 +153,7 @@ function changing(plan: Plan, { disks }: MembershipPlan): Plan {
  */
 export function slowButElecting({ driveSpeeds, settings }: Pick<Plan, 'driveSpeeds' | 'settings'>): DriveSpeed {
   const { writeMs, syncMs } = driveSpeeds.at(-1) as DriveSpeed;
-  const { heartbeatMs, electionTicks } = settings[0] as BrainSettings;
+  const { heartbeatMs, electionTicks } = settings[0] as StoreSettings;
   return { writeMs, syncMs: Math.max(syncMs, (heartbeatMs * electionTicks) / 10) };
 }
 
@@ -241,7 +241,7 @@ function drawSettings(
   size: number,
   { hasLittleSpace, membership }: Pick<Plan, 'hasLittleSpace' | 'membership'>,
   chance: Chance,
-): BrainSettings[] {
+): StoreSettings[] {
   const heartbeatMs = chance.pick([20, 50, 50, 100, 100]);
   const peerUrl = (i: number): string => `http://127.0.0.1:${2380 + i}`;
   const names = Array.from({ length: size }, (_, i) => `m${i + 1}`);
@@ -258,7 +258,7 @@ function drawSettings(
     ...(hasLittleSpace && { 'quota-backend-bytes': 10_000 }),
   };
   return names.map((name, i) => ({
-    ...brainSettings({
+    ...storeSettings({
       name,
       'data-dir': `/${name}`,
       // The second member has no value cache, so that it reads every value from its stored pages.

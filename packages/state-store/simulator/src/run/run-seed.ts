@@ -6,7 +6,7 @@
  *   every watcher must receive every event, and every lease that is not renewed must expire.
  */
 import { seededRandomness } from '@flotilla/base';
-import { type BrainMetrics, createBrainMetrics } from '@flotilla/store-server';
+import { type StoreMetrics, createStoreMetrics } from '@flotilla/store-server';
 import { CarelessRun } from '../careless/careless-run.ts';
 import { CommitPace } from '../checks/commit-pace.ts';
 import { DurableLogs } from '../checks/durable-logs.ts';
@@ -45,7 +45,7 @@ import { Scenarios } from './scenarios.ts';
 const longestSafetyMs = 120_000;
 
 // All runs in a process share these metrics, because no result depends on their values.
-let metrics: BrainMetrics | undefined;
+let metrics: StoreMetrics | undefined;
 
 export async function runSeed(
   seed: number,
@@ -54,7 +54,7 @@ export async function runSeed(
   const chance = new Chance(seededRandomness(seed));
   const run =
     operator === 'careless'
-      ? new CarelessRun(seed, { keepsTrace, metrics: (metrics ??= createBrainMetrics()) })
+      ? new CarelessRun(seed, { keepsTrace, metrics: (metrics ??= createStoreMetrics()) })
       : new Run(drawPlan(seed, chance.fork()), chance, keepsTrace);
   const rejected = (error: unknown): void => run.rejected(error);
   process.on('unhandledRejection', rejected);
@@ -108,7 +108,7 @@ class Run {
       checks: this.#checks,
       durable: new DurableLogs(verdict),
       ports: new PeerPorts(this.#network),
-      metrics: (metrics ??= createBrainMetrics()),
+      metrics: (metrics ??= createStoreMetrics()),
       transition: plan.membership?.transition ?? 'auto',
       stateHashes: new Map<number, number>(),
     };

@@ -6,7 +6,7 @@
 import type { Clock, Logger } from '@flotilla/base';
 import { directoryOwner } from '../log/data-directory.ts';
 import type { Files } from '../log/files.ts';
-import type { BrainSettings } from '../config/options.ts';
+import type { StoreSettings } from '../config/options.ts';
 import { discoveryFailed } from './discovery-failure.ts';
 import { meetThrough } from './discovery-service.ts';
 import { buildMembership, parseInitialCluster } from '../cluster/membership.ts';
@@ -24,9 +24,9 @@ export interface DiscoveringOptions {
  * @throws OperatingError `DISCOVERY_FAILED`
  */
 export async function discoverMembers(
-  settings: BrainSettings,
+  settings: StoreSettings,
   { files, clock, logger }: DiscoveringOptions,
-): Promise<BrainSettings> {
+): Promise<StoreSettings> {
   const { discovery, dataDir, name, initialClusterToken } = settings;
   if (!discovery || settings.forceNewCluster) return settings;
   // An existing data directory already records this member's identity, so discovery is not needed.

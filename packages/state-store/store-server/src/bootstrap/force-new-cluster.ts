@@ -34,14 +34,14 @@ import type { DurableLog } from '../log/durable-log.ts';
 import type { Files } from '../log/files.ts';
 import type { RecoveredLog } from '../log/recovery.ts';
 import { idText } from '../log/startup-errors.ts';
-import type { BrainSettings } from '../config/options.ts';
+import type { StoreSettings } from '../config/options.ts';
 import { readStoredMembership } from './stored-membership.ts';
 
 /**
  * Returns the settings with the membership from the data directory.
  * @throws OperatingError `FORCE_REFUSED` if the member has no data.
  */
-export async function settleAlone(settings: BrainSettings, files: Files): Promise<BrainSettings> {
+export async function settleAlone(settings: StoreSettings, files: Files): Promise<StoreSettings> {
   const membership = await readStoredMembership(settings, files);
   if (!membership) throw rejected(`${settings.dataDir} contains no member data`);
   return { ...settings, membership };

@@ -5,12 +5,12 @@
  */
 import { basename, dirname } from 'node:path';
 import { OperatingError, allEnded } from '@flotilla/base';
-import type { BrainSettings } from '../config/options.ts';
+import type { StoreSettings } from '../config/options.ts';
 import { directoryOwner } from '../log/data-directory.ts';
 import type { Files } from '../log/files.ts';
 
 /** @throws OperatingError `DATA_LOST` if the marker exists, but the member's data does not. */
-export async function rejectLostData({ foundedMarker, dataDir, name }: BrainSettings, files: Files): Promise<void> {
+export async function rejectLostData({ foundedMarker, dataDir, name }: StoreSettings, files: Files): Promise<void> {
   if (foundedMarker === undefined || !(await exists(files, foundedMarker)) || (await directoryOwner(files, dataDir)))
     return;
   throw new OperatingError(
@@ -21,7 +21,7 @@ export async function rejectLostData({ foundedMarker, dataDir, name }: BrainSett
 }
 
 /** Durably creates the marker. Call this once the data directory is complete, and before the member serves anybody. */
-export async function recordFounding({ foundedMarker }: BrainSettings, files: Files): Promise<void> {
+export async function recordFounding({ foundedMarker }: StoreSettings, files: Files): Promise<void> {
   if (foundedMarker === undefined || (await exists(files, foundedMarker))) return;
   const directory = dirname(foundedMarker);
   await files.makeDirectory(directory);

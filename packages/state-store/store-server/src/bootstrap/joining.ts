@@ -16,7 +16,7 @@ import { type Clock, OperatingError, errorMessageOf } from '@flotilla/base';
 import type { Files } from '../log/files.ts';
 import { dataLostError } from '../identity/remedies.ts';
 import { idText, lostQuorumRemedy } from '../log/startup-errors.ts';
-import { type BrainSettings, checkInitialCluster } from '../config/options.ts';
+import { type StoreSettings, checkInitialCluster } from '../config/options.ts';
 import type { KnownMember } from '../transport/transport.ts';
 import { settleAlone } from './force-new-cluster.ts';
 import { type ClusterMember, type Membership, byId, clusterIdOf } from '../cluster/membership.ts';
@@ -55,7 +55,7 @@ const pauseMs = 250;
  * @throws OperatingError `FORCE_REFUSED` for `--force-new-cluster` without data; `JOIN_FAILED` if no peer is reachable,
  * or the cluster and the flags disagree; `DATA_LOST` if the member has run before with data that it no longer has.
  */
-export async function settleMembership(settings: BrainSettings, options: JoiningOptions): Promise<BrainSettings> {
+export async function settleMembership(settings: StoreSettings, options: JoiningOptions): Promise<StoreSettings> {
   if (settings.forceNewCluster) return await settleAlone(settings, options.files);
   const stored = await readStoredMembership(settings, options.files);
   if (stored) return { ...settings, membership: stored };
@@ -68,7 +68,7 @@ export async function settleMembership(settings: BrainSettings, options: Joining
  * Queries the other members for the membership, and retries until the timeout. Retries are needed because all members
  * may be starting at the same time, and then do not respond or have not applied their logs yet.
  */
-async function join(settings: BrainSettings, { ask, timeout }: JoiningOptions): Promise<Membership> {
+async function join(settings: StoreSettings, { ask, timeout }: JoiningOptions): Promise<Membership> {
   const flags = settings.membership;
   const urls = flags.members.filter(({ id }) => id !== flags.self.id).flatMap(({ peerUrls }) => peerUrls);
   if (urls.length === 0) throw joinFailed('it lists no other member');
@@ -88,7 +88,7 @@ interface Obstacles {
 }
 
 /** Reports lost data if every peer that knows the members lists one that has already run at this member's URLs. */
-function explain(settings: BrainSettings, { problems, heard }: Obstacles): OperatingError {
+function explain(settings: StoreSettings, { problems, heard }: Obstacles): OperatingError {
   const { peerUrls } = settings.membership.self;
   const listed = heard
     .filter(({ members }) => members.length > 0)

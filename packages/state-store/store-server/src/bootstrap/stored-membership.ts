@@ -1,14 +1,14 @@
 /** Reads who a member is from its data directory. Once that exists, the `--initial-…` flags no longer decide it. */
 import { OperatingError } from '@flotilla/base';
 import type { Membership } from '../cluster/membership.ts';
-import type { BrainSettings } from '../config/options.ts';
+import type { StoreSettings } from '../config/options.ts';
 import { readIdentity } from '../identity/identity-file.ts';
 import { checkDataDirectory, directoryOwner, identityNames } from '../log/data-directory.ts';
 import type { Files } from '../log/files.ts';
 
 /** Returns the membership with which the data directory was created, or undefined if there is no data yet. */
 export async function readStoredMembership(
-  { dataDir: directory, membership }: BrainSettings,
+  { dataDir: directory, membership }: StoreSettings,
   files: Files,
 ): Promise<Membership | undefined> {
   const owner = await directoryOwner(files, directory);
@@ -22,7 +22,7 @@ export async function readStoredMembership(
  * Checks, without changing anything, that the data directory is new or records its member's identity.
  * @throws OperatingError `DATA_FORMAT` if it has data but no identity, or an error of {@link checkDataDirectory}.
  */
-export async function rejectUnidentifiedData(settings: BrainSettings, files: Files): Promise<void> {
+export async function rejectUnidentifiedData(settings: StoreSettings, files: Files): Promise<void> {
   const { dataDir, walDir } = settings;
   const names = await checkDataDirectory(files, dataDir);
   if (identityNames.some((name) => names.includes(name)) || !(await directoryOwner(files, dataDir))) return;
@@ -38,10 +38,10 @@ export async function rejectUnidentifiedData(settings: BrainSettings, files: Fil
 }
 
 /** Spells out the member's flags, which the user of a local cluster or an embedded store has never seen. */
-function restoreCommand({ name, dataDir, walDir, membership, initialClusterToken, peerTls }: BrainSettings): string {
+function restoreCommand({ name, dataDir, walDir, membership, initialClusterToken, peerTls }: StoreSettings): string {
   const peers = membership.members.flatMap((member) => member.peerUrls.map((url) => `${member.name}=${url}`));
   return [
-    `flotilla brain restore FILE --name=${name} --data-dir="${dataDir}"`,
+    `flotilla store restore FILE --name=${name} --data-dir="${dataDir}"`,
     ...(walDir === undefined ? [] : [`--wal-dir="${walDir}"`]),
     `--initial-advertise-peer-urls=${membership.self.peerUrls.join()}`,
     `--initial-cluster=${peers.join()} --initial-cluster-token=${initialClusterToken}`,

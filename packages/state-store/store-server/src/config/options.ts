@@ -1,6 +1,6 @@
 /**
  * Defines a member's options, which are etcd's flags and `ETCD_*` environment variables with etcd's defaults. The
- * flags, the variables and the help text are generated from one table. `brainSettings` checks the rules that involve
+ * flags, the variables and the help text are generated from one table. `storeSettings` checks the rules that involve
  * several flags, and reports all problems together.
  */
 import {
@@ -42,7 +42,7 @@ function oneOf(...values: readonly string[]): (value: string) => string | undefi
 
 const slowOption = { kind: 'string', check: durationProblem, placeholder: 'DURATION' } as const;
 
-export const brainOptionTable = {
+export const storeOptionTable = {
   name: { kind: 'string', default: 'default', help: 'Human-readable name of this member' },
   'data-dir': { kind: 'string', help: 'Path of the data directory. Default: NAME.etcd', placeholder: 'PATH' },
   'wal-dir': {
@@ -263,7 +263,7 @@ export const brainOptionTable = {
   ...idleOptionTable,
 } as const satisfies OptionTable;
 
-export type BrainOptionValues = OptionValues<typeof brainOptionTable>;
+export type StoreOptionValues = OptionValues<typeof storeOptionTable>;
 
 /** The flags that restrict access, place data or guard against its loss. Nothing may override them silently. */
 export const protectiveFlags: ReadonlySet<string> = new Set([
@@ -285,11 +285,11 @@ export const protectiveFlags: ReadonlySet<string> = new Set([
     'cors',
     'discovery-cacert',
     'discovery-insecure-transport',
-  ] satisfies (keyof BrainOptionValues)[]),
+  ] satisfies (keyof StoreOptionValues)[]),
 ]);
 
 /** A member's validated configuration. */
-export interface BrainSettings extends MemberTlsSettings {
+export interface StoreSettings extends MemberTlsSettings {
   readonly name: string;
   readonly dataDir: string;
   /** The directory that holds the Raft log, if `--wal-dir` is set. */
@@ -364,9 +364,9 @@ export interface BrainSettings extends MemberTlsSettings {
  * Validates option values and applies the defaults.
  * @throws OperatingError code `INVALID_OPTIONS`, listing every problem.
  */
-export function brainSettings(given: Partial<BrainOptionValues>): BrainSettings {
-  const values: BrainOptionValues = {
-    ...parseOptions(brainOptionTable, { argv: [], env: {} }),
+export function storeSettings(given: Partial<StoreOptionValues>): StoreSettings {
+  const values: StoreOptionValues = {
+    ...parseOptions(storeOptionTable, { argv: [], env: {} }),
     ...withoutUnset(given),
   };
   const problems: string[] = [];
@@ -449,7 +449,7 @@ export function brainSettings(given: Partial<BrainOptionValues>): BrainSettings 
 }
 
 function findMismatch(
-  { name, 'initial-advertise-peer-urls': peerUrls }: BrainOptionValues,
+  { name, 'initial-advertise-peer-urls': peerUrls }: StoreOptionValues,
   initialCluster: ReadonlyMap<string, readonly string[]>,
 ): string | undefined {
   const named = initialCluster.get(name);
@@ -459,11 +459,11 @@ function findMismatch(
 }
 
 /** Call this before creating a data directory. @throws OperatingError `INVALID_OPTIONS` */
-export function checkInitialCluster({ initialClusterMismatch }: BrainSettings): void {
+export function checkInitialCluster({ initialClusterMismatch }: StoreSettings): void {
   if (initialClusterMismatch !== undefined) throw new OperatingError('INVALID_OPTIONS', initialClusterMismatch);
 }
 
-const defaultAtZero: ReadonlySet<string> = new Set<keyof BrainOptionValues>([
+const defaultAtZero: ReadonlySet<string> = new Set<keyof StoreOptionValues>([
   'quota-backend-bytes',
   'snapshot-catchup-entries',
   'snapshot-count',
@@ -473,8 +473,8 @@ const defaultAtZero: ReadonlySet<string> = new Set<keyof BrainOptionValues>([
 ]);
 
 /** Drops the values that mean "not set" to etcd: an empty string for a flag without a default, and 0 for a few flags. */
-function withoutUnset(given: Partial<BrainOptionValues>): Partial<BrainOptionValues> {
-  const table: OptionTable = brainOptionTable;
+function withoutUnset(given: Partial<StoreOptionValues>): Partial<StoreOptionValues> {
+  const table: OptionTable = storeOptionTable;
   const isUnset = (name: string, value: unknown): boolean => {
     if (value === '') return table[name]?.default === undefined;
     return defaultAtZero.has(name) && (typeof value === 'string' ? durationMs(value) : value) === 0;
@@ -482,7 +482,7 @@ function withoutUnset(given: Partial<BrainOptionValues>): Partial<BrainOptionVal
   return Object.fromEntries(Object.entries(given).filter(([name, value]) => !isUnset(name, value)));
 }
 
-function featureGatesOf(values: BrainOptionValues): FeatureGates {
+function featureGatesOf(values: StoreOptionValues): FeatureGates {
   const gates = parseGates(values['feature-gates']);
   return typeof gates === 'string' ? { on: new Set(), idle: [] } : gates;
 }
@@ -492,7 +492,7 @@ function featureGatesOf(values: BrainOptionValues): FeatureGates {
  * without a unit means hours, as in etcd.
  */
 function autoCompactionOf(
-  values: BrainOptionValues,
+  values: StoreOptionValues,
   { problems, idleFlags }: { readonly problems: string[]; readonly idleFlags: IdleFlag[] },
 ): AutoCompactionRule | undefined {
   const { 'auto-compaction-mode': mode, 'auto-compaction-retention': text } = values;
@@ -514,7 +514,7 @@ function autoCompactionOf(
   return periodMs === undefined || periodMs === 0 ? undefined : { mode: 'periodic', periodMs };
 }
 
-function checkUrls(values: BrainOptionValues, problems: string[]): void {
+function checkUrls(values: StoreOptionValues, problems: string[]): void {
   const optional = ['listen-client-http-urls', 'listen-metrics-urls'] as const;
   const listen = ['listen-client-urls', 'listen-peer-urls', ...optional] as const;
   for (const flag of [...listen, 'advertise-client-urls', 'initial-advertise-peer-urls'] as const) {
@@ -544,7 +544,7 @@ function isAmong(urls: readonly string[], url: string): boolean {
  * Works out from the URL schemes whether client traffic and peer traffic use TLS, and which host names their
  * certificates must cover.
  */
-function tlsOfUrls(values: BrainOptionValues): Pick<TlsContext, 'wanted' | 'listens' | 'hosts'> {
+function tlsOfUrls(values: StoreOptionValues): Pick<TlsContext, 'wanted' | 'listens' | 'hosts'> {
   const inCluster = (values['initial-cluster'] ?? '').split(',').map((pair) => pair.slice(pair.indexOf('=') + 1));
   const clientUrls = [...values['listen-client-urls'], ...values['listen-client-http-urls']];
   return {
@@ -568,7 +568,7 @@ function orAny(list: readonly string[]): readonly string[] {
   return list.length === 0 ? ['*'] : list;
 }
 
-function checkTiming(values: BrainOptionValues, problems: string[]): void {
+function checkTiming(values: StoreOptionValues, problems: string[]): void {
   const { 'heartbeat-interval': heartbeat, 'election-timeout': election } = values;
   if (5 * heartbeat > election) {
     problems.push(`--election-timeout (${election}) must be at least five times --heartbeat-interval (${heartbeat})`);

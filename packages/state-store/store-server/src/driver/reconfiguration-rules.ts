@@ -7,7 +7,7 @@ import type { Clock } from '@flotilla/base';
 import type { NodeId, RaftStatus } from '@flotilla/raft';
 import type { MemberRecord, StoreErrorCode } from '@flotilla/mvcc';
 import { etcdserverpb, toId } from '@flotilla/wire';
-import type { BrainSettings } from '../config/options.ts';
+import type { StoreSettings } from '../config/options.ts';
 import type { PeerList } from './peer-list.ts';
 import type { StateMachine } from './state-machine.ts';
 
@@ -17,7 +17,7 @@ const healthMs = 5000;
 const readyShare = 0.9;
 
 export interface ReconfigurationRulesOptions {
-  readonly settings: BrainSettings;
+  readonly settings: StoreSettings;
   readonly machine: StateMachine;
   readonly peerList: Pick<PeerList, 'aliveSinceMs'>;
   readonly clock: Clock;

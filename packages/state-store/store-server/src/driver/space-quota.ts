@@ -5,14 +5,14 @@
  */
 import { type EntryType, costAtMost, entryQuotaCost } from '@flotilla/mvcc';
 import { etcdserverpb, fromUnsignedId } from '@flotilla/wire';
-import type { BrainSettings } from '../config/options.ts';
+import type { StoreSettings } from '../config/options.ts';
 import type { StateMachine } from './state-machine.ts';
 
 export class SpaceQuota {
-  readonly #settings: BrainSettings;
+  readonly #settings: StoreSettings;
   readonly #machine: StateMachine;
 
-  constructor({ settings, machine }: { readonly settings: BrainSettings; readonly machine: StateMachine }) {
+  constructor({ settings, machine }: { readonly settings: StoreSettings; readonly machine: StateMachine }) {
     this.#settings = settings;
     this.#machine = machine;
   }

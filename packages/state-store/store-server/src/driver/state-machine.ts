@@ -14,7 +14,7 @@ import {
   createWatchHub,
   toRpcError,
 } from '@flotilla/mvcc';
-import type { BrainMetrics, CompactionMetrics } from '../metrics/metrics.ts';
+import type { StoreMetrics, CompactionMetrics } from '../metrics/metrics.ts';
 import { Sessions } from './sessions.ts';
 
 export interface StateMachineOptions {
@@ -26,7 +26,7 @@ export interface StateMachineOptions {
   readonly authTokenTtlMs: number;
   /** Runs `callback` after the event loop has polled the sockets. */
   readonly endOfTurn: (callback: () => void) => void;
-  readonly metrics: Pick<BrainMetrics, 'leases' | 'compactions'>;
+  readonly metrics: Pick<StoreMetrics, 'leases' | 'compactions'>;
   readonly onFailure: (error: unknown) => void;
 }
 

@@ -1,12 +1,12 @@
 /**
- * Declares the options of an embedded store and the object that `startBrain` returns. These types import nothing from
+ * Declares the options of an embedded store and the object that `startStore` returns. These types import nothing from
  * other packages, so that they are self-contained in the published package.
  */
 
 /** A value of one of etcd's flags. */
 export type FlagValue = string | number | boolean | readonly string[];
 
-export interface StartBrainOptions {
+export interface StartStoreOptions {
   /** Number of members to start, all in this process. Default: 1. */
   readonly members?: number;
   /**
@@ -17,13 +17,13 @@ export interface StartBrainOptions {
   readonly dataDir?: string;
   /**
    * etcd flags for all members, by name and without the leading dashes: `{ 'quota-backend-bytes': 1e8 }`. The flags for
-   * the member name, data directory, URLs and initial cluster are not allowed, because `startBrain` sets them.
+   * the member name, data directory, URLs and initial cluster are not allowed, because `startStore` sets them.
    */
   readonly flags?: Readonly<Record<string, FlagValue>>;
 }
 
 /** One member that runs in this process. */
-export interface BrainMember {
+export interface StoreMember {
   readonly name: string;
   /** The member's client URL: 127.0.0.1, with a port chosen by the operating system. */
   readonly clientUrl: string;
@@ -42,21 +42,21 @@ export interface BrainMember {
   kill(): Promise<void>;
   /**
    * Restarts a member that was killed or closed, with the same data and ports. Resolves when the member serves clients
-   * again, which needs a quorum. Rejects with the code `MEMBER_RUNNING` if the member is running, `BRAIN_CLOSED` if the
+   * again, which needs a quorum. Rejects with the code `MEMBER_RUNNING` if the member is running, `STORE_CLOSED` if the
    * whole store was closed, or `LISTEN_FAILED` if another program has taken a port.
    */
   restart(): Promise<void>;
 }
 
-export interface Brain {
-  readonly members: readonly BrainMember[];
+export interface Store {
+  readonly members: readonly StoreMember[];
   /** The members' addresses in the form that `etcdctl --endpoints` and every etcd client take: `127.0.0.1:PORT`. */
   readonly endpoints: readonly string[];
   /**
    * Waits until a running member is the leader, and returns that member. Rejects with the code `NO_LEADER` after a
    * minute, or when the store is closed.
    */
-  leader(): Promise<BrainMember>;
+  leader(): Promise<StoreMember>;
   /** Shuts all members down cleanly. Idempotent; no port, timer, file handle or thread is left. */
   close(): Promise<void>;
   /** Same as `close`, for use with `await using`. */

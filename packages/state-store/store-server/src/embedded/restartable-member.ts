@@ -1,13 +1,13 @@
 /** Wraps a member of an embedded store so that it can be stopped and then restarted with the same data and ports. */
 import { dirname } from 'node:path';
 import { OperatingError, endAfter } from '@flotilla/base';
-import { type Brain as Member, startBrain as startMember } from '../brain.ts';
-import type { BrainOptions } from '../system-environment.ts';
-import type { BrainMember } from './options.ts';
+import { type Store as Member, startStore as startMember } from '../store.ts';
+import type { StoreOptions } from '../system-environment.ts';
+import type { StoreMember } from './options.ts';
 import { withLostDataRemedy } from './store-directory.ts';
 
 export interface RestartableMember {
-  readonly member: BrainMember;
+  readonly member: StoreMember;
   /** Returns the member's current Raft term, or 0 while the member is stopped. */
   term(): number;
   /** Closes the member, and refuses any further restart. */
@@ -18,7 +18,7 @@ export interface RestartableMember {
  * Wraps a running member so that it can be restarted.
  * @param first the running member, which was started with `options`
  */
-export function restartableMember(first: Member, options: BrainOptions): RestartableMember {
+export function restartableMember(first: Member, options: StoreOptions): RestartableMember {
   const { name } = options.settings;
   const clientUrls = first.clientUrls;
   const settings = { ...options.settings, listenClientUrls: clientUrls, advertiseClientUrls: clientUrls };
@@ -46,7 +46,7 @@ export function restartableMember(first: Member, options: BrainOptions): Restart
     isRunning = true;
   };
   const restart = async (): Promise<void> => {
-    if (isClosedForGood) throw new OperatingError('BRAIN_CLOSED', `${name} can't be restarted: its brain is closed`);
+    if (isClosedForGood) throw new OperatingError('STORE_CLOSED', `${name} can't be restarted: its store is closed`);
     if (isRunning) throw new OperatingError('MEMBER_RUNNING', `${name} is running: kill or close it first`);
     await (opening = reopen());
     const started = current;

@@ -48,7 +48,7 @@ export async function openStoreDirectory(directory: string, ports: readonly numb
       .map(Number);
     const count = recorded?.length ?? (await countMembers(directory));
     if (count > 0 && count !== ports.length) {
-      const text = `${directory} holds a brain of ${count} members, not of ${ports.length}: use another directory`;
+      const text = `${directory} holds a store of ${count} members, not of ${ports.length}: use another directory`;
       throw new OperatingError('DATA_DIRECTORY', text);
     }
     if (!recorded) await writeFileDurably(file, `${JSON.stringify(ports)}\n`);
@@ -67,7 +67,7 @@ async function countMembers(directory: string): Promise<number> {
 export function withLostDataRemedy(error: unknown, directory: string): unknown {
   if (errorCodeOf(error) !== 'DATA_LOST') return error;
   const remedy =
-    `If another member still has its data, close the store and run \`npx flotilla brain recover ${directory}\`. ` +
+    `If another member still has its data, close the store and run \`npx flotilla store recover ${directory}\`. ` +
     `To start over with an empty store, move ${directory} aside`;
   return new OperatingError('DATA_LOST', `${errorMessageOf(error)}. ${remedy}`, { cause: error });
 }

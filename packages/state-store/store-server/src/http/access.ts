@@ -8,7 +8,7 @@ import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:
 import type { TLSSocket } from 'node:tls';
 import { shownCertificate, isTlsSocket } from '@flotilla/wire';
 import { isGatewayPath } from '../gateway/gateway.ts';
-import type { BrainSettings } from '../config/options.ts';
+import type { StoreSettings } from '../config/options.ts';
 
 /** The HTTP response for a rejected request. */
 export interface Rejection {
@@ -17,7 +17,7 @@ export interface Rejection {
 }
 
 export interface AccessOptions {
-  readonly settings: Pick<BrainSettings, 'hostAllowList' | 'corsOrigins' | 'clientCertAuth'>;
+  readonly settings: Pick<StoreSettings, 'hostAllowList' | 'corsOrigins' | 'clientCertAuth'>;
   /** Returns true while authentication is enabled in the store. */
   readonly hasUsers: () => boolean;
 }

@@ -3,7 +3,7 @@ import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http
 import { type Logger, errorMessageOf } from '@flotilla/base';
 import { expositionType } from '@flotilla/base/metrics';
 import type { Member } from '../member/member.ts';
-import type { BrainMetrics, HealthMetrics } from '../metrics/metrics.ts';
+import type { StoreMetrics, HealthMetrics } from '../metrics/metrics.ts';
 import { clusterVersion, serverVersion, storageVersion } from '../cluster/version.ts';
 import { debugVars } from './debug-vars.ts';
 import {
@@ -28,7 +28,7 @@ type Route = (url: URL) => Reply | Promise<Reply>;
 
 export interface RoutesOptions {
   readonly member: Member;
-  readonly metrics: BrainMetrics;
+  readonly metrics: StoreMetrics;
   readonly logger: Logger;
   /** True only for the client ports, because `/debug/vars` shows the command line, which may hold a password. */
   readonly servesDebugVars: boolean;

@@ -6,7 +6,7 @@
 import { type Clock, type Logger, type Randomness, type TaskGroup, errorMessageOf } from '@flotilla/base';
 import type { NodeId, Raft } from '@flotilla/raft';
 import type { DiskSpacePolicy } from '@flotilla/mvcc';
-import type { BrainSettings } from '../config/options.ts';
+import type { StoreSettings } from '../config/options.ts';
 import type { PeerList } from '../driver/peer-list.ts';
 import type { StateMachine } from '../driver/state-machine.ts';
 import { idText } from '../log/startup-errors.ts';
@@ -25,7 +25,7 @@ export interface AdmissionOptions {
   readonly clock: Clock;
   readonly randomness: Randomness;
   readonly logger: Logger;
-  readonly settings: BrainSettings;
+  readonly settings: StoreSettings;
   readonly file: IdentityFile;
   readonly diskSpace: DiskSpacePolicy;
   readonly machine: StateMachine;

@@ -1,10 +1,10 @@
 /** Tells the operator why a member does not take part, and what to do. No remedy deletes anything. */
 import { OperatingError } from '@flotilla/base';
-import type { BrainSettings } from '../config/options.ts';
+import type { StoreSettings } from '../config/options.ts';
 import { idText, lostQuorumRemedy } from '../log/startup-errors.ts';
 import type { Introduction } from './identity.ts';
 
-type Self = Pick<BrainSettings, 'dataDir' | 'walDir' | 'foundedMarker' | 'membership'>;
+type Self = Pick<StoreSettings, 'dataDir' | 'walDir' | 'foundedMarker' | 'membership'>;
 
 /** Returns the commands that replace this member, which its cluster knows as `id`. */
 function replacement({ dataDir, walDir, foundedMarker, membership: { self } }: Self, id = idText(self.id)): string {

@@ -16,14 +16,14 @@ interface OtherStore {
 
 const importFromEtcd =
   'To import it, start etcd on it again, run `etcdctl snapshot save FILE`, and then run ' +
-  '`flotilla brain restore FILE` with the flags of this member and a new --data-dir (and --wal-dir, if it has one)';
+  '`flotilla store restore FILE` with the flags of this member and a new --data-dir (and --wal-dir, if it has one)';
 const useAnother = 'Use another data directory';
 
 const otherStores: readonly OtherStore[] = [
   { owner: 'etcd', places: ['member/snap', 'snap'], fileName: /^db$|\.snap$/, remedy: importFromEtcd },
   { owner: 'etcd', places: ['member/wal', 'wal', ''], fileName: /^\w{16}-\w{16}\.wal$/, remedy: importFromEtcd },
-  { owner: 'a single member', places: [''], fileName: /^witness$/, remedy: 'Open it with `flotilla brain`' },
-  { owner: 'an embedded store', places: [''], fileName: /^peer-ports\.json$/, remedy: 'Open it with `startBrain`' },
+  { owner: 'a single member', places: [''], fileName: /^witness$/, remedy: 'Open it with `flotilla store`' },
+  { owner: 'an embedded store', places: [''], fileName: /^peer-ports\.json$/, remedy: 'Open it with `startStore`' },
   { owner: 'kine', places: [''], fileName: /^state\.db$/, remedy: useAnother },
   { owner: 'Consul, Nomad or Vault', places: ['raft'], fileName: /^(raft\.db|wal)$/, remedy: useAnother },
   { owner: 'ZooKeeper', places: ['version-2'], fileName: /^(log|snapshot)\./, remedy: useAnother },

@@ -13,7 +13,7 @@ import { toInitialMembership } from '../cluster/membership.ts';
 import { type IdentityFile, createIdentityFile, openIdentityFile } from '../identity/identity-file.ts';
 import { type Identity, createIdentity } from '../identity/identity.ts';
 import { dataCorruptError, dataMissingError } from '../log/startup-errors.ts';
-import type { BrainSettings } from '../config/options.ts';
+import type { StoreSettings } from '../config/options.ts';
 import { HeldState } from './held-state.ts';
 import type { MemberEnvironment } from './environment.ts';
 
@@ -43,7 +43,7 @@ const enoughSpace = { isLow: () => false };
 
 /** Opens the data directory with its log and applied state, or creates it for a new member. */
 export async function openData(
-  settings: BrainSettings,
+  settings: StoreSettings,
   environment: DataEnvironment,
   fail: (error: unknown) => void,
 ): Promise<OpenedData> {
@@ -107,12 +107,12 @@ export async function openData(
   }
 }
 
-function emptyIdentity({ membership, initialClusterState }: BrainSettings, { randomness }: DataEnvironment): Identity {
+function emptyIdentity({ membership, initialClusterState }: StoreSettings, { randomness }: DataEnvironment): Identity {
   return createIdentity(membership, { origin: '', mayFound: initialClusterState === 'new', randomness });
 }
 
 /** Refuses a data directory whose own member list gives this member's name to another member. */
-function rejectSwapped({ name, dataDir, membership }: BrainSettings, { store }: OpenedState): void {
+function rejectSwapped({ name, dataDir, membership }: StoreSettings, { store }: OpenedState): void {
   const { members } = store.membership;
   const owner = members.get(membership.self.id)?.name ?? '';
   if (owner === '' || owner === name || ![...members.values()].some((member) => member.name === name)) return;
@@ -137,7 +137,7 @@ function clearly(directory: string, error: unknown): unknown {
 
 /** Reconciles the recovered log with the applied state, and creates the state machine and the Raft core from them. */
 export async function recoverMember(
-  settings: BrainSettings,
+  settings: StoreSettings,
   environment: DataEnvironment,
   { data, opened, identityFile, fail }: Omit<OpenedData, 'heldState'> & { readonly fail: (error: unknown) => void },
 ): Promise<{ readonly machine: StateMachine; readonly raft: Raft }> {

@@ -8,7 +8,7 @@ import type { OpenDatabase, StateDirectory } from '@flotilla/mvcc';
 import type { Lag } from '../driver/driver.ts';
 import type { DiskSpace } from '../log/disk-space.ts';
 import type { Files } from '../log/files.ts';
-import type { BrainMetrics } from '../metrics/metrics.ts';
+import type { StoreMetrics } from '../metrics/metrics.ts';
 import type { PeerReceiver, PeerTransport } from '../transport/transport.ts';
 
 /** A member's external dependencies. */
@@ -37,7 +37,7 @@ export interface MemberEnvironment {
   /** Runs `callback` as soon as the current callback has returned. */
   readonly soon: (callback: () => void) => void;
   readonly startTransport: (receiver: PeerReceiver) => PeerTransport;
-  readonly metrics: BrainMetrics;
+  readonly metrics: StoreMetrics;
   /** Called once if the member can't continue. */
   readonly onFailure: (error: Error) => void;
 }

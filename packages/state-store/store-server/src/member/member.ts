@@ -21,8 +21,8 @@ import type { Reconfiguration } from '../driver/reconfiguration.ts';
 import type { StateMachine } from '../driver/state-machine.ts';
 import { type Ticking, startTicking } from '../driver/ticking.ts';
 import { idText } from '../log/startup-errors.ts';
-import type { BrainMetrics } from '../metrics/metrics.ts';
-import type { BrainSettings } from '../config/options.ts';
+import type { StoreMetrics } from '../metrics/metrics.ts';
+import type { StoreSettings } from '../config/options.ts';
 import { openData, recoverMember } from './data.ts';
 import { createFailure } from './failure.ts';
 import { type MemberCore, type MemberParts, createParts } from './parts.ts';
@@ -30,7 +30,7 @@ import type { MemberEnvironment } from './environment.ts';
 
 /** A running member, as its services see it. */
 export interface Member {
-  readonly settings: BrainSettings;
+  readonly settings: StoreSettings;
   readonly machine: StateMachine;
   readonly raft: Pick<Raft, 'term' | 'commit' | 'leader' | 'status'>;
   readonly leadership: Leadership;
@@ -49,14 +49,14 @@ export interface Member {
   readonly installsSnapshot: boolean;
   /** True while the log or the applied state is waiting for disk space. */
   readonly waitsForSpace: boolean;
-  readonly metrics: BrainMetrics;
+  readonly metrics: StoreMetrics;
   /** Transfers leadership, if this member leads and another one can take over. */
   handOver(): Promise<void>;
   /** Stops the member; pending requests fail. */
   close(): Promise<void>;
 }
 
-export async function startMember(settings: BrainSettings, environment: MemberEnvironment): Promise<Member> {
+export async function startMember(settings: StoreSettings, environment: MemberEnvironment): Promise<Member> {
   const failure = createFailure(environment);
   const jwtKeys = settings.authToken.kind === 'jwt' ? loadJwtKeys(settings.authToken) : undefined;
   const { data, opened, identityFile, heldState } = await openData(settings, environment, failure.fail);

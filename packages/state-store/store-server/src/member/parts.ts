@@ -4,7 +4,7 @@
  */
 import { type TaskGroup, assert, createTaskGroup } from '@flotilla/base';
 import { CommittedEntryConflict, type NodeId, type Raft, encodeConfig } from '@flotilla/raft';
-import type { BrainSettings } from '../config/options.ts';
+import type { StoreSettings } from '../config/options.ts';
 import { CorruptionChecks } from '../corruption/corruption-checks.ts';
 import { Applier } from '../driver/applier.ts';
 import { Campaigning } from '../driver/campaigning.ts';
@@ -41,7 +41,7 @@ import { answerQuery } from './peer-queries.ts';
  * loaded from disk.
  */
 export interface MemberCore {
-  readonly settings: BrainSettings;
+  readonly settings: StoreSettings;
   readonly environment: MemberEnvironment;
   readonly log: DurableLog;
   readonly identityFile: IdentityFile;

@@ -22,7 +22,7 @@ import { type MemberGauges, memberMetrics } from './member-gauges.ts';
 import { type PeerMetrics, knownPeersMetric, peerMetrics } from './peer-metrics.ts';
 import { type RequestMetrics, type SlowRequestLog, requestMetrics } from './request-durations.ts';
 
-export interface BrainMetrics extends PeerMetrics, ClientMetrics {
+export interface StoreMetrics extends PeerMetrics, ClientMetrics {
   readonly registry: Metrics;
   readonly walSyncSeconds: Distribution;
   readonly walBytes: Tally;
@@ -123,11 +123,11 @@ const processAliases: Readonly<Record<string, string>> = {
   process_max_fds: 'os_fd_limit',
 };
 
-export function createBrainMetrics({
+export function createStoreMetrics({
   extensive = false,
   gatesOn = new Set(),
   slow,
-}: MetricsOptions = {}): BrainMetrics {
+}: MetricsOptions = {}): StoreMetrics {
   const registry = new Metrics(layout);
   const { counter, gauge, histogram } = unlabeled(registry);
   registry.collect(() => [...processMetrics().flatMap(withAlias), gateMetric(gatesOn)]);

@@ -4,7 +4,7 @@
  */
 import type { Tally } from '@flotilla/base/metrics';
 import { type CallObserver, type Method, StatusCode } from '@flotilla/wire';
-import type { BrainMetrics } from '../metrics/metrics.ts';
+import type { StoreMetrics } from '../metrics/metrics.ts';
 import { clientVersionKey } from './client-version.ts';
 
 /** Maximum number of distinct client versions used as label values. Further versions are counted as `unknown`. */
@@ -19,7 +19,7 @@ const codeNames: ReadonlyMap<StatusCode, string> = new Map([
   [StatusCode.CANCELLED, 'Canceled'],
 ]);
 
-export function countCalls(method: Method, metrics: BrainMetrics): CallObserver {
+export function countCalls(method: Method, metrics: StoreMetrics): CallObserver {
   const [, service = '', name = ''] = method.path.split('/');
   const labels = [grpcTypes[method.kind], service, name] as const;
   const started = metrics.grpcStarted.with(...labels);
@@ -55,7 +55,7 @@ interface ClientVersions {
  * Counts a method's calls by the API version that the client reports. The counters are cached per method, so that each
  * call needs only one map lookup.
  */
-function clientVersions({ kind }: Method, { clientRequests }: BrainMetrics): ClientVersions {
+function clientVersions({ kind }: Method, { clientRequests }: StoreMetrics): ClientVersions {
   const type = kind === 'unary' ? 'unary' : 'stream';
   const known = new Map<string, Tally>();
   const tallyOf = (version: string): Tally => clientRequests.with(type, version);

@@ -10,7 +10,7 @@ import { inspect } from 'node:util';
 import { type JWTPayload, SignJWT } from 'jose';
 import t, { type Test } from 'tap';
 import { type Logger, systemClock } from '@flotilla/base';
-import { type BrainOptions, brainSettings } from '@flotilla/store-server';
+import { type StoreOptions, storeSettings } from '@flotilla/store-server';
 import { hasEtcd, startEtcd } from '@flotilla/mvcc/test/support/etcd';
 import { type TestClient, connect, planCluster, startAll } from '../support/cluster.ts';
 import { type As, rejection, withToken } from '../support/credentials.ts';
@@ -22,14 +22,14 @@ const oldRevision = '3 etcdserver: revision of auth store is old';
 async function startOne(
   t: Test,
   options: Parameters<typeof planCluster>[1] = {},
-  extra: Omit<BrainOptions, 'settings'> = {},
+  extra: Omit<StoreOptions, 'settings'> = {},
 ): Promise<TestClient> {
   const plan = await planCluster(1, { 'bcrypt-cost': 4, ...options });
-  const brains = await startAll(plan, extra);
+  const servers = await startAll(plan, extra);
   const client = connect(plan.endpoints[0] ?? '');
   t.teardown(async () => {
     client.close();
-    await Promise.all(brains.map((brain) => brain.close()));
+    await Promise.all(servers.map((store) => store.close()));
     await plan.clean();
   });
   return client;
@@ -98,11 +98,11 @@ t.test('a restarted member keeps its users and still requires a login', async (t
 
 t.test('a simple auth token survives restarts until a write follows it, and a revoked token never does', async (t) => {
   const plan = await planCluster(1, { 'bcrypt-cost': 4 });
-  const open = async () => ({ brains: await startAll(plan), ...connect(plan.endpoints[0] ?? '') });
+  const open = async () => ({ servers: await startAll(plan), ...connect(plan.endpoints[0] ?? '') });
   let member = await open();
   const close = async (): Promise<void> => {
     member.close();
-    await member.brains[0]?.close();
+    await member.servers[0]?.close();
   };
   t.teardown(() => close().then(() => plan.clean()));
   await enable(member);
@@ -283,7 +283,7 @@ t.test('a member refuses to start with an invalid --auth-token value, and the er
     ['jwt,ttl=1m,ttl=2m', 'ttl is given twice'],
     ['jwt,sign-method=RS256,ttl=soon', 'ttl "soon" is not a duration'],
   ] as const) {
-    t.throws(() => brainSettings({ 'auth-token': option }), { code: 'INVALID_OPTIONS', message: problem });
+    t.throws(() => storeSettings({ 'auth-token': option }), { code: 'INVALID_OPTIONS', message: problem });
   }
   for (const [option, message] of [
     ['jwt,sign-method=RS256', /needs priv-key, or pub-key/],

@@ -16,11 +16,11 @@ interface Server {
 const servers: Readonly<Record<string, () => Promise<Server>>> = {
   async 'three members'() {
     const plan = await planCluster(3, { 'bcrypt-cost': 4 });
-    const brains = await startAll(plan);
+    const servers = await startAll(plan);
     return {
       hosts: plan.endpoints,
       async stop() {
-        await Promise.all(brains.map((brain) => brain.close()));
+        await Promise.all(servers.map((store) => store.close()));
         await plan.clean();
       },
     };

@@ -110,9 +110,9 @@ auth disable
 
 t.test("etcdctl's auth commands print the same output against a member as against a real etcd", { skip }, async (t) => {
   const [plan, etcd] = [await planCluster(1, { 'bcrypt-cost': 4 }), await startEtcd(['--bcrypt-cost=4'])];
-  const brains = await startAll(plan);
+  const servers = await startAll(plan);
   t.teardown(async () => {
-    await Promise.all([...brains.map((brain) => brain.close()), etcd.stop()]);
+    await Promise.all([...servers.map((store) => store.close()), etcd.stop()]);
     await plan.clean();
   });
   for (const line of commands.trim().split('\n')) {

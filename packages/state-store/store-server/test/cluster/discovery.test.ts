@@ -1,6 +1,6 @@
 /** Tests cluster discovery, in which the members of a new cluster find each other without `--initial-cluster`. */
-import { type Brain, type Resolver, membersOfDomain } from '@flotilla/store-server';
-import { startBrain } from '@flotilla/store-server/embedded';
+import { type Store, type Resolver, membersOfDomain } from '@flotilla/store-server';
+import { startStore } from '@flotilla/store-server/embedded';
 import t from 'tap';
 import { type MemberPlan, connect, planCluster, startMember } from '../support/cluster.ts';
 
@@ -9,7 +9,7 @@ const key = Buffer.from('k');
 t.test(
   'new members discover each other through an etcd discovery service, and restart without that service',
   async (t) => {
-    const service = await startBrain();
+    const service = await startStore();
     t.teardown(service.close);
     const [endpoint = ''] = service.endpoints;
     const registry = connect(endpoint);
@@ -20,8 +20,8 @@ t.test(
     t.teardown(plan.clean);
     const discovering = plan.members.map((member) => withFlags(member, { endpoint, token: 'T' }));
     const [first, second, third] = discovering as [MemberPlan, MemberPlan, MemberPlan];
-    const brains = await Promise.all([first, second].map((member) => startMember(member)));
-    await Promise.all(brains.map(({ ready }) => ready));
+    const servers = await Promise.all([first, second].map((member) => startMember(member)));
+    await Promise.all(servers.map(({ ready }) => ready));
     t.strictSame(await membersSeenBy(first), ['m1', 'm2']);
     await t.rejects(startMember(third), { code: 'DISCOVERY_FAILED', message: /already has its 2 members/ });
     const unknown = startMember(withFlags(third, { endpoint, token: 'U' }));
@@ -30,9 +30,9 @@ t.test(
     const before = connect(`127.0.0.1:${first.clientPort}`);
     await before.kv.Put({ key, value: key });
     before.close();
-    await Promise.all([...brains.map((brain) => brain.close()), service.close()]);
-    const again: readonly Brain[] = await Promise.all([first, second].map((member) => startMember(member)));
-    t.teardown(() => Promise.all(again.map((brain) => brain.close())));
+    await Promise.all([...servers.map((store) => store.close()), service.close()]);
+    const again: readonly Store[] = await Promise.all([first, second].map((member) => startMember(member)));
+    t.teardown(() => Promise.all(again.map((store) => store.close())));
     await Promise.all(again.map(({ ready }) => ready));
     const after = connect(`127.0.0.1:${second.clientPort}`);
     t.teardown(after.close);

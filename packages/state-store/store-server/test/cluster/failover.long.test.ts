@@ -169,7 +169,7 @@ async function rebuildFromMirrors(
 ): Promise<{ readonly members: readonly MemberProcess[]; readonly missing: () => Promise<readonly string[]> }> {
   const plan = await planCluster(3);
   const mirror = (name: string): string => path.join(plan.directory, `${name}.mirror`);
-  const { members, clients } = await openProcesses(t, plan, (name) => ({ ...env, BRAIN_MIRROR: mirror(name) }));
+  const { members, clients } = await openProcesses(t, plan, (name) => ({ ...env, STORE_MIRROR: mirror(name) }));
   const stream = writeStream(t, clients, 'sync/');
   await until(() => stream.acknowledged.size > 60);
   await Promise.all(members.map((member) => stopProcess(member)));
@@ -202,7 +202,7 @@ t.test(
 t.test(
   'members fail to restart after a simulated power loss if fsync persists nothing, which shows that the power loss test can detect lost data',
   async (t) => {
-    const { members } = await rebuildFromMirrors(t, { BRAIN_MIRROR_SYNCS: 'no' });
+    const { members } = await rebuildFromMirrors(t, { STORE_MIRROR_SYNCS: 'no' });
     for (const member of members) await t.rejects(member.ready, { message: /ended with 1/ });
   },
 );

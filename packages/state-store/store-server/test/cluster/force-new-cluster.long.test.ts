@@ -8,7 +8,7 @@ import { sampledTests } from '@flotilla/base/test/support/test-run';
 import { until } from '@flotilla/base/test/support/until';
 import t, { type Test } from 'tap';
 import { OperatingError, decodeUtf8 } from '@flotilla/base';
-import { type Files, brainSettings, createSystemFiles, startBrain } from '@flotilla/store-server';
+import { type Files, storeSettings, createSystemFiles, startStore } from '@flotilla/store-server';
 import { fromUnsignedId, openChannel, toId, largestMessageBytes } from '@flotilla/wire';
 import {
   type MemberPlan,
@@ -264,10 +264,10 @@ t.test(
       await cp(image, survivorPlan.dataDir, { recursive: true });
       const files = filesUntil(writes);
       endsBefore = await startMember(forced(survivorPlan), { files }).then(
-        async (brain) => {
-          const hasStarted = await succeeds(Promise.race([brain.ready, brain.stopped]));
+        async (store) => {
+          const hasStarted = await succeeds(Promise.race([store.ready, store.stopped]));
           files.release();
-          await brain.close();
+          await store.close();
           return !hasStarted;
         },
         () => true,
@@ -295,8 +295,8 @@ t.test(
 
 async function rejection(plan: MemberPlan): Promise<string> {
   try {
-    const brain = await startMember(forced(plan));
-    await brain.close();
+    const store = await startMember(forced(plan));
+    await store.close();
   } catch (error) {
     if (error instanceof OperatingError) return `${error.code} ${error.message}`;
     throw error;
@@ -318,9 +318,9 @@ t.test(
 
     const newcomer = await planNewcomer(plan, 'new');
     const { 'initial-cluster': _, ...options } = newcomer.options;
-    const settings = brainSettings({ ...options, 'initial-cluster-state': 'new' });
+    const settings = storeSettings({ ...options, 'initial-cluster-state': 'new' });
     // Create a data directory for a member that has an id but has never received a snapshot.
-    const waiting = await startBrain({
+    const waiting = await startStore({
       settings: { ...settings, membership: { ...settings.membership, isInitial: false } },
     });
     await waiting.close();

@@ -4,7 +4,7 @@
  */
 import t from 'tap';
 import { createManualClock } from '@flotilla/base';
-import { type KnownCluster, brainSettings, settleMembership } from '@flotilla/store-server';
+import { type KnownCluster, storeSettings, settleMembership } from '@flotilla/store-server';
 import { createMemoryFiles } from '../support/memory-files.ts';
 
 const urls = { m1: 'http://127.0.0.1:1001', m2: 'http://127.0.0.1:1002' };
@@ -17,7 +17,7 @@ const cluster: KnownCluster = {
     { id: 0xa2n, name: '', peerUrls: [urls.m2], isLearner: false },
   ],
 };
-const settings = brainSettings({
+const settings = storeSettings({
   name: 'm2',
   'data-dir': '/data',
   'listen-peer-urls': [urls.m2],
@@ -103,7 +103,7 @@ function urlOf(i: number): string {
 
 /** Returns the id that the joining member adopts given these responses. Members without a response are unreachable. */
 async function idAfter(answers: readonly KnownCluster[], members = [1, 2, 3, 4, 5]): Promise<bigint> {
-  const flags = brainSettings({
+  const flags = storeSettings({
     name: 'new',
     'data-dir': '/data',
     'listen-peer-urls': [urlOf(5)],

@@ -33,12 +33,12 @@ t.test(
     await second.close();
     await first.close();
     const again = await Promise.all([startMember(one), startMember(member)]);
-    await Promise.all(again.map((brain) => brain.ready));
+    await Promise.all(again.map((store) => store.ready));
     t.equal((await client.kv.Range({ key: key('x') })).kvs.length, 1);
-    await until(() => again.some((brain) => brain.status().isLeader));
+    await until(() => again.some((store) => store.status().isLeader));
     client.close();
     other.close();
-    await Promise.all(again.map((brain) => brain.close()));
+    await Promise.all(again.map((store) => store.close()));
   },
 );
 

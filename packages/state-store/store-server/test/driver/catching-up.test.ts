@@ -33,7 +33,7 @@ t.test(
 
     const waiting = reader.kv.Range(local, { waitForReady: true });
     const others = await Promise.all([first, second].map((member) => startMember(member)));
-    t.teardown(() => Promise.all(others.map((brain) => brain.close())));
+    t.teardown(() => Promise.all(others.map((store) => store.close())));
     t.equal((await waiting).kvs.length, 1, 'its first answer has what it had missed');
   },
 );

@@ -3,23 +3,23 @@ import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Logger, silentLogger } from '@flotilla/base';
 import { until } from '@flotilla/base/test/support/until';
-import type { Brain } from '@flotilla/store-server';
+import type { Store } from '@flotilla/store-server';
 import t, { type Test } from 'tap';
 import { type MemberPlan, connect, planCluster, startMember } from '../support/cluster.ts';
 
 async function openCluster(t: Test) {
   const plan = await planCluster(3);
-  const running: Brain[] = [];
+  const running: Store[] = [];
   const lines: string[] = [];
   const print: Logger['warn'] = (message, fields) =>
     void lines.push(`${message} ${JSON.stringify(fields?.['reason'])}`);
   const logger = { ...silentLogger, warn: print, error: print };
-  const stopAll = () => Promise.all(running.splice(0).map((brain) => brain.kill()));
+  const stopAll = () => Promise.all(running.splice(0).map((store) => store.kill()));
   t.teardown(() => stopAll().then(plan.clean));
-  const start = async (member: MemberPlan, flags: MemberPlan['options'] = {}): Promise<Brain> => {
-    const brain = await startMember({ ...member, options: { ...member.options, ...flags } }, { logger });
-    running.push(brain);
-    return brain;
+  const start = async (member: MemberPlan, flags: MemberPlan['options'] = {}): Promise<Store> => {
+    const store = await startMember({ ...member, options: { ...member.options, ...flags } }, { logger });
+    running.push(store);
+    return store;
   };
   const serve = (members: readonly MemberPlan[], flags: MemberPlan['options'] = {}) =>
     Promise.all(members.map(async (member) => await (await start(member, flags)).ready));

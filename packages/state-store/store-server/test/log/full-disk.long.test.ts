@@ -4,7 +4,7 @@
  */
 import { markHandled } from '@flotilla/base';
 import { until } from '@flotilla/base/test/support/until';
-import { type Brain, type Files, createSystemFiles } from '@flotilla/store-server';
+import { type Store, type Files, createSystemFiles } from '@flotilla/store-server';
 import { type OpenDatabase, openDiskDatabase, stateSpentError } from '@flotilla/mvcc';
 import { toId } from '@flotilla/wire';
 import t from 'tap';
@@ -130,8 +130,8 @@ t.test(
     if (!first) throw new Error('a cluster of one');
     const disk: Filling = { error: undefined, rejections: 0 };
     const files = (): Files => filling(createSystemFiles(), disk);
-    const brain = await startMember(first, { files: files() });
-    await brain.ready;
+    const store = await startMember(first, { files: files() });
+    await store.ready;
     const client = connect(plan.endpoints[0] ?? '');
     const url = `http://${plan.endpoints[0]}`;
     await client.kv.Put({ key: Buffer.from('a') });
@@ -160,7 +160,7 @@ t.test(
     markHandled(last);
     const before = disk.rejections;
     await until(() => disk.rejections > before);
-    await brain.close();
+    await store.close();
     await t.rejects(
       last,
       { message: /etcdserver: server stopped|UNAVAILABLE|closed|dropped|cancel/i },
@@ -202,15 +202,15 @@ t.test(
         },
       };
     };
-    const start = async (): Promise<Brain> => {
-      const brain = await startMember(first, { openDatabase });
-      brain.stopped.catch((error: Error) => t.fail(`it stopped: ${error.message}`));
-      await brain.ready;
-      return brain;
+    const start = async (): Promise<Store> => {
+      const store = await startMember(first, { openDatabase });
+      store.stopped.catch((error: Error) => t.fail(`it stopped: ${error.message}`));
+      await store.ready;
+      return store;
     };
     const readyz = async (): Promise<string> =>
       await (await fetch(`http://${plan.endpoints[0]}/readyz?verbose`)).text();
-    let brain = await start();
+    let store = await start();
     const client = connect(plan.endpoints[0] ?? '');
     const put = (key: string) => client.kv.Put({ key: Buffer.from(key) });
     await put('a');
@@ -231,15 +231,15 @@ t.test(
     await put('d');
     const before = disk.rejections;
     await until(() => disk.rejections > before);
-    await brain.close();
+    await store.close();
     client.close();
     disk.error = undefined;
-    brain = await start();
+    store = await start();
     const reader = connect(plan.endpoints[0] ?? '');
     for (const key of ['a', 'b', 'c', 'd'])
       t.equal(Number((await reader.kv.Range({ key: Buffer.from(key) })).count), 1, key);
     reader.close();
-    await brain.close();
+    await store.close();
   },
 );
 
@@ -284,26 +284,26 @@ t.test('a leader with a full disk transfers leadership, and catches up once spac
   const plan = await planCluster(3);
   t.teardown(() => plan.clean());
   const disks = plan.members.map((): Filling => ({ error: undefined, rejections: 0 }));
-  const brains = await Promise.all(
+  const servers = await Promise.all(
     plan.members.map((member, i) => startMember(member, { files: filling(createSystemFiles(), disks[i] as Filling) })),
   );
-  await Promise.all(brains.map((brain) => brain.ready));
-  const at = brains.findIndex((brain) => brain.status().isLeader);
+  await Promise.all(servers.map((store) => store.ready));
+  const at = servers.findIndex((store) => store.status().isLeader);
   const disk = disks[at] as Filling;
   disk.error = errorOf('ENOSPC');
   const others = plan.endpoints.filter((_, i) => i !== at).map((target) => connect(target));
   const [client] = others;
   if (!client) throw new Error('there are others');
   // Keep writing, because a leader notices a full disk only when it has something to write.
-  while (!agreeOnNewLeader(brains, at))
+  while (!agreeOnNewLeader(servers, at))
     await client.kv.Put({ key: Buffer.from('first') }, { timeoutMs: 1000 }).catch(ignoreTransient());
   for (let i = 0; i < 50; i++) await client.kv.Put({ key: Buffer.from(`k${i}`) });
-  const { revision } = brains.find((_, i) => i !== at)?.status() ?? { revision: 0 };
+  const { revision } = servers.find((_, i) => i !== at)?.status() ?? { revision: 0 };
   disk.error = undefined;
   await t.resolves(
-    until(() => (brains[at]?.status().revision ?? 0) >= revision),
+    until(() => (servers[at]?.status().revision ?? 0) >= revision),
     'it catches up',
   );
   for (const other of others) other.close();
-  await Promise.all(brains.map((brain) => brain.close()));
+  await Promise.all(servers.map((store) => store.close()));
 });

@@ -9,11 +9,11 @@ const mebibyte = 1024 ** 2;
 
 t.test('a member compacts a Raft log of few but large entries based on its size', async (t) => {
   const plan = await planCluster(1);
-  const brains = await startAll(plan, { segmentBytes: 8 * mebibyte });
+  const servers = await startAll(plan, { segmentBytes: 8 * mebibyte });
   const client = connect(plan.endpoints[0] ?? '');
   t.teardown(async () => {
     client.close();
-    await Promise.all(brains.map((brain) => brain.close()));
+    await Promise.all(servers.map((store) => store.close()));
     await plan.clean();
   });
   const directory = path.join(plan.members[0]?.options['data-dir'] ?? '', 'log');

@@ -4,7 +4,7 @@ import { dirname, join } from 'node:path';
 import { Readable } from 'node:stream';
 import t, { type Test } from 'tap';
 import { silentLogger as logger } from '@flotilla/base';
-import { type BrainOptionValues, brainSettings, restoreMember, saveKeys, startBrain } from '@flotilla/store-server';
+import { type StoreOptionValues, storeSettings, restoreMember, saveKeys, startStore } from '@flotilla/store-server';
 import { connect, planCluster } from '../support/cluster.ts';
 
 const key = Buffer.from('key');
@@ -13,25 +13,25 @@ async function prepare(t: Test, paths: readonly string[]) {
   const plan = await planCluster(1);
   t.teardown(() => plan.clean());
   const options = plan.members[0]?.options;
-  const settings = brainSettings({ ...options });
+  const settings = storeSettings({ ...options });
   for (const path of paths.map((name) => join(settings.dataDir, name))) {
     mkdirSync(dirname(path), { recursive: true });
     writeFileSync(path, 'data');
   }
   const file = join(plan.directory, 'snapshot.db');
-  const start = (more?: Partial<BrainOptionValues>) => startBrain({ settings: brainSettings({ ...options, ...more }) });
+  const start = (more?: Partial<StoreOptionValues>) => startStore({ settings: storeSettings({ ...options, ...more }) });
   return {
     directory: settings.dataDir,
     start,
     save: () => saveKeys(Readable.from([[{ key, value: key }]]), { file, directory: `${file}.state` }),
     restore: () => restoreMember(settings, { file, logger }),
     async countKeys() {
-      const brain = await start();
-      await brain.ready;
+      const store = await start();
+      await store.ready;
       const client = connect(plan.endpoints[0] ?? '');
       const { kvs } = await client.kv.Range({ key });
       client.close();
-      await brain.close();
+      await store.close();
       return kvs.length;
     },
   };
@@ -54,7 +54,7 @@ for (const path of [
     const before = readdirSync(directory, { recursive: true });
     const refusal = {
       code: 'DATA_FOREIGN',
-      message: /snap|wal/.test(path) ? /brain restore/ : /another data directory/,
+      message: /snap|wal/.test(path) ? /store restore/ : /another data directory/,
     };
     await t.rejects(start({ 'auto-tls': true, 'listen-client-urls': https, 'advertise-client-urls': https }), refusal);
     await t.rejects(restore(), refusal);

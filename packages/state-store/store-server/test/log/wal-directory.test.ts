@@ -3,18 +3,18 @@ import { existsSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
 import { silentLogger } from '@flotilla/base';
-import { type BrainOptionValues, brainSettings, restoreMember, saveSurvivor, startBrain } from '@flotilla/store-server';
+import { type StoreOptionValues, storeSettings, restoreMember, saveSurvivor, startStore } from '@flotilla/store-server';
 import { connect, planCluster } from '../support/cluster.ts';
 
 t.test('a member keeps its log in --wal-dir, and never starts with only one of its two directories', async (t) => {
   const plan = await planCluster(1, {}, { onRamDisk: true });
   t.teardown(() => plan.clean());
   const at = (name: string): string => join(plan.directory, name);
-  const settingsWith = (flags: Partial<BrainOptionValues>) =>
-    brainSettings({ ...plan.members[0]?.options, 'data-dir': at('data'), 'wal-dir': at('wal'), ...flags });
+  const settingsWith = (flags: Partial<StoreOptionValues>) =>
+    storeSettings({ ...plan.members[0]?.options, 'data-dir': at('data'), 'wal-dir': at('wal'), ...flags });
   /** Runs the member for one put, and returns how many puts it had before. */
-  const countRuns = async (flags: Partial<BrainOptionValues>): Promise<number> => {
-    const member = await startBrain({ settings: settingsWith(flags) });
+  const countRuns = async (flags: Partial<StoreOptionValues>): Promise<number> => {
+    const member = await startStore({ settings: settingsWith(flags) });
     await member.ready;
     const client = connect(plan.endpoints[0] ?? '');
     const { prev_kv: previous } = await client.kv.Put({ key: Buffer.from('runs'), prev_kv: true });

@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs';
 import http from 'node:http';
 import https from 'node:https';
 import t, { type Test } from 'tap';
-import type { BrainOptionValues } from '@flotilla/store-server';
+import type { StoreOptionValues } from '@flotilla/store-server';
 import { rpcServerKinds } from '@flotilla/wire';
 import { certificateFiles } from '@flotilla/wire/test/support/certificate-files';
 import { reservePorts } from '@flotilla/wire/test/support/reserve-ports';
@@ -26,7 +26,7 @@ interface Serving {
 type RequestOptions = https.RequestOptions & { readonly ALPNProtocols?: readonly string[] };
 
 /** Starts a member as a child process, with one gRPC port and two HTTP ports. */
-async function start(t: Test, scheme: string, options: Partial<BrainOptionValues>): Promise<Serving> {
+async function start(t: Test, scheme: string, options: Partial<StoreOptionValues>): Promise<Serving> {
   const plan = await planCluster(1);
   const [member] = plan.members;
   if (!member) throw new Error('no member');

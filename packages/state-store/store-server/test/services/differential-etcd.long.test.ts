@@ -34,11 +34,11 @@ interface Both {
 
 async function withBoth(t: Test, compare: (both: Both) => Promise<void>): Promise<void> {
   const [plan, etcd] = [await planCluster(1), await startEtcd()];
-  const brains = await startAll(plan);
+  const servers = await startAll(plan);
   const [ours, theirs] = [connect(plan.endpoints[0] ?? ''), connect(etcd.target)];
   t.teardown(async () => {
     for (const client of [ours, theirs]) client.close();
-    await Promise.all([...brains.map((brain) => brain.close()), etcd.stop()]);
+    await Promise.all([...servers.map((store) => store.close()), etcd.stop()]);
     await plan.clean();
   });
   await compare({ ours, theirs, level: etcd.level });

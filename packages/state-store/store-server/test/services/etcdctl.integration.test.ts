@@ -16,11 +16,11 @@ t.test(
   { skip: existsSync(etcdctl) ? false : 'etcdctl is not installed' },
   async (t) => {
     const plan = await planCluster(3);
-    const brains = await startAll(plan);
+    const servers = await startAll(plan);
     const children: ChildProcess[] = [];
     t.teardown(async () => {
       for (const child of children) child.kill();
-      await Promise.all(brains.map((brain) => brain.close()));
+      await Promise.all(servers.map((store) => store.close()));
       await plan.clean();
     });
     const ctl = async (...args: string[]): Promise<string> => {
@@ -72,7 +72,7 @@ t.test(
         .split('\n')
         .map((line) => line.split(', '));
     const members = rows(await ctl('member', 'list'));
-    const ids = brains.map((brain) => brain.status().memberId.toString(16));
+    const ids = servers.map((store) => store.status().memberId.toString(16));
     t.strictSame(new Set(members.map((row) => row[0])), new Set(ids));
     for (const row of members) t.equal(row[1], 'started');
     const status = rows(await ctl('endpoint', 'status'));
@@ -82,8 +82,8 @@ t.test(
     const health = await run(etcdctl, [`--endpoints=${plan.endpoints.join(',')}`, 'endpoint', 'health'], { env });
     t.equal((health.stdout + health.stderr).match(/is healthy/g)?.length, 3);
 
-    const leader = brains.find((brain) => brain.status().isLeader);
-    const other = brains.find((brain) => !brain.status().isLeader);
+    const leader = servers.find((store) => store.status().isLeader);
+    const other = servers.find((store) => !store.status().isLeader);
     const target = other?.status().memberId.toString(16) ?? '';
     t.match(await ctl('move-leader', target), /Leadership transferred/);
     t.equal(other?.status().isLeader, true);

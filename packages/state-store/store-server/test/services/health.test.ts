@@ -5,11 +5,11 @@ import { planCluster, startAll } from '../support/cluster.ts';
 
 t.test('a gRPC health watch reports SERVING, and then NOT_SERVING when the member stops', async (t) => {
   const plan = await planCluster(1);
-  const [brain] = await startAll(plan);
+  const [store] = await startAll(plan);
   const channel = openChannel({ target: plan.endpoints[0] ?? '' });
   t.teardown(async () => {
     channel.close();
-    await brain?.close();
+    await store?.close();
     await plan.clean();
   });
   const health = connectService(channel, healthService);
@@ -17,7 +17,7 @@ t.test('a gRPC health watch reports SERVING, and then NOT_SERVING when the membe
   try {
     for await (const { status } of health.Watch({})) {
       seen.push(status);
-      if (seen.length === 1) void brain?.close();
+      if (seen.length === 1) void store?.close();
     }
   } catch (error) {
     t.ok(isRpcError(error, StatusCode.UNAVAILABLE), String(error));

@@ -2,7 +2,7 @@
 import { decodeUtf8, markHandled } from '@flotilla/base';
 import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
-import type { Brain, BrainOptionValues } from '@flotilla/store-server';
+import type { Store, StoreOptionValues } from '@flotilla/store-server';
 import { etcdserverpb, fromId, rpcServerKinds, toId, toSafeInteger } from '@flotilla/wire';
 import { reservePorts } from '@flotilla/wire/test/support/reserve-ports';
 import { type ClusterPlan, type TestClient, connect, planCluster, startAll } from '../support/cluster.ts';
@@ -12,7 +12,7 @@ const key = (text: string): Uint8Array => Buffer.from(text);
 
 interface Setting {
   readonly plan: ClusterPlan;
-  readonly brains: readonly Brain[];
+  readonly servers: readonly Store[];
   readonly clients: readonly TestClient[];
   readonly leader: number;
 }
@@ -20,16 +20,16 @@ interface Setting {
 async function withCluster(
   size: number,
   run: (setting: Setting) => Promise<void>,
-  options: Partial<BrainOptionValues> = {},
+  options: Partial<StoreOptionValues> = {},
 ): Promise<void> {
   const plan = await planCluster(size, options);
-  const brains = await startAll(plan);
+  const servers = await startAll(plan);
   const clients = plan.endpoints.map(connect);
   try {
-    await run({ plan, brains, clients, leader: brains.findIndex((brain) => brain.status().isLeader) });
+    await run({ plan, servers, clients, leader: servers.findIndex((store) => store.status().isLeader) });
   } finally {
     for (const client of clients) client.close();
-    await Promise.all(brains.map((brain) => brain.close()));
+    await Promise.all(servers.map((store) => store.close()));
     await plan.clean();
   }
 }
@@ -38,13 +38,13 @@ for (const kind of rpcServerKinds) {
   t.test(`${kind}: every member of a cluster serves reads and writes, and all see the same data`, async (t) => {
     await withCluster(
       3,
-      async ({ clients, brains }) => {
+      async ({ clients, servers }) => {
         let revision = 0;
         for (const [i, client] of clients.entries()) {
           const put = await client.kv.Put({ key: key(`k${i}`), value: key(`v${i}`) });
           t.ok(toSafeInteger(put.header?.revision) > revision);
           revision = toSafeInteger(put.header?.revision);
-          t.equal(toId(put.header?.member_id), brains[i]?.status().memberId);
+          t.equal(toId(put.header?.member_id), servers[i]?.status().memberId);
           for (const reader of clients) {
             const range = await reader.kv.Range({ key: key(`k${i}`) });
             t.equal(decodeUtf8(range.kvs[0]?.value), `v${i}`, 'a read through any member sees the write');
@@ -58,7 +58,7 @@ for (const kind of rpcServerKinds) {
         t.equal(decodeUtf8(txn?.responses[1]?.response_range?.kvs?.[0]?.value), 'v1');
         const deleted = await clients[2]?.kv.DeleteRange({ key: key('k'), range_end: key('l'), prev_kv: true });
         t.equal(toSafeInteger(deleted?.deleted), 3);
-        await until(() => new Set(brains.map((brain) => brain.status().revision)).size, { equals: 1 });
+        await until(() => new Set(servers.map((store) => store.status().revision)).size, { equals: 1 });
         const compacted = await clients[0]?.kv.Compact({ revision });
         t.ok(compacted?.header);
         await t.rejects(Promise.resolve(clients[0]?.kv.Range({ key: key('k0'), revision: revision - 1 })), {
@@ -217,7 +217,7 @@ t.test(
 );
 
 t.test('a watch on a follower delivers every change in order, and survives a leader change', async (t) => {
-  await withCluster(3, async ({ clients, leader, brains }) => {
+  await withCluster(3, async ({ clients, leader, servers }) => {
     const follower = clients[(leader + 1) % 3];
     const writer = clients[(leader + 2) % 3];
     if (!follower || !writer) throw new Error('no follower');
@@ -239,7 +239,7 @@ t.test('a watch on a follower delivers every change in order, and survives a lea
     const expected: string[] = [];
     for (let i = 0; i < 20; i++) {
       if (i === 10) {
-        const target = brains[(leader + 2) % 3]?.status().memberId ?? 0n;
+        const target = servers[(leader + 2) % 3]?.status().memberId ?? 0n;
         await clients[leader]?.maintenance.MoveLeader({ targetID: fromId(BigInt.asIntN(64, target)) });
       }
       await writer.kv.Put({ key: key(`w/${i}`), value: key(String(i)) });
@@ -247,7 +247,7 @@ t.test('a watch on a follower delivers every change in order, and survives a lea
     }
     await until(() => seen.length >= 20);
     t.strictSame(seen, expected);
-    t.equal(brains[(leader + 2) % 3]?.status().isLeader, true);
+    t.equal(servers[(leader + 2) % 3]?.status().isLeader, true);
     abort.abort();
     await t.rejects(watching, { name: 'RpcError', status: 1 });
   });
@@ -288,13 +288,13 @@ t.test(
   async (t) => {
     const [metricsPort] = await reservePorts(1);
     const plan = await planCluster(1, { 'listen-metrics-urls': [`http://127.0.0.1:${metricsPort}`] });
-    const brains = await startAll(plan);
+    const servers = await startAll(plan);
     const get = async (path: string): Promise<Response> =>
       fetch(`http://127.0.0.1:${metricsPort}${path}`, { headers: { connection: 'close' } });
     t.match(await (await get('/metrics')).text(), /^etcd_server_has_leader 1$/m);
     t.equal(await (await get('/readyz')).text(), 'ok\n');
     t.equal((await get('/v3/kv/range')).status, 404, 'but nothing else');
-    await Promise.all(brains.map((brain) => brain.close()));
+    await Promise.all(servers.map((store) => store.close()));
     await t.rejects(get('/metrics'), /fetch failed/, 'closed with its member');
     await plan.clean();
   },

@@ -10,7 +10,7 @@ import net from 'node:net';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import t, { type Test } from 'tap';
-import { type BrainOptionValues, brainSettings, startBrain } from '@flotilla/store-server';
+import { type StoreOptionValues, storeSettings, startStore } from '@flotilla/store-server';
 import { clusterService, connectService, openChannel, rpcServerKinds } from '@flotilla/wire';
 import { planCluster } from '../support/cluster.ts';
 import { put, unverified } from '../support/tls-members.ts';
@@ -24,7 +24,7 @@ interface Place {
   /**
    * Starts a member, and returns a function that closes it. The member is closed at the end of the test at the latest.
    */
-  start(options?: Partial<BrainOptionValues>): Promise<() => Promise<void>>;
+  start(options?: Partial<StoreOptionValues>): Promise<() => Promise<void>>;
 }
 
 async function place(t: Test): Promise<Place> {
@@ -41,10 +41,10 @@ async function place(t: Test): Promise<Place> {
     path,
     async start(options = {}) {
       const urls = { 'listen-client-urls': [`unix://${path}`], 'advertise-client-urls': [`unix://${path}`] };
-      const brain = await startBrain({ settings: brainSettings({ ...member?.options, ...urls, ...options }) });
-      ends.push(() => brain.close());
-      await brain.ready;
-      return () => brain.close();
+      const store = await startStore({ settings: storeSettings({ ...member?.options, ...urls, ...options }) });
+      ends.push(() => store.close());
+      await store.ready;
+      return () => store.close();
     },
   };
 }

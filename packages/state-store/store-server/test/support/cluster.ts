@@ -11,7 +11,7 @@ import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { markHandled, errorMessageOf } from '@flotilla/base';
 import { makeRamDirectory } from '@flotilla/base/test/support/ram-disk';
-import { type Brain, type BrainOptionValues, type BrainOptions, brainSettings, startBrain } from '@flotilla/store-server';
+import { type Store, type StoreOptionValues, type StoreOptions, storeSettings, startStore } from '@flotilla/store-server';
 import {
   type Channel,
   StatusCode,
@@ -34,7 +34,7 @@ export interface MemberPlan {
   readonly peerPort: number;
   readonly dataDir: string;
   /** The member's flags, by name. */
-  readonly options: Partial<BrainOptionValues>;
+  readonly options: Partial<StoreOptionValues>;
   /** A command prefix that launches the member's process in another environment. */
   readonly launcher?: readonly string[];
 }
@@ -58,10 +58,10 @@ interface PlanOptions {
 /** Chooses the ports, directories and flags of `size` members. Every member also gets the flags in `extra`. */
 export async function planCluster(
   size: number,
-  extra: Partial<BrainOptionValues> = {},
+  extra: Partial<StoreOptionValues> = {},
   { onRamDisk = size > 1 }: PlanOptions = {},
 ): Promise<ClusterPlan> {
-  const prefix = 'flotilla-brain-';
+  const prefix = 'flotilla-store-';
   const directory = onRamDisk ? makeRamDirectory(prefix) : await fs.mkdtemp(path.join(os.tmpdir(), prefix));
   const ports = await reservePorts(2 * size);
   const names = Array.from({ length: size }, (_, i) => `m${i + 1}`);
@@ -70,7 +70,7 @@ export async function planCluster(
   const members = names.map((name, i) => {
     const clientUrl = `http://127.0.0.1:${ports[2 * i] ?? 0}`;
     const dataDir = path.join(directory, name);
-    const options: Partial<BrainOptionValues> = {
+    const options: Partial<StoreOptionValues> = {
       name,
       'data-dir': dataDir,
       'listen-client-urls': [clientUrl],
@@ -90,26 +90,26 @@ export async function planCluster(
   };
 }
 
-export function startMember(plan: MemberPlan, extra: Omit<BrainOptions, 'settings'> = {}): Promise<Brain> {
-  return startBrain({ settings: brainSettings(plan.options), ...extra });
+export function startMember(plan: MemberPlan, extra: Omit<StoreOptions, 'settings'> = {}): Promise<Store> {
+  return startStore({ settings: storeSettings(plan.options), ...extra });
 }
 
 /** Starts all members in this process, and waits until they serve. */
 export async function startAll(
   plan: ClusterPlan,
-  extra: Omit<BrainOptions, 'settings'> = {},
-): Promise<readonly Brain[]> {
-  const brains = await Promise.all(plan.members.map((member) => startMember(member, extra)));
-  await Promise.all(brains.map((brain) => brain.ready));
-  return brains;
+  extra: Omit<StoreOptions, 'settings'> = {},
+): Promise<readonly Store[]> {
+  const servers = await Promise.all(plan.members.map((member) => startMember(member, extra)));
+  await Promise.all(servers.map((store) => store.ready));
+  return servers;
 }
 
 /**
  * Returns true if all members follow one leader in one term, and that leader is not the member at `oldIndex`. Until they
  * all do, a member that is still campaigning can depose the new leader, which fails the writes in flight.
  */
-export function agreeOnNewLeader(brains: readonly Brain[], oldIndex: number): boolean {
-  const statuses = brains.map((brain) => brain.status());
+export function agreeOnNewLeader(servers: readonly Store[], oldIndex: number): boolean {
+  const statuses = servers.map((store) => store.status());
   const leader = statuses.find(({ isLeader }, i) => isLeader && i !== oldIndex);
   return statuses.every(({ leaderId, term }) => leaderId === leader?.memberId && term === leader.term);
 }
@@ -156,22 +156,22 @@ export interface MemberProcess {
 }
 
 /**
- * The arguments that run `flotilla brain`. It is preferred because it starts in a fifth of the time that
- * `brain-process.ts` takes to load.
+ * The arguments that run `flotilla store`. It is preferred because it starts in a fifth of the time that
+ * `store-process.ts` takes to load.
  */
-const flotillaBrain = [fileURLToPath(new URL('../../../../cli/bin/flotilla.js', import.meta.url)), 'brain'];
-const ownProgram = [fileURLToPath(new URL('brain-process.js', import.meta.url))];
+const flotillaStore = [fileURLToPath(new URL('../../../../cli/bin/flotilla.js', import.meta.url)), 'store'];
+const ownProgram = [fileURLToPath(new URL('store-process.js', import.meta.url))];
 
 /**
  * Starts a member as a child process.
- * @param env extra environment variables, such as those that `brain-process.ts` reads
- * @param command the program that runs a member; the flags are appended. Default: `flotilla brain`, or
- *   `brain-process.ts` if `env` is not empty.
+ * @param env extra environment variables, such as those that `store-process.ts` reads
+ * @param command the program that runs a member; the flags are appended. Default: `flotilla store`, or
+ *   `store-process.ts` if `env` is not empty.
  */
 export function spawnMember(
   plan: MemberPlan,
   env: Readonly<Record<string, string>> = {},
-  command: readonly string[] = Object.keys(env).length === 0 ? flotillaBrain : ownProgram,
+  command: readonly string[] = Object.keys(env).length === 0 ? flotillaStore : ownProgram,
 ): MemberProcess {
   const argv = Object.entries(plan.options).map(
     ([flag, value]) => `--${flag}=${Array.isArray(value) ? value.join(',') : String(value)}`,

@@ -6,7 +6,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { sized } from '@flotilla/base/test/support/test-run';
 import { until } from '@flotilla/base/test/support/until';
 import type { Test } from 'tap';
-import type { BrainOptionValues } from '@flotilla/store-server';
+import type { StoreOptionValues } from '@flotilla/store-server';
 import { fromUnsignedId, openChannel, toId, largestMessageBytes } from '@flotilla/wire';
 import {
   type ClusterPlan,
@@ -137,7 +137,7 @@ export class LiveCluster {
   }
 }
 
-export async function openLive(t: Test, size: number, options: Partial<BrainOptionValues> = {}): Promise<LiveCluster> {
+export async function openLive(t: Test, size: number, options: Partial<StoreOptionValues> = {}): Promise<LiveCluster> {
   const live = new LiveCluster(await planCluster(size, options, { onRamDisk: true }));
   t.teardown(() => live.end());
   for (const member of live.plan.members) live.start(member);

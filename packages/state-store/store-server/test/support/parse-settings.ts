@@ -1,11 +1,11 @@
-/** A test helper that parses a member's settings as the `flotilla brain` command does. */
+/** A test helper that parses a member's settings as the `flotilla store` command does. */
 import { parseOptions } from '@flotilla/base';
-import { type BrainSettings, brainOptionTable, brainSettings } from '@flotilla/store-server';
+import { type StoreSettings, storeOptionTable, storeSettings } from '@flotilla/store-server';
 
 /** Parses a member's settings from a command line and an environment. @throws OperatingError `INVALID_OPTIONS` */
-export function parseBrainSettings(input: {
+export function parseStoreSettings(input: {
   readonly argv: readonly string[];
   readonly env: Readonly<Record<string, string | undefined>>;
-}): BrainSettings {
-  return brainSettings(parseOptions(brainOptionTable, { ...input, envPrefix: 'ETCD_' }));
+}): StoreSettings {
+  return storeSettings(parseOptions(storeOptionTable, { ...input, envPrefix: 'ETCD_' }));
 }

@@ -7,7 +7,7 @@ import https from 'node:https';
 import { type ConnectionOptions, type TLSSocket, connect as connectTls, createSecureContext } from 'node:tls';
 import type { Test } from 'tap';
 import { type LogFields, type Logger, silentLogger } from '@flotilla/base';
-import { type Brain, type BrainOptionValues, brainSettings, startBrain } from '@flotilla/store-server';
+import { type Store, type StoreOptionValues, storeSettings, startStore } from '@flotilla/store-server';
 import { type ChannelContext, type ChannelTls, connectService, kvService, openChannel } from '@flotilla/wire';
 import type { PairFiles } from '@flotilla/wire/test/support/certificates';
 import type { ClusterPlan } from './cluster.ts';
@@ -72,7 +72,7 @@ export async function get(url: string, options: https.RequestOptions = {}): Prom
 }
 
 /** Returns a copy of the plan with additional options for each member. */
-export function withOptions(plan: ClusterPlan, of: (i: number) => Partial<BrainOptionValues>): ClusterPlan {
+export function withOptions(plan: ClusterPlan, of: (i: number) => Partial<StoreOptionValues>): ClusterPlan {
   const members = plan.members.map((member, i) => ({ ...member, options: { ...member.options, ...of(i) } }));
   return { ...plan, members };
 }
@@ -96,17 +96,17 @@ function secured(urls: readonly string[] = []): string[] {
 export async function startMembers(
   t: Test,
   plan: ClusterPlan,
-  optionsOf: (i: number) => Partial<BrainOptionValues> = () => ({}),
-): Promise<{ readonly brains: Brain[]; readonly logs: readonly string[][] }> {
+  optionsOf: (i: number) => Partial<StoreOptionValues> = () => ({}),
+): Promise<{ readonly servers: Store[]; readonly logs: readonly string[][] }> {
   const logs = plan.members.map((): string[] => []);
-  const brains = await Promise.all(
+  const servers = await Promise.all(
     plan.members.map(({ options }, i) =>
-      startBrain({ settings: brainSettings({ ...options, ...optionsOf(i) }), logger: recordingLogger(logs[i] ?? []) }),
+      startStore({ settings: storeSettings({ ...options, ...optionsOf(i) }), logger: recordingLogger(logs[i] ?? []) }),
     ),
   );
   t.teardown(async () => {
-    await Promise.all(brains.map((brain) => brain.close()));
+    await Promise.all(servers.map((store) => store.close()));
     await plan.clean();
   });
-  return { brains, logs };
+  return { servers, logs };
 }

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import t, { type Test } from 'tap';
 import { makeCertificate } from '@flotilla/base/certificate';
-import { type BrainOptionValues, brainSettings, startBrain } from '@flotilla/store-server';
+import { type StoreOptionValues, storeSettings, startStore } from '@flotilla/store-server';
 import type { PairFiles } from '@flotilla/wire/test/support/certificates';
 import { certificateFiles } from '@flotilla/wire/test/support/certificate-files';
 import { type ClusterPlan, planCluster, startMember } from '../support/cluster.ts';
@@ -45,7 +45,7 @@ async function planOne(t: Test): Promise<{
   readonly target: string;
   readonly log: string[];
   /** Starts the member, runs `ask` against it, and then closes the member. */
-  run(options?: Partial<BrainOptionValues>, ask?: () => Promise<unknown>): Promise<void>;
+  run(options?: Partial<StoreOptionValues>, ask?: () => Promise<unknown>): Promise<void>;
 }> {
   const plan = withAutoTls(await planCluster(1));
   t.teardown(() => plan.clean());
@@ -56,13 +56,13 @@ async function planOne(t: Test): Promise<{
     log,
     async run(options = {}, ask) {
       const [member] = plan.members;
-      const settings = brainSettings({ ...member?.options, ...options });
-      const brain = await startBrain({ settings, logger: recordingLogger(log) });
+      const settings = storeSettings({ ...member?.options, ...options });
+      const store = await startStore({ settings, logger: recordingLogger(log) });
       try {
-        await brain.ready;
+        await store.ready;
         await ask?.();
       } finally {
-        await brain.close();
+        await store.close();
       }
     },
   };
@@ -72,15 +72,15 @@ t.test(
   'with auto TLS, three members generate certificates that work for peers and clients, and reuse them after a restart',
   async (t) => {
     const plan = withOptions(withHttpsPeers(withAutoTls(await planCluster(3))), () => ({ 'peer-auto-tls': true }));
-    const { brains, logs } = await startMembers(t, plan);
-    await Promise.all(brains.map((brain) => brain.ready));
+    const { servers, logs } = await startMembers(t, plan);
+    await Promise.all(servers.map((store) => store.ready));
     for (const [i, target] of plan.endpoints.entries()) {
       t.equal(await put(target, caOf(madeIn(plan, i))), 'ok', 'with its certificate as the CA');
       t.equal(await put(target, unverified), 'ok', 'whatever its certificate is');
       t.equal(await put(target, caOf(madeIn(plan, (i + 1) % 3))), 'RpcError', 'each has its own');
       t.equal(await put(target), 'RpcError', 'in clear text');
       t.match(await get(`https://${target}/health`, caOf(madeIn(plan, i))), /^200 {"health":"true"/);
-      const peerTarget = new URL(brains[i]?.peerUrls[0] ?? '').host;
+      const peerTarget = new URL(servers[i]?.peerUrls[0] ?? '').host;
       t.equal(
         await readCertificateSerial(peerTarget, { rejectUnauthorized: false }),
         serialIn(madeIn(plan, i, 'peer').cert),
@@ -93,11 +93,11 @@ t.test(
     const before = [0, 1, 2].map((i) => serialIn(madeIn(plan, i).cert));
     t.equal(new Set(before).size, 3);
 
-    await brains[1]?.close();
+    await servers[1]?.close();
     const [, member] = plan.members;
     if (!member) throw new Error('no second member');
     const back = await startMember(member);
-    brains[1] = back;
+    servers[1] = back;
     await back.ready;
     t.strictSame(
       [0, 1, 2].map((i) => serialIn(madeIn(plan, i).cert)),

@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import t from 'tap';
-import { brainSettings, startBrain } from '@flotilla/store-server';
+import { storeSettings, startStore } from '@flotilla/store-server';
 import { certificateFiles } from '@flotilla/wire/test/support/certificate-files';
 import { planCluster } from '../support/cluster.ts';
 import { put } from '../support/tls-members.ts';
@@ -14,10 +14,10 @@ void t.test('a member disconnects a client that never finishes its TLS handshake
   t.teardown(() => plan.clean());
   const target = plan.endpoints[0] ?? '';
   const urls = { 'listen-client-urls': [`https://${target}`], 'advertise-client-urls': [`https://${target}`] };
-  const settings = brainSettings({ ...plan.members[0]?.options, ...urls, 'cert-file': cert, 'key-file': key });
-  const brain = await startBrain({ settings });
-  t.teardown(() => brain.close());
-  await brain.ready;
+  const settings = storeSettings({ ...plan.members[0]?.options, ...urls, 'cert-file': cert, 'key-file': key });
+  const store = await startStore({ settings });
+  t.teardown(() => store.close());
+  await store.ready;
 
   const startOfClientHello = Buffer.from([0x16, 3, 1, 2, 0, 1]);
   const closings = [Buffer.alloc(0), startOfClientHello].map((bytes) => {

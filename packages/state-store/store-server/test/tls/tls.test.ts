@@ -7,7 +7,7 @@ import { copyFile, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { until } from '@flotilla/base/test/support/until';
 import t, { type Test } from 'tap';
-import { type Brain, type BrainOptionValues, brainSettings, startBrain } from '@flotilla/store-server';
+import { type Store, type StoreOptionValues, storeSettings, startStore } from '@flotilla/store-server';
 import { connectService, kvService, openChannel, rpcServerKinds, watchService } from '@flotilla/wire';
 import { type PairFiles, createAuthority, writePair } from '@flotilla/wire/test/support/certificates';
 import { type CertificateFiles, certificateFiles } from '@flotilla/wire/test/support/certificate-files';
@@ -27,13 +27,13 @@ import {
 import { openWatch } from '../support/watch-client.ts';
 
 interface Serving {
-  readonly brain: Brain;
+  readonly store: Store;
   /** The member's client endpoint, as `host:port`. */
   readonly target: string;
   readonly log: readonly string[];
 }
 
-async function startOne(t: Test, options: Partial<BrainOptionValues>): Promise<Serving> {
+async function startOne(t: Test, options: Partial<StoreOptionValues>): Promise<Serving> {
   const plan = await planCluster(1);
   // Register the cleanup before starting the member, which may fail to start. Teardowns run in reverse order, so the
   // member is closed first.
@@ -42,13 +42,13 @@ async function startOne(t: Test, options: Partial<BrainOptionValues>): Promise<S
   const target = plan.endpoints[0] ?? '';
   const log: string[] = [];
   const urls = { 'listen-client-urls': [`https://${target}`], 'advertise-client-urls': [`https://${target}`] };
-  const brain = await startBrain({
-    settings: brainSettings({ ...member?.options, ...urls, ...options }),
+  const store = await startStore({
+    settings: storeSettings({ ...member?.options, ...urls, ...options }),
     logger: recordingLogger(log),
   });
-  t.teardown(() => brain.close());
-  await brain.ready;
-  return { brain, target, log };
+  t.teardown(() => store.close());
+  await store.ready;
+  return { store, target, log };
 }
 
 for (const kind of rpcServerKinds) {
@@ -102,7 +102,7 @@ t.test('a client address listed as both http and https serves both plaintext and
     'key-file': server.key,
     'listen-client-urls': [`https://${target}`, `http://${target}`],
   });
-  t.ok(serving.brain);
+  t.ok(serving.store);
   const { ca } = files.authority;
   t.equal(await put(target, { ca }), 'ok');
   t.equal(await put(target), 'ok');
@@ -139,7 +139,7 @@ t.test(
     const list = join(files.directory, 'list.crl');
     const flags = { 'cert-file': server.cert, 'key-file': server.key, 'client-crl-file': list };
     t.throws(
-      () => brainSettings({ 'listen-client-urls': ['https://127.0.0.1:1'], ...flags }),
+      () => storeSettings({ 'listen-client-urls': ['https://127.0.0.1:1'], ...flags }),
       /needs --trusted-ca-file/,
     );
     await writeFile(list, 'no list');
@@ -200,7 +200,7 @@ t.test('a member enforces --tls-min-version, --tls-max-version and --cipher-suit
 t.test('a member refuses to start with a missing certificate, a mismatched key or an invalid CA file', async (t) => {
   const files = await certificateFiles(t);
   const [server, other] = [await files.make('server'), await files.make('other')];
-  const start = (options: Partial<BrainOptionValues>): Promise<unknown> => startOne(t, options);
+  const start = (options: Partial<StoreOptionValues>): Promise<unknown> => startOne(t, options);
   await t.rejects(start({ 'cert-file': server.cert, 'key-file': other.key }), {
     code: 'TLS_FILES',
     message: /other\.key does not match the certificate in .*server\.crt/,
@@ -279,10 +279,10 @@ t.test(
     const own = await files.make('m1');
     const pairs = [own, await files.make('m2'), await files.make('m3')];
     const plan = withPeerTls(await planCluster(3), files, pairs);
-    const { brains, logs } = await startMembers(t, plan);
-    await Promise.all(brains.map((brain) => brain.ready));
+    const { servers, logs } = await startMembers(t, plan);
+    await Promise.all(servers.map((store) => store.ready));
     for (const target of plan.endpoints) t.equal(await put(target), 'ok');
-    const peerTarget = new URL(brains[0]?.peerUrls[0] ?? '').host;
+    const peerTarget = new URL(servers[0]?.peerUrls[0] ?? '').host;
     const { ca } = files.authority;
     const stranger = await (await createAuthority()).issue({ commonName: 'm1' });
     t.match(await get(`https://${peerTarget}/version`, { ca, ...pem(own) }), /^200/);
@@ -311,15 +311,15 @@ t.test(
     for (const [i, pair] of pairs.entries()) {
       const name = `m${i + 1}`;
       await writePair(files.directory, name, await next.issue({ commonName: name }));
-      const target = new URL(brains[i]?.peerUrls[0] ?? '').host;
+      const target = new URL(servers[i]?.peerUrls[0] ?? '').host;
       t.equal(await readCertificateSerial(target, { ca: next.ca, ...pem(pair) }), serialIn(pair.cert));
     }
     await writeFile(files.ca, next.ca);
     for (const target of plan.endpoints) t.equal(await put(target), 'ok', 'streams from before go on');
     // A restarted member must be able to connect, and accept connections, with the rotated certificates.
-    await brains[2]?.close();
-    const back = await startBrain({ settings: brainSettings(plan.members[2]?.options ?? {}) });
-    brains[2] = back;
+    await servers[2]?.close();
+    const back = await startStore({ settings: storeSettings(plan.members[2]?.options ?? {}) });
+    servers[2] = back;
     await back.ready;
     t.equal(await put(plan.endpoints[2] ?? ''), 'ok');
   },
@@ -331,8 +331,8 @@ t.test('members reject a peer whose certificate is listed in --peer-crl-file', a
   const list = join(files.directory, 'peers.crl');
   await writeFile(list, await files.authority.revoke(pairs.slice(2).map((pair) => pem(pair).cert)));
   const plan = withPeerTls(await planCluster(3), files, pairs);
-  const { brains, logs } = await startMembers(t, plan, (i) => (i === 2 ? {} : { 'peer-crl-file': list }));
-  await Promise.all(brains.slice(0, 2).map((brain) => brain.ready));
+  const { servers, logs } = await startMembers(t, plan, (i) => (i === 2 ? {} : { 'peer-crl-file': list }));
+  await Promise.all(servers.slice(0, 2).map((store) => store.ready));
   const rejected = (lines: readonly string[] = []): boolean =>
     lines.some((line) => line.includes('rejected connection on peer endpoint') && line.includes('is revoked'));
   await until(() => rejected(logs[0]) && rejected(logs[1]));
@@ -343,10 +343,10 @@ t.test('members neither accept nor dial a peer whose common name is not in --pee
   const files = await certificateFiles(t);
   const pairs = [await files.make('m1'), await files.make('m2'), await files.make('intruder')];
   const plan = withPeerTls(await planCluster(3), files, pairs);
-  const { brains, logs } = await startMembers(t, plan, (i) =>
+  const { servers, logs } = await startMembers(t, plan, (i) =>
     i === 2 ? {} : { 'peer-cert-allowed-cn': ['m1', 'm2'] },
   );
-  await Promise.all(brains.slice(0, 2).map((brain) => brain.ready));
+  await Promise.all(servers.slice(0, 2).map((store) => store.ready));
   const rejected = (lines: readonly string[] = []): boolean =>
     lines.some(
       (line) =>
@@ -365,11 +365,11 @@ t.test('a cluster forms when members dial each other with a separate --peer-clie
   const pairs = [await files.make('m1'), await files.make('m2'), await files.make('m3')];
   const caller = await files.make('caller');
   const plan = withPeerTls(await planCluster(3), files, pairs);
-  const { brains } = await startMembers(t, plan, () => ({
+  const { servers } = await startMembers(t, plan, () => ({
     'peer-client-cert-file': caller.cert,
     'peer-client-key-file': caller.key,
     'peer-cert-allowed-cn': ['m1', 'm2', 'm3', 'caller'],
   }));
-  await Promise.all(brains.map((brain) => brain.ready));
+  await Promise.all(servers.map((store) => store.ready));
   for (const target of plan.endpoints) t.equal(await put(target), 'ok');
 });

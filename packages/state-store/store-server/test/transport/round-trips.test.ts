@@ -15,21 +15,21 @@ const hurried: Clock = {
 
 t.test('each member reports a round-trip time to every other member in its metrics', async (t) => {
   const plan = await planCluster(3);
-  const brains = await startAll(plan, { clock: hurried });
+  const servers = await startAll(plan, { clock: hurried });
   const countsOf = async (endpoint: string): Promise<readonly string[]> => {
     const text = await (await fetch(`http://${endpoint}/metrics`)).text();
     const counts = text.matchAll(/^etcd_network_peer_round_trip_time_seconds_count\{To="(\w+)"\} [1-9]/gm);
     return [...counts].map(([, to = '']) => to).sort();
   };
   try {
-    const ids = brains.map((brain) => brain.status().memberId.toString(16));
+    const ids = servers.map((store) => store.status().memberId.toString(16));
     for (const [i, endpoint] of plan.endpoints.entries()) {
       const others = ids.filter((id) => id !== ids[i]).sort();
       await until(async () => (await countsOf(endpoint)).length === others.length);
       t.strictSame(await countsOf(endpoint), others);
     }
   } finally {
-    await Promise.all(brains.map((brain) => brain.close()));
+    await Promise.all(servers.map((store) => store.close()));
     await plan.clean();
   }
 });

@@ -83,7 +83,7 @@ async function listDirectories(options: NodeReporterOptions): Promise<readonly W
   ]);
   const imageDisks = (images.status === 'fulfilled' && images.value?.image_filesystems) || [];
   return [
-    ...(state ? [state.root, join(state.root, 'brain'), state.volumes] : []).map((path) => ({ path })),
+    ...(state ? [state.root, join(state.root, 'store'), state.volumes] : []).map((path) => ({ path })),
     watched(choice.rootDirectory, 'nodefs'),
     ...imageDisks.map(({ fs_id: { mountpoint } }) => watched(mountpoint, 'imagefs')),
     ...(logDirectory === undefined ? [] : [{ path: logDirectory }]),

@@ -1,4 +1,4 @@
-/** Tests the `flotilla/brain` entry point of the packed npm package, which lets a program embed the store. */
+/** Tests the `flotilla/store` entry point of the packed npm package, which lets a program embed the store. */
 import { execFile } from 'node:child_process';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -10,7 +10,7 @@ import { installPackage, repository } from './installed-package.ts';
 
 const run = promisify(execFile);
 
-t.test('a program that installs the npm package can embed the store by importing flotilla/brain', async (t) => {
+t.test('a program that installs the npm package can embed the store by importing flotilla/store', async (t) => {
   const { directory, remove } = await installPackage(['etcd3', '@types/node']);
   t.teardown(remove);
   const runProgram = async (text: string): Promise<string> => {
@@ -40,9 +40,9 @@ t.test('a program that installs the npm package can embed the store by importing
     },
   );
 
-  await t.test('flotilla/brain says what to do when it is bundled, or runs on Bun', async (t) => {
-    await t.rejects(runProgram(`process.versions.bun = '1'; await import('flotilla/brain');`), /Error: .*with Node/);
-    await writeFile(join(directory, 'entry.mjs'), `import { startBrain } from 'flotilla/brain'; startBrain();`);
+  await t.test('flotilla/store says what to do when it is bundled, or runs on Bun', async (t) => {
+    await t.rejects(runProgram(`process.versions.bun = '1'; await import('flotilla/store');`), /Error: .*with Node/);
+    await writeFile(join(directory, 'entry.mjs'), `import { startStore } from 'flotilla/store'; startStore();`);
     for (const [format, file] of [
       ['cjs', 'out.cjs'],
       ['esm', 'out.mjs'],
@@ -53,33 +53,33 @@ t.test('a program that installs the npm package can embed the store by importing
     }
   });
 
-  await t.test('startBrain with a dataDir keeps its data from one process to the next', async (t) => {
+  await t.test('startStore with a dataDir keeps its data from one process to the next', async (t) => {
     const program = (act: string): string => `
       import { Etcd3 } from 'etcd3';
-      import { startBrain } from 'flotilla/brain';
-      const brain = await startBrain({ dataDir: './data' });
-      const client = new Etcd3({ hosts: brain.endpoints.map((endpoint) => 'http://' + endpoint) });
+      import { startStore } from 'flotilla/store';
+      const store = await startStore({ dataDir: './data' });
+      const client = new Etcd3({ hosts: store.endpoints.map((endpoint) => 'http://' + endpoint) });
       ${act}
       client.close();
-      await brain.close();
+      await store.close();
     `;
     await runProgram(program(`await client.put('a').value('1');`));
     t.equal(await runProgram(program(`process.stdout.write(await client.get('a').string());`)), '1');
   });
 
   await t.test(
-    'the type declarations of flotilla/brain are complete and compile in strict mode',
+    'the type declarations of flotilla/store are complete and compile in strict mode',
     fullSizeOnly,
     async (t) => {
       await writeFile(
         join(directory, 'program.ts'),
-        `import { type Brain, type BrainMember, startBrain } from 'flotilla/brain';
-       const brain: Brain = await startBrain({ members: 3, dataDir: '/nowhere', flags: { 'max-txn-ops': 5 } });
-       const leader: BrainMember | undefined = brain.members.find((member) => member.leads);
-       const endpoints: readonly string[] = brain.endpoints;
+        `import { type Store, type StoreMember, startStore } from 'flotilla/store';
+       const store: Store = await startStore({ members: 3, dataDir: '/nowhere', flags: { 'max-txn-ops': 5 } });
+       const leader: StoreMember | undefined = store.members.find((member) => member.leads);
+       const endpoints: readonly string[] = store.endpoints;
        // @ts-expect-error: no such option
-       await startBrain({ member: 3 });
-       await Promise.all([leader?.close(), brain.close(), brain[Symbol.asyncDispose](), endpoints]);
+       await startStore({ member: 3 });
+       await Promise.all([leader?.close(), store.close(), store[Symbol.asyncDispose](), endpoints]);
       `,
       );
       const compilerOptions = {

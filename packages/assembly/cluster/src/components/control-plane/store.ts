@@ -1,5 +1,5 @@
 /**
- * Defines the `flotilla brain` daemon, which runs one store member. It is configured like etcd: by flags, `ETCD_`
+ * Defines the `flotilla store` daemon, which runs one store member. It is configured like etcd: by flags, `ETCD_`
  * environment variables or a config file.
  */
 import { resolve } from 'node:path';
@@ -14,16 +14,16 @@ import {
   parseOptions,
 } from '@flotilla/base';
 import {
-  type BrainOptionValues,
-  brainOptionTable,
-  brainSettings,
+  type StoreOptionValues,
+  storeOptionTable,
+  storeSettings,
   protectiveFlags,
   serverVersion,
-  startBrain,
+  startStore,
 } from '@flotilla/store-server';
 import type { ComponentContext, Daemon } from '../../manager/component.ts';
 import { tuneForStore } from '../v8-flags.ts';
-import { openLogOutputs } from './brain-log-outputs.ts';
+import { openLogOutputs } from './store-log-outputs.ts';
 
 const envPrefix = 'ETCD_';
 
@@ -33,10 +33,10 @@ const table = {
     placeholder: 'PATH',
     help: "Configuration file in etcd's YAML format; if set, it replaces all other flags and variables except --allow-plaintext, and must agree with those that restrict access or place data",
   },
-  ...brainOptionTable,
+  ...storeOptionTable,
 } as const satisfies OptionTable;
 
-export const brain: Daemon<typeof table> = {
+export const store: Daemon<typeof table> = {
   flags: table,
   envPrefix,
   // Scripts parse the first line, which has etcd's format.
@@ -45,19 +45,19 @@ export const brain: Daemon<typeof table> = {
     const values = file === '' ? flags : await readConfigFile(file, flags);
     const replaced = findReplacedFlags({ flags, values });
     rejectOverrides(file, replaced, values);
-    const settings = brainSettings(values);
+    const settings = storeSettings(values);
     const { logger, close: closeLog } = openLogOutputs(values, context.logger);
     warnAboutUnknownVariables(context.env, logger);
     if (replaced.length > 0) logger.warn('--config-file replaces these flags and their variables', { flags: replaced });
-    const member = await startBrain({ settings, logger }).catch((error: unknown) => endAfter(error, [closeLog]));
+    const member = await startStore({ settings, logger }).catch((error: unknown) => endAfter(error, [closeLog]));
     return { ...member, close: () => endAll([() => member.close(), closeLog]) };
   },
   tuneProcess: tuneForStore,
 };
 
-async function readConfigFile(file: string, flags: BrainOptionValues): Promise<BrainOptionValues> {
-  const { flagsOfConfigFile } = await import('./brain-config-file.ts');
-  const values = parseOptions(brainOptionTable, { argv: flagsOfConfigFile(file, brainOptionTable), env: {} });
+async function readConfigFile(file: string, flags: StoreOptionValues): Promise<StoreOptionValues> {
+  const { flagsOfConfigFile } = await import('./store-config-file.ts');
+  const values = parseOptions(storeOptionTable, { argv: flagsOfConfigFile(file, storeOptionTable), env: {} });
   // This flag is not etcd's, and counts beside the file so that a file that was written for etcd needs no change.
   return { ...values, 'allow-plaintext': values['allow-plaintext'] || flags['allow-plaintext'] };
 }
@@ -73,7 +73,7 @@ type Values = Readonly<Record<string, unknown>>;
 
 /** Returns the names of the given flags that have another value in `values`. */
 function findReplacedFlags({ flags, values }: Readonly<Record<'flags' | 'values', Values>>): readonly string[] {
-  const options: OptionTable = brainOptionTable;
+  const options: OptionTable = storeOptionTable;
   return Object.entries(options).flatMap(([name, option]) => {
     const normalize = (value: unknown): unknown => {
       if (Array.isArray(value)) return new Set(value);

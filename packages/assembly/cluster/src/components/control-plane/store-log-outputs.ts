@@ -20,7 +20,7 @@ export function openLogOutputs(
 ): LogOutputs {
   const outputs = values['log-outputs'];
   const level = levelOf(values['log-level']);
-  const loggerOn = (fd: number): Logger => createLogger({ component: 'brain', level, fd });
+  const loggerOn = (fd: number): Logger => createLogger({ component: 'store', level, fd });
   const streams = [
     ...(outputs.length === 0 || outputs.some((output) => usualOutputs.has(output)) ? [createUsualLogger(level)] : []),
     ...(outputs.some((output) => standardOutputs.has(output)) ? [loggerOn(1)] : []),

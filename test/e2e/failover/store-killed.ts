@@ -8,7 +8,7 @@ import { until } from '@flotilla/base/test/support/until';
 import { type EtcdClient, createEtcdClient, prefixRange } from '@flotilla/store-client';
 import type { Test } from 'tap';
 import type { Cluster } from '../support/cluster.ts';
-import { leadingBrain } from '../support/objects.ts';
+import { leadingStore } from '../support/objects.ts';
 import { startWriteStream } from '../support/write-stream.ts';
 
 async function missingKeys(client: EtcdClient, keys: readonly string[]): Promise<readonly string[]> {
@@ -17,7 +17,7 @@ async function missingKeys(client: EtcdClient, keys: readonly string[]): Promise
   return keys.filter((key) => !present.has(key));
 }
 
-export async function testBrainKilled(t: Test, cluster: Cluster): Promise<void> {
+export async function testStoreKilled(t: Test, cluster: Cluster): Promise<void> {
   const client = createEtcdClient(cluster.store);
   t.teardown(() => client.close());
 
@@ -25,7 +25,7 @@ export async function testBrainKilled(t: Test, cluster: Cluster): Promise<void> 
     "killing the store's leader during a stream of writes loses no acknowledged write, and writes continue",
     async (t) => {
       for (let round = 0; round < sized({ small: 1, full: 21 }); round++) {
-        const leader = await leadingBrain(cluster);
+        const leader = await leadingStore(cluster);
         const oldPid = cluster.pidOf(leader);
         // Use a new prefix in each round, because the keys of an earlier round would hide a lost write.
         const writer = startWriteStream(client, { prefix: `stream/${round}/` });
@@ -46,8 +46,8 @@ export async function testBrainKilled(t: Test, cluster: Cluster): Promise<void> 
     async (t) => {
       const writer = startWriteStream(client, { prefix: 'stream/all/' });
       await until('the stream flows', () => writer.acknowledged.length > 200);
-      const brains = ['brain-1', 'brain-2', 'brain-3'];
-      const pids = brains.map((name) => cluster.pidOf(name));
+      const storeMembers = ['store-1', 'store-2', 'store-3'];
+      const pids = storeMembers.map((name) => cluster.pidOf(name));
       for (const pid of pids) process.kill(pid, 'SIGKILL');
       const atKill = writer.acknowledged.length;
       await until('writes go on', () => writer.acknowledged.length > atKill + 100);

@@ -1,5 +1,5 @@
 /**
- * Starts a store member together with its network ports. `startBrain` works in this order:
+ * Starts a store member together with its network ports. `startStore` works in this order:
  * 1. It binds the ports, so that a second start with the same flags fails before it touches a file. The only earlier
  *    step is to generate missing self-signed certificates.
  * 2. It opens the data directory.
@@ -27,14 +27,14 @@ import { Access } from './http/access.ts';
 import { clientRequests } from './http/client-requests.ts';
 import { createRoutes } from './http/routes.ts';
 import { startMember } from './member/member.ts';
-import { createBrainMetrics } from './metrics/metrics.ts';
+import { createStoreMetrics } from './metrics/metrics.ts';
 import { openPorts } from './ports.ts';
 import { publishMemberAttributes } from './publishing.ts';
 import { createServers, serveClients } from './servers.ts';
 import { countCalls } from './services/call-counts.ts';
 import { messageOverheadBytes } from './services/watch.ts';
-import { type BrainStatus, readMemberGauges, readMemberStatus } from './status.ts';
-import { type BrainOptions, createSystemEnvironment } from './system-environment.ts';
+import { type StoreStatus, readMemberGauges, readMemberStatus } from './status.ts';
+import { type StoreOptions, createSystemEnvironment } from './system-environment.ts';
 import { openMemberTls } from './tls/member-tls.ts';
 import { askMembers } from './bootstrap/members-query.ts';
 
@@ -44,7 +44,7 @@ const closeGraceMs = 500;
 /** Milliseconds that a joining member waits for the other members, which may also still be starting. */
 const joinTimeoutMs = 5_000;
 
-export interface Brain extends Running {
+export interface Store extends Running {
   /** The member's advertised client URLs, with the ports that were actually bound. */
   readonly clientUrls: readonly string[];
   readonly peerUrls: readonly string[];
@@ -53,7 +53,7 @@ export interface Brain extends Running {
    * cluster, is acknowledged. By then it has applied all entries that were committed when it started.
    */
   readonly ready: Promise<void>;
-  status(): BrainStatus;
+  status(): StoreStatus;
   /**
    * Stops the member so that clients and peers see a crash: unlike `close`, it does not transfer leadership, and it
    * aborts in-flight calls.
@@ -61,7 +61,7 @@ export interface Brain extends Running {
   kill(): Promise<void>;
 }
 
-function warnAboutSettings({ featureGates, idleFlags, exposedUrls }: BrainOptions['settings'], logger: Logger): void {
+function warnAboutSettings({ featureGates, idleFlags, exposedUrls }: StoreOptions['settings'], logger: Logger): void {
   const gates = featureGates.idle;
   if (gates.length > 0) logger.warn('ignoring feature gates that have no effect', { gates });
   for (const idle of idleFlags) logger.warn('ignoring a flag that has no effect', { ...idle });
@@ -71,17 +71,17 @@ function warnAboutSettings({ featureGates, idleFlags, exposedUrls }: BrainOption
 }
 
 /**
- * Starts a member. Resolves once it is listening; {@link Brain.ready} resolves once it is serving.
+ * Starts a member. Resolves once it is listening; {@link Store.ready} resolves once it is serving.
  * @throws OperatingError if a port is in use, the cluster can't be joined, or the data directory is corrupt, in use, or
  * belongs to another or a removed member.
  */
-export async function startBrain(given: BrainOptions): Promise<Brain> {
+export async function startStore(given: StoreOptions): Promise<Store> {
   const { logger = silentLogger } = given;
   const options = { ...openDisk(given, logger), ...given };
   warnAboutSettings(options.settings, logger);
   const { extensiveMetrics, featureGates, slowRequests } = options.settings;
   const slow = { ...slowRequests, warn: limitedWarnings(logger, systemClock) };
-  const metrics = createBrainMetrics({ extensive: extensiveMetrics, gatesOn: featureGates.on, slow });
+  const metrics = createStoreMetrics({ extensive: extensiveMetrics, gatesOn: featureGates.on, slow });
   const servers = createServers(options.settings, { metrics, logger });
   // These checks come first, because self-signed certificates are written to the data directory.
   await rejectUnidentifiedData(options.settings, options.files);

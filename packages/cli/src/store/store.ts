@@ -1,12 +1,12 @@
 /**
- * Implements `flotilla brain restore` and `flotilla brain snapshot status`, which are modeled on `etcdutl`, and
- * `flotilla brain convert` and `flotilla brain recover`. Each function returns the text to print.
+ * Implements `flotilla store restore` and `flotilla store snapshot status`, which are modeled on `etcdutl`, and
+ * `flotilla store convert` and `flotilla store recover`. Each function returns the text to print.
  */
 import { OperatingError, type OptionTable, createLogger, describeOptions, parseOptions } from '@flotilla/base';
 import {
   type SnapshotFileStatus,
-  brainOptionTable,
-  brainSettings,
+  storeOptionTable,
+  storeSettings,
   convertSnapshotForEtcd,
   recoverStore,
   restoreMember,
@@ -18,7 +18,7 @@ const environment = { env: process.env, envPrefix: 'ETCD_' };
 
 /** The flags of `etcdutl snapshot restore`, in addition to the member's flags. */
 const restoreOptionTable = {
-  ...brainOptionTable,
+  ...storeOptionTable,
   'bump-revision': { kind: 'integer', default: 0, min: 0, help: 'Amount by which to increase the revision' },
   'mark-compacted': {
     kind: 'boolean',
@@ -28,7 +28,7 @@ const restoreOptionTable = {
 } as const satisfies OptionTable;
 
 /**
- * Runs `flotilla brain restore`. `argv` is the snapshot file, followed by the flags with which the restored member will
+ * Runs `flotilla store restore`. `argv` is the snapshot file, followed by the flags with which the restored member will
  * be started.
  */
 export async function restore(argv: readonly string[]): Promise<string> {
@@ -36,7 +36,7 @@ export async function restore(argv: readonly string[]): Promise<string> {
   if (file === undefined || file.startsWith('-')) {
     throw new OperatingError(
       'INVALID_OPTIONS',
-      'name the snapshot first: flotilla brain restore FILE --data-dir PATH …',
+      'name the snapshot first: flotilla store restore FILE --data-dir PATH …',
     );
   }
   const given = parseOptions(restoreOptionTable, { argv: flags, ...environment });
@@ -47,8 +47,8 @@ export async function restore(argv: readonly string[]): Promise<string> {
       '--bump-revision and --mark-compacted go together: give both or neither',
     );
   }
-  const settings = brainSettings(values);
-  const logger = createLogger({ component: 'brain', level: 'warn' });
+  const settings = storeSettings(values);
+  const logger = createLogger({ component: 'store', level: 'warn' });
   const { revision } = await restoreMember(settings, { file, logger, bumpRevisionBy });
   return `restored revision ${revision} into ${settings.dataDir}: start the member with the same flags`;
 }
@@ -74,7 +74,7 @@ const convertOptionTable = {
   'to-etcd': { kind: 'string', help: 'New file to write, for `etcdutl snapshot restore`' },
 } as const satisfies OptionTable;
 
-/** Runs `flotilla brain convert FILE --to-etcd NEW_FILE`. */
+/** Runs `flotilla store convert FILE --to-etcd NEW_FILE`. */
 export async function convert(argv: readonly string[]): Promise<string> {
   const [file, ...flags] = argv;
   const misuse = new OperatingError(
@@ -88,36 +88,36 @@ export async function convert(argv: readonly string[]): Promise<string> {
   return `wrote revision ${revision} to ${output}: restore it on each etcd member with \`etcdutl snapshot restore\``;
 }
 
-/** Runs `flotilla brain recover DIRECTORY`. */
+/** Runs `flotilla store recover DIRECTORY`. */
 export async function recover([directory, ...flags]: readonly string[]): Promise<string> {
   if (directory === undefined || directory.startsWith('-') || flags.length > 0)
     throw new OperatingError('INVALID_OPTIONS', `name only the directory: ${subcommands.recover.usage}`);
   return (await recoverStore(directory)).join('\n');
 }
 
-/** The subcommands of `flotilla brain`, for the help and for the command reference. */
+/** The subcommands of `flotilla store`, for the help and for the command reference. */
 export const subcommands = {
   restore: {
-    usage: 'flotilla brain restore FILE',
+    usage: 'flotilla store restore FILE',
     summary: 'restore a snapshot into --data-dir',
     flags: restoreOptionTable,
     envPrefix: environment.envPrefix,
   },
   recover: {
-    usage: 'flotilla brain recover DIRECTORY',
+    usage: 'flotilla store recover DIRECTORY',
     summary:
       'rebuild the stopped store of a local cluster, or an embedded store, from the members that still have their data',
     flags: {},
     envPrefix: undefined,
   },
   snapshot: {
-    usage: 'flotilla brain snapshot status FILE',
+    usage: 'flotilla store snapshot status FILE',
     summary: 'verify a snapshot and print its status',
     flags: snapshotOptionTable,
     envPrefix: undefined,
   },
   convert: {
-    usage: 'flotilla brain convert FILE',
+    usage: 'flotilla store convert FILE',
     summary: "convert a snapshot to etcd's format, with its keys, revisions, leases, users and roles",
     flags: convertOptionTable,
     envPrefix: undefined,
@@ -131,7 +131,7 @@ export function describeSubcommand(name: keyof typeof subcommands): string {
 }
 
 /**
- * Runs `flotilla brain snapshot status FILE`, which verifies a snapshot file, and returns the snapshot's status as
+ * Runs `flotilla store snapshot status FILE`, which verifies a snapshot file, and returns the snapshot's status as
  * text.
  */
 export async function snapshot(argv: readonly string[]): Promise<string> {
@@ -139,7 +139,7 @@ export async function snapshot(argv: readonly string[]): Promise<string> {
   if (verb !== 'status' || file === undefined || file.startsWith('-')) {
     throw new OperatingError(
       'INVALID_OPTIONS',
-      'name the snapshot: flotilla brain snapshot status FILE [--write-out=json]',
+      'name the snapshot: flotilla store snapshot status FILE [--write-out=json]',
     );
   }
   const { 'write-out': form } = parseOptions(snapshotOptionTable, { argv: flags, ...environment });

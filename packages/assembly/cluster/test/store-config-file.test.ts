@@ -1,17 +1,17 @@
 /** Tests how a store member's config file in etcd's YAML format is converted to flags, and which flags it may replace. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { brainOptionTable } from '@flotilla/store-server';
+import { storeOptionTable } from '@flotilla/store-server';
 import t from 'tap';
-import { flagsOfConfigFile } from '../dist/components/control-plane/brain-config-file.js';
-import { brain } from '../dist/components/control-plane/brain.js';
+import { flagsOfConfigFile } from '../dist/components/control-plane/store-config-file.js';
+import { store } from '../dist/components/control-plane/store.js';
 import { startComponent } from '../dist/manager/component.js';
 import { componentContext } from './support/bench.ts';
 
 const read = (directory: string, text: string): readonly string[] => {
   const file = join(directory, 'etcd.conf.yml');
   writeFileSync(file, text);
-  return flagsOfConfigFile(file, brainOptionTable);
+  return flagsOfConfigFile(file, storeOptionTable);
 };
 
 t.test(
@@ -68,7 +68,7 @@ t.test('flagsOfConfigFile reports all problems of an invalid config file in one 
   t.throws(() => read(directory, 'nme: m1\nclient-transport-security: { cert: a }\nname: { a: 1 }\n'), told);
   t.throws(() => read(directory, 'name: "m1'), { code: 'CONFIG_INVALID' });
   t.throws(() => read(directory, '- a'), { code: 'CONFIG_INVALID', message: /not a mapping/ });
-  t.throws(() => flagsOfConfigFile(join(directory, 'none'), brainOptionTable), { code: 'CONFIG_UNREADABLE' });
+  t.throws(() => flagsOfConfigFile(join(directory, 'none'), storeOptionTable), { code: 'CONFIG_UNREADABLE' });
 });
 
 t.test('a config file may not replace a flag or variable that restricts access or places data', async (t) => {
@@ -77,7 +77,7 @@ t.test('a config file may not replace a flag or variable that restricts access o
   const accepted = { message: /^--election-timeout/ };
   const start = (text: string, argv: readonly string[], env = {}) => {
     writeFileSync(file, `election-timeout: 5\n${text}`);
-    return startComponent(brain, { argv: [`--config-file=${file}`, ...argv] }, componentContext(undefined, { env }));
+    return startComponent(store, { argv: [`--config-file=${file}`, ...argv] }, componentContext(undefined, { env }));
   };
   for (const flag of `data-dir=a wal-dir=a founded-marker=a name=a initial-cluster-state=existing client-cert-auth
     trusted-ca-file=a peer-cert-allowed-cn=a peer-crl-file=a tls-min-version=TLS1.3 host-whitelist=a cors=a

@@ -1,15 +1,15 @@
 /**
- * Tests the argument validation and help of `flotilla brain restore` and `flotilla brain snapshot status`. Restoring
+ * Tests the argument validation and help of `flotilla store restore` and `flotilla store snapshot status`. Restoring
  * real snapshots is covered by the store's tests.
  */
 import { home, write } from '../support/home.ts';
 import { existsSync } from 'node:fs';
 import t from 'tap';
 
-const { convert, describeSubcommand, restore, snapshot } = await import('../../dist/brain/brain.js');
+const { convert, describeSubcommand, restore, snapshot } = await import('../../dist/store/store.js');
 
 void t.test(
-  'brain restore and brain snapshot status reject a missing file argument, invalid flags and a corrupt snapshot',
+  'store restore and store snapshot status reject a missing file argument, invalid flags and a corrupt snapshot',
   async (t) => {
     const code = 'INVALID_OPTIONS';
     for (const argv of [[], ['--data-dir', 'd']])
@@ -29,16 +29,16 @@ void t.test(
   },
 );
 
-void t.test('the help of brain restore and brain snapshot status describes their flags', async (t) => {
+void t.test('the help of store restore and store snapshot status describes their flags', async (t) => {
   t.match(
     describeSubcommand('restore'),
-    /^flotilla brain restore FILE: [^]*ETCD_[^]*--bump-revision[^]*increase the revision[^]*--mark-compacted[^]*requires --bump-revision/,
+    /^flotilla store restore FILE: [^]*ETCD_[^]*--bump-revision[^]*increase the revision[^]*--mark-compacted[^]*requires --bump-revision/,
   );
-  t.match(describeSubcommand('snapshot'), /^flotilla brain snapshot status FILE: [^]*--write-out[^]*simple or json/);
+  t.match(describeSubcommand('snapshot'), /^flotilla store snapshot status FILE: [^]*--write-out[^]*simple or json/);
 });
 
 void t.test(
-  'brain convert needs both files, overwrites nothing, and writes nothing for a corrupt snapshot',
+  'store convert needs both files, overwrites nothing, and writes nothing for a corrupt snapshot',
   async (t) => {
     for (const argv of [[], ['file'], ['--to-etcd', 'new']])
       await t.rejects(convert(argv), { message: /^name both files/ });

@@ -1,13 +1,13 @@
 /**
  * A component that runs a single-member store. The store keeps its data in memory and requires a client certificate.
  */
-import { startBrain } from '@flotilla/store-server/embedded';
+import { startStore } from '@flotilla/store-server/embedded';
 import type { StoreTlsFiles } from '../../spec.ts';
 import type { Component } from '../../manager/component.ts';
 
-export const memoryBrain: Component<StoreTlsFiles> = {
+export const memoryStore: Component<StoreTlsFiles> = {
   async start({ authority, certificate = '', key = '' }) {
-    const brain = await startBrain({
+    const store = await startStore({
       flags: {
         'cert-file': certificate,
         'key-file': key,
@@ -18,7 +18,7 @@ export const memoryBrain: Component<StoreTlsFiles> = {
         'max-request-bytes': 1024 ** 3,
       },
     });
-    const storeEndpoints = brain.endpoints.map((endpoint) => `https://${endpoint}`);
-    return { close: () => brain.close(), outputs: { storeEndpoints } };
+    const storeEndpoints = store.endpoints.map((endpoint) => `https://${endpoint}`);
+    return { close: () => store.close(), outputs: { storeEndpoints } };
   },
 };

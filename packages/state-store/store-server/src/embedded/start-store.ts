@@ -1,5 +1,5 @@
 /**
- * Embeds the store in a program; this is `flotilla/brain` in the npm package. One or more members run in this process
+ * Embeds the store in a program; this is `flotilla/store` in the npm package. One or more members run in this process
  * and talk to each other and to clients over real sockets. Their data is kept in a directory or in memory.
  */
 import { join } from 'node:path';
@@ -13,12 +13,12 @@ import {
   timeoutSignal,
 } from '@flotilla/base';
 import { type StateDirectory, createMemoryDatabases, createMemoryStateDirectory } from '@flotilla/mvcc';
-import { startBrain as startMember } from '../brain.ts';
+import { startStore as startMember } from '../store.ts';
 import { openDisk } from '../disk.ts';
 import { createMemoryFiles } from '../log/memory-files.ts';
-import { type BrainOptionValues, brainOptionTable, brainSettings } from '../config/options.ts';
-import type { BrainOptions } from '../system-environment.ts';
-import type { Brain, BrainMember, StartBrainOptions } from './options.ts';
+import { type StoreOptionValues, storeOptionTable, storeSettings } from '../config/options.ts';
+import type { StoreOptions } from '../system-environment.ts';
+import type { Store, StoreMember, StartStoreOptions } from './options.ts';
 import { type PeerPort, closePeerPorts, openPeerPorts } from './peer-ports.ts';
 import { type RestartableMember, restartableMember } from './restartable-member.ts';
 import {
@@ -29,7 +29,7 @@ import {
   withLostDataRemedy,
 } from './store-directory.ts';
 
-export type { Brain, BrainMember, FlagValue, StartBrainOptions } from './options.ts';
+export type { Store, StoreMember, FlagValue, StartStoreOptions } from './options.ts';
 
 const maxMembers = 7;
 const leaderTimeoutMs = 60_000;
@@ -65,7 +65,7 @@ const nearTiming = { 'heartbeat-interval': 50, 'election-timeout': 500 };
  * @throws OperatingError `INVALID_OPTIONS`, listing every problem; or the member's own error if a data directory is
  *   lost, corrupt, in use or belongs to another cluster.
  */
-export async function startBrain(asked: StartBrainOptions = {}): Promise<Brain> {
+export async function startStore(asked: StartStoreOptions = {}): Promise<Store> {
   const { members: count = 1, dataDir, flags = {} } = asked;
   const values = flagValues(count, flags);
   if (dataDir === undefined && values['auto-tls'] === true) {
@@ -87,7 +87,7 @@ export async function startBrain(asked: StartBrainOptions = {}): Promise<Brain> 
   }
 }
 
-async function startMembers(options: readonly BrainOptions[], directory: StoreDirectory | undefined): Promise<Brain> {
+async function startMembers(options: readonly StoreOptions[], directory: StoreDirectory | undefined): Promise<Store> {
   const started = await Promise.allSettled(
     onOneDisk(options).map(async (own) => {
       const first = await startMember(own);
@@ -122,18 +122,18 @@ async function startMembers(options: readonly BrainOptions[], directory: StoreDi
  * Validates the member count and the flags, and returns the parsed option values.
  * @throws OperatingError `INVALID_OPTIONS`, listing every problem.
  */
-function flagValues(count: number, flags: NonNullable<StartBrainOptions['flags']>): Partial<BrainOptionValues> {
+function flagValues(count: number, flags: NonNullable<StartStoreOptions['flags']>): Partial<StoreOptionValues> {
   const problems: string[] = [];
   if (!Number.isSafeInteger(count) || count < 1 || count > maxMembers) {
     problems.push(`members: ${count} is not an integer from 1 to ${maxMembers}`);
   }
   const argv: string[] = [];
   for (const [name, value] of Object.entries({ ...nearTiming, ...flags })) {
-    if (ownFlags.has(name)) problems.push(`flags: ${name} is set by startBrain`);
+    if (ownFlags.has(name)) problems.push(`flags: ${name} is set by startStore`);
     else argv.push(`--${name}=${Array.isArray(value) ? value.join(',') : String(value)}`);
   }
   if (problems.length > 0) throw new OperatingError('INVALID_OPTIONS', problems.join('\n'));
-  return parseOptions(brainOptionTable, { argv, env: {} });
+  return parseOptions(storeOptionTable, { argv, env: {} });
 }
 
 function memberOptions(given: {
@@ -141,14 +141,14 @@ function memberOptions(given: {
   readonly ports: readonly PeerPort[];
   readonly firstPorts: readonly number[];
   readonly dataDir: string | undefined;
-  readonly values: Partial<BrainOptionValues>;
-}): BrainOptions {
+  readonly values: Partial<StoreOptionValues>;
+}): StoreOptions {
   const { index, ports, firstPorts, dataDir, values } = given;
   const peerUrls = ports.map(({ port }) => `http://127.0.0.1:${port}`);
   const firstUrls = firstPorts.map((port) => `http://127.0.0.1:${port}`);
   const withNames = (urls: readonly string[]): string => urls.map((url, i) => `${memberName(i)}=${url}`).join(',');
   const clientUrl = `${values['cert-file'] === undefined && values['auto-tls'] !== true ? 'http' : 'https'}://127.0.0.1:0`;
-  const settings = brainSettings({
+  const settings = storeSettings({
     ...values,
     name: memberName(index),
     'data-dir': join(dataDir ?? '/memory', memberName(index)),
@@ -165,7 +165,7 @@ function memberOptions(given: {
 }
 
 /** Lets one thread write the logs of all members. Starting a thread for each member would dominate the start time. */
-function onOneDisk(members: readonly BrainOptions[]): readonly BrainOptions[] {
+function onOneDisk(members: readonly StoreOptions[]): readonly StoreOptions[] {
   const [first] = members;
   if (!first) return members;
   const { files } = openDisk(first, silentLogger);
@@ -176,7 +176,7 @@ function onOneDisk(members: readonly BrainOptions[]): readonly BrainOptions[] {
  * Returns in-memory files and databases for one member. They outlive the member, so that it can be restarted with its
  * data.
  */
-function inMemory(): Pick<BrainOptions, 'files' | 'openDatabase' | 'openStateDirectory' | 'segmentBytes'> {
+function inMemory(): Pick<StoreOptions, 'files' | 'openDatabase' | 'openStateDirectory' | 'segmentBytes'> {
   const databases = createMemoryDatabases({ keepsBatches: false });
   const files = createMemoryFiles();
   let stateDirectory: StateDirectory | undefined;
@@ -193,7 +193,7 @@ function inMemory(): Pick<BrainOptions, 'files' | 'openDatabase' | 'openStateDir
   };
 }
 
-async function untilLeader(members: readonly RestartableMember[], closed: AbortSignal): Promise<BrainMember> {
+async function untilLeader(members: readonly RestartableMember[], closed: AbortSignal): Promise<StoreMember> {
   const signal = AbortSignal.any([closed, timeoutSignal(leaderTimeoutMs)]);
   while (!signal.aborted) {
     // A deposed leader may still think that it leads an older term, so accept only a leader of the newest term.
@@ -202,6 +202,6 @@ async function untilLeader(members: readonly RestartableMember[], closed: AbortS
     if (leader) return leader.member;
     await sleep(systemClock, leaderPollMs, signal);
   }
-  const reason = closed.aborted ? 'the brain is closed' : 'a majority of the members must be running';
+  const reason = closed.aborted ? 'the store is closed' : 'a majority of the members must be running';
   throw new OperatingError('NO_LEADER', `no member leads: ${reason}`);
 }

@@ -116,4 +116,4 @@ function toFlagValue(value: unknown, { isDuration }: { readonly isDuration: bool
 }
 
 /** The config file's sections and retired keys, exported for generating docs/reference/. */
-export const brainConfigKeys = { sections, retired };
+export const storeConfigKeys = { sections, retired };
