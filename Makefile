@@ -85,8 +85,8 @@ check: build ## check types, lint rules, formatting and import rules, and look f
 	node_modules/.bin/oxlint -c .oxlintrc.json
 	node_modules/.bin/oxfmt --check
 	node_modules/.bin/knip
-	node dist-test/check-imports.js
-	@! grep -rnE --include='*.ts' --include='*.tsx' '/\*\* (Of|What|Who|Whom|Whose|Told|By|Where) ' $(PACKAGES:=/src) $(wildcard $(PACKAGES:=/test)) test || \
+	node dist-tools/lint/check-imports.js
+	@! grep -rnE --include='*.ts' --include='*.tsx' '/\*\* (Of|What|Who|Whom|Whose|Told|By|Where) ' $(PACKAGES:=/src) $(wildcard $(PACKAGES:=/test)) test tools || \
 	{ echo 'make: begin these comments with their subject'; exit 1; }
 
 # Builds what `make test` needs, without a type check.
@@ -94,7 +94,7 @@ testable: node_modules/.installed
 	@$(MAKE) --silent runnable
 	@node packages/cli/scripts/transpile.js --tests
 
-# test/runner/suites.ts defines which test files each target runs.
+# test/support/runner/suites.ts defines which test files each target runs.
 RUN := node dist-test/run.js
 
 test: testable ## run all unit tests, and the core with real processes; needs no root and no other program (ONLY=raft)
@@ -105,27 +105,27 @@ test-all: build ## run every test at its small size; takes about an hour (ONLY=t
 	@$(RUN) all
 
 watch: testable ## run the tests of a package whenever one of its files is saved (ONLY=raft)
-	@node dist-test/runner/watch.js
+	@node dist-test/support/runner/watch.js
 
 coverage: build ## show the source lines that the tests of make test never execute (PACKAGE=compose)
-	@node dist-test/mutation/coverage.js
+	@node dist-tools/mutation/coverage.js
 
 mutation: build ## insert random bugs into a package, and count how many its tests detect (PACKAGE=compose SEED=1 MUTANTS=40)
-	@node dist-test/mutation/main.js
+	@node dist-tools/mutation/main.js
 
 # The test runner first builds the Go and Java programs that the selected test files need.
 test-long: $(if $(ONLY),build,tools) other-nodes ## run all tests at full size with a fresh seed; takes hours, and resumes an interrupted run (BUDGET=2h, or ONLY=test/chaos SEED=42)
 	@$(RUN) full
 
 tools: build ## install kubectl, helm, docker-compose, the real Kubernetes (with micromamba) and client libraries for tests
-	node dist-test/tools/build.js
+	node dist-tools/programs/build.js
 
 docs: build ## generate the API reference of flotilla/client, flotilla/cluster and flotilla/store, in reference/
-	node dist-test/tools/build.js package-tools
-	node dist-test/tools/reference.js reference
+	node dist-tools/programs/build.js package-tools
+	node dist-tools/reference/library-api.js reference
 
 references: build ## generate docs/reference/, which lists every command, flag and config key
-	node dist-test/reference/main.js
+	node dist-tools/reference/main.js
 
 # Simulates one cluster for each random seed. If a simulation fails, it prints its trace and the command that replays
 # it.
@@ -148,7 +148,7 @@ chaos-cluster: build ## inject faults into a cluster of five machines (ROUNDS=19
 
 # The soak test needs root. docs/soak.md describes its other variables.
 soak: build ## load a laptop cluster and a three-server cluster for two hours, and fail if resource use keeps growing (MINUTES=10)
-	node dist-test/soak/main.js
+	node dist-test/chaos/soak/main.js
 
 # The differential tests need root, and the programs that `make tools` installs. docs/developing.md describes their
 # other variables.
@@ -167,7 +167,7 @@ other-nodes: $(OLDEST_NODE) $(call node,22) $(NODE24) $(NEWEST_NODE)
 
 # docs/releasing.md describes the steps of a release.
 release: tools $(OLDEST_NODE) $(NEWEST_NODE) ## build the package twice, run the README's examples on it, and write release/; publishes nothing
-	@node dist-test/release/main.js $(OLDEST_NODE) $(NEWEST_NODE)
+	@node dist-tools/release/main.js $(OLDEST_NODE) $(NEWEST_NODE)
 
 # Downloads a Node release and extracts only its binary. `npm install` would take a minute, because it also writes
 # thousands of header files.
@@ -180,17 +180,17 @@ release: tools $(OLDEST_NODE) $(NEWEST_NODE) ## build the package twice, run the
 # Runs the benchmarks of a whole cluster first. Then compares the store with etcd twice: once with Node 24, and once
 # with the installed Node.
 bench: build $(NODE24) ## measure a whole cluster, and compare the store with etcd
-	node dist-test/tools/build.js etcd add-ons
+	node dist-tools/programs/build.js etcd add-ons
 	node bench/dist/main.js
 	node bench/dist/store/main.js --node $(NODE24) --node node
 
 # bench/README.md describes the workloads of this benchmark, and its variables.
 bench-kubernetes: build $(NODE24) $(foreach release,$(or $(NODES),20),$(call node,$(release))) ## compare the performance of a whole control plane with Kubernetes (ROWS=rollout NODES=24)
-	node dist-test/tools/build.js kubernetes etcd
+	node dist-tools/programs/build.js kubernetes etcd
 	$(NODE24) bench/dist/kubernetes/main.js
 
 bench-api: build $(NODE24) ## compare the performance of the API server with kube-apiserver
-	node dist-test/tools/build.js kubernetes etcd
+	node dist-tools/programs/build.js kubernetes etcd
 	$(NODE24) bench/dist/api/main.js
 
 bench-turn: build $(NODE24) ## measure how long the most expensive 3 MB requests block the API server's event loop
@@ -226,4 +226,4 @@ turns: build $(NODE24) ## measure how long large requests block the event loop o
 	node bench/dist/store/long-turns.js --node $(NODE24)
 
 clean: ## remove all build outputs
-	rm -rf reference release coverage $(PACKAGES:=/dist) $(PACKAGES:=/dist-test) $(PACKAGES:=/gen) dist-test bench/dist .node node_modules/.installed*
+	rm -rf reference release coverage $(PACKAGES:=/dist) $(PACKAGES:=/dist-test) $(PACKAGES:=/gen) dist-test dist-tools bench/dist .node node_modules/.installed*

@@ -4,11 +4,11 @@
  * kubectl (including kubectl's startup time) and directly through the API.
  */
 import type { ApiClient } from '@flotilla/api-client';
-import { exampleManifest, startCluster } from '#e2e/support/cluster.js';
-import { missingTools } from '#e2e/support/tools.js';
+import { exampleManifest, startCluster } from '#support/cluster.js';
+import { missingTools } from '#support/tools.js';
 import type { Benchmark } from './benchmark.ts';
 import { Samples } from './samples.ts';
-import { withScope } from '#e2e/support/scope.js';
+import { withScope } from '#support/scope.js';
 import { createWeb, deleteWeb, openApi, untilAnswered, watchWeb } from './web.ts';
 
 interface Moments {

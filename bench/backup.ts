@@ -6,16 +6,16 @@
 import { writeFileSync } from 'node:fs';
 import { eventually, printedJoinString, startMachine } from '#e2e/machines/machines.js';
 import { type Kubectl, kubectlOn } from '#e2e/machines/web-workload.js';
-import { withScope } from '#e2e/support/scope.js';
-import { missingTools } from '#e2e/support/tools.js';
+import { withScope } from '#support/scope.js';
+import { missingTools } from '#support/tools.js';
 import {
   postgresMissing,
   postgresStatefulSet,
   postgresVolumePath,
   writePostgresArchive,
 } from '#e2e/workloads/postgres.js';
-import type { Host } from '#hosts/host.js';
-import { type Hosts, hostsMissing, openHosts } from '#hosts/hosts.js';
+import type { Host } from '#support/hosts/host.js';
+import { type Hosts, hostsMissing, openHosts } from '#support/hosts/hosts.js';
 import type { Benchmark, Row } from './benchmark.ts';
 import { memoryOfRunning, runsNode } from './proc.ts';
 import { Samples } from './samples.ts';

@@ -6,12 +6,12 @@
 import { cpSync } from 'node:fs';
 import { join } from 'node:path';
 import { writeFiles } from '@flotilla/oci/test/support/build-files';
-import { openBuildah } from '#build/buildah.js';
-import { startCluster } from '#e2e/support/cluster.js';
-import { untilReady } from '#e2e/support/objects.js';
-import { withScope } from '#e2e/support/scope.js';
+import { openBuildah } from '#differential/build/buildah.js';
+import { startCluster } from '#support/cluster.js';
+import { untilReady } from '#support/objects.js';
+import { withScope } from '#support/scope.js';
 import { deployFromSource } from '#e2e/workloads/built-images.js';
-import { skipWithout } from '#tools/programs.js';
+import { skipWithout } from '#support/programs.js';
 import type { Benchmark, Row } from './benchmark.ts';
 import { Samples } from './samples.ts';
 

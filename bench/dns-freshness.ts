@@ -8,8 +8,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { type EndpointSlice, endpointSlices, services } from '@flotilla/api';
 import { createApiClient, loadKubeconfig } from '@flotilla/api-client';
 import { until } from '@flotilla/base/test/support/until';
-import { startCluster } from '#e2e/support/cluster.js';
-import { withScope } from '#e2e/support/scope.js';
+import { startCluster } from '#support/cluster.js';
+import { withScope } from '#support/scope.js';
 
 const namespace = 'default';
 /**

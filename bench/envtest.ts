@@ -6,8 +6,8 @@
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { flotillaCommand } from '#e2e/support/cluster.js';
-import { programPath, toolSources } from '#tools/programs.js';
+import { flotillaCommand } from '#support/cluster.js';
+import { programPath, toolSources } from '#support/programs.js';
 import type { Benchmark } from './benchmark.ts';
 import { Samples } from './samples.ts';
 

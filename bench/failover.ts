@@ -9,14 +9,14 @@
  */
 import { until } from '@flotilla/base/test/support/until';
 import { type EtcdClient, createEtcdClient } from '@flotilla/store-client';
-import { type Cluster, startCluster } from '#e2e/support/cluster.js';
-import { isAlive } from '#e2e/support/processes.js';
-import { missingTools } from '#e2e/support/tools.js';
-import { startWriteStream } from '#e2e/support/write-stream.js';
+import { type Cluster, startCluster } from '#support/cluster.js';
+import { isAlive } from '#support/processes.js';
+import { missingTools } from '#support/tools.js';
+import { startWriteStream } from '#support/write-stream.js';
 import type { Benchmark, BenchmarkContext, Row } from './benchmark.ts';
 import { type Store, etcd, flotillaStore, startMembers, untilWhole } from './members.ts';
 import { Samples } from './samples.ts';
-import { withScope } from '#e2e/support/scope.js';
+import { withScope } from '#support/scope.js';
 
 const blows = [
   { signal: 'SIGKILL', name: 'gap after kill -9 of the leader' },

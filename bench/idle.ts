@@ -3,9 +3,9 @@
  * The benchmark first waits several minutes, because V8 keeps compiling rarely used code during that time.
  */
 import { setTimeout as delay } from 'node:timers/promises';
-import { startCluster } from '#e2e/support/cluster.js';
-import { readProcessActivity } from '#e2e/support/processes.js';
-import { withScope } from '#e2e/support/scope.js';
+import { startCluster } from '#support/cluster.js';
+import { readProcessActivity } from '#support/processes.js';
+import { withScope } from '#support/scope.js';
 import type { Benchmark } from './benchmark.ts';
 import { Samples } from './samples.ts';
 

@@ -33,17 +33,17 @@ const limitsByFile: Readonly<Record<string, readonly Limit[]>> = {
   'packages/node/runtime/test/image-layers.long.test.ts': [
     { name: 'peak memory with hostile images', unit: 'MiB', of: 'max', bound: 1024 },
   ],
-  'test/growth/consumers/other-tenants.long.test.ts': [
+  'test/integration/growth/consumers/other-tenants.long.test.ts': [
     { name: 'share of the longest turn in writing a large volume', unit: '%', of: 'max', bound: 50 },
   ],
-  'test/hostile/floods.test.ts': [
+  'test/integration/hostile/floods.test.ts': [
     { name: 'growth of a member after the second flood', unit: 'MiB', of: 'max', bound: 8 },
     { name: 'resident memory of a flooded member', unit: 'MiB', of: 'max', bound: 700 },
   ],
-  'test/hostile/requests.test.ts': [
+  'test/integration/hostile/requests.test.ts': [
     { name: 'growth of a member under forged requests', unit: 'MiB', of: 'max', bound: 16 },
   ],
-  'test/hostile/http2-floods.test.ts': [
+  'test/integration/hostile/http2-floods.test.ts': [
     { name: 'memory that an HTTP/2 flood holds', unit: 'MiB', of: 'max', bound: 48 },
   ],
   'test/e2e/default-cluster.long.test.ts': [

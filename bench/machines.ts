@@ -27,9 +27,9 @@ import {
   stateDirectory,
 } from '#e2e/machines/machines.js';
 import { kubectlOn, podsOn, webObjects } from '#e2e/machines/web-workload.js';
-import { withScope } from '#e2e/support/scope.js';
-import type { Host } from '#hosts/host.js';
-import { type Hosts, hostsMissing, openHosts } from '#hosts/hosts.js';
+import { withScope } from '#support/scope.js';
+import type { Host } from '#support/hosts/host.js';
+import { type Hosts, hostsMissing, openHosts } from '#support/hosts/hosts.js';
 import type { Benchmark, Row } from './benchmark.ts';
 import { memoryOfRunning } from './proc.ts';
 import { Samples } from './samples.ts';

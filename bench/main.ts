@@ -10,7 +10,7 @@ import { OperatingError, errorCodeOf, errorMessageOf } from '@flotilla/base';
 import { catalog } from './catalog.ts';
 import { type Measured, type Machine, type ReportedRow, describeMachine, reportedRows, table } from './report.ts';
 import { openResultsFile } from './results-file.ts';
-import { endWithScopes } from '#e2e/support/scope.js';
+import { endWithScopes } from '#support/scope.js';
 
 const resultsFile = openResultsFile<{ machine: Machine; rows: readonly ReportedRow[] }>('main-line.json');
 const flotillaCommand = fileURLToPath(new URL('../../packages/cli/bin/flotilla.js', import.meta.url));

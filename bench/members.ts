@@ -10,7 +10,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { until } from '@flotilla/base/test/support/until';
 import { type EtcdClient, createEtcdClient } from '@flotilla/store-client';
-import { type StoreAccess, type Teardown, flotillaCommand } from '#e2e/support/cluster.js';
+import { type StoreAccess, type Teardown, flotillaCommand } from '#support/cluster.js';
 
 /** The command that starts a store member. etcd-style flags are appended to `args`. */
 export interface MemberCommand {

@@ -1,10 +1,10 @@
 /** Measures the memory use of an idle cluster after it has settled, for each process and in total. */
 import { setTimeout as delay } from 'node:timers/promises';
-import { startCluster } from '#e2e/support/cluster.js';
+import { startCluster } from '#support/cluster.js';
 import type { Benchmark } from './benchmark.ts';
 import { readProcessMemory } from './proc.ts';
 import { Samples } from './samples.ts';
-import { withScope } from '#e2e/support/scope.js';
+import { withScope } from '#support/scope.js';
 
 /**
  * How long to wait after startup before reading memory use. V8 collects the garbage from startup at an unpredictable

@@ -9,8 +9,8 @@ import { createApiClient, createMemoryServer, loadKubeconfig } from '@flotilla/a
 import { until } from '@flotilla/base/test/support/until';
 import { joinParent, listChildren, readyConditionOf, startAgent } from '@flotilla/multicluster';
 import { applyToClusters, toFeed } from '@flotilla/multicluster/apps';
-import { startCluster } from '#e2e/support/cluster.js';
-import { withScope } from '#e2e/support/scope.js';
+import { startCluster } from '#support/cluster.js';
+import { withScope } from '#support/scope.js';
 import type { Benchmark } from './benchmark.ts';
 import { cpuSecondsBelow } from './proc.ts';
 

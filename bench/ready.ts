@@ -13,11 +13,11 @@ import { mkdirSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { until } from '@flotilla/base/test/support/until';
-import { type Teardown, flotillaCommand, runCommand, startCluster } from '#e2e/support/cluster.js';
+import { type Teardown, flotillaCommand, runCommand, startCluster } from '#support/cluster.js';
 import type { Benchmark } from './benchmark.ts';
 import { cpuSecondsBelow } from './proc.ts';
 import { Samples } from './samples.ts';
-import { withScope } from '#e2e/support/scope.js';
+import { withScope } from '#support/scope.js';
 
 interface Start {
   readonly printedSeconds: number;

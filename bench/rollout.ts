@@ -5,9 +5,9 @@
 import { readFileSync, readdirSync } from 'node:fs';
 import { errorCodeOf } from '@flotilla/base';
 import { until } from '@flotilla/base/test/support/until';
-import { exampleManifest, startCluster } from '#e2e/support/cluster.js';
-import { listPods, untilReady } from '#e2e/support/objects.js';
-import { withScope } from '#e2e/support/scope.js';
+import { exampleManifest, startCluster } from '#support/cluster.js';
+import { listPods, untilReady } from '#support/objects.js';
+import { withScope } from '#support/scope.js';
 import type { Benchmark, Goal } from './benchmark.ts';
 import type { Counts } from './rollout-client.ts';
 import { Samples } from './samples.ts';

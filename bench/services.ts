@@ -6,8 +6,8 @@
  */
 import { tryClusterNamespaces } from '@flotilla/runtime';
 import { OperatingError } from '@flotilla/base';
-import type { Teardown } from '#e2e/support/cluster.js';
-import { withScope } from '#e2e/support/scope.js';
+import type { Teardown } from '#support/cluster.js';
+import { withScope } from '#support/scope.js';
 import {
   type Actor,
   addPod,
@@ -16,7 +16,7 @@ import {
   nodeAddress,
   openServiceNetwork,
   podRanges,
-} from '#e2e/support/service-network.js';
+} from '#support/service-network.js';
 import type { Benchmark, Goal, Row } from './benchmark.ts';
 import { kubeProxy } from './kube-proxy.ts';
 import { Samples } from './samples.ts';

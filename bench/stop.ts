@@ -2,10 +2,10 @@
  * Measures how long Ctrl-C takes to stop a cluster that runs the example's pods: the time from SIGINT until
  * `flotilla up` and all its child processes have exited.
  */
-import { startCluster } from '#e2e/support/cluster.js';
-import { isAlive } from '#e2e/support/processes.js';
+import { startCluster } from '#support/cluster.js';
+import { isAlive } from '#support/processes.js';
 import type { Benchmark } from './benchmark.ts';
-import { withScope } from '#e2e/support/scope.js';
+import { withScope } from '#support/scope.js';
 import { createWeb, openApi, untilWebReady } from './web.ts';
 
 export const benchmark: Benchmark = {

@@ -8,8 +8,8 @@ import { type ApiClient, createApiClient, loadKubeconfig } from '@flotilla/api-c
 import { markHandled } from '@flotilla/base';
 import { until } from '@flotilla/base/test/support/until';
 import { parseAllDocuments } from 'yaml';
-import { type Cluster, type Teardown, exampleManifest } from '#e2e/support/cluster.js';
-import { fetchText, isReady } from '#e2e/support/objects.js';
+import { type Cluster, type Teardown, exampleManifest } from '#support/cluster.js';
+import { fetchText, isReady } from '#support/objects.js';
 
 export const webReplicas = 3;
 

@@ -13,18 +13,18 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { dirname, join, relative, resolve } from 'node:path';
 import { errorMessageOf } from '@flotilla/base';
-import { checkSkips } from './runner/check-skips.ts';
-import { commandFor } from './runner/command.ts';
-import { type Job, groupIntoJobs, splitIntoParts } from './runner/jobs.ts';
-import { openJournal } from './runner/journal.ts';
-import { describeRun, longestAttempt, parseBudget, replay, resultsFor } from './runner/long-run.ts';
-import { runQueue } from './runner/queue.ts';
-import { type JobResult, formatFailure, formatFolder, formatSummary } from './runner/report.ts';
-import { runDirectory, runVariable } from './runner/run-directory.ts';
-import { runFile } from './runner/run-file.ts';
-import { allTestFiles, folderOf, root, selectFiles, sizeAndSeed, suites } from './runner/suites.ts';
-import { testEnvironment, withStateHome } from './runner/test-environment.ts';
-import { toolsNeededBy } from './tools/programs.ts';
+import { checkSkips } from './support/runner/check-skips.ts';
+import { commandFor } from './support/runner/command.ts';
+import { type Job, groupIntoJobs, splitIntoParts } from './support/runner/jobs.ts';
+import { openJournal } from './support/runner/journal.ts';
+import { describeRun, longestAttempt, parseBudget, replay, resultsFor } from './support/runner/long-run.ts';
+import { runQueue } from './support/runner/queue.ts';
+import { type JobResult, formatFailure, formatFolder, formatSummary } from './support/runner/report.ts';
+import { runDirectory, runVariable } from './support/runner/run-directory.ts';
+import { runFile } from './support/runner/run-file.ts';
+import { allTestFiles, folderOf, root, selectFiles, sizeAndSeed, suites } from './support/runner/suites.ts';
+import { testEnvironment, withStateHome } from './support/runner/test-environment.ts';
+import { toolsNeededBy } from './support/programs.ts';
 
 const { BUDGET, CI, ONLY: only, RESUME, TAP_TIMEOUT } = process.env;
 const words = process.argv.slice(2);
@@ -47,7 +47,7 @@ async function chooseJobs(): Promise<readonly Job[]> {
 
 function installTools(tools: readonly string[]): void {
   if (tools.length === 0) return;
-  const script = join(root, 'dist-test/tools/build.js');
+  const script = join(root, 'dist-tools/programs/build.js');
   const { status } = spawnSync(process.execPath, [script, ...tools], { stdio: 'inherit' });
   if (status !== 0) refuse('a program that the tests need could not be installed; the output above says why');
 }

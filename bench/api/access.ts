@@ -4,8 +4,8 @@
  * comparison to kube-apiserver. The environment variables `BINDINGS`, `DEFINITIONS` and `LISTS` override the default
  * sizes.
  */
-import type { Teardown } from '#e2e/support/cluster.js';
-import { withScope } from '#e2e/support/scope.js';
+import type { Teardown } from '#support/cluster.js';
+import { withScope } from '#support/scope.js';
 import { pairwiseRatios, summarizeSamples } from '../statistics.ts';
 import { measureDefinitionSpread, measureRightsSpread, measureStart } from './changes.ts';
 import type { Connection } from './connection.ts';

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { type Subject, makeCertificate } from '@flotilla/base/certificate';
-import type { Cluster } from '#e2e/support/cluster.js';
+import type { Cluster } from '#support/cluster.js';
 
 export type Tls = Readonly<Record<'ca' | 'cert' | 'key', Buffer>>;
 

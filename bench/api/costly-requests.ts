@@ -2,8 +2,15 @@
  * Defines the requests that take the API server the most CPU time relative to their size. Each is filled with the
  * shortest possible items that still trigger defaulting, field ownership tracking or validation errors.
  */
-import { grownKind } from '#growth/apiserver/custom-kind.js';
-import { type KnownCase, keyed, knownCases, many, objectWith, podWith } from '#growth/apiserver/known-cases.js';
+import { grownKind } from '#integration/growth/apiserver/custom-kind.js';
+import {
+  type KnownCase,
+  keyed,
+  knownCases,
+  many,
+  objectWith,
+  podWith,
+} from '#integration/growth/apiserver/known-cases.js';
 import { type Kind, type KubeObject, configMaps, networkPolicies, pods, services } from '@flotilla/api';
 
 export interface CostlyRequest extends KnownCase {

@@ -6,8 +6,8 @@
 import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { longTimeouts, smallCluster, startCluster } from '#e2e/support/cluster.js';
-import { withScope } from '#e2e/support/scope.js';
+import { longTimeouts, smallCluster, startCluster } from '#support/cluster.js';
+import { withScope } from '#support/scope.js';
 import type { Benchmark } from '../benchmark.ts';
 import { Samples } from '../samples.ts';
 import type { Figure } from './grpc-client.ts';

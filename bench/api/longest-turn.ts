@@ -7,8 +7,8 @@
  */
 import { readFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
-import { startTrial } from '#growth/apiserver/operations.js';
-import { type Call, type GrowthServer, startGrowthServer } from '#growth/apiserver/server.js';
+import { startTrial } from '#integration/growth/apiserver/operations.js';
+import { type Call, type GrowthServer, startGrowthServer } from '#integration/growth/apiserver/server.js';
 import { limitRanges, resourceQuotas } from '@flotilla/api';
 import { type CostlyRequest, costlyRequests, ordinaryPod } from './costly-requests.ts';
 

@@ -5,9 +5,9 @@
  * managed fields, validation and authorization are enabled on both servers.
  */
 import { loadavg } from 'node:os';
-import type { Teardown } from '#e2e/support/cluster.js';
-import { endWithScopes, withScope } from '#e2e/support/scope.js';
-import { programPath } from '#tools/programs.js';
+import type { Teardown } from '#support/cluster.js';
+import { endWithScopes, withScope } from '#support/scope.js';
+import { programPath } from '#support/programs.js';
 import { enterOwnNetwork } from '../kubernetes/control-planes.ts';
 import { describeMachine } from '../report.ts';
 import { pairwiseRatios, summarizeSamples } from '../statistics.ts';

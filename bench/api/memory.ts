@@ -2,7 +2,7 @@
  * Measures the resident memory of API servers that store many objects. Each measurement uses freshly started servers
  * and is taken right after the last write.
  */
-import { withScope } from '#e2e/support/scope.js';
+import { withScope } from '#support/scope.js';
 import { readProcessMemory } from '../proc.ts';
 import { checked, fill } from './load.ts';
 import { type ApiSide, startSides } from './sides.ts';

@@ -3,7 +3,7 @@
  * provides connections to each API server.
  */
 import type { Subject } from '@flotilla/base/certificate';
-import { type Cluster, type Teardown, startCluster } from '#e2e/support/cluster.js';
+import { type Cluster, type Teardown, startCluster } from '#support/cluster.js';
 import { type Tls, readClientTls } from './client-tls.ts';
 import { Connection } from './connection.ts';
 

@@ -6,7 +6,7 @@
 import type { ConnectionOptions } from 'node:tls';
 import type { Subject } from '@flotilla/base/certificate';
 import { until } from '@flotilla/base/test/support/until';
-import { type Teardown, startCluster } from '#e2e/support/cluster.js';
+import { type Teardown, startCluster } from '#support/cluster.js';
 import { readConnectionOptions, startKubernetes } from '../kubernetes/control-planes.ts';
 import { readClientTls } from './client-tls.ts';
 import { Connection, openWatch } from './connection.ts';

@@ -6,7 +6,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { type KubeObject, leases, namespaces, serviceAccounts } from '@flotilla/api';
 import type { WatchEvent } from '@flotilla/api-client';
-import { withScope } from '#e2e/support/scope.js';
+import { withScope } from '#support/scope.js';
 import type { Benchmark } from '../benchmark.ts';
 import { Samples } from '../samples.ts';
 import { startSimulatedCluster } from './simulated-cluster.ts';

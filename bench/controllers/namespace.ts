@@ -4,7 +4,7 @@
  */
 import { configMaps, namespaces } from '@flotilla/api';
 import { until } from '@flotilla/base/test/support/until';
-import { withScope } from '#e2e/support/scope.js';
+import { withScope } from '#support/scope.js';
 import type { Benchmark } from '../benchmark.ts';
 import { callAll } from '../kubernetes/workloads.ts';
 import { numbered } from '../scheduler/copies.ts';

@@ -23,9 +23,9 @@ import { type TaskGroup, createTaskGroup } from '@flotilla/base';
 import { makeCertificate } from '@flotilla/base/certificate';
 import { until } from '@flotilla/base/test/support/until';
 import { startSimulatedNodes } from '@flotilla/simulated-nodes';
-import { type Cluster, type Teardown, startCluster } from '#e2e/support/cluster.js';
-import { adminClient, pollApi } from '#e2e/support/objects.js';
-import { withScope } from '#e2e/support/scope.js';
+import { type Cluster, type Teardown, startCluster } from '#support/cluster.js';
+import { adminClient, pollApi } from '#support/objects.js';
+import { withScope } from '#support/scope.js';
 import type { Benchmark } from '../benchmark.ts';
 import { Samples } from '../samples.ts';
 

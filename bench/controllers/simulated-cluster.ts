@@ -5,7 +5,7 @@
 import { nodes } from '@flotilla/api';
 import { type ApiClient, createApiClient, loadKubeconfig } from '@flotilla/api-client';
 import { until } from '@flotilla/base/test/support/until';
-import { type Cluster, type Teardown, flotillaCommand, smallCluster, startCluster } from '#e2e/support/cluster.js';
+import { type Cluster, type Teardown, flotillaCommand, smallCluster, startCluster } from '#support/cluster.js';
 import { startProgram } from '../kubernetes/control-planes.ts';
 
 const zone = 'simulated';

@@ -4,10 +4,10 @@
  * of the same pod. `SITES=laptop` or `SITES=machines` measures only that cluster.
  */
 import { existsSync } from 'node:fs';
-import { withScope } from '#e2e/support/scope.js';
-import { missingTools } from '#e2e/support/tools.js';
-import { hostsMissing, openHosts } from '#hosts/hosts.js';
-import { addOnProgram } from '#tools/programs.js';
+import { withScope } from '#support/scope.js';
+import { missingTools } from '#support/tools.js';
+import { hostsMissing, openHosts } from '#support/hosts/hosts.js';
+import { addOnProgram } from '#support/programs.js';
 import type { Benchmark, BenchmarkContext, Row } from '../benchmark.ts';
 import { Samples } from '../samples.ts';
 import { type Endpoint, measureDownload, measureRequestRate, untilServes } from './load.ts';

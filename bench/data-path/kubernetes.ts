@@ -4,10 +4,10 @@
  */
 import { join } from 'node:path';
 import { kubectlOn } from '#e2e/machines/web-workload.js';
-import type { Teardown } from '#e2e/support/cluster.js';
-import { busyboxImage } from '#hosts/containers.js';
-import { allReal, withoutAddOns } from '#swap/cells.js';
-import { startMixedCluster, workerName } from '#swap/cluster.js';
+import type { Teardown } from '#support/cluster.js';
+import { busyboxImage } from '#support/hosts/containers.js';
+import { allReal, withoutAddOns } from '#differential/swap/cells.js';
+import { startMixedCluster, workerName } from '#differential/swap/cluster.js';
 import { type Site, nginxPod, writeFiles } from './site.ts';
 
 /** The fields of a `Site` (a benchmarked Flotilla cluster) that also apply to an upstream Kubernetes cluster. */

@@ -3,7 +3,7 @@
  * They exit when the cluster's simulated hosts are shut down.
  */
 import { writeFileSync } from 'node:fs';
-import { addOnProgram } from '#tools/programs.js';
+import { addOnProgram } from '#support/programs.js';
 import type { Endpoint } from './load.ts';
 import { nginxConfig } from './nginx.ts';
 import { type Site, ingressHost, podPort } from './site.ts';

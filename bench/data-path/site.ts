@@ -8,9 +8,9 @@ import type { RunningCluster } from '@flotilla/cluster';
 import { makeCertificate } from '@flotilla/base/certificate';
 import { printedJoinString, startMachine, stateDirectory } from '#e2e/machines/machines.js';
 import { type Kubectl, kubectlOn } from '#e2e/machines/web-workload.js';
-import type { Commands } from '#hosts/commands.js';
-import type { Host } from '#hosts/host.js';
-import type { Hosts } from '#hosts/hosts.js';
+import type { Commands } from '#support/hosts/commands.js';
+import type { Host } from '#support/hosts/host.js';
+import type { Hosts } from '#support/hosts/hosts.js';
 import { nginxConfig } from './nginx.ts';
 
 export const ingressHost = 'shop.localhost';

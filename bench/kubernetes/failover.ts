@@ -8,7 +8,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { type Service, deployments, isReady, leases, namespaces, pods, services } from '@flotilla/api';
 import { type ApiClient, createApiClient, createLeaderElector, loadKubeconfig } from '@flotilla/api-client';
 import { createEtcdClient } from '@flotilla/store-client';
-import type { Cluster } from '#e2e/support/cluster.js';
+import type { Cluster } from '#support/cluster.js';
 import { readCpuSeconds, readProcessMemory } from '../proc.ts';
 import { type ControlPlane, leaseSeconds, startFlotilla } from './control-planes.ts';
 import { modelNamespace, readModel, storeCopy } from './copied-namespaces.ts';

@@ -8,7 +8,7 @@ import { deployments, leases, namespaces, nodes, pods } from '@flotilla/api';
 import { type ApiClient, isExpired, keyOf } from '@flotilla/api-client';
 import { errorMessageOf } from '@flotilla/base';
 import { createEtcdClient } from '@flotilla/store-client';
-import type { Cluster } from '#e2e/support/cluster.js';
+import type { Cluster } from '#support/cluster.js';
 import { Connection } from '../api/connection.ts';
 import { checked } from '../api/load.ts';
 import { untilWhole } from '../members.ts';

@@ -5,8 +5,8 @@
 import { existsSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { errorMessageOf } from '@flotilla/base';
-import { endWithScopes, withScope } from '#e2e/support/scope.js';
-import { programPath } from '#tools/programs.js';
+import { endWithScopes, withScope } from '#support/scope.js';
+import { programPath } from '#support/programs.js';
 import { describeMachine } from '../report.ts';
 import { configMaps } from './configmaps.ts';
 import { type Side, enterOwnNetwork } from './control-planes.ts';

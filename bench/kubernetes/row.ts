@@ -3,7 +3,7 @@
  * limits.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Teardown } from '#e2e/support/cluster.js';
+import type { Teardown } from '#support/cluster.js';
 import type { Goal } from '../benchmark.ts';
 import type { Side } from './control-planes.ts';
 import type { ProcessUsage } from './usage.ts';

@@ -3,7 +3,7 @@
  * scheduler always uses our API server. kube-scheduler is measured twice: with our API server, which compares the
  * schedulers alone, and with kube-apiserver on etcd.
  */
-import { withScope } from '#e2e/support/scope.js';
+import { withScope } from '#support/scope.js';
 import { type Server, measure, resized } from '../scheduler/run.ts';
 import { workloads } from '../scheduler/workloads.ts';
 import { type Quantity, type Row, type Turn, atLeast } from './row.ts';

@@ -16,7 +16,7 @@ import {
 } from '@flotilla/api-client';
 import { createTaskGroup } from '@flotilla/base';
 import { createEtcdClient, prefixRange } from '@flotilla/store-client';
-import { type Teardown, flotillaCommand } from '#e2e/support/cluster.js';
+import { type Teardown, flotillaCommand } from '#support/cluster.js';
 import { type ControlPlane, type Program, startProgram } from './control-planes.ts';
 import { type Turn, reach } from './row.ts';
 import type { Process } from './usage.ts';

@@ -12,7 +12,7 @@ import { seededRandomness } from '@flotilla/base';
 import { type Packer, compact, createSchedulerPacker, loadProfiles, buildSnapshot } from '@flotilla/scheduler';
 import { parse } from 'yaml';
 import { realPacker } from './real-packer.ts';
-import { endWithScopes } from '#e2e/support/scope.js';
+import { endWithScopes } from '#support/scope.js';
 
 const packingFile = fileURLToPath(new URL('../../../cluster-configs/schedulers/packing.yaml', import.meta.url));
 const say = (line: string): void => void process.stdout.write(`${line}\n`);

@@ -8,7 +8,7 @@
  * checked against the goals nor saved.
  */
 import { errorMessageOf } from '@flotilla/base';
-import { endWithScopes, withScope } from '#e2e/support/scope.js';
+import { endWithScopes, withScope } from '#support/scope.js';
 import { type Machine, describeMachine } from '../report.ts';
 import { openResultsFile } from '../results-file.ts';
 import { type Measured, measure, resized } from './run.ts';

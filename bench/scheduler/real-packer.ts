@@ -11,8 +11,8 @@ import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Packer } from '@flotilla/scheduler';
-import { withScope } from '#e2e/support/scope.js';
-import { kubernetesProgram } from '#tools/programs.js';
+import { withScope } from '#support/scope.js';
+import { kubernetesProgram } from '#support/programs.js';
 
 /**
  * Returns a Packer that runs kube-scheduler.

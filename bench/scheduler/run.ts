@@ -10,7 +10,7 @@ import { type Pod, pods } from '@flotilla/api';
 import { type ApiClient, bindPod, createApiClient, isNotFound, loadKubeconfig } from '@flotilla/api-client';
 import { until } from '@flotilla/base/test/support/until';
 import { createEtcdClient } from '@flotilla/store-client';
-import type { Teardown } from '#e2e/support/cluster.js';
+import type { Teardown } from '#support/cluster.js';
 import { type ControlPlane, type Side, startFlotilla, startKubernetes } from '../kubernetes/control-planes.ts';
 import { secondsSince } from '../kubernetes/row.ts';
 import { readCpuSeconds, peakRssMiB } from '../proc.ts';

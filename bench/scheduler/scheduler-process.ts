@@ -3,8 +3,8 @@
  * a scheduler.
  */
 import { until } from '@flotilla/base/test/support/until';
-import { type Teardown, flotillaCommand } from '#e2e/support/cluster.js';
-import { kubernetesProgram } from '#tools/programs.js';
+import { type Teardown, flotillaCommand } from '#support/cluster.js';
+import { kubernetesProgram } from '#support/programs.js';
 import { type Program, type Side, bestComponentFlags, startProgram } from '../kubernetes/control-planes.ts';
 
 export interface SchedulerProcess extends Program {

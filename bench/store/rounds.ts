@@ -3,8 +3,8 @@
  * invalid, the reason is printed and the round is repeated.
  */
 import { errorMessageOf } from '@flotilla/base';
-import type { Teardown } from '#e2e/support/cluster.js';
-import { withScope } from '#e2e/support/scope.js';
+import type { Teardown } from '#support/cluster.js';
+import { withScope } from '#support/scope.js';
 import { deferred } from './load/lean-client.ts';
 import type { SideName, StoreRow } from './row.ts';
 import { type Side, findLeader, sideNames } from './sides.ts';

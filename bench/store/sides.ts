@@ -4,7 +4,7 @@
  * nothing, whereas pausing its processes would trigger an election when they resume.
  */
 import { type EtcdClient, createEtcdClient } from '@flotilla/store-client';
-import type { Teardown } from '#e2e/support/cluster.js';
+import type { Teardown } from '#support/cluster.js';
 import { type MemberCommand, type Store, etcd, flotillaStore, startMembers, untilWhole } from '../members.ts';
 import type { SideName } from './row.ts';
 

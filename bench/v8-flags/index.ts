@@ -5,7 +5,7 @@
  * The environment variables `FLAGS` and `WORKLOADS` are regular expressions that select a subset.
  */
 import { fileURLToPath } from 'node:url';
-import { withScope } from '#e2e/support/scope.js';
+import { withScope } from '#support/scope.js';
 import type { Benchmark, Row } from '../benchmark.ts';
 import { Samples } from '../samples.ts';
 import { type Figure, type Workload, controlPlaneRollout, kubeletBurst, puts } from './workloads.ts';

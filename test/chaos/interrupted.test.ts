@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
-import { childProcesses } from '../e2e/support/processes.ts';
+import { childProcesses } from '../support/processes.ts';
 import { namespacesMissing } from './namespaces.ts';
 
 const program = fileURLToPath(new URL('main.js', import.meta.url));

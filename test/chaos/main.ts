@@ -7,7 +7,7 @@
  * - `NAMESPACES`: which rounds run in network namespaces, `all` or `none`. Default: every fourth round, if the machine
  *   supports it.
  */
-import { endWithScopes, withScope } from '../e2e/support/scope.ts';
+import { endWithScopes, withScope } from '../support/scope.ts';
 import { happenings } from './faults/counts.ts';
 import { namespacesMissing } from './namespaces.ts';
 import { runRolling } from './rolling.ts';

@@ -2,7 +2,7 @@
  * The child process that runs one chaos round in network namespaces. It has its own network namespace, and exits when
  * its parent does.
  */
-import { endWithScopes, withScope } from '../e2e/support/scope.ts';
+import { endWithScopes, withScope } from '../support/scope.ts';
 import { NamespaceNetwork } from './network/namespace-network.ts';
 import type { NamespaceNews } from './namespaces.ts';
 import { type RoundOptions, runRound } from './round.ts';

@@ -5,9 +5,9 @@
 import type { Pod } from '@flotilla/api';
 import { seededRandomness } from '@flotilla/base';
 import { until } from '@flotilla/base/test/support/until';
-import { type Cluster, type Teardown, exampleManifest, startCluster } from '../e2e/support/cluster.ts';
-import { isReady, readLeaseHolder, leadingStore, listPods, untilReady } from '../e2e/support/objects.ts';
-import { watchPods } from '../e2e/support/pod-history.ts';
+import { type Cluster, type Teardown, exampleManifest, startCluster } from '../support/cluster.ts';
+import { isReady, readLeaseHolder, leadingStore, listPods, untilReady } from '../support/objects.ts';
+import { watchPods } from '../support/pod-history.ts';
 import { pause } from './pause.ts';
 
 export interface RollingOptions {

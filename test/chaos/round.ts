@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { seededRandomness } from '@flotilla/base';
 import { clampInteger } from '@flotilla/wire';
-import type { Teardown } from '../e2e/support/cluster.ts';
+import type { Teardown } from '../support/cluster.ts';
 import { openClient } from './clients/callers.ts';
 import { type ChangeName, Counts, type Happening, changeNames, happenings } from './faults/counts.ts';
 import { startCrowd } from './clients/clients.ts';

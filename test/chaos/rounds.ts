@@ -1,6 +1,6 @@
 /** Runs chaos rounds with three or five store members until the given time is up. */
-import type { Teardown } from '../e2e/support/cluster.ts';
-import { withScope } from '../e2e/support/scope.ts';
+import type { Teardown } from '../support/cluster.ts';
+import { withScope } from '../support/scope.ts';
 import type { Happening } from './faults/counts.ts';
 import { startNamespaceRound } from './namespaces.ts';
 import { ProxyNetwork } from './network/proxy-network.ts';

@@ -4,8 +4,8 @@ import { Readable } from 'node:stream';
 import type { RpcServerOptions } from '@flotilla/wire';
 import { serve } from '@flotilla/wire/test/support/rpc-fixture';
 import t from 'tap';
-import { runCommand } from '../e2e/support/cluster.ts';
-import { programPath, skipWithout } from '../tools/programs.ts';
+import { runCommand } from '../support/cluster.ts';
+import { programPath, skipWithout } from '../support/programs.ts';
 
 /**
  * Handles h2spec's requests, which are plain HTTP and which h2spec often resets. h2spec needs a response body of at

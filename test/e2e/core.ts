@@ -1,9 +1,9 @@
 /** The core of Flotilla with real processes. It needs no root, no sandbox and no other program. */
 import { join } from 'node:path';
 import type { Test } from 'tap';
-import { exampleManifest, flotillaCommand, startCluster } from './support/cluster.ts';
-import { untilLed, untilReady } from './support/objects.ts';
-import { root } from './support/readme.ts';
+import { exampleManifest, flotillaCommand, startCluster } from '../support/cluster.ts';
+import { untilLed, untilReady } from '../support/objects.ts';
+import { root } from '../support/readme.ts';
 
 /** Runs a replicated cluster on the Node binary `node`, uses it, and kills each of its leaders. */
 export async function testCore(t: Test, node: string): Promise<void> {

@@ -8,8 +8,8 @@ import { testLeaderFailover } from './failover/leader-failover.ts';
 import { testNodeKilled } from './failover/node-killed.ts';
 import { testIdle } from './lifecycle/idle.ts';
 import { testStoreAccess } from './security/store-access.ts';
-import { startCluster } from './support/cluster.ts';
-import { missingTools } from './support/tools.ts';
+import { startCluster } from '../support/cluster.ts';
+import { missingTools } from '../support/tools.ts';
 
 t.test(
   'a cluster with the default configuration stays quiet when idle, and survives the loss of each component',

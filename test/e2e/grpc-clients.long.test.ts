@@ -4,9 +4,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import t from 'tap';
-import { programPath, skipWithout } from '../tools/programs.ts';
-import { type Output, runCommand, startCluster } from './support/cluster.ts';
-import { kubectlOutput } from './support/objects.ts';
+import { programPath, skipWithout } from '../support/programs.ts';
+import { type Output, runCommand, startCluster } from '../support/cluster.ts';
+import { kubectlOutput } from '../support/objects.ts';
 
 const root = fileURLToPath(new URL('../../', import.meta.url));
 const guide = readFileSync(join(root, 'docs/guides/grpc-clients.md'), 'utf8');

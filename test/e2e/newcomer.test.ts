@@ -9,11 +9,11 @@ import { fileURLToPath } from 'node:url';
 import type { CertificateSigningRequest, Node } from '@flotilla/api';
 import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
-import { exampleManifest, startCluster } from './support/cluster.ts';
-import { fetchText, serviceUrl, untilReady } from './support/objects.ts';
-import { isAlive } from './support/processes.ts';
-import { commandsUnder, project, readme, waitIfAsked } from './support/readme.ts';
-import { missingTools } from './support/tools.ts';
+import { exampleManifest, startCluster } from '../support/cluster.ts';
+import { fetchText, serviceUrl, untilReady } from '../support/objects.ts';
+import { isAlive } from '../support/processes.ts';
+import { commandsUnder, project, readme, waitIfAsked } from '../support/readme.ts';
+import { missingTools } from '../support/tools.ts';
 
 t.test(
   'the walkthroughs in the README and docs/running.md work as written',
@@ -121,7 +121,7 @@ t.test(
     await t.test(
       "after kubectl certificate approve, the cluster's CA issues the requested user certificate",
       async (t) => {
-        const manifest = fileURLToPath(new URL('../../test/fixtures/signing-request.yaml', import.meta.url));
+        const manifest = fileURLToPath(new URL('../../test/support/fixtures/signing-request.yaml', import.meta.url));
         await cluster.kubectl('create', '-f', manifest);
         const { stderr } = await cluster.kubectl('certificate', 'approve', 'jane');
         t.equal(stderr, '');

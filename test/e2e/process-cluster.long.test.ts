@@ -4,8 +4,8 @@
  */
 import t from 'tap';
 import { testHandshakes } from './security/handshakes.ts';
-import { longTimeouts, smallCluster, startCluster } from './support/cluster.ts';
-import { missingTools } from './support/tools.ts';
+import { longTimeouts, smallCluster, startCluster } from '../support/cluster.ts';
+import { missingTools } from '../support/tools.ts';
 import { testAddons } from './workloads/addons.ts';
 import { testAutoscaler } from './workloads/autoscaler.ts';
 import { testCapacity } from './workloads/capacity.ts';

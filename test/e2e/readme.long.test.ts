@@ -8,12 +8,12 @@ import { join } from 'node:path';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
-import { sourceFile } from '../hosts/commands.ts';
-import { hostsMissing, openHosts } from '../hosts/hosts.ts';
-import { flotillaCommand, runCommand } from './support/cluster.ts';
-import { commandsUnder, project, readme, root } from './support/readme.ts';
-import { give, unprivilegedUser } from './support/unprivileged.ts';
-import { missingTools } from './support/tools.ts';
+import { sourceFile } from '../support/hosts/commands.ts';
+import { hostsMissing, openHosts } from '../support/hosts/hosts.ts';
+import { flotillaCommand, runCommand } from '../support/cluster.ts';
+import { commandsUnder, project, readme, root } from '../support/readme.ts';
+import { give, unprivilegedUser } from '../support/unprivileged.ts';
+import { missingTools } from '../support/tools.ts';
 
 t.test('the README has fewer than 1,100 words, and docs/README.md links to every page of the docs', async (t) => {
   t.ok(readme.split(/\s+/).length < 1100);

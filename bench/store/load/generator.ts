@@ -8,7 +8,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { Teardown } from '#e2e/support/cluster.js';
+import type { Teardown } from '#support/cluster.js';
 import { type LoadResult, type LoadShape, runH2load } from './h2load.ts';
 import { keyAt, rotateKeys } from './key-rotation.ts';
 import { callLean, connectLean } from './lean-client.ts';

@@ -8,7 +8,7 @@
  * sampled during compactions. Latency is measured from the time at which a call was scheduled to be sent.
  */
 import { setTimeout as delay } from 'node:timers/promises';
-import type { Teardown } from '#e2e/support/cluster.js';
+import type { Teardown } from '#support/cluster.js';
 import { keyAt } from '../load/key-rotation.ts';
 import { type LeanConnection, callLean, connectLean } from '../load/lean-client.ts';
 import { paths, putFrame, rangeFrame } from '../load/messages.ts';

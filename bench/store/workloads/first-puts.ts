@@ -2,7 +2,7 @@
  * Measures the first sequential puts after a store has started, which is the performance that a test, a script or a new
  * deployment sees. At that point V8 has not yet optimized the code of Flotilla's members.
  */
-import { withScope } from '#e2e/support/scope.js';
+import { withScope } from '#support/scope.js';
 import { keyAt } from '../load/key-rotation.ts';
 import { callLean, connectLean } from '../load/lean-client.ts';
 import { paths, putFrame } from '../load/messages.ts';

@@ -4,7 +4,7 @@
  */
 import { type Subject, strikeInRounds } from '../../failover.ts';
 import { startMembers } from '../../members.ts';
-import { withScope } from '#e2e/support/scope.js';
+import { withScope } from '#support/scope.js';
 import type { SideName, StoreBenchmark, StoreRow } from '../row.ts';
 import { sideNames } from '../sides.ts';
 

@@ -4,7 +4,7 @@
  * stream per renewal, as clients that renew only occasionally do; and a new stream per renewal through a follower. Each
  * response must have the requested lease ID and a positive TTL.
  */
-import { withScope } from '#e2e/support/scope.js';
+import { withScope } from '#support/scope.js';
 import { type LeanConnection, connectLean } from '../load/lean-client.ts';
 import { FieldReader, keepAliveFrame, paths } from '../load/messages.ts';
 import type { StoreBenchmark, StoreRow } from '../row.ts';

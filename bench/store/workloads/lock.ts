@@ -2,7 +2,7 @@
  * Benchmarks transactions under the lock service with a single client. Each transaction is four sequential calls:
  * acquire a lock, read a key, put the key if it still exists, and release the lock.
  */
-import { withScope } from '#e2e/support/scope.js';
+import { withScope } from '#support/scope.js';
 import { keyAt } from '../load/key-rotation.ts';
 import { type LeanConnection, callLean, connectLean } from '../load/lean-client.ts';
 import {

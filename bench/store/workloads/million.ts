@@ -8,7 +8,7 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { createEtcdClient } from '@flotilla/store-client';
-import type { Teardown } from '#e2e/support/cluster.js';
+import type { Teardown } from '#support/cluster.js';
 import { readProcessMemory } from '../../proc.ts';
 import { keyCount, loadMillion, prefix, prefixEnd } from '../load/million-keys.ts';
 import type { SideName, StoreBenchmark } from '../row.ts';

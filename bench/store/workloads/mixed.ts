@@ -3,8 +3,8 @@
  * ten connections, spread over all members. It uses `lean-client.ts` because h2load cannot mix request types. Every
  * response must have status OK and contain a message, and the revision must rise by the number of puts.
  */
-import type { Teardown } from '#e2e/support/cluster.js';
-import { withScope } from '#e2e/support/scope.js';
+import type { Teardown } from '#support/cluster.js';
+import { withScope } from '#support/scope.js';
 import { keyAt, keyPrefix, keySpace } from '../load/key-rotation.ts';
 import { type LeanConnection, connectLean } from '../load/lean-client.ts';
 import { findKeyOffsets, paths, putFrame, rangeFrame } from '../load/messages.ts';

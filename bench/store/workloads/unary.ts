@@ -1,8 +1,8 @@
 /**
  * Runs the benchmarks of unary gRPC calls. h2load sends all calls to the leader of a store that contains 10,000 keys.
  */
-import type { Teardown } from '#e2e/support/cluster.js';
-import { withScope } from '#e2e/support/scope.js';
+import type { Teardown } from '#support/cluster.js';
+import { withScope } from '#support/scope.js';
 import { type UnaryRow, openGenerator } from '../load/generator.ts';
 import { fill } from '../load/preload.ts';
 import type { StoreBenchmark, StoreContext, StoreRow } from '../row.ts';

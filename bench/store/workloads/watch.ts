@@ -8,8 +8,8 @@
  * consecutive revisions; a gap, a duplicate or a missing event invalidates the round.
  */
 import { errorMessageOf } from '@flotilla/base';
-import type { Teardown } from '#e2e/support/cluster.js';
-import { withScope } from '#e2e/support/scope.js';
+import type { Teardown } from '#support/cluster.js';
+import { withScope } from '#support/scope.js';
 import { keyAt, keyPrefix, keyPrefixEnd, keySpace } from '../load/key-rotation.ts';
 import { type LeanConnection, callLean, connectLean, deferred } from '../load/lean-client.ts';
 import { FieldReader, paths, putFrame, watchFrame } from '../load/messages.ts';

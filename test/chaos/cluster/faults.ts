@@ -6,7 +6,7 @@ import { rmSync, writeFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 import { seededRandomness } from '@flotilla/base';
 import { until } from '@flotilla/base/test/support/until';
-import type { Daemon } from '../../hosts/commands.ts';
+import type { Daemon } from '../../support/hosts/commands.ts';
 import { type ChaosMachine, type Fleet, joinAll, tokenFor } from './fleet.ts';
 import { beginOutage, boot, cutPower } from './outages.ts';
 import { type Disaster, type Interruption, type Outage, type Plan, type Replacement, planRound } from './plan.ts';

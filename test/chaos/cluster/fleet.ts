@@ -7,9 +7,9 @@ import { join } from 'node:path';
 import type { ApiClient } from '@flotilla/api-client';
 import { assert } from '@flotilla/base';
 import { stateDirectory } from '../../e2e/machines/machines.ts';
-import type { Daemon } from '../../hosts/commands.ts';
-import type { Host } from '../../hosts/host.ts';
-import type { Hosts } from '../../hosts/hosts.ts';
+import type { Daemon } from '../../support/hosts/commands.ts';
+import type { Host } from '../../support/hosts/host.ts';
+import type { Hosts } from '../../support/hosts/hosts.ts';
 
 export const runtimes = ['sandbox', 'containerd'] as const;
 export type Runtime = (typeof runtimes)[number];

@@ -3,7 +3,7 @@
  * consecutive seeds starting at `SEED`, or one round for each seed in the comma-separated list `SEEDS`. `RUNTIME` is
  * `sandbox` or `containerd`. A seed determines the faults, but not their exact timing.
  */
-import { endWithScopes } from '../../e2e/support/scope.ts';
+import { endWithScopes } from '../../support/scope.ts';
 import { runtimes } from './fleet.ts';
 import { faultKinds } from './plan.ts';
 import { chaosMissing, runRounds } from './rounds.ts';

@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { RunningCluster } from '@flotilla/cluster';
 import { stateDirectory } from '../../e2e/machines/machines.ts';
-import type { Heal } from '../../hosts/network.ts';
+import type { Heal } from '../../support/hosts/network.ts';
 import type { ChaosMachine, Fleet } from './fleet.ts';
 import type { Component, Outage } from './plan.ts';
 

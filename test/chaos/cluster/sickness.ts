@@ -5,9 +5,9 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Finding, FindingCode } from '@flotilla/api';
 import { flushAndBreakNft } from '../../e2e/security/pod-links/attacks.ts';
-import type { Host } from '../../hosts/host.ts';
-import type { Hosts } from '../../hosts/hosts.ts';
-import type { Heal } from '../../hosts/network.ts';
+import type { Host } from '../../support/hosts/host.ts';
+import type { Hosts } from '../../support/hosts/hosts.ts';
+import type { Heal } from '../../support/hosts/network.ts';
 
 export type Sickness = { readonly machine: string } & (
   | { readonly kind: 'slow' | 'full' | 'flush' }

@@ -7,7 +7,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { assert } from '@flotilla/base';
 import { timeoutMs, until } from '@flotilla/base/test/support/until';
 import { namespace } from '../../e2e/machines/web-workload.ts';
-import type { Daemon } from '../../hosts/commands.ts';
+import type { Daemon } from '../../support/hosts/commands.ts';
 import { type Database, databaseClaim } from './database.ts';
 import { type ChaosMachine, type Fleet, joinAll } from './fleet.ts';
 import { beginOutage, boot } from './outages.ts';

@@ -16,7 +16,7 @@ import {
 import { timeoutSignal } from '@flotilla/base';
 import { stateDirectory } from '../../e2e/machines/machines.ts';
 import { kubectlOn, namespace } from '../../e2e/machines/web-workload.ts';
-import type { Teardown } from '../../e2e/support/cluster.ts';
+import type { Teardown } from '../../support/cluster.ts';
 import type { ChaosMachine, Fleet } from './fleet.ts';
 import { type Term, type Write, deposedWrites, lostWrites } from './history.ts';
 

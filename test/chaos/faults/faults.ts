@@ -4,7 +4,7 @@
  */
 import { cp, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { findContentEnd, cut, deletion, filesUnder, flip } from '../../corruption/damage.ts';
+import { findContentEnd, cut, deletion, filesUnder, flip } from '../../integration/corruption/damage.ts';
 import type { CableFaults } from '../network/network.ts';
 import { pause } from '../pause.ts';
 import type { Stage } from '../testbed/testbed.ts';

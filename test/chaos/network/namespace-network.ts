@@ -12,7 +12,7 @@ import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { flotillaCommand } from '../../e2e/support/cluster.ts';
+import { flotillaCommand } from '../../support/cluster.ts';
 import { type CableFaults, type Link, Links, type Network, type Place } from './network.ts';
 
 const bridge = 'flotilla0';

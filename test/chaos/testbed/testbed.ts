@@ -7,8 +7,13 @@ import { mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { type MemberPlan, type MemberProcess, spawnMember, stopProcess } from '@flotilla/store-server/test/support/cluster';
-import { type Teardown, flotillaCommand } from '../../e2e/support/cluster.ts';
+import {
+  type MemberPlan,
+  type MemberProcess,
+  spawnMember,
+  stopProcess,
+} from '@flotilla/store-server/test/support/cluster';
+import { type Teardown, flotillaCommand } from '../../support/cluster.ts';
 import type { ProcessFaults } from './fault-hooks.ts';
 import type { ChannelTarget, Network, Place } from '../network/network.ts';
 import { type SmallDisk, mountSmallDisk, needsMount } from './small-disk.ts';

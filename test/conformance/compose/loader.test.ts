@@ -10,7 +10,7 @@ import { OperatingError, seededRandomness } from '@flotilla/base';
 import { seed, sized } from '@flotilla/base/test/support/test-run';
 import { canonicalForm, loadProject, selectServices, withoutUnusedResources } from '@flotilla/compose/project';
 import { temporaryDirectory } from '@flotilla/oci/test/support/image-bench';
-import { programPath, skipWithout } from '../../tools/programs.ts';
+import { programPath, skipWithout } from '../../support/programs.ts';
 import { generateProject } from './generated-projects.ts';
 import { type Case, accepted, refused } from './written-projects.ts';
 

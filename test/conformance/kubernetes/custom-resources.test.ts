@@ -5,7 +5,7 @@
 import { env } from 'node:process';
 import { seed } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
-import { skipWithout } from '#tools/programs.js';
+import { skipWithout } from '#support/programs.js';
 import { compareSides } from './custom-resources/compare.ts';
 import { startSides } from './custom-resources/sides.ts';
 

@@ -21,8 +21,8 @@ import {
 import { errorMessageOf, seededRandomness } from '@flotilla/base';
 import { seed as firstSeed } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
-import { type Apimachinery, startApimachinery } from '../../tools/apimachinery.ts';
-import { skipWithout } from '../../tools/programs.ts';
+import { type Apimachinery, startApimachinery } from '../../support/apimachinery.ts';
+import { skipWithout } from '../../support/programs.ts';
 import { randomObjects } from './random-objects.ts';
 
 const skip = skipWithout('apimachinery');

@@ -6,8 +6,8 @@ import { type KubeObject, decode, decodeProtobuf, encodeProtobuf, hasProtobuf, k
 import { seededRandomness } from '@flotilla/base';
 import { seed } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
-import { startApimachinery } from '../../tools/apimachinery.ts';
-import { skipWithout } from '../../tools/programs.ts';
+import { startApimachinery } from '../../support/apimachinery.ts';
+import { skipWithout } from '../../support/programs.ts';
 import { randomObjects } from './random-objects.ts';
 
 const skip = skipWithout('apimachinery');

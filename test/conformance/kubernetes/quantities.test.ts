@@ -7,8 +7,8 @@ import { errorMessageOf } from '@flotilla/base';
 import { seed } from '@flotilla/base/test/support/test-run';
 import fc from 'fast-check';
 import t from 'tap';
-import { type Apimachinery, startApimachinery } from '../../tools/apimachinery.ts';
-import { skipWithout } from '../../tools/programs.ts';
+import { type Apimachinery, startApimachinery } from '../../support/apimachinery.ts';
+import { skipWithout } from '../../support/programs.ts';
 
 const skip = skipWithout('apimachinery');
 const count = 4000;

@@ -6,8 +6,8 @@ import { seed } from '@flotilla/base/test/support/test-run';
 import { applyStrategicMergePatch, deepEqual, deployments, pods } from '@flotilla/api';
 import fc from 'fast-check';
 import t, { type Test } from 'tap';
-import { type Apimachinery, startApimachinery } from '../../tools/apimachinery.ts';
-import { skipWithout } from '../../tools/programs.ts';
+import { type Apimachinery, startApimachinery } from '../../support/apimachinery.ts';
+import { skipWithout } from '../../support/programs.ts';
 import { fields, keyed, list, objects, patches, scalar, enumShape, type Shape } from './shapes.ts';
 
 type Json = Readonly<Record<string, unknown>>;

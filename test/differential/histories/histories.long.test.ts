@@ -5,7 +5,7 @@
  */
 import { fullSizeOnly, seed } from '@flotilla/base/test/support/test-run';
 import t, { type Test } from 'tap';
-import { controlPlaneMissing } from '../../control-plane/control-plane.ts';
+import { controlPlaneMissing } from '../../support/control-plane/control-plane.ts';
 import { type Observation, createTally, readPatterns } from '../accepted.ts';
 import { cases } from './cases.ts';
 import { compareHistories } from './compare.ts';

@@ -32,8 +32,8 @@ import { type ApiClient, type ResourceType, createInformer, withoutManagedFields
 import { createTaskGroup } from '@flotilla/base';
 import { until } from '@flotilla/base/test/support/until';
 import { startSimulatedNodes } from '@flotilla/simulated-nodes';
-import { type Maker, startControlPlane } from '../../control-plane/control-plane.ts';
-import type { Teardown } from '../../e2e/support/cluster.ts';
+import { type Maker, startControlPlane } from '../../support/control-plane/control-plane.ts';
+import type { Teardown } from '../../support/cluster.ts';
 
 export interface Plane {
   readonly client: ApiClient;

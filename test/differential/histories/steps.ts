@@ -2,7 +2,7 @@
 import { type KubeObject, type Pod, events, isFinished, isTerminating, nodes, pods, timestamp } from '@flotilla/api';
 import { type ApiClient, type ResourceType, evictPod } from '@flotilla/api-client';
 import { until } from '@flotilla/base/test/support/until';
-import type { Maker } from '../../control-plane/control-plane.ts';
+import type { Maker } from '../../support/control-plane/control-plane.ts';
 
 export interface Scene {
   readonly maker: Maker;

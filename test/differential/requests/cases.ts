@@ -8,7 +8,7 @@ import { createInterface } from 'node:readline';
 import { pipeline } from 'node:stream/promises';
 import { createGunzip, createGzip } from 'node:zlib';
 import { markHandled } from '@flotilla/base';
-import type { Teardown } from '../../e2e/support/cluster.ts';
+import type { Teardown } from '../../support/cluster.ts';
 import { drawCase } from './draw-case.ts';
 import type { Case } from './exchange.ts';
 import type { Seed } from './seeds.ts';

@@ -4,7 +4,7 @@
  */
 import { randomInt } from 'node:crypto';
 import { type EndStep, endAll } from '@flotilla/base';
-import { controlPlaneMissing } from '../../control-plane/control-plane.ts';
+import { controlPlaneMissing } from '../../support/control-plane/control-plane.ts';
 import { realCases, record, recordedCases } from './cases.ts';
 import { isEffective } from './exchange.ts';
 import { compareCases, describeFindings, formatSummary } from './findings.ts';

@@ -4,7 +4,7 @@
  */
 import { seed, sized } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
-import { controlPlaneMissing } from '../../control-plane/control-plane.ts';
+import { controlPlaneMissing } from '../../support/control-plane/control-plane.ts';
 import { realCases } from './cases.ts';
 import { compareCases, describeFindings, formatSummary } from './findings.ts';
 import { seeds } from './seeds.ts';

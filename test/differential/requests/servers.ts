@@ -2,9 +2,9 @@
 import { timestamp } from '@flotilla/api';
 import { type JsonObject, systemClock } from '@flotilla/base';
 import { until } from '@flotilla/base/test/support/until';
-import { selfSigned, startTestApiServer } from '../../components/api-server.ts';
-import { startControlPlane } from '../../control-plane/control-plane.ts';
-import type { Teardown } from '../../e2e/support/cluster.ts';
+import { selfSigned, startTestApiServer } from '../../integration/components/api-server.ts';
+import { startControlPlane } from '../../support/control-plane/control-plane.ts';
+import type { Teardown } from '../../support/cluster.ts';
 import type { Published } from './draw-edits.ts';
 import { valueAt } from './edits.ts';
 import { type Send, isSuccess, sender } from './exchange.ts';

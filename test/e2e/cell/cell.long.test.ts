@@ -13,9 +13,9 @@ import { shippedConfig } from '@flotilla/cluster';
 import { loadClusterConfig } from '@flotilla/local-cluster';
 import { startSimulatedNodes } from '@flotilla/simulated-nodes';
 import t, { type Test } from 'tap';
-import { type Cluster, type ClusterShape, flotillaCommand, startCluster } from '../support/cluster.ts';
-import { adminClient, kubectlOutput, leadingStore, listPods, pollApi, untilReady } from '../support/objects.ts';
-import { missingTools } from '../support/tools.ts';
+import { type Cluster, type ClusterShape, flotillaCommand, startCluster } from '../../support/cluster.ts';
+import { adminClient, kubectlOutput, leadingStore, listPods, pollApi, untilReady } from '../../support/objects.ts';
+import { missingTools } from '../../support/tools.ts';
 
 const inPackage = (path: string): string => fileURLToPath(new URL(`../../../${path}`, import.meta.url));
 

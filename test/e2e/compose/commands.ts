@@ -7,8 +7,8 @@ import { until } from '@flotilla/base/test/support/until';
 import type { Test } from 'tap';
 import { type LayerEntry, busyboxEntries, packTar } from '@flotilla/oci/test/support/image-bench';
 import { reservePort } from '@flotilla/wire/test/support/reserve-ports';
-import type { Cluster } from '../support/cluster.ts';
-import { kubectlOutput, tryFetchText } from '../support/objects.ts';
+import type { Cluster } from '../../support/cluster.ts';
+import { kubectlOutput, tryFetchText } from '../../support/objects.ts';
 import { type TestProject, loadImages, openProject } from './project.ts';
 
 export async function loadBusybox(cluster: Cluster): Promise<void> {

@@ -7,9 +7,9 @@ import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import { withImageTools } from '@flotilla/oci/test/support/image-bench';
 import { plainUid } from '@flotilla/runtime/test/support/other-users';
 import { whereAllowed } from '@flotilla/runtime/test/support/sandbox-bench';
-import { skipWithout } from '../../tools/programs.ts';
-import { startCluster } from '../support/cluster.ts';
-import { missingTools } from '../support/tools.ts';
+import { skipWithout } from '../../support/programs.ts';
+import { startCluster } from '../../support/cluster.ts';
+import { missingTools } from '../../support/tools.ts';
 import { hasOtherUsers } from '../workloads/images.ts';
 import { postgresVersion } from '../workloads/program-entries.ts';
 import {

@@ -8,8 +8,8 @@ import { until } from '@flotilla/base/test/support/until';
 import type { Test } from 'tap';
 import { busyboxEntries, packTar } from '@flotilla/oci/test/support/image-bench';
 import { reservePort } from '@flotilla/wire/test/support/reserve-ports';
-import type { Cluster } from '../support/cluster.ts';
-import { kubectlOutput } from '../support/objects.ts';
+import type { Cluster } from '../../support/cluster.ts';
+import { kubectlOutput } from '../../support/objects.ts';
 import { loadImages, openProject } from './project.ts';
 
 const idle = 'image: "risk:1", stop_grace_period: 0s, command: [sleep, "3600"]';

@@ -10,9 +10,9 @@ import type { Test } from 'tap';
 import { serviceLabel } from '@flotilla/compose';
 import { type LayerEntry, type RawImage, busyboxEntries, packTar } from '@flotilla/oci/test/support/image-bench';
 import { reservePort } from '@flotilla/wire/test/support/reserve-ports';
-import { programPath } from '../../tools/programs.ts';
-import type { Cluster } from '../support/cluster.ts';
-import { kubectlOutput, tryFetchText } from '../support/objects.ts';
+import { programPath } from '../../support/programs.ts';
+import type { Cluster } from '../../support/cluster.ts';
+import { kubectlOutput, tryFetchText } from '../../support/objects.ts';
 import { filesBelow, postgresEntries, programEntries } from '../workloads/program-entries.ts';
 import { loadImages, openProject } from './project.ts';
 

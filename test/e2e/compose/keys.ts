@@ -6,7 +6,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { until } from '@flotilla/base/test/support/until';
 import type { Test } from 'tap';
-import type { Cluster } from '../support/cluster.ts';
+import type { Cluster } from '../../support/cluster.ts';
 import { type TestProject, openProject } from './project.ts';
 
 /**

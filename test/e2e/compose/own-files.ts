@@ -7,8 +7,8 @@ import { join } from 'node:path';
 import { until } from '@flotilla/base/test/support/until';
 import type { Test } from 'tap';
 import { busyboxEntries, packTar } from '@flotilla/oci/test/support/image-bench';
-import { type Cluster, flotillaCommand, runCommand } from '../support/cluster.ts';
-import { kubectlOutput } from '../support/objects.ts';
+import { type Cluster, flotillaCommand, runCommand } from '../../support/cluster.ts';
+import { kubectlOutput } from '../../support/objects.ts';
 import { type TestProject, loadImages, openProject } from './project.ts';
 
 /**

@@ -8,7 +8,7 @@ import { mkdirSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { until } from '@flotilla/base/test/support/until';
 import { type RawImage, writeImageArchive } from '@flotilla/oci/test/support/image-bench';
-import { type Cluster, type Output, type Teardown, flotillaCommand, runCommand } from '../support/cluster.ts';
+import { type Cluster, type Output, type Teardown, flotillaCommand, runCommand } from '../../support/cluster.ts';
 
 export interface Attached {
   /** Waits until the command's output matches `pattern`. */

@@ -10,8 +10,8 @@ import { createApiClient, loadKubeconfig } from '@flotilla/api-client';
 import { pullOnNodes, readState } from '@flotilla/compose/project';
 import { type LayerEntry, busyboxEntries, openRegistry, packTar } from '@flotilla/oci/test/support/image-bench';
 import { reservePort } from '@flotilla/wire/test/support/reserve-ports';
-import type { Cluster } from '../support/cluster.ts';
-import { kubectlOutput, tryFetchText } from '../support/objects.ts';
+import type { Cluster } from '../../support/cluster.ts';
+import { kubectlOutput, tryFetchText } from '../../support/objects.ts';
 import { type TestProject, loadImages, openProject } from './project.ts';
 
 async function loadTools(cluster: Cluster, version: string): Promise<void> {

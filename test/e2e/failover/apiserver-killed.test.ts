@@ -2,8 +2,8 @@
 import { sized } from '@flotilla/base/test/support/test-run';
 import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
-import { exampleManifest, longTimeouts, startCluster } from '../support/cluster.ts';
-import { readLeaseHolder, untilReady } from '../support/objects.ts';
+import { exampleManifest, longTimeouts, startCluster } from '../../support/cluster.ts';
+import { readLeaseHolder, untilReady } from '../../support/objects.ts';
 
 const elections = ['kube-scheduler', 'kube-controller-manager'];
 

@@ -10,7 +10,7 @@ import { createApiClient, loadKubeconfig, unlessNotFound } from '@flotilla/api-c
 import { until } from '@flotilla/base/test/support/until';
 import { createEtcdClient, prefixRange } from '@flotilla/store-client';
 import t, { type Test } from 'tap';
-import { smallCluster, startCluster } from '../support/cluster.ts';
+import { smallCluster, startCluster } from '../../support/cluster.ts';
 import type { CandidateSettings, Order, Report } from './busy-candidate.ts';
 import { startHoldingProxy } from './holding-proxy.ts';
 

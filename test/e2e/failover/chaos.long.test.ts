@@ -11,8 +11,8 @@ import { createApiClient, createLeaderElector, loadKubeconfig } from '@flotilla/
 import { until } from '@flotilla/base/test/support/until';
 import { createEtcdClient, prefixRange } from '@flotilla/store-client';
 import t from 'tap';
-import { flotillaCommand, startCluster } from '../support/cluster.ts';
-import { unprivilegedUser } from '../support/unprivileged.ts';
+import { flotillaCommand, startCluster } from '../../support/cluster.ts';
+import { unprivilegedUser } from '../../support/unprivileged.ts';
 
 const cluster = await startCluster(t, {
   kubelets: 1,

@@ -16,7 +16,7 @@ import {
 } from '@flotilla/api-client';
 import { createEtcdClient } from '@flotilla/store-client';
 import t from 'tap';
-import { type Cluster, type Teardown, startCluster } from '../support/cluster.ts';
+import { type Cluster, type Teardown, startCluster } from '../../support/cluster.ts';
 import { startHoldingProxy } from './holding-proxy.ts';
 import { mutatedEnvironment } from './mutation.ts';
 

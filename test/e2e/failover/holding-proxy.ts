@@ -4,7 +4,7 @@
  */
 import { once } from 'node:events';
 import { type AddressInfo, type Socket, connect, createServer } from 'node:net';
-import type { Teardown } from '../support/cluster.ts';
+import type { Teardown } from '../../support/cluster.ts';
 
 export interface HoldingProxy {
   /** The address on which the proxy listens, as `host:port`. */

@@ -2,8 +2,8 @@
 import { reportMeasurement } from '@flotilla/base/test/support/measurements';
 import { sized } from '@flotilla/base/test/support/test-run';
 import type { Test } from 'tap';
-import { type Cluster, exampleManifest } from '../support/cluster.ts';
-import { kubectlOutput, untilLed, untilReady } from '../support/objects.ts';
+import { type Cluster, exampleManifest } from '../../support/cluster.ts';
+import { kubectlOutput, untilLed, untilReady } from '../../support/objects.ts';
 
 const elections = { scheduler: 'kube-scheduler', controllers: 'kube-controller-manager' } as const;
 const kills = sized({ small: 1, full: 9 });

@@ -5,10 +5,10 @@ import { seededRandomness } from '@flotilla/base';
 import { seed, sized } from '@flotilla/base/test/support/test-run';
 import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
-import { longTimeouts, startCluster } from '../support/cluster.ts';
-import { kubectlOutput, untilLed, untilReady } from '../support/objects.ts';
-import { watchPods } from '../support/pod-history.ts';
-import { isAlive } from '../support/processes.ts';
+import { longTimeouts, startCluster } from '../../support/cluster.ts';
+import { kubectlOutput, untilLed, untilReady } from '../../support/objects.ts';
+import { watchPods } from '../../support/pod-history.ts';
+import { isAlive } from '../../support/processes.ts';
 
 const kills = sized({ small: 4, full: 200 });
 

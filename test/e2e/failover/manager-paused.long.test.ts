@@ -10,9 +10,9 @@ import { fileURLToPath } from 'node:url';
 import { timeoutMs, until } from '@flotilla/base/test/support/until';
 import { createEtcdClient, prefixRange } from '@flotilla/store-client';
 import t, { type Test } from 'tap';
-import { type Cluster, smallCluster, startCluster } from '../support/cluster.ts';
+import { type Cluster, smallCluster, startCluster } from '../../support/cluster.ts';
 import { startHoldingProxy } from './holding-proxy.ts';
-import { apply, listPods, untilReady } from '../support/objects.ts';
+import { apply, listPods, untilReady } from '../../support/objects.ts';
 import type { Report } from './reporting-manager.ts';
 
 interface Manager {

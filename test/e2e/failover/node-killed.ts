@@ -2,9 +2,9 @@
 import type { Pod } from '@flotilla/api';
 import { until } from '@flotilla/base/test/support/until';
 import type { Test } from 'tap';
-import { type Cluster, exampleManifest } from '../support/cluster.ts';
-import { fetchText, isReady, listPods, pollApi, serviceUrl, tryFetchText, untilReady } from '../support/objects.ts';
-import { childProcesses } from '../support/processes.ts';
+import { type Cluster, exampleManifest } from '../../support/cluster.ts';
+import { fetchText, isReady, listPods, pollApi, serviceUrl, tryFetchText, untilReady } from '../../support/objects.ts';
+import { childProcesses } from '../../support/processes.ts';
 
 export async function testNodeKilled(t: Test, cluster: Cluster): Promise<void> {
   await cluster.kubectl('apply', '-f', exampleManifest);

@@ -8,8 +8,8 @@ import { type Pod, nodes, pods } from '@flotilla/api';
 import { type ApiClient, createApiClient, loadKubeconfig } from '@flotilla/api-client';
 import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
-import { type Teardown, startCluster } from '../support/cluster.ts';
-import { untilLed } from '../support/objects.ts';
+import { type Teardown, startCluster } from '../../support/cluster.ts';
+import { untilLed } from '../../support/objects.ts';
 
 const nodeCount = sized({ small: 8, full: 20 });
 const podsPerNode = 20;
@@ -75,7 +75,14 @@ const podOf = (name: string): Pod => ({
 t.test(
   'no pod is bound twice and no node is overcommitted while the leading scheduler is repeatedly killed or paused',
   async (t) => {
-    const shape = { storeMembers: 1, apiServers: 1, schedulers: 2, controllers: 0, kubelets: 0, runtime: 'process' } as const;
+    const shape = {
+      storeMembers: 1,
+      apiServers: 1,
+      schedulers: 2,
+      controllers: 0,
+      kubelets: 0,
+      runtime: 'process',
+    } as const;
     const cluster = await startCluster(t, { ...shape, electionTtlSeconds: 2 });
     const client = createApiClient({ ...(await loadKubeconfig(cluster.kubeconfig)), transport: 'grpc' });
     t.teardown(() => client.close());

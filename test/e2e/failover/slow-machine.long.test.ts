@@ -11,9 +11,9 @@ import { sized } from '@flotilla/base/test/support/test-run';
 import { extendWaits, until } from '@flotilla/base/test/support/until';
 import { stateDirectoryAt } from '@flotilla/cluster';
 import t from 'tap';
-import { exampleManifest, startCluster } from '../support/cluster.ts';
-import { adminClient, kubectlOutput, untilReady } from '../support/objects.ts';
-import { isAlive } from '../support/processes.ts';
+import { exampleManifest, startCluster } from '../../support/cluster.ts';
+import { adminClient, kubectlOutput, untilReady } from '../../support/objects.ts';
+import { isAlive } from '../../support/processes.ts';
 import { limitCpu, skipWithoutCpuLimit } from './cpu-limit.ts';
 
 /** The length of each pause, which exceeds the lease TTL of a component that has several replicas. */

@@ -1,9 +1,9 @@
 /** Starts clusters on test hosts that have little CPU time or slow disks, and rolls out a Deployment on them. */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Test } from 'tap';
-import type { Host } from '../../hosts/host.ts';
-import { type Hosts, openHosts } from '../../hosts/hosts.ts';
-import { kubernetesProgram } from '../../tools/programs.ts';
+import type { Host } from '../../support/hosts/host.ts';
+import { type Hosts, openHosts } from '../../support/hosts/hosts.ts';
+import { kubernetesProgram } from '../../support/programs.ts';
 import { type Machine, createToken, printedJoinString, startMachine, stateDirectory } from '../machines/machines.ts';
 
 export interface Slowness {

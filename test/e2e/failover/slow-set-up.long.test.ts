@@ -4,9 +4,9 @@
  */
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
-import { hostsMissing } from '../../hosts/hosts.ts';
+import { hostsMissing } from '../../support/hosts/hosts.ts';
 import { skipWithoutCpuLimit } from './cpu-limit.ts';
-import { missingTools } from '../support/tools.ts';
+import { missingTools } from '../../support/tools.ts';
 import { testSlowMachines, testSlowUp } from './slow-machines.ts';
 
 const unavailable = hostsMissing() || skipWithoutCpuLimit() || missingTools('cc');

@@ -7,9 +7,9 @@ import { sized } from '@flotilla/base/test/support/test-run';
 import { until } from '@flotilla/base/test/support/until';
 import { type EtcdClient, createEtcdClient, prefixRange } from '@flotilla/store-client';
 import type { Test } from 'tap';
-import type { Cluster } from '../support/cluster.ts';
-import { leadingStore } from '../support/objects.ts';
-import { startWriteStream } from '../support/write-stream.ts';
+import type { Cluster } from '../../support/cluster.ts';
+import { leadingStore } from '../../support/objects.ts';
+import { startWriteStream } from '../../support/write-stream.ts';
 
 async function missingKeys(client: EtcdClient, keys: readonly string[]): Promise<readonly string[]> {
   const { kvs } = await client.kv.range({ ...prefixRange('stream/'), keysOnly: true });

@@ -10,9 +10,9 @@ import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import { until } from '@flotilla/base/test/support/until';
 import { whereAllowed } from '@flotilla/runtime/test/support/sandbox-bench';
 import t from 'tap';
-import { flotillaCommand, runCommand } from '../support/cluster.ts';
-import { missingTools } from '../support/tools.ts';
-import { give, unprivilegedUser } from '../support/unprivileged.ts';
+import { flotillaCommand, runCommand } from '../../support/cluster.ts';
+import { missingTools } from '../../support/tools.ts';
+import { give, unprivilegedUser } from '../../support/unprivileged.ts';
 
 const configWith = (node: string): string =>
   `{ processes: one, dns: 0, electionTtlSeconds: 120, nodes: { monitorGraceSeconds: 300 }, kubelets: [${node}] }`;

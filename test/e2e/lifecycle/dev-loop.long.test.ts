@@ -13,10 +13,10 @@ import { until } from '@flotilla/base/test/support/until';
 import { busyboxEntries, packTar, writeImageArchive } from '@flotilla/oci/test/support/image-bench';
 import { whereAllowed } from '@flotilla/runtime/test/support/sandbox-bench';
 import t from 'tap';
-import { programPath, skipWithout } from '../../tools/programs.ts';
-import { flotillaCommand, runCommand } from '../support/cluster.ts';
-import { tryFetchText } from '../support/objects.ts';
-import { give, unprivilegedUser } from '../support/unprivileged.ts';
+import { programPath, skipWithout } from '../../support/programs.ts';
+import { flotillaCommand, runCommand } from '../../support/cluster.ts';
+import { tryFetchText } from '../../support/objects.ts';
+import { give, unprivilegedUser } from '../../support/unprivileged.ts';
 
 const settings = (data: string): string =>
   `{ apiVersion: v1, kind: ConfigMap, metadata: { name: settings, namespace: shop }, data: { ${data} } }`;

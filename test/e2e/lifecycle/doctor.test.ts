@@ -1,9 +1,9 @@
 /** Tests `flotilla doctor` as an ordinary user, on this machine and on simulations of other machines. */
 import { whereAllowed } from '@flotilla/runtime/test/support/sandbox-bench';
 import t from 'tap';
-import { hostsMissing } from '../../hosts/hosts.ts';
-import { flotillaCommand, runCommand } from '../support/cluster.ts';
-import { unprivilegedUser } from '../support/unprivileged.ts';
+import { hostsMissing } from '../../support/hosts/hosts.ts';
+import { flotillaCommand, runCommand } from '../../support/cluster.ts';
+import { unprivilegedUser } from '../../support/unprivileged.ts';
 
 const user = unprivilegedUser(flotillaCommand);
 const env = { PATH: process.env['PATH'] };

@@ -7,8 +7,8 @@ import { join } from 'node:path';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
-import { type Cluster, longTimeouts, smallCluster, startCluster } from '../support/cluster.ts';
-import { missingTools } from '../support/tools.ts';
+import { type Cluster, longTimeouts, smallCluster, startCluster } from '../../support/cluster.ts';
+import { missingTools } from '../../support/tools.ts';
 import { postgresMissing, postgresStatefulSet, psqlArgs, writePostgresArchive } from '../workloads/postgres.ts';
 
 const skip = missingTools('kubectl');

@@ -5,8 +5,8 @@
  */
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
-import { commandFor } from '../../runner/command.ts';
-import { runCommand } from '../support/cluster.ts';
+import { commandFor } from '../../support/runner/command.ts';
+import { runCommand } from '../../support/cluster.ts';
 
 const files = [
   'compose/compose',
@@ -25,7 +25,7 @@ XDG_STATE_HOME=$TMPDIR/state
 mkdir -p -m 777 "$XDG_STATE_HOME/flotilla/clusters" "$XDG_STATE_HOME/flotilla/projects"
 "$@"`;
 
-const preload = `NODE_OPTIONS=--import=${new URL('../support/hostile-preload.js', import.meta.url).href}`;
+const preload = `NODE_OPTIONS=--import=${new URL('../../support/hostile-preload.js', import.meta.url).href}`;
 const skip = fullSizeOnly.skip || (process.getuid?.() !== 0 && 'only root can mount the file system');
 
 await t.test(

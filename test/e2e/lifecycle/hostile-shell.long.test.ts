@@ -6,11 +6,11 @@ import { chmodSync } from 'node:fs';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
-import { hostsMissing, openHosts } from '../../hosts/hosts.ts';
-import { flotillaCommand } from '../support/cluster.ts';
-import { hostileLimits, hostileUmask, hostileVariables } from '../support/hostile-profile.ts';
-import { missingTools } from '../support/tools.ts';
-import { unprivilegedUser } from '../support/unprivileged.ts';
+import { hostsMissing, openHosts } from '../../support/hosts/hosts.ts';
+import { flotillaCommand } from '../../support/cluster.ts';
+import { hostileLimits, hostileUmask, hostileVariables } from '../../support/hostile-profile.ts';
+import { missingTools } from '../../support/tools.ts';
+import { unprivilegedUser } from '../../support/unprivileged.ts';
 import { webImage, writeWebImage } from '../workloads/web-image.ts';
 
 const home = '/var/lib/home';

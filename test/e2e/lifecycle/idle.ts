@@ -5,8 +5,8 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { sized } from '@flotilla/base/test/support/test-run';
 import type { Test } from 'tap';
-import type { Cluster } from '../support/cluster.ts';
-import { readProcessActivity } from '../support/processes.ts';
+import type { Cluster } from '../../support/cluster.ts';
+import { readProcessActivity } from '../../support/processes.ts';
 
 /**
  * The limit on wake-ups per second for all processes together. About 80 is normal. Two optimizations bring the rate

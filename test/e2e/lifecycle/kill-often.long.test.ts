@@ -7,10 +7,10 @@ import { sized } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { trySandbox } from '@flotilla/runtime';
 import { buildImage, busyboxEntries, copyImage, temporaryDirectory } from '@flotilla/oci/test/support/image-bench';
-import { runCommand } from '../support/cluster.ts';
+import { runCommand } from '../../support/cluster.ts';
 import type { KillReport } from './kill-often.ts';
 import { ownMachine } from './own-machine.ts';
-import { missingTools } from '../support/tools.ts';
+import { missingTools } from '../../support/tools.ts';
 
 const trial = await trySandbox();
 const program = fileURLToPath(new URL('kill-often.js', import.meta.url));

@@ -16,10 +16,10 @@ import { seededRandomness } from '@flotilla/base';
 import { seed } from '@flotilla/base/test/support/test-run';
 import { until } from '@flotilla/base/test/support/until';
 import { stringify } from 'yaml';
-import { flotillaCommand, runCommand } from '../support/cluster.ts';
+import { flotillaCommand, runCommand } from '../../support/cluster.ts';
 import { type Traces, tracesOnMachine } from './own-machine.ts';
-import { stateBaseOfProject } from '../support/project-state.ts';
-import { give, unprivilegedUser } from '../support/unprivileged.ts';
+import { stateBaseOfProject } from '../../support/project-state.ts';
+import { give, unprivilegedUser } from '../../support/unprivileged.ts';
 
 export interface KillReport {
   readonly before: Traces;

@@ -12,10 +12,10 @@ import { until } from '@flotilla/base/test/support/until';
 import { processIdentity } from '@flotilla/cluster';
 import { trySandbox } from '@flotilla/runtime';
 import t from 'tap';
-import { type Cluster, flotillaCommand, smallCluster, startCluster } from '../support/cluster.ts';
-import { childProcesses, isAlive } from '../support/processes.ts';
-import { missingTools } from '../support/tools.ts';
-import { unprivilegedUser } from '../support/unprivileged.ts';
+import { type Cluster, flotillaCommand, smallCluster, startCluster } from '../../support/cluster.ts';
+import { childProcesses, isAlive } from '../../support/processes.ts';
+import { missingTools } from '../../support/tools.ts';
+import { unprivilegedUser } from '../../support/unprivileged.ts';
 
 const skip = missingTools('kubectl');
 

@@ -6,9 +6,9 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
-import { hostsMissing, openHosts } from '../../hosts/hosts.ts';
+import { hostsMissing, openHosts } from '../../support/hosts/hosts.ts';
 import { eventually } from '../machines/machines.ts';
-import { missingTools } from '../support/tools.ts';
+import { missingTools } from '../../support/tools.ts';
 
 const config = `
 name: upkeep

@@ -7,9 +7,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t from 'tap';
 import { testCore } from '../core.ts';
-import { flotillaCommand, runCommand } from '../support/cluster.ts';
-import { root } from '../support/readme.ts';
-import { nodeBinaryPath } from '../support/tools.ts';
+import { flotillaCommand, runCommand } from '../../support/cluster.ts';
+import { root } from '../../support/readme.ts';
+import { nodeBinaryPath } from '../../support/tools.ts';
 
 const node = nodeBinaryPath('26');
 const skip = !existsSync(node) && process.env['CI'] !== 'true' && '`make other-nodes` installs the newest Node';

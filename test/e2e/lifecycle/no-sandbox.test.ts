@@ -4,9 +4,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
-import { flotillaCommand, runCommand, startCluster } from '../support/cluster.ts';
-import { writeNodeWithoutNamespaces } from '../support/no-namespaces.ts';
-import { missingTools } from '../support/tools.ts';
+import { flotillaCommand, runCommand, startCluster } from '../../support/cluster.ts';
+import { writeNodeWithoutNamespaces } from '../../support/no-namespaces.ts';
+import { missingTools } from '../../support/tools.ts';
 
 t.test(
   'if the sandbox cannot start, flotilla up, status and the Nodes report the fallback runtime and how to fix it',

@@ -7,9 +7,9 @@ import { connect } from 'node:tls';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
 import { testCore } from '../core.ts';
-import { type Cluster, type ClusterShape, flotillaCommand, startCluster } from '../support/cluster.ts';
-import { missingTools, oldestNode } from '../support/tools.ts';
-import { give, unprivilegedUser } from '../support/unprivileged.ts';
+import { type Cluster, type ClusterShape, flotillaCommand, startCluster } from '../../support/cluster.ts';
+import { missingTools, oldestNode } from '../../support/tools.ts';
+import { give, unprivilegedUser } from '../../support/unprivileged.ts';
 
 const node = oldestNode();
 const isMissing = node === undefined && process.env['CI'] !== 'true';

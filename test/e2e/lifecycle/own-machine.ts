@@ -4,7 +4,7 @@
  */
 import { spawnSync } from 'node:child_process';
 import { readFileSync, readdirSync, readlinkSync } from 'node:fs';
-import { ifThere } from '../support/processes.ts';
+import { ifThere } from '../../support/processes.ts';
 
 /**
  * Returns the `setpriv` arguments that run a program in private namespaces. The program sees only its own processes,

@@ -8,9 +8,9 @@ import { join } from 'node:path';
 import { until } from '@flotilla/base/test/support/until';
 import { whereAllowed } from '@flotilla/runtime/test/support/sandbox-bench';
 import t from 'tap';
-import { flotillaCommand, runCommand } from '../support/cluster.ts';
-import { missingTools } from '../support/tools.ts';
-import { give, unprivilegedUser } from '../support/unprivileged.ts';
+import { flotillaCommand, runCommand } from '../../support/cluster.ts';
+import { missingTools } from '../../support/tools.ts';
+import { give, unprivilegedUser } from '../../support/unprivileged.ts';
 import {
   postgresImageName,
   postgresMissing,

@@ -13,10 +13,10 @@ import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import { until } from '@flotilla/base/test/support/until';
 import { whereAllowed } from '@flotilla/runtime/test/support/sandbox-bench';
 import t from 'tap';
-import { type Output, flotillaCommand, runCommand } from '../support/cluster.ts';
-import { stateBaseOfProject } from '../support/project-state.ts';
-import { missingTools } from '../support/tools.ts';
-import { give, unprivilegedUser } from '../support/unprivileged.ts';
+import { type Output, flotillaCommand, runCommand } from '../../support/cluster.ts';
+import { stateBaseOfProject } from '../../support/project-state.ts';
+import { missingTools } from '../../support/tools.ts';
+import { give, unprivilegedUser } from '../../support/unprivileged.ts';
 
 /**
  * A claim, and a pod that appends a line to a file in that claim at each start. The pod runs as uid 999, so the host

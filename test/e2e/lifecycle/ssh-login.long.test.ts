@@ -6,7 +6,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
-import { bootedHostsMissing, openHosts } from '../../hosts/hosts.ts';
+import { bootedHostsMissing, openHosts } from '../../support/hosts/hosts.ts';
 
 const onTerm = 'echo term >>/marks/log; sleep 1; echo clean exit >>/marks/log; exit';
 const container = {

@@ -1,11 +1,11 @@
 /** Tests `flotilla up --service` under a real systemd user manager. */
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
-import { sourceFile } from '../../hosts/commands.ts';
-import { hostsMissing, openHosts } from '../../hosts/hosts.ts';
+import { sourceFile } from '../../support/hosts/commands.ts';
+import { hostsMissing, openHosts } from '../../support/hosts/hosts.ts';
 import { eventually } from '../machines/machines.ts';
-import { flotillaCommand } from '../support/cluster.ts';
-import { missingTools } from '../support/tools.ts';
+import { flotillaCommand } from '../../support/cluster.ts';
+import { missingTools } from '../../support/tools.ts';
 
 const skip = hostsMissing() || missingTools('systemd-analyze');
 

@@ -9,8 +9,8 @@ import { reportMeasurement } from '@flotilla/base/test/support/measurements';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import { sendSignal } from '@flotilla/linux';
 import t, { type Test } from 'tap';
-import { type Hosts, hostsMissing, openHosts } from '../../hosts/hosts.ts';
-import { internetAddress } from '../../hosts/network.ts';
+import { type Hosts, hostsMissing, openHosts } from '../../support/hosts/hosts.ts';
+import { internetAddress } from '../../support/hosts/network.ts';
 import {
   type Machine,
   adminClient,

@@ -6,7 +6,7 @@ import { nodes } from '@flotilla/api';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import { machineTimings } from '@flotilla/machines';
 import type { Test } from 'tap';
-import { flotillaCommand } from '../support/cluster.ts';
+import { flotillaCommand } from '../../support/cluster.ts';
 import {
   type Machine,
   type MachineCluster,

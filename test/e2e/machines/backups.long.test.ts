@@ -8,10 +8,10 @@ import { configMaps, nodes, pods } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import t, { type Test } from 'tap';
-import type { Host } from '../../hosts/host.ts';
-import { type Hosts, hostsMissing, openHosts } from '../../hosts/hosts.ts';
-import { makeRepositoryKeyCheap } from '../support/restic.ts';
-import { missingTools } from '../support/tools.ts';
+import type { Host } from '../../support/hosts/host.ts';
+import { type Hosts, hostsMissing, openHosts } from '../../support/hosts/hosts.ts';
+import { makeRepositoryKeyCheap } from '../../support/restic.ts';
+import { missingTools } from '../../support/tools.ts';
 import { postgresMissing } from '../workloads/postgres.ts';
 import { claimManifest, idleWorkload, loggingHooks, readRecipes, writeRecipeImages } from './backup-workloads.ts';
 import {

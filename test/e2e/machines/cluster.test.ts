@@ -3,7 +3,7 @@
  * cluster, and each of them except the last leaves it as it found it.
  */
 import t from 'tap';
-import { hostsMissing, openHosts } from '../../hosts/hosts.ts';
+import { hostsMissing, openHosts } from '../../support/hosts/hosts.ts';
 import { testAssembly } from './assembly.ts';
 import { testDataPlane } from './data-plane.ts';
 import { deployOnAllMachines, testPowerLoss } from './failover.ts';

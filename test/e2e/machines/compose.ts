@@ -4,7 +4,7 @@
  */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import type { Test } from 'tap';
-import type { Host } from '../../hosts/host.ts';
+import type { Host } from '../../support/hosts/host.ts';
 import { webImage } from '../workloads/web-image.ts';
 import { eventually, stateDirectory } from './machines.ts';
 

@@ -5,9 +5,9 @@
 import { generateKeyPairSync, sign } from 'node:crypto';
 import { leases, nodes, pods, quantityUnits } from '@flotilla/api';
 import t from 'tap';
-import type { Host } from '../../hosts/host.ts';
-import { hostsMissing, openHosts } from '../../hosts/hosts.ts';
-import { missingTools } from '../support/tools.ts';
+import type { Host } from '../../support/hosts/host.ts';
+import { hostsMissing, openHosts } from '../../support/hosts/hosts.ts';
+import { missingTools } from '../../support/tools.ts';
 import { testGreedyPod } from './full-disk.ts';
 import { adminClient, eventually, startMachine, stateDirectory, tracesOn } from './machines.ts';
 

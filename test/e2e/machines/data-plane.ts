@@ -5,8 +5,8 @@
 import { events, persistentVolumes, services } from '@flotilla/api';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import type { Test } from 'tap';
-import type { Host } from '../../hosts/host.ts';
-import { internetAddress } from '../../hosts/network.ts';
+import type { Host } from '../../support/hosts/host.ts';
+import { internetAddress } from '../../support/hosts/network.ts';
 import { testIngress } from './ingress.ts';
 import {
   type Machine,

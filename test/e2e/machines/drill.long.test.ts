@@ -6,11 +6,11 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
-import type { Host } from '../../hosts/host.ts';
-import { type Hosts, hostsMissing, openHosts } from '../../hosts/hosts.ts';
-import { internetAddress } from '../../hosts/network.ts';
-import { programPath, skipWithout } from '../../tools/programs.ts';
-import { missingTools } from '../support/tools.ts';
+import type { Host } from '../../support/hosts/host.ts';
+import { type Hosts, hostsMissing, openHosts } from '../../support/hosts/hosts.ts';
+import { internetAddress } from '../../support/hosts/network.ts';
+import { programPath, skipWithout } from '../../support/programs.ts';
+import { missingTools } from '../../support/tools.ts';
 import {
   emptyDatabaseLine,
   postgresMissing,

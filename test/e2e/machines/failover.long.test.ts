@@ -7,8 +7,8 @@ import { reportMeasurement } from '@flotilla/base/test/support/measurements';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import { machineTimings } from '@flotilla/machines';
 import t, { type Test } from 'tap';
-import { hostsMissing, openHosts } from '../../hosts/hosts.ts';
-import { skipWithout } from '../../tools/programs.ts';
+import { hostsMissing, openHosts } from '../../support/hosts/hosts.ts';
+import { skipWithout } from '../../support/programs.ts';
 import {
   machineAddresses,
   deployOnAllMachines,

@@ -6,11 +6,11 @@ import { readFileSync } from 'node:fs';
 import t, { type Test } from 'tap';
 import type { ApiClient } from '@flotilla/api-client';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
-import type { BootedHost } from '../../hosts/booted-host.ts';
-import { busyboxImage } from '../../hosts/containers.ts';
-import { type Hosts, bootedHostsMissing, openHosts } from '../../hosts/hosts.ts';
-import { programPath, skipWithout } from '../../tools/programs.ts';
-import { missingTools } from '../support/tools.ts';
+import type { BootedHost } from '../../support/hosts/booted-host.ts';
+import { busyboxImage } from '../../support/hosts/containers.ts';
+import { type Hosts, bootedHostsMissing, openHosts } from '../../support/hosts/hosts.ts';
+import { programPath, skipWithout } from '../../support/programs.ts';
+import { missingTools } from '../../support/tools.ts';
 import { eventually, stateDirectory } from './machines.ts';
 import { type Kubectl, kubectlOn, loadBalancer, namespace, podsOn } from './web-workload.ts';
 

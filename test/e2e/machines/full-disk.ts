@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { configMaps, pods } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
 import type { Test } from 'tap';
-import type { Host } from '../../hosts/host.ts';
+import type { Host } from '../../support/hosts/host.ts';
 import { eventually } from './machines.ts';
 
 /**

@@ -4,7 +4,7 @@
  */
 import { get } from 'node:http';
 import { errorMessageOf, timeoutSignal } from '@flotilla/base';
-import type { Hosts } from '../../hosts/hosts.ts';
+import type { Hosts } from '../../support/hosts/hosts.ts';
 import { webPort } from './web-workload.ts';
 
 export interface HttpLoad {

@@ -6,11 +6,11 @@ import type { ApiClient } from '@flotilla/api-client';
 import { signCertificate } from '@flotilla/base/certificate-signing';
 import { until } from '@flotilla/base/test/support/until';
 import type { Test } from 'tap';
-import { joinWorker } from '../../control-plane/worker.ts';
-import { busyboxImage } from '../../hosts/containers.ts';
-import type { Host } from '../../hosts/host.ts';
-import type { Hosts } from '../../hosts/hosts.ts';
-import { kubernetesProgram } from '../../tools/programs.ts';
+import { joinWorker } from '../../support/control-plane/worker.ts';
+import { busyboxImage } from '../../support/hosts/containers.ts';
+import type { Host } from '../../support/hosts/host.ts';
+import type { Hosts } from '../../support/hosts/hosts.ts';
+import { kubernetesProgram } from '../../support/programs.ts';
 
 interface KubeadmCluster {
   readonly hosts: Hosts;

@@ -4,10 +4,10 @@ import { type Node, nodes, pods } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
 import { until } from '@flotilla/base/test/support/until';
 import type { RunningCluster, RunningProcess } from '@flotilla/cluster';
-import type { Daemon } from '../../hosts/commands.ts';
-import type { Host } from '../../hosts/host.ts';
-import type { Hosts } from '../../hosts/hosts.ts';
-import { ifThere } from '../support/processes.ts';
+import type { Daemon } from '../../support/hosts/commands.ts';
+import type { Host } from '../../support/hosts/host.ts';
+import type { Hosts } from '../../support/hosts/hosts.ts';
+import { ifThere } from '../../support/processes.ts';
 
 export const stateDirectory = '/var/lib/flotilla';
 

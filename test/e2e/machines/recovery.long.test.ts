@@ -5,7 +5,7 @@
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import { until } from '@flotilla/base/test/support/until';
 import t, { type Test } from 'tap';
-import { hostsMissing, openHosts } from '../../hosts/hosts.ts';
+import { hostsMissing, openHosts } from '../../support/hosts/hosts.ts';
 import { startMachine, startMachineCluster, stateDirectory } from './machines.ts';
 import { testRecovery } from './recovery.ts';
 

@@ -4,11 +4,11 @@ import { secrets } from '@flotilla/api';
 import { fullSizeOnly, sampled, type SkipOption } from '@flotilla/base/test/support/test-run';
 import { until } from '@flotilla/base/test/support/until';
 import t, { type Test } from 'tap';
-import { sourceFile } from '../../hosts/commands.ts';
-import type { Host } from '../../hosts/host.ts';
-import { type Hosts, hostsMissing, openHosts } from '../../hosts/hosts.ts';
-import { busyboxImage } from '../../hosts/containers.ts';
-import { missingTools } from '../support/tools.ts';
+import { sourceFile } from '../../support/hosts/commands.ts';
+import type { Host } from '../../support/hosts/host.ts';
+import { type Hosts, hostsMissing, openHosts } from '../../support/hosts/hosts.ts';
+import { busyboxImage } from '../../support/hosts/containers.ts';
+import { missingTools } from '../../support/tools.ts';
 import {
   type Machine,
   adminClient,

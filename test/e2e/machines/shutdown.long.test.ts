@@ -9,11 +9,11 @@ import type { ApiClient } from '@flotilla/api-client';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import { sharedImageKey, sharedImagesMap } from '@flotilla/oci';
 import { busyboxEntries, packTar, writeImageArchive } from '@flotilla/oci/test/support/image-bench';
-import { sourceFile } from '../../hosts/commands.ts';
-import { busyboxImage } from '../../hosts/containers.ts';
-import type { Host } from '../../hosts/host.ts';
-import { hostsMissing, openHosts } from '../../hosts/hosts.ts';
-import { missingTools } from '../support/tools.ts';
+import { sourceFile } from '../../support/hosts/commands.ts';
+import { busyboxImage } from '../../support/hosts/containers.ts';
+import type { Host } from '../../support/hosts/host.ts';
+import { hostsMissing, openHosts } from '../../support/hosts/hosts.ts';
+import { missingTools } from '../../support/tools.ts';
 import { adminClient, eventually, isReady, startMachine } from './machines.ts';
 
 const graceful = ['start', 'preStop', 'term', 'clean exit'];

@@ -6,7 +6,7 @@ import type { Finding } from '@flotilla/api';
 import { until } from '@flotilla/base/test/support/until';
 import type { Test } from 'tap';
 import { readFindings } from '../../chaos/cluster/sickness.ts';
-import type { Host } from '../../hosts/host.ts';
+import type { Host } from '../../support/hosts/host.ts';
 import { type Machine, stateDirectory } from './machines.ts';
 
 export const describeFindings = (findings: readonly Finding[]): readonly string[] =>

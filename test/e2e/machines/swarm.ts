@@ -3,8 +3,8 @@
  * `test/e2e/workloads/swarm.ts`.
  */
 import type { Test } from 'tap';
-import { openHosts } from '../../hosts/hosts.ts';
-import { dockerAt } from '../support/docker.ts';
+import { openHosts } from '../../support/hosts/hosts.ts';
+import { dockerAt } from '../../support/docker.ts';
 import { webImage, writeWebImage } from '../workloads/web-image.ts';
 import { testCompose } from './compose.ts';
 import { eventually, printedJoinString, startMachine } from './machines.ts';

@@ -3,8 +3,8 @@
  * `packages/assembly/machines/test/trust.integration.test.ts`.
  */
 import type { Test } from 'tap';
-import type { Host } from '../../hosts/host.ts';
-import { skipWithout } from '../../tools/programs.ts';
+import type { Host } from '../../support/hosts/host.ts';
+import { skipWithout } from '../../support/programs.ts';
 import { testKubeadmJoin, testKubeadmTokens } from './kubeadm.ts';
 import { type MachineCluster, stateDirectory as state } from './machines.ts';
 

@@ -3,7 +3,7 @@ import { setTimeout } from 'node:timers/promises';
 import { endpointSlices, namespaces } from '@flotilla/api';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import t, { type Test } from 'tap';
-import { hostsMissing, openHosts } from '../../hosts/hosts.ts';
+import { hostsMissing, openHosts } from '../../support/hosts/hosts.ts';
 import { writeLargeObject } from './full-disk.ts';
 import { adminClient, createToken, eventually, startMachine, stateDirectory } from './machines.ts';
 

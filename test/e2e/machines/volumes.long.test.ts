@@ -13,8 +13,8 @@ import {
 } from '@flotilla/api';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
-import type { Daemon } from '../../hosts/commands.ts';
-import { hostsMissing, openHosts } from '../../hosts/hosts.ts';
+import type { Daemon } from '../../support/hosts/commands.ts';
+import { hostsMissing, openHosts } from '../../support/hosts/hosts.ts';
 import {
   postgresImageName,
   postgresMissing,

@@ -5,9 +5,9 @@
 import { type Pod, isTerminating, pods } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
 import { until } from '@flotilla/base/test/support/until';
-import { busyboxImage } from '../../hosts/containers.ts';
-import type { Host } from '../../hosts/host.ts';
-import { kubernetesProgram } from '../../tools/programs.ts';
+import { busyboxImage } from '../../support/hosts/containers.ts';
+import type { Host } from '../../support/hosts/host.ts';
+import { kubernetesProgram } from '../../support/programs.ts';
 import { eventually, stateDirectory } from './machines.ts';
 
 export const namespace = 'traffic';

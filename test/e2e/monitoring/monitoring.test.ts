@@ -7,9 +7,9 @@ import { jobs, pods } from '@flotilla/api';
 import { fullSizeOnly, sized } from '@flotilla/base/test/support/test-run';
 import { isRoot } from '@flotilla/runtime/test/support/other-users';
 import t from 'tap';
-import { skipWithout } from '../../tools/programs.ts';
-import { adminClient, kubectlOutput, pollApi } from '../support/objects.ts';
-import { missingTools } from '../support/tools.ts';
+import { skipWithout } from '../../support/programs.ts';
+import { adminClient, kubectlOutput, pollApi } from '../../support/objects.ts';
+import { missingTools } from '../../support/tools.ts';
 import { testPrometheus } from './prometheus.ts';
 import { scrape, startMonitored } from './targets.ts';
 

@@ -10,8 +10,8 @@ import { until } from '@flotilla/base/test/support/until';
 import { reservePort } from '@flotilla/wire/test/support/reserve-ports';
 import type { Test } from 'tap';
 import { stringify } from 'yaml';
-import { addOnProgram } from '../../tools/programs.ts';
-import { runScriptInPod, tryFetchText } from '../support/objects.ts';
+import { addOnProgram } from '../../support/programs.ts';
+import { runScriptInPod, tryFetchText } from '../../support/objects.ts';
 import { usedCgroupSeries, usedSeries } from './kube-prometheus.ts';
 import { type Monitored, verifiable } from './targets.ts';
 

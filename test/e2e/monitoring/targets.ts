@@ -13,8 +13,8 @@ import { text } from 'node:stream/consumers';
 import { nodes } from '@flotilla/api';
 import { childCgroup, createCgroup, delegatedCgroup, removeCgroup, writeCgroupFile } from '@flotilla/linux';
 import { reservePorts } from '@flotilla/wire/test/support/reserve-ports';
-import { type Cluster, type Teardown, longTimeouts, smallCluster, startCluster } from '../support/cluster.ts';
-import { apply, adminClient, kubectlOutput, serviceUrl } from '../support/objects.ts';
+import { type Cluster, type Teardown, longTimeouts, smallCluster, startCluster } from '../../support/cluster.ts';
+import { apply, adminClient, kubectlOutput, serviceUrl } from '../../support/objects.ts';
 
 export interface Monitored {
   readonly cluster: Cluster;

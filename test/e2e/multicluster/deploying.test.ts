@@ -27,9 +27,9 @@ import { until } from '@flotilla/base/test/support/until';
 import * as addon from '@flotilla/multicluster';
 import * as apps from '@flotilla/multicluster/apps';
 import t from 'tap';
-import { kubernetesProgram, skipWithout } from '../../tools/programs.ts';
-import { runCommand, startCluster } from '../support/cluster.ts';
-import { missingTools } from '../support/tools.ts';
+import { kubernetesProgram, skipWithout } from '../../support/programs.ts';
+import { runCommand, startCluster } from '../../support/cluster.ts';
+import { missingTools } from '../../support/tools.ts';
 
 const web = { namespace: 'shop', name: 'web' };
 const shadow = <T extends KubeObject>(type: ResourceType<T>): ResourceType<T> => ({

@@ -8,9 +8,9 @@ import { reportMeasurement } from '@flotilla/base/test/support/measurements';
 import { fullSizeOnly, fullSizeOnlyUnless } from '@flotilla/base/test/support/test-run';
 import { listChildren } from '@flotilla/multicluster';
 import t from 'tap';
-import { controlPlaneMissing } from '../../control-plane/control-plane.ts';
+import { controlPlaneMissing } from '../../support/control-plane/control-plane.ts';
 import { eventually, describeMembers, stateDirectory } from '../machines/machines.ts';
-import { missingTools } from '../support/tools.ts';
+import { missingTools } from '../../support/tools.ts';
 import { type ChildName, type Server, childNames, startFleet, withPods } from './fleet.ts';
 
 const manifest = (name: string): string =>

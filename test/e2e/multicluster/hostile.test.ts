@@ -18,8 +18,8 @@ import { fullSizeOnly, sized } from '@flotilla/base/test/support/test-run';
 import { until } from '@flotilla/base/test/support/until';
 import * as addon from '@flotilla/multicluster';
 import t from 'tap';
-import { startCluster } from '../support/cluster.ts';
-import { missingTools } from '../support/tools.ts';
+import { startCluster } from '../../support/cluster.ts';
+import { missingTools } from '../../support/tools.ts';
 
 const direct = (name: string): string => `${addon.socketPath(name)}/proxy/direct`;
 const clustersApi = '/apis/clusters.clusternet.io/v1beta1';

@@ -4,9 +4,9 @@ import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
 import type { EndpointSlice, Node, Service } from '@flotilla/api';
 import { trySandbox } from '@flotilla/runtime';
-import { exampleManifest, longTimeouts, startCluster } from '../support/cluster.ts';
-import { apply, runScriptInPod, serviceUrl, tryFetchText, untilReady } from '../support/objects.ts';
-import { missingTools } from '../support/tools.ts';
+import { exampleManifest, longTimeouts, startCluster } from '../../support/cluster.ts';
+import { apply, runScriptInPod, serviceUrl, tryFetchText, untilReady } from '../../support/objects.ts';
+import { missingTools } from '../../support/tools.ts';
 
 /** The prefixes of the IPv6 pod ranges of the first and the second node. */
 const ranges = ['fd00:10:244::', 'fd00:10:244:1::'];

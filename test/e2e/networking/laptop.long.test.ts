@@ -5,10 +5,10 @@
 import { chmodSync } from 'node:fs';
 import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
-import { hostsMissing, openHosts } from '../../hosts/hosts.ts';
-import { flotillaCommand } from '../support/cluster.ts';
-import { missingTools } from '../support/tools.ts';
-import { unprivilegedUser } from '../support/unprivileged.ts';
+import { hostsMissing, openHosts } from '../../support/hosts/hosts.ts';
+import { flotillaCommand } from '../../support/cluster.ts';
+import { missingTools } from '../../support/tools.ts';
+import { unprivilegedUser } from '../../support/unprivileged.ts';
 
 /**
  * Two addresses of servers on the office LAN. The first falls in the default pod range, and the second in Kubernetes'

@@ -11,9 +11,9 @@ import t, { type Test } from 'tap';
 import { parseAllDocuments } from 'yaml';
 import { trySandbox } from '@flotilla/runtime';
 import { reservePort } from '@flotilla/wire/test/support/reserve-ports';
-import { exampleManifest, longTimeouts, runCommand, smallCluster, startCluster } from '../support/cluster.ts';
-import { runScriptInPod, tryFetchText, untilReady } from '../support/objects.ts';
-import { missingTools } from '../support/tools.ts';
+import { exampleManifest, longTimeouts, runCommand, smallCluster, startCluster } from '../../support/cluster.ts';
+import { runScriptInPod, tryFetchText, untilReady } from '../../support/objects.ts';
+import { missingTools } from '../../support/tools.ts';
 
 /** The system-wide Python. Pods can run the host's system programs, but not programs in a user's home directory. */
 const python = '/usr/bin/python3';

@@ -11,9 +11,9 @@ import { networkInterfaces } from 'node:os';
 import { promisify } from 'node:util';
 import { until } from '@flotilla/base/test/support/until';
 import type { Test } from 'tap';
-import { type Cluster, exampleManifest } from '../support/cluster.ts';
-import { apply, fetchText, runScriptInPod, serviceUrl, tryFetchText, untilReady } from '../support/objects.ts';
-import { missingTools } from '../support/tools.ts';
+import { type Cluster, exampleManifest } from '../../support/cluster.ts';
+import { apply, fetchText, runScriptInPod, serviceUrl, tryFetchText, untilReady } from '../../support/objects.ts';
+import { missingTools } from '../../support/tools.ts';
 
 /** Returns a non-loopback IPv4 address of this machine, or undefined if it has none. */
 export function machineAddress(): string | undefined {

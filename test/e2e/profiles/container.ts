@@ -18,9 +18,9 @@ import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { needs } from '@flotilla/base/test/support/machine-abilities';
 import { removeTree } from '@flotilla/linux';
-import { type Commands, commandsIn } from '../../hosts/commands.ts';
-import { root } from '../support/readme.ts';
-import { missingTools } from '../support/tools.ts';
+import { type Commands, commandsIn } from '../../support/hosts/commands.ts';
+import { root } from '../../support/readme.ts';
+import { missingTools } from '../../support/tools.ts';
 import type { Profile } from './profiles.ts';
 
 export interface Container extends Commands {

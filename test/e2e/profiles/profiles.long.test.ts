@@ -2,8 +2,8 @@
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import { until } from '@flotilla/base/test/support/until';
 import t, { type Test } from 'tap';
-import { commandsUnder, root, waitIfAsked } from '../support/readme.ts';
-import { missingTools } from '../support/tools.ts';
+import { commandsUnder, root, waitIfAsked } from '../../support/readme.ts';
+import { missingTools } from '../../support/tools.ts';
 import { createTerminal, followTutorial } from '../tutorials/reader.ts';
 import { type Container, openContainer, profilesMissing } from './container.ts';
 import { profiles } from './profiles.ts';

@@ -1,6 +1,6 @@
 /** Describes the kinds of machine that the tests imitate. Each is a container that `container.ts` builds from this one. */
 import { join } from 'node:path';
-import { root } from '../support/readme.ts';
+import { root } from '../../support/readme.ts';
 
 export interface Profile {
   readonly uid: number;
@@ -15,7 +15,7 @@ export interface Profile {
   readonly env?: Readonly<Record<string, string>>;
 }
 
-const likeMacos = `--require ${join(root, 'test/fixtures/like-macos.cjs')}`;
+const likeMacos = `--require ${join(root, 'test/support/fixtures/like-macos.cjs')}`;
 
 export const profiles = {
   /** Root in a container with Docker's defaults. */

@@ -12,9 +12,9 @@ import { sized } from '@flotilla/base/test/support/test-run';
 import { trySandbox } from '@flotilla/runtime';
 import t, { type Test } from 'tap';
 import { machineAddress } from '../networking/pod-network.ts';
-import { type Cluster, longTimeouts, runCommand, smallCluster, startCluster } from '../support/cluster.ts';
-import { fetchText, kubectlOutput, runScriptInPod, pollApi, serviceUrl, tryFetchText } from '../support/objects.ts';
-import { missingTools } from '../support/tools.ts';
+import { type Cluster, longTimeouts, runCommand, smallCluster, startCluster } from '../../support/cluster.ts';
+import { fetchText, kubectlOutput, runScriptInPod, pollApi, serviceUrl, tryFetchText } from '../../support/objects.ts';
+import { missingTools } from '../../support/tools.ts';
 
 const descriptors = 512;
 const floodSize = String(sized({ small: 150, full: 2000 }));

@@ -22,11 +22,11 @@ import { parse, stringify } from 'yaml';
 import { errorCodeOf } from '@flotilla/base';
 import { fullSizeOnlyUnless } from '@flotilla/base/test/support/test-run';
 import { trySandbox } from '@flotilla/runtime';
-import { flotillaCommand, runCommand } from '../support/cluster.ts';
-import { writeNodeWithoutNamespaces } from '../support/no-namespaces.ts';
-import { stateBaseOfProject } from '../support/project-state.ts';
-import { missingTools } from '../support/tools.ts';
-import { give, unprivilegedUser } from '../support/unprivileged.ts';
+import { flotillaCommand, runCommand } from '../../support/cluster.ts';
+import { writeNodeWithoutNamespaces } from '../../support/no-namespaces.ts';
+import { stateBaseOfProject } from '../../support/project-state.ts';
+import { missingTools } from '../../support/tools.ts';
+import { give, unprivilegedUser } from '../../support/unprivileged.ts';
 
 const all = ['no config', 'single.yaml', 'local.yaml'].flatMap((config) =>
   ['sandbox', 'process'].flatMap((runtime) => ['root', 'an ordinary user'].map((user) => [config, runtime, user])),

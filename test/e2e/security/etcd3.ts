@@ -5,7 +5,7 @@
 import { until } from '@flotilla/base/test/support/until';
 import { Etcd3 } from 'etcd3';
 import type { Test } from 'tap';
-import type { Cluster } from '../support/cluster.ts';
+import type { Cluster } from '../../support/cluster.ts';
 
 export async function testEtcd3(t: Test, cluster: Cluster): Promise<void> {
   const { endpoints, tls } = cluster.store;

@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { connect } from 'node:tls';
 import { errorCodeOf } from '@flotilla/base';
 import type { Test } from 'tap';
-import type { Cluster } from '../support/cluster.ts';
+import type { Cluster } from '../../support/cluster.ts';
 
 /**
  * Tries to resume a TLS session with the server at `address`, and then to renegotiate. Returns whether the session was

@@ -11,9 +11,9 @@ import { withContainerd } from '@flotilla/runtime/test/support/containerd-bench'
 import { isRoot } from '@flotilla/runtime/test/support/other-users';
 import { whereAllowed } from '@flotilla/runtime/test/support/sandbox-bench';
 import { startContainerdCluster } from '../../conformance/kubernetes/pods/containerd-cluster.ts';
-import { type Cluster, startCluster } from '../support/cluster.ts';
-import { kubectlOutput, pollApi } from '../support/objects.ts';
-import { missingTools } from '../support/tools.ts';
+import { type Cluster, startCluster } from '../../support/cluster.ts';
+import { kubectlOutput, pollApi } from '../../support/objects.ts';
+import { missingTools } from '../../support/tools.ts';
 import { testReclamation } from '../workloads/reclamation.ts';
 import { startMirror, testMirror } from '../workloads/mirror.ts';
 import { type Arena, type Attack, baselineNamespace, podUntil, pushAttackerImage } from './hostile-pods/arena.ts';

@@ -6,9 +6,9 @@ import { existsSync, mkdirSync } from 'node:fs';
 import t from 'tap';
 import { trySandbox } from '@flotilla/runtime';
 import { runAgain } from '@flotilla/runtime/test/support/other-users';
-import { longTimeouts, smallCluster, startCluster } from '../support/cluster.ts';
-import { runScriptInPod } from '../support/objects.ts';
-import { missingTools } from '../support/tools.ts';
+import { longTimeouts, smallCluster, startCluster } from '../../support/cluster.ts';
+import { runScriptInPod } from '../../support/objects.ts';
+import { missingTools } from '../../support/tools.ts';
 
 /**
  * The directory below /usr that holds the cluster's state. The test re-runs itself in a mount namespace in which this

@@ -10,8 +10,8 @@ import https from 'node:https';
 import { errorCodeOf } from '@flotilla/base';
 import { until } from '@flotilla/base/test/support/until';
 import type { Test } from 'tap';
-import { type Cluster, exampleManifest, flotillaCommand, runCommand } from '../support/cluster.ts';
-import { untilReady } from '../support/objects.ts';
+import { type Cluster, exampleManifest, flotillaCommand, runCommand } from '../../support/cluster.ts';
+import { untilReady } from '../../support/objects.ts';
 import { testEtcd3 } from './etcd3.ts';
 
 /** Returns true if a GET request gets status 200, and false if the server rejects the request or the TLS handshake. */

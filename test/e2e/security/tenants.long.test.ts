@@ -3,8 +3,8 @@
  * it. Each imported test function creates its own tenants, and leaves the machines as it found them.
  */
 import t from 'tap';
-import { hostsMissing, openHosts } from '../../hosts/hosts.ts';
-import { missingTools } from '../support/tools.ts';
+import { hostsMissing, openHosts } from '../../support/hosts/hosts.ts';
+import { missingTools } from '../../support/tools.ts';
 import { startTenantCluster } from './tenants/cluster.ts';
 import { testContainerStart } from './tenants/container-start.ts';
 import { testKeptLayers } from './tenants/kept-layers.ts';

@@ -3,8 +3,8 @@ import { generateKeyPairSync } from 'node:crypto';
 import { appendFileSync, copyFileSync, existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
-import { bootedHostsMissing, hostsMissing, openHosts } from '../../hosts/hosts.ts';
-import { missingTools } from '../support/tools.ts';
+import { bootedHostsMissing, hostsMissing, openHosts } from '../../support/hosts/hosts.ts';
+import { missingTools } from '../../support/tools.ts';
 
 const debianFiles = ['/usr/lib/systemd/system/etcd.service', '/etc/default/etcd'];
 const debianMissing = !debianFiles.every((file) => existsSync(file)) && "needs Debian's package etcd-server";

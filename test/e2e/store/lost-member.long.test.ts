@@ -3,8 +3,8 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
-import { smallCluster, startCluster } from '../support/cluster.ts';
-import { missingTools } from '../support/tools.ts';
+import { smallCluster, startCluster } from '../../support/cluster.ts';
+import { missingTools } from '../../support/tools.ts';
 
 void t.test(
   'a local cluster reports a member that has lost its data, and starts again after the printed command',

@@ -1,8 +1,8 @@
 /** Follows the steps of "Moving a cluster of machines to etcd" in docs/interchange.md, with a real etcd. */
 import { configMaps, secrets } from '@flotilla/api';
 import t from 'tap';
-import { type Hosts, hostsMissing, openHosts } from '../../hosts/hosts.ts';
-import { missingTools } from '../support/tools.ts';
+import { type Hosts, hostsMissing, openHosts } from '../../support/hosts/hosts.ts';
+import { missingTools } from '../../support/tools.ts';
 import {
   type Machine,
   adminClient,

@@ -6,10 +6,10 @@ import { appendFileSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { timeoutMs, until } from '@flotilla/base/test/support/until';
 import t from 'tap';
-import type { BootedHost } from '../../hosts/booted-host.ts';
-import { bootedHostsMissing, openHosts } from '../../hosts/hosts.ts';
-import { root } from '../support/readme.ts';
-import { missingTools } from '../support/tools.ts';
+import type { BootedHost } from '../../support/hosts/booted-host.ts';
+import { bootedHostsMissing, openHosts } from '../../support/hosts/hosts.ts';
+import { root } from '../../support/readme.ts';
+import { missingTools } from '../../support/tools.ts';
 
 const guide = readFileSync(join(root, 'docs/guides/operate-the-store.md'), 'utf8');
 const variables = [

@@ -10,7 +10,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { root } from '../support/readme.ts';
+import { root } from '../../support/readme.ts';
 
 export interface CommandStep {
   readonly type: 'commands';

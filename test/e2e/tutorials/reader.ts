@@ -2,9 +2,9 @@
 import { chmodSync } from 'node:fs';
 import { until } from '@flotilla/base/test/support/until';
 import type { Test } from 'tap';
-import { sourceFile } from '../../hosts/commands.ts';
-import type { Host } from '../../hosts/host.ts';
-import type { Hosts } from '../../hosts/hosts.ts';
+import { sourceFile } from '../../support/hosts/commands.ts';
+import type { Host } from '../../support/hosts/host.ts';
+import type { Hosts } from '../../support/hosts/hosts.ts';
 import { type CommandStep, matchesShownOutput, readTutorial } from './pages.ts';
 
 type TerminalHost = Pick<Host, 'name' | 'run' | 'start'>;

@@ -3,10 +3,10 @@ import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
-import { hostsMissing, openHosts } from '../../hosts/hosts.ts';
-import { flotillaCommand } from '../support/cluster.ts';
-import { missingTools } from '../support/tools.ts';
-import { unprivilegedUser } from '../support/unprivileged.ts';
+import { hostsMissing, openHosts } from '../../support/hosts/hosts.ts';
+import { flotillaCommand } from '../../support/cluster.ts';
+import { missingTools } from '../../support/tools.ts';
+import { unprivilegedUser } from '../../support/unprivileged.ts';
 import { buildNodeImage, followTutorial, openRootTerminal, openUserTerminal, prepare } from './reader.ts';
 
 const skipWithout = (...tools: readonly string[]) => fullSizeOnly.skip || hostsMissing() || missingTools(...tools);

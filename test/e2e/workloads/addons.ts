@@ -4,8 +4,8 @@
  */
 import { until } from '@flotilla/base/test/support/until';
 import type { Test } from 'tap';
-import type { Cluster } from '../support/cluster.ts';
-import { apply, tryFetchText } from '../support/objects.ts';
+import type { Cluster } from '../../support/cluster.ts';
+import { apply, tryFetchText } from '../../support/objects.ts';
 
 const immediateClass = {
   apiVersion: 'storage.k8s.io/v1',

@@ -1,7 +1,7 @@
 /** Tests that `kubectl autoscale` works on a fresh cluster without installing a metrics server or anything else. */
 import type { Test } from 'tap';
-import type { Cluster } from '../support/cluster.ts';
-import { apply, kubectlOutput, untilReady } from '../support/objects.ts';
+import type { Cluster } from '../../support/cluster.ts';
+import { apply, kubectlOutput, untilReady } from '../../support/objects.ts';
 
 /** A shell loop that alternates between computing and sleeping. It uses more than 10m of CPU on any machine. */
 const work = 'while :; do i=0; while [ $i -lt 8000 ]; do i=$((i+1)); done; sleep 0.2; done';

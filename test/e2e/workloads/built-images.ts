@@ -7,9 +7,9 @@ import { join } from 'node:path';
 import { until } from '@flotilla/base/test/support/until';
 import type { Test } from 'tap';
 import { writeFiles } from '@flotilla/oci/test/support/build-files';
-import { writeBaseArchive } from '../../build/projects.ts';
-import { type Cluster, flotillaCommand, runCommand } from '../support/cluster.ts';
-import { apply, serviceUrl, tryFetchText } from '../support/objects.ts';
+import { writeBaseArchive } from '../../differential/build/projects.ts';
+import { type Cluster, flotillaCommand, runCommand } from '../../support/cluster.ts';
+import { apply, serviceUrl, tryFetchText } from '../../support/objects.ts';
 
 export const webDockerfile = `FROM base
 WORKDIR /app

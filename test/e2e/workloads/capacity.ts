@@ -8,8 +8,8 @@ import { errorMessageOf } from '@flotilla/base';
 import { batchAmountsIn, findRecommendation, verticalPodAutoscalers } from '@flotilla/capacity';
 import type { Test } from 'tap';
 import { parse } from 'yaml';
-import type { Cluster } from '../support/cluster.ts';
-import { apply, kubectlOutput, adminClient, isReady, listPods, pollApi, untilReady } from '../support/objects.ts';
+import type { Cluster } from '../../support/cluster.ts';
+import { apply, kubectlOutput, adminClient, isReady, listPods, pollApi, untilReady } from '../../support/objects.ts';
 
 // Adapt the guide's examples in two ways. The node has no images, so use the image `none`. Cap the CPU recommendation,
 // so that the CPU spike of a starting pod cannot change it.

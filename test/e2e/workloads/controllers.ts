@@ -6,8 +6,8 @@
 import type { Pod } from '@flotilla/api';
 import { until } from '@flotilla/base/test/support/until';
 import type { Test } from 'tap';
-import { type Cluster, flotillaCommand, runCommand } from '../support/cluster.ts';
-import { apply, isReady, kubectlOutput, listPods, untilReady } from '../support/objects.ts';
+import { type Cluster, flotillaCommand, runCommand } from '../../support/cluster.ts';
+import { apply, isReady, kubectlOutput, listPods, untilReady } from '../../support/objects.ts';
 
 const members = ['store-0', 'store-1', 'store-2'];
 const [clientPort, peerPort] = [12_379, 12_380];

@@ -8,8 +8,14 @@ import { fullSizeOnly, sized } from '@flotilla/base/test/support/test-run';
 import { until } from '@flotilla/base/test/support/until';
 import t, { type Test } from 'tap';
 import { WebSocket } from 'ws';
-import { type ClusterShape, exampleManifest, flotillaCommand, smallCluster, startCluster } from '../support/cluster.ts';
-import { missingTools } from '../support/tools.ts';
+import {
+  type ClusterShape,
+  exampleManifest,
+  flotillaCommand,
+  smallCluster,
+  startCluster,
+} from '../../support/cluster.ts';
+import { missingTools } from '../../support/tools.ts';
 import { testAnswers } from './dashboard/answers.ts';
 import { testBatch } from './dashboard/batch.ts';
 import { fitsScreens, linkIn, openDashboard, shows } from './dashboard/browser.ts';
@@ -43,7 +49,10 @@ t.test(
   async (t) => {
     const cluster = await startCluster(t, {
       ...smallCluster,
-      ...sized<ClusterShape>({ small: { processes: 'one', storeMembers: 1 }, full: { processes: 'separate', storeMembers: 3 } }),
+      ...sized<ClusterShape>({
+        small: { processes: 'one', storeMembers: 1 },
+        full: { processes: 'separate', storeMembers: 3 },
+      }),
       monitorGraceSeconds: 300,
     });
     const dashboard = await openDashboard(t, cluster);

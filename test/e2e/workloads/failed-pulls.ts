@@ -7,8 +7,8 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { until } from '@flotilla/base/test/support/until';
 import type { Test } from 'tap';
-import { type Cluster, exampleManifest } from '../support/cluster.ts';
-import { kubectlOutput, untilReady } from '../support/objects.ts';
+import { type Cluster, exampleManifest } from '../../support/cluster.ts';
+import { kubectlOutput, untilReady } from '../../support/objects.ts';
 
 interface RefusingProxy {
   readonly url: string;

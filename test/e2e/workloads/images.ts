@@ -14,9 +14,9 @@ import {
   openRegistry,
   temporaryDirectory,
 } from '@flotilla/oci/test/support/image-bench';
-import type { Cluster } from '../support/cluster.ts';
+import type { Cluster } from '../../support/cluster.ts';
 import { buildNginxImage, type NginxRecipe } from './nginx-image.ts';
-import { fetchText, kubectlOutput, serviceUrl, tryFetchText, untilReady } from '../support/objects.ts';
+import { fetchText, kubectlOutput, serviceUrl, tryFetchText, untilReady } from '../../support/objects.ts';
 
 export const imageTools = ['nginx', 'docker-registry', 'skopeo', 'umoci', 'busybox', 'newuidmap'];
 

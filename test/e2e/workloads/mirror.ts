@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import type { Test } from 'tap';
 import { busyboxEntries, packTar, temporaryDirectory } from '@flotilla/oci/test/support/image-bench';
 import { serveImage } from '@flotilla/oci/test/support/memory-registry';
-import type { Cluster } from '../support/cluster.ts';
-import { runScriptInPod } from '../support/objects.ts';
+import type { Cluster } from '../../support/cluster.ts';
+import { runScriptInPod } from '../../support/objects.ts';
 
 /**
  * Starts a registry that acts as a mirror of Docker Hub, and returns the path of a `registries.yaml` that points to it.

@@ -23,8 +23,8 @@ import { type Clock, systemClock } from '@flotilla/base';
 import { until } from '@flotilla/base/test/support/until';
 import { autoscalerDefinition, batchAmountsIn, startCapacityController } from '@flotilla/capacity';
 import type { Test } from 'tap';
-import type { Cluster } from '../support/cluster.ts';
-import { apply, adminClient, isReady, kubectlOutput, listPods, pollApi, untilReady } from '../support/objects.ts';
+import type { Cluster } from '../../support/cluster.ts';
+import { apply, adminClient, isReady, kubectlOutput, listPods, pollApi, untilReady } from '../../support/objects.ts';
 
 const smallNode = { cpu: '1', memory: '400Mi' };
 const roundMs = 15_000;

@@ -4,11 +4,11 @@ import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import { until } from '@flotilla/base/test/support/until';
 import { busyboxEntries, packTar, writeImageArchive } from '@flotilla/oci/test/support/image-bench';
 import type { Test } from 'tap';
-import { openBuildah } from '../../build/buildah.ts';
+import { openBuildah } from '../../differential/build/buildah.ts';
 import { writeFiles } from '@flotilla/oci/test/support/build-files';
-import { skipWithout } from '../../tools/programs.ts';
-import type { Cluster } from '../support/cluster.ts';
-import { runScriptInPod, tryFetchText } from '../support/objects.ts';
+import { skipWithout } from '../../support/programs.ts';
+import type { Cluster } from '../../support/cluster.ts';
+import { runScriptInPod, tryFetchText } from '../../support/objects.ts';
 
 export async function testRegistry(t: Test, cluster: Cluster): Promise<void> {
   const hosting = () =>

@@ -15,9 +15,9 @@ import {
   serviceLabel,
   stackServices,
 } from '@flotilla/compose';
-import { skipWithout } from '../../tools/programs.ts';
-import type { Cluster } from '../support/cluster.ts';
-import { kubectlOutput, tryFetchText } from '../support/objects.ts';
+import { skipWithout } from '../../support/programs.ts';
+import type { Cluster } from '../../support/cluster.ts';
+import { kubectlOutput, tryFetchText } from '../../support/objects.ts';
 import { testSwarm } from './swarm.ts';
 import { webImage, writeWebImage } from './web-image.ts';
 

@@ -4,8 +4,8 @@
  */
 import { until } from '@flotilla/base/test/support/until';
 import type { Test } from 'tap';
-import type { Cluster } from '../support/cluster.ts';
-import { apply, kubectlOutput, untilReady } from '../support/objects.ts';
+import type { Cluster } from '../../support/cluster.ts';
+import { apply, kubectlOutput, untilReady } from '../../support/objects.ts';
 
 const statefulSet = {
   apiVersion: 'apps/v1',

@@ -8,9 +8,9 @@ import { until } from '@flotilla/base/test/support/until';
 import type { Test } from 'tap';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import { reservePort } from '@flotilla/wire/test/support/reserve-ports';
-import { type Cluster, runCommand } from '../support/cluster.ts';
-import { dockerAt } from '../support/docker.ts';
-import { kubectlOutput, tryFetchText } from '../support/objects.ts';
+import { type Cluster, runCommand } from '../../support/cluster.ts';
+import { dockerAt } from '../../support/docker.ts';
+import { kubectlOutput, tryFetchText } from '../../support/objects.ts';
 import { webImage } from './web-image.ts';
 
 const stackFile = (port: number): string => `

@@ -1,8 +1,8 @@
 /** Tests `flotilla get`, `flotilla logs` and `flotilla delete`, and compares the output of `get` with kubectl's. */
 import { until } from '@flotilla/base/test/support/until';
 import type { Test } from 'tap';
-import type { Cluster } from '../support/cluster.ts';
-import { apply, untilReady } from '../support/objects.ts';
+import type { Cluster } from '../../support/cluster.ts';
+import { apply, untilReady } from '../../support/objects.ts';
 
 export async function testVerbs(t: Test, cluster: Cluster): Promise<void> {
   const flotilla = (line: string) => cluster.flotilla(...line.split(' '), `-n=${cluster.namespace}`);

@@ -1,6 +1,6 @@
 /**
  * Tests the size of the nftables rules for NetworkPolicies, and the handling of a policy that is too large.
- * `test/components/network-policy.test.ts` tests which traffic the rules allow.
+ * `test/integration/components/network-policy.test.ts` tests which traffic the rules allow.
  */
 import { createManualClock, silentLogger } from '@flotilla/base';
 import {

@@ -8,7 +8,7 @@ import { clusterRoleBindings, clusterRoles, type rbacV1, roleBindings, roles } f
 import { seededRandomness } from '@flotilla/base';
 import { seed } from '@flotilla/base/test/support/test-run';
 import t from 'tap';
-import { startTestApiServer } from '../../../components/api-server.ts';
+import { startTestApiServer } from '../../../integration/components/api-server.ts';
 
 const cellsPerRun = 400;
 const verbs = ['get', 'list', 'watch', 'create', 'update', 'patch', 'delete', 'deletecollection', 'approve', 'bind'];

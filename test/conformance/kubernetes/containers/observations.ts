@@ -1,8 +1,8 @@
 /** Runs the probing image (`observe.pl`) in a cluster, and collects what it observes. */
 import { readFileSync } from 'node:fs';
 import { type ImageRecipe, busyboxEntries } from '@flotilla/oci/test/support/image-bench';
-import type { Cluster } from '../../../e2e/support/cluster.ts';
-import { apply, kubectlOutput, listPods, pollApi, untilReady } from '../../../e2e/support/objects.ts';
+import type { Cluster } from '../../../support/cluster.ts';
+import { apply, kubectlOutput, listPods, pollApi, untilReady } from '../../../support/objects.ts';
 import { programEntries } from '../../../e2e/workloads/program-entries.ts';
 import { outsideAddress } from './outside.ts';
 

@@ -6,7 +6,7 @@ import { execFileSync } from 'node:child_process';
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { createServer } from 'node:net';
-import type { Teardown } from '../../../e2e/support/cluster.ts';
+import type { Teardown } from '../../../support/cluster.ts';
 
 export const outsideAddress = '192.0.2.1';
 

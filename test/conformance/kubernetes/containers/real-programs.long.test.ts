@@ -10,9 +10,9 @@ import {
   openRegistry,
   temporaryDirectory,
 } from '@flotilla/oci/test/support/image-bench';
-import { longTimeouts, smallCluster, startCluster } from '../../../e2e/support/cluster.ts';
-import { apply, kubectlOutput, listPods, pollApi, untilReady } from '../../../e2e/support/objects.ts';
-import { missingTools } from '../../../e2e/support/tools.ts';
+import { longTimeouts, smallCluster, startCluster } from '../../../support/cluster.ts';
+import { apply, kubectlOutput, listPods, pollApi, untilReady } from '../../../support/objects.ts';
+import { missingTools } from '../../../support/tools.ts';
 import { buildNginxImage } from '../../../e2e/workloads/nginx-image.ts';
 import {
   filesBelow,
@@ -21,7 +21,7 @@ import {
   postgresVersion,
   programEntries,
 } from '../../../e2e/workloads/program-entries.ts';
-import { programPath, skipWithout } from '../../../tools/programs.ts';
+import { programPath, skipWithout } from '../../../support/programs.ts';
 
 const restricted = {
   runAsUser: 999,

@@ -10,8 +10,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { startApiServer } from '@flotilla/apiserver';
 import { until } from '@flotilla/base/test/support/until';
-import { startExtensionServer } from '#tools/extension-server.js';
-import { selfSigned, startEtcd } from '../../../components/api-server.ts';
+import { startExtensionServer } from '#support/extension-server.js';
+import { selfSigned, startEtcd } from '../../../integration/components/api-server.ts';
 
 export type Json = Readonly<Record<string, unknown>>;
 

@@ -14,7 +14,7 @@ import {
   longTimeouts,
   smallCluster,
   startCluster,
-} from '../../../e2e/support/cluster.ts';
+} from '../../../support/cluster.ts';
 
 const nodeName = 'containerd';
 

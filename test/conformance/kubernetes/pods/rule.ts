@@ -4,7 +4,7 @@
  */
 import { until } from '@flotilla/base/test/support/until';
 import type { Test } from 'tap';
-import { type Cluster, type Output, runCommand } from '../../../e2e/support/cluster.ts';
+import { type Cluster, type Output, runCommand } from '../../../support/cluster.ts';
 
 export type RuntimeName = 'process' | 'sandbox' | 'containerd';
 

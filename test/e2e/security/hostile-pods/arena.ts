@@ -14,8 +14,8 @@ import {
   openRegistry,
   temporaryDirectory,
 } from '@flotilla/oci/test/support/image-bench';
-import type { Cluster } from '../../support/cluster.ts';
-import { adminClient, kubectlOutput, pollApi } from '../../support/objects.ts';
+import type { Cluster } from '../../../support/cluster.ts';
+import { adminClient, kubectlOutput, pollApi } from '../../../support/objects.ts';
 import { programEntries } from '../../workloads/program-entries.ts';
 
 export interface Arena {

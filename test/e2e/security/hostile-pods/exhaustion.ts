@@ -4,7 +4,7 @@
  */
 import type { Pod } from '@flotilla/api';
 import { sized } from '@flotilla/base/test/support/test-run';
-import { apply, kubectlOutput } from '../../support/objects.ts';
+import { apply, kubectlOutput } from '../../../support/objects.ts';
 import {
   type Attack,
   type HostilePod,

@@ -10,7 +10,7 @@ import { type AddressInfo, type ListenOptions, createServer } from 'node:net';
 import { join } from 'node:path';
 import type { Test } from 'tap';
 import type { Container } from '@flotilla/api';
-import { apply, kubectlOutput, pollApi } from '../../support/objects.ts';
+import { apply, kubectlOutput, pollApi } from '../../../support/objects.ts';
 import { type Arena, type Attack, attackerCommand, launch, runAttack, awaitWaitingMessage } from './arena.ts';
 
 /**

@@ -6,7 +6,7 @@ import { randomUUID } from 'node:crypto';
 import { readdirSync } from 'node:fs';
 import type { Test } from 'tap';
 import { secrets } from '@flotilla/api';
-import { adminClient, isReady, kubectlOutput, pollApi } from '../../support/objects.ts';
+import { adminClient, isReady, kubectlOutput, pollApi } from '../../../support/objects.ts';
 import { type Arena, filesWith, launch, podUntil } from './arena.ts';
 
 const tokenDirectory = '/var/run/secrets/kubernetes.io/serviceaccount';

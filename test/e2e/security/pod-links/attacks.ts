@@ -2,7 +2,7 @@
  * Network attacks that a pod can attempt on its link (veth pair) to the machine and on the VXLAN tunnel. Each `attack…`
  * function returns the names of the attacks that succeeded.
  */
-import type { Host } from '../../../hosts/host.ts';
+import type { Host } from '../../../support/hosts/host.ts';
 import { type Packet, type PodPlace, listen, received, send } from './endpoints.ts';
 
 const tunnelPort = 4789;

@@ -1,7 +1,7 @@
 /** Functions that send and receive packets inside the network namespaces of pods and machines on test hosts. */
 import { fileURLToPath } from 'node:url';
-import type { Daemon } from '../../../hosts/commands.ts';
-import type { Host } from '../../../hosts/host.ts';
+import type { Daemon } from '../../../support/hosts/commands.ts';
+import type { Host } from '../../../support/hosts/host.ts';
 
 export interface PodPlace {
   readonly host: Host;

@@ -5,8 +5,8 @@
 import { type Pod, pods } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
 import { until } from '@flotilla/base/test/support/until';
-import { busyboxImage } from '../../../hosts/containers.ts';
-import type { Hosts } from '../../../hosts/hosts.ts';
+import { busyboxImage } from '../../../support/hosts/containers.ts';
+import type { Hosts } from '../../../support/hosts/hosts.ts';
 import { type Machine, adminClient, printedJoinString, startMachine } from '../../machines/machines.ts';
 import { type Kubectl, kubectlOn } from '../../machines/web-workload.ts';
 

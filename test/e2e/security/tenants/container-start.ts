@@ -5,7 +5,7 @@
 import { type ContainerStatus, pods } from '@flotilla/api';
 import { until } from '@flotilla/base/test/support/until';
 import type { Test } from 'tap';
-import { busyboxImage } from '../../../hosts/containers.ts';
+import { busyboxImage } from '../../../support/hosts/containers.ts';
 import { type Machine, stateDirectory } from '../../machines/machines.ts';
 import type { Tenant, TenantCluster } from './cluster.ts';
 

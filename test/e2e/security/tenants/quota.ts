@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { resourceQuotas } from '@flotilla/api';
 import { until } from '@flotilla/base/test/support/until';
 import type { Test } from 'tap';
-import { repository } from '../../../embedding/installed-package.ts';
+import { repository } from '../../embedding/installed-package.ts';
 import type { TenantCluster } from './cluster.ts';
 
 export async function testQuota(t: Test, cluster: TenantCluster): Promise<void> {

@@ -6,7 +6,7 @@ import { configMaps, events, externalIpAllowList, networkPolicies } from '@floti
 import { sized } from '@flotilla/base/test/support/test-run';
 import { until } from '@flotilla/base/test/support/until';
 import type { Test } from 'tap';
-import type { Host } from '../../../hosts/host.ts';
+import type { Host } from '../../../support/hosts/host.ts';
 import type { TenantCluster } from './cluster.ts';
 
 const publicAddress = '203.0.113.7';

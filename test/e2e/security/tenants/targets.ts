@@ -10,9 +10,9 @@ import { makeCertificate } from '@flotilla/base/certificate';
 import { busyboxEntries, packTar } from '@flotilla/oci/test/support/image-bench';
 import { serveImage } from '@flotilla/oci/test/support/memory-registry';
 import type { Test } from 'tap';
-import { busyboxImage } from '../../../hosts/containers.ts';
-import { internetAddress } from '../../../hosts/network.ts';
-import { kubernetesProgram } from '../../../tools/programs.ts';
+import { busyboxImage } from '../../../support/hosts/containers.ts';
+import { internetAddress } from '../../../support/hosts/network.ts';
+import { kubernetesProgram } from '../../../support/programs.ts';
 import { type Machine, eventually, stateDirectory } from '../../machines/machines.ts';
 import type { Tenant, TenantCluster } from './cluster.ts';
 

@@ -8,7 +8,7 @@ import { fullSizeOnlyUnless } from '@flotilla/base/test/support/test-run';
 import { until } from '@flotilla/base/test/support/until';
 import { type Locator, type Page, chromium } from 'playwright-core';
 import type { Test } from 'tap';
-import { type Cluster, runCommand } from '../../support/cluster.ts';
+import { type Cluster, runCommand } from '../../../support/cluster.ts';
 
 export interface Dashboard {
   readonly cluster: Cluster;

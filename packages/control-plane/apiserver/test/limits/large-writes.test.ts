@@ -1,5 +1,5 @@
 /**
- * Tests that a large write neither blocks the event loop nor produces a huge error response. `test/growth/` measures
+ * Tests that a large write neither blocks the event loop nor produces a huge error response. `test/integration/growth/` measures
  * how the cost grows with size.
  */
 import { type KubeObject, type WriteRequest, configMaps, networkPolicies, objectWrite, pods } from '@flotilla/api';

@@ -33,7 +33,7 @@ export interface SkipOption {
 /**
  * Test options that skip a test except under `make test-long` or `SIZE=full`. Use them for an expensive variant of a
  * scenario that CI already covers, such as another user, runtime or fault. CI accepts the skip only if the title is
- * listed in `test/runner/allowed-skips.ts`.
+ * listed in `test/support/runner/allowed-skips.ts`.
  */
 export const fullSizeOnly: SkipOption = { skip: !isFull && 'runs at the full size: make test-long' };
 
@@ -65,7 +65,7 @@ export function sampledTests<T>(cases: readonly T[], step: number): readonly (re
 
 /**
  * Returns the test cases that this process should run. `make test-long` splits the test files listed in
- * `test/runner/jobs.ts` into parts that run in separate processes. If the file is not split, all cases are returned.
+ * `test/support/runner/jobs.ts` into parts that run in separate processes. If the file is not split, all cases are returned.
  * @param part the part to run, such as `2/4` for the second of four parts. Default: the environment variable `PART`.
  */
 export function inThisPart<T>(cases: readonly T[], part = process.env['PART']): readonly T[] {

@@ -1,6 +1,6 @@
 /**
  * A device plugin that runs in the test process, and a scenario that checks the kubelet's calls to it. Kubernetes' own
- * kubelet passes the same scenario (see `test/swap`).
+ * kubelet passes the same scenario (see `test/differential/swap`).
  */
 import { EventEmitter, once } from 'node:events';
 import { existsSync } from 'node:fs';

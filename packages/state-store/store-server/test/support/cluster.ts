@@ -11,7 +11,13 @@ import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { markHandled, errorMessageOf } from '@flotilla/base';
 import { makeRamDirectory } from '@flotilla/base/test/support/ram-disk';
-import { type Store, type StoreOptionValues, type StoreOptions, storeSettings, startStore } from '@flotilla/store-server';
+import {
+  type Store,
+  type StoreOptionValues,
+  type StoreOptions,
+  storeSettings,
+  startStore,
+} from '@flotilla/store-server';
 import {
   type Channel,
   StatusCode,

@@ -1,0 +1,142 @@
+/**
+ * Checks that the code listings in `docs/guides/` match the repository's example files, and that the examples behave as
+ * the guides describe.
+ */
+import { execFile, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  readdirSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { until } from '@flotilla/base/test/support/until';
+import { pods, serviceAccounts } from 'flotilla/client';
+import { startCluster } from 'flotilla/cluster';
+import t from 'tap';
+import { parse } from 'yaml';
+import { runCommand } from '../../support/cluster.ts';
+import { repository } from './installed-package.ts';
+
+t.test("the code listings in the guides match their source files, and the guides' relative links resolve", (t) => {
+  const guides = join(repository, 'docs/guides');
+  const read = (path: string): string => readFileSync(join(guides, path), 'utf8');
+  for (const name of readdirSync(guides)) {
+    const guide = read(name);
+    const shown = [...guide.matchAll(/\]\((\S+)\):\n\n```\w+\n([^]*?)```/g)];
+    t.equal(shown.length, guide.match(/```(js|ts|yaml|json|dockerfile)/g)?.length ?? 0, name);
+    for (const [, path = '', code] of shown) t.equal(code, read(path), path);
+    for (const [, path = ''] of guide.matchAll(/\]\((?!https:)([^)#]+)/g)) t.ok(existsSync(join(guides, path)), path);
+  }
+  t.end();
+});
+
+t.test('the example code of the guides works against a cluster', async (t) => {
+  const cluster = await startCluster();
+  t.teardown(() => cluster.close());
+  const directory = mkdtempSync(join(tmpdir(), 'flotilla-guides-'));
+  t.teardown(() => rmSync(directory, { recursive: true }));
+  const saved = (name: string, text: string): string => {
+    writeFileSync(join(directory, name), text);
+    return join(directory, name);
+  };
+  const options = { cwd: repository, env: { ...process.env, KUBECONFIG: saved('kubeconfig', cluster.kubeconfig) } };
+  const flotilla = async (...args: readonly string[]): Promise<string> =>
+    (await promisify(execFile)(process.execPath, ['packages/cli/bin/flotilla.js', ...args], options)).stdout;
+  const greet = (spec: object): Promise<string> => {
+    const greeting = { apiVersion: 'example.com/v1', kind: 'Greeting', metadata: { name: 'first' }, spec };
+    return flotilla('apply', '-f', saved('greeting.json', JSON.stringify(greeting)));
+  };
+
+  await t.test('the example Greeting CRD is served, validates its objects and has its printer column', async (t) => {
+    await cluster.apply(join(repository, 'examples/controller/greeting-kind.yaml'));
+    await t.rejects(greet({}), { message: /spec\.to: Required value/ });
+    await greet({ to: 'Ada' });
+    t.match(await flotilla('get', 'greetings'), /^NAME +TO\nfirst +Ada/);
+  });
+
+  await t.test(
+    'the example scheduler plugin compiles in strict mode, and keeps a second pod out of an occupied rack',
+    async (t) => {
+      const spec = { containers: [{ name: 'main', image: 'example' }] };
+      const items = ['a', 'b'].map((name) => ({
+        apiVersion: 'v1',
+        kind: 'Pod',
+        metadata: { name, labels: { spread: 'racks' } },
+        spec,
+      }));
+      const pods = saved('pods.json', JSON.stringify({ kind: 'List', items }));
+      const project = join(directory, 'plugin');
+      cpSync(join(repository, 'examples/scheduler-plugin'), project, { recursive: true });
+      mkdirSync(join(project, 'node_modules'));
+      symlinkSync(repository, join(project, 'node_modules/flotilla'));
+      symlinkSync(join(repository, 'node_modules/@types'), join(project, 'node_modules/@types'));
+      saved('plugin/package.json', '{ "type": "module" }');
+      t.match(await runCommand(join(repository, 'node_modules/.bin/tsc'), ['-p', project]), { code: 0, stdout: /^$/ });
+      const said = await flotilla('simulate', '--scheduler-config', join(project, 'scheduler.yaml'), '-f', pods);
+      t.match(said, /in a rack that is taken[^]*1 of 2 would wait/);
+    },
+  );
+
+  await t.test(
+    'a second scheduler runs with its own leader election, and `flotilla why` explains why that scheduler cannot schedule a pod',
+    async (t) => {
+      const { client } = cluster;
+      const at = { namespace: 'default', name: 'second' };
+      const spec = { schedulerName: 'second-scheduler', containers: [{ name: 'main', image: 'example' }] };
+      const huge = {
+        ...spec,
+        containers: [{ name: 'main', image: 'example', resources: { requests: { cpu: '9000' } } }],
+      };
+      const bindings = ['second-scheduler', 'system:kube-scheduler', 'system:volume-scheduler'].map((name, i) => ({
+        apiVersion: 'rbac.authorization.k8s.io/v1',
+        kind: 'ClusterRoleBinding',
+        metadata: { name: `second-${i}` },
+        roleRef: { apiGroup: 'rbac.authorization.k8s.io', kind: 'ClusterRole', name },
+        subjects: [{ kind: 'ServiceAccount', ...at }],
+      }));
+      await cluster.apply(
+        join(repository, 'examples/scheduler-plugin/second-scheduler-role.yaml'),
+        ...bindings,
+        { apiVersion: 'v1', kind: 'ServiceAccount', metadata: at },
+        { apiVersion: 'v1', kind: 'Pod', metadata: at, spec },
+        { apiVersion: 'v1', kind: 'Pod', metadata: { name: 'huge' }, spec: huge },
+      );
+      const request = { apiVersion: 'authentication.k8s.io/v1', kind: 'TokenRequest', metadata: at, spec: {} };
+      const { status } = (await client.resource(serviceAccounts).subresource('token').create(at, request)) as {
+        readonly status?: { readonly token: string };
+      };
+      const admin = parse(cluster.kubeconfig) as { readonly users: readonly { readonly name: string }[] };
+      const kubeconfig = { ...admin, users: admin.users.map(({ name }) => ({ name, user: { token: status?.token } })) };
+      const config = 'examples/scheduler-plugin/second-scheduler.yaml';
+      const flags = ['--config', config, '--kubeconfig', saved('second', JSON.stringify(kubeconfig))];
+      const scheduler = spawn(process.execPath, ['packages/cli/bin/flotilla.js', 'scheduler', ...flags], {
+        cwd: repository,
+        stdio: 'ignore',
+      });
+      const ended = once(scheduler, 'exit');
+      t.teardown(() => {
+        scheduler.kill();
+        return ended;
+      });
+      await until('one pod has a node, and the other one is told why not', async () => {
+        const [small, large] = await Promise.all(
+          [at, { ...at, name: 'huge' }].map((one) => client.resource(pods).get(one)),
+        );
+        return small?.spec.nodeName !== undefined && large?.status?.conditions?.[0]?.reason === 'Unschedulable';
+      });
+      t.match(
+        await flotilla('why', 'huge', '--scheduler-config', config),
+        /^default\/huge has no node yet: 0\/\d+ nodes are available: .*\n\nNODE +REFUSED BY +REASON\n\S+ +NodeResourcesFit +Insufficient cpu \(short by \w+ cpu\)/,
+      );
+    },
+  );
+});

@@ -1,0 +1,36 @@
+/**
+ * Builds the command that runs test files on the current Node. Files are identified by their source paths, so that the
+ * compiled output of a deleted source is never run.
+ */
+import { spawnSync } from 'node:child_process';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { compiledPath, isShort, root } from './suites.ts';
+
+export type Command = readonly [program: string, ...args: string[]];
+
+/**
+ * The `tap` command passes its coverage hooks to every descendant through NODE_OPTIONS, including pods and processes of
+ * other users, which can't load them. NODE_EXTRA_CA_CERTS makes each start of Node 20 four times as slow.
+ */
+const cleanEnvironment = ['env', '-u', 'NODE_OPTIONS', '-u', 'NODE_EXTRA_CA_CERTS'] as const;
+
+const isolateScript = join(root, 'test/support/runner/isolate.sh');
+let hasIsolated: boolean | undefined;
+
+/** Returns true if this machine lets `isolate.sh` create its namespaces. */
+export const mayIsolate = (): boolean => (hasIsolated ??= spawnSync(isolateScript, ['true']).status === 0);
+
+const ownModule = (name: string): string => fileURLToPath(new URL(name, import.meta.url));
+
+/**
+ * Returns the command that runs `files` in one process and prints TAP. Files that are not part of `make test` get
+ * their own namespaces where the machine allows it.
+ */
+export function commandFor(files: readonly string[]): Command {
+  const isolation = !files.every(isShort) && mayIsolate() ? [isolateScript] : [];
+  const preloads = ['property-seed.js', ...(process.env['PAUSES'] ? ['pauses.js'] : [])];
+  const flags = ['--enable-source-maps', ...preloads.map((name) => `--import=${new URL(name, import.meta.url).href}`)];
+  const program = files.length > 1 ? [ownModule('shared-process.js'), ...files] : files.map(compiledPath);
+  return [...cleanEnvironment, ...isolation, process.execPath, ...flags, ...program];
+}

@@ -1,0 +1,41 @@
+/** Decides which test files run in which process. */
+import { folderOf, isUnitTest } from './suites.ts';
+
+/** The work of one process. */
+export interface Job {
+  /** A file, a package whose unit tests share the process, or `FILE#2/4` for the second of a file's four parts. */
+  readonly name: string;
+  readonly files: readonly string[];
+  /** The part of the file to run, such as `2/4`. The file reads it with `inThisPart`. */
+  readonly part?: string;
+}
+
+/** The unit tests that can't share a process, because they change or measure it as a whole. */
+export const ownProcess: readonly string[] = [
+  // When tap removes a `testdir`, it leaves the working directory that the other tests of the CLI depend on.
+  'packages/cli/test/compose/lifecycle.test.ts',
+  'packages/cli/test/terminal/waits.test.ts',
+  // The module under test replaces `net.Server.prototype.listen`.
+  'packages/node/runtime/test/process/bind-pod-address.test.ts',
+];
+
+/** The files that take more than 25 minutes at full size run in parts, so that `make test-long` can resume sooner. */
+export const partCounts: Readonly<Record<string, number>> = {
+  'test/chaos/cluster/chaos.long.test.ts': 4,
+  'test/differential/swap/swap.long.test.ts': 3,
+};
+
+/** Returns one job for the unit tests of each package, and one for each other file. */
+export function groupIntoJobs(files: readonly string[]): readonly Job[] {
+  const nameOf = (file: string): string => (isUnitTest(file) && !ownProcess.includes(file) ? folderOf(file) : file);
+  const names = files.map(nameOf);
+  return [...new Set(names)].map((name) => ({ name, files: files.filter((_, index) => names[index] === name) }));
+}
+
+/** Returns the jobs of a file in `make test-long`: one for each part, or one for the whole file. */
+export function splitIntoParts(file: string): readonly Job[] {
+  const length = partCounts[file];
+  if (length === undefined) return [{ name: file, files: [file] }];
+  const parts = Array.from({ length }, (_, i) => `${i + 1}/${length}`);
+  return parts.map((part) => ({ name: `${file}#${part}`, files: [file], part }));
+}

@@ -1,0 +1,26 @@
+/**
+ * The `tap` command starts this script with the path of a test's TypeScript source (see `.taprc`). It builds what the
+ * test needs, and starts the test with the same command and environment as `make test` does.
+ */
+import { spawnSync } from 'node:child_process';
+import { relative } from 'node:path';
+import { fileURLToPath } from 'node:url';
+
+const root = fileURLToPath(new URL('../../../', import.meta.url));
+const file = relative(root, process.argv[2]);
+
+function make(target) {
+  const { status } = spawnSync('env', ['-u', 'NODE_OPTIONS', 'make', '-s', target], { cwd: root, stdio: [0, 2, 2] });
+  if (status !== 0) process.exit(1);
+}
+
+make('testable');
+const { isShort, sizeAndSeed } = await import('../../../dist-test/runner/suites.js');
+if (!isShort(file)) make('build');
+const { commandFor } = await import('../../../dist-test/runner/command.js');
+const { testEnvironment, withStateHome } = await import('../../../dist-test/runner/test-environment.js');
+
+const [program, ...args] = commandFor([file]);
+const environment = testEnvironment(sizeAndSeed(undefined, process.env));
+const { status } = await withStateHome(environment, async (env) => spawnSync(program, args, { env, stdio: 'inherit' }));
+process.exitCode = status ?? 1;

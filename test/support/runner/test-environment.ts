@@ -1,0 +1,37 @@
+/** Builds the environment variables that each test file runs with. */
+import { chmodSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { delimiter, join } from 'node:path';
+import { programPath } from '../programs.ts';
+
+/**
+ * Matches the variables that point a client to a cluster. The README and the tutorials export them, and tests must not
+ * inherit them. `ETCDCTL_PATH` is exempt, because it only tells the tests which etcdctl binary to run.
+ */
+const clusterVariable = /^(KUBECONFIG$|ETCDCTL_(?!PATH$)|FLOTILLA_(API|STORE)_)/;
+
+/** Returns the environment variables that are the same for all files of a run. */
+export function testEnvironment({ SIZE, SEED }: { readonly SIZE: string; readonly SEED: string }): NodeJS.ProcessEnv {
+  // Append the directory of `make tools` to the PATH, so that tests find its kubectl if the machine has none.
+  const PATH = [process.env['PATH'], join(programPath('kubernetes'), 'bin')].join(delimiter);
+  const inherited = Object.entries(process.env).filter(([name]) => !clusterVariable.test(name));
+  // Without GOGC, kubectl spends a third of its CPU time collecting garbage while it starts.
+  return { ...Object.fromEntries(inherited), SIZE, SEED, PATH, GOGC: '800' };
+}
+
+/**
+ * Calls `run` with an environment whose `$XDG_STATE_HOME` is a new temporary directory, which is removed afterwards.
+ * `flotilla up` stores its clusters there, so each test file gets its own. The directory is writable by the other users
+ * that tests run clusters as.
+ */
+export async function withStateHome<T>(
+  env: NodeJS.ProcessEnv,
+  run: (env: NodeJS.ProcessEnv) => Promise<T>,
+): Promise<T> {
+  const home = mkdtempSync(join(tmpdir(), 'flotilla-state-home-'));
+  const shared = ['clusters', 'projects'].map((name) => join(home, 'flotilla', name));
+  for (const path of shared) mkdirSync(path, { recursive: true });
+  for (const path of ['.', 'flotilla']) chmodSync(join(home, path), 0o711);
+  for (const path of shared) chmodSync(path, 0o777);
+  return run({ ...env, XDG_STATE_HOME: home }).finally(() => rmSync(home, { recursive: true, maxRetries: 3 }));
+}
