@@ -18,7 +18,7 @@ import { addComposeCommands } from './compose/commands.ts';
 import { addDashboardCommand } from './dashboard/commands.ts';
 import { addEndpointsCommand } from './endpoints/commands.ts';
 import { addFilesCommands } from './files/commands.ts';
-import { refuseHelpForUnknownCommands } from './help-requests.ts';
+import { refuseHelpForUnknownCommands, shortenProgramHelp } from './help-requests.ts';
 import { addImageCommands } from './image/commands.ts';
 import { addLocalCommands } from './local-cluster/commands.ts';
 import { addWaitsForStart } from './local-cluster/turns.ts';
@@ -95,6 +95,7 @@ export function createProgram(context: ProgramContext, startTimeout = context.wa
   addTimeoutFlags(program, startTimeout);
   refuseConflictingFlags(program);
   refuseHelpForUnknownCommands(program);
+  shortenProgramHelp(program);
   useClusterProcessSettings(program);
   addWaitsForStart(program, context);
   return program;

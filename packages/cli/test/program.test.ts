@@ -33,8 +33,19 @@ function sectionsIn(help: string): Record<string, string> {
   );
 }
 
-void t.test('flotilla --help groups the commands under headings by purpose', async (t) => {
+void t.test('flotilla --help fits on one screen, and names only commands that exist', async (t) => {
   const help = await output('--help');
+  t.match(help, /^(.{0,80}\n){1,23}$/);
+  t.strictSame(
+    help.match(/(?<=^ {2})\S+/gm)?.filter((name) => !commands.has(name)),
+    [],
+  );
+  t.match(help, 'flotilla help --all');
+  t.equal(await output('help'), help);
+});
+
+void t.test('flotilla help --all groups all commands under headings by purpose', async (t) => {
+  const help = await output(withHelpFlagLast(['help', '--all']));
   t.match(help, /^Usage: flotilla \[options\] \[command\]\n\nA Kubernetes cluster/);
   t.match(help, /--version +print the version[^]*help \[command\] +display help/);
   t.strictSame(sectionsIn(help), {

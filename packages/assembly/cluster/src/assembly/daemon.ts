@@ -24,7 +24,7 @@ export type { Daemon } from '../manager/component.ts';
 /** A component that can be run from the command line as `flotilla KIND`. */
 export interface DaemonCommand {
   readonly kind: string;
-  /** The command's one-line description in `flotilla --help`. */
+  /** The command's one-line description in `flotilla help --all`. */
   readonly summary: string;
   load(): Promise<Daemon>;
 }

@@ -19,7 +19,7 @@ import type { ComponentPlan, Identity, PlanInput, Planned } from './planning.ts'
 export interface CatalogEntry<Spec extends ClusterSpec = ClusterSpec, Options = object> {
   readonly kind: string;
   /**
-   * The command's one-line description in `flotilla --help`. Having a summary is what marks a component as a daemon.
+   * The command's one-line description in `flotilla help --all`. Having a summary is what marks a component as a daemon.
    */
   readonly summary?: string;
   /**
