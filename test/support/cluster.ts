@@ -239,7 +239,7 @@ export async function startCluster(t: Teardown, shape: ClusterShape = {}): Promi
         shape.onPrinted?.(text);
       });
     }
-    await until('the cluster is ready', isReady);
+    await until('the cluster is ready', () => isReady() || printed, { equals: true });
   };
   const stop = async (): Promise<number | null> => {
     if (!supervisor || supervisor.exitCode !== null || supervisor.signalCode !== null) return null;
