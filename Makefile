@@ -7,7 +7,9 @@ CONFIG ?= cluster-configs/local.yaml
 TSC := node_modules/.bin/tsc -b
 
 .DEFAULT_GOAL := help
-.PHONY: help up down runnable build bundle generated check testable test test-all watch coverage mutation test-long release other-nodes tools docs references bench bench-kubernetes bench-api bench-turn bench-scheduler bench-capacity bench-grpc bench-report profile scaling turns sim mutants chaos chaos-cluster soak differential clean
+.PHONY: help up down build check test test-all test-long tools mutation sim chaos chaos-cluster differential bench docs release clean
+# These are steps of the targets above.
+.PHONY: generated runnable testable bundle other-nodes
 
 help: ## print this list; the values in parentheses are example settings, and not always the defaults
 	@sed -nE 's/^([a-z-]+):.* ## (.*)/\1\t\2/p' Makefile | expand -t 18
@@ -97,18 +99,18 @@ testable: node_modules/.installed
 # test/support/runner/suites.ts defines which test files each target runs.
 RUN := node dist-test/run.js
 
-test: testable ## run all unit tests, and the core with real processes; needs no root and no other program (ONLY=raft)
+test: $(if $(COVERAGE),build,testable) ## run all unit tests, and the core with real processes; needs no root and no other program (ONLY=raft, WATCH=1, COVERAGE=1)
+ifdef WATCH
+	@node dist-test/support/runner/watch.js
+else ifdef COVERAGE
+	@node dist-tools/mutation/coverage.js
+else
 	@$(RUN) short
+endif
 
 test-all: build ## run every test at its small size; takes about an hour (ONLY=test/e2e/compose)
 	@$(MAKE) --silent other-nodes || echo 'make: the tests on other releases of Node are skipped'
 	@$(RUN) all
-
-watch: testable ## run the tests of a package whenever one of its files is saved (ONLY=raft)
-	@node dist-test/support/runner/watch.js
-
-coverage: build ## show the source lines that the tests of make test never execute (PACKAGE=compose)
-	@node dist-tools/mutation/coverage.js
 
 mutation: build ## insert random bugs into a package, and count how many its tests detect (PACKAGE=compose SEED=1 MUTANTS=40)
 	@node dist-tools/mutation/main.js
@@ -120,21 +122,19 @@ test-long: $(if $(ONLY),build,tools) other-nodes ## run all tests at full size w
 tools: build ## install kubectl, helm, docker-compose, the real Kubernetes (with micromamba) and client libraries for tests
 	node dist-tools/programs/build.js
 
-docs: build ## generate the API reference of flotilla/client, flotilla/cluster and flotilla/store, in reference/
+docs: build ## generate docs/reference/, which lists every command and config key, and the libraries' API reference in reference/
+	node dist-tools/reference/main.js
 	node dist-tools/programs/build.js package-tools
 	node dist-tools/reference/library-api.js reference
 
-references: build ## generate docs/reference/, which lists every command, flag and config key
-	node dist-tools/reference/main.js
-
-# Simulates one cluster for each random seed. If a simulation fails, it prints its trace and the command that replays
-# it.
-sim: build ## run deterministic simulations of the store, one for each random seed (SEEDS=100 FROM=1)
-	SEEDS=$(or $(SEEDS),100) FROM=$(or $(FROM),1) node packages/state-store/simulator/dist/main.js
-
-# Inserts known bugs into the compiled code, one at a time, and records for each bug a seed whose simulation detects it.
-mutants: build ## check that the simulator finds a fixed list of bugs in the store (SEEDS=40)
+# A simulation that fails prints its trace and the command that replays it. PLANT_BUGS=1 inserts known bugs into the
+# compiled code, one at a time, and records for each a seed that detects it.
+sim: build ## run deterministic simulations of the store, one for each random seed (SEEDS=100 FROM=1, PLANT_BUGS=1)
+ifdef PLANT_BUGS
 	SEEDS=$(or $(SEEDS),40) FROM=$(or $(FROM),1) node packages/state-store/simulator/dist/mutants/main.js $(ONLY)
+else
+	SEEDS=$(or $(SEEDS),100) FROM=$(or $(FROM),1) node packages/state-store/simulator/dist/main.js
+endif
 
 # Injects faults into real store members while clients record every request and response. If a round fails, it prints
 # how to reproduce the failure.
@@ -145,10 +145,6 @@ chaos: build ## kill, pause and partition real store members under load (MINUTES
 # and keeps the machines' logs.
 chaos-cluster: build ## inject faults into a cluster of five machines (ROUNDS=19 SEED=1 RUNTIME=containerd)
 	node dist-test/chaos/cluster/main.js
-
-# The soak test needs root. docs/soak.md describes its other variables.
-soak: build ## load a laptop cluster and a three-server cluster for two hours, and fail if resource use keeps growing (MINUTES=10)
-	node dist-test/chaos/soak/main.js
 
 # The differential tests need root, and the programs that `make tools` installs. docs/developing.md describes their
 # other variables.
@@ -177,53 +173,9 @@ release: tools $(OLDEST_NODE) $(NEWEST_NODE) ## build the package twice, run the
 	tar -xzf $$archive --strip-components=1 package/bin/node && rm $$archive && bin/node --version >/dev/null || \
 	{ rm -f bin/node; echo 'make: npm has no Node $* that runs on this system; make bench takes one of your own: NODE24=PATH'; exit 1; }
 
-# Runs the benchmarks of a whole cluster first. Then compares the store with etcd twice: once with Node 24, and once
-# with the installed Node.
-bench: build $(NODE24) ## measure a whole cluster, and compare the store with etcd
-	node dist-tools/programs/build.js etcd add-ons
-	node bench/dist/main.js
-	node bench/dist/store/main.js --node $(NODE24) --node node
-
-# bench/README.md describes the workloads of this benchmark, and its variables.
-bench-kubernetes: build $(NODE24) $(foreach release,$(or $(NODES),20),$(call node,$(release))) ## compare the performance of a whole control plane with Kubernetes (ROWS=rollout NODES=24)
-	node dist-tools/programs/build.js kubernetes etcd
-	$(NODE24) bench/dist/kubernetes/main.js
-
-bench-api: build $(NODE24) ## compare the performance of the API server with kube-apiserver
-	node dist-tools/programs/build.js kubernetes etcd
-	$(NODE24) bench/dist/api/main.js
-
-bench-turn: build $(NODE24) ## measure how long the most expensive 3 MB requests block the API server's event loop
-	$(NODE24) bench/dist/api/longest-turn.js
-
-# Runs the workloads of Kubernetes' scheduler_perf through the API server and the store. ROWS="SchedulingBasic …"
-# selects workloads, and SCALE=0.02 shrinks them for a quick trial.
-bench-scheduler: build $(NODE24) ## run the workloads of Kubernetes' scheduler benchmark (ROWS=SchedulingBasic)
-	$(NODE24) bench/dist/scheduler/main.js $(ROWS)
-
-bench-capacity: build ## evaluate right-sizing of requests and reclamation of unused resources on Google's usage trace (TRACE=FILE)
-	node bench/dist/capacity/main.js $(TRACE)
-
-bench-grpc: build ## compare the performance of the client on Flotilla's own gRPC engine and on @grpc/grpc-js
-	node bench/dist/main.js grpc-engines
-
-bench-report: build ## draw the charts and tables from the results that make bench and make bench-kubernetes saved
-	node bench/dist/store/draw.js
-	node bench/dist/kubernetes/draw.js
-
-# Profiles the store's leader while it handles puts, and produces a table and a flame graph.
-profile: build $(NODE24) ## show where the store's leader spends its CPU time on a put
-	node bench/dist/store/profile.js --node $(NODE24)
-
-# Measures how the store's performance changes with the number of members, clients and keys, and with the size of
-# values.
-scaling: build $(NODE24) ## measure the store with more clients and larger values
-	node bench/dist/store/scaling.js --node $(NODE24)
-
-# Measures the longest event loop iterations of a store member during large range reads, a hash, a snapshot, a
-# compaction, and the catch-up of a follower.
-turns: build $(NODE24) ## measure how long large requests block the event loop of a store member
-	node bench/dist/store/long-turns.js --node $(NODE24)
+# bench/README.md describes each benchmark and its variables.
+bench: build $(NODE24) $(if $(filter kubernetes,$(NAME)),$(foreach release,$(or $(NODES),20),$(call node,$(release)))) ## measure a whole cluster and compare the store with etcd, or run one benchmark (NAME=kubernetes, NAME=list)
+	@NODE24=$(NODE24) bench/run.sh $(NAME)
 
 clean: ## remove all build outputs
 	rm -rf reference release coverage $(PACKAGES:=/dist) $(PACKAGES:=/dist-test) $(PACKAGES:=/gen) dist-test dist-tools bench/dist .node node_modules/.installed*

@@ -1,5 +1,5 @@
 /**
- * The entry point of `make bench-api [RUNS=5] [SECONDS=2]`. It compares Flotilla's API server with kube-apiserver under
+ * The entry point of `make bench NAME=api [RUNS=5] [SECONDS=2]`. It compares Flotilla's API server with kube-apiserver under
  * the same load of 1 KB objects, in alternating rounds, and prints each result with the ratio between the two. The
  * arguments `memory`, `pods`, `calls`, `watches` and `access` select parts of the benchmark. For a fair comparison,
  * managed fields, validation and authorization are enabled on both servers.

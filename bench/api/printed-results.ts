@@ -1,5 +1,5 @@
 /**
- * Prints the results of `make bench-api` as lines of text, and saves them in a file together with the Git commit and a
+ * Prints the results of `make bench NAME=api` as lines of text, and saves them in a file together with the Git commit and a
  * description of the machine.
  */
 import { writeFileSync } from 'node:fs';

@@ -9,7 +9,7 @@ import { type Recommender, ourRequest, ourTarget, score, upstream } from './righ
 import { percent, readTrace } from './trace.ts';
 
 const [file, half = 'report'] = process.argv.slice(2);
-if (!file) throw new Error('usage: make bench-capacity TRACE=path/to/google2011_job_usage.csv.gz');
+if (!file) throw new Error('usage: make bench NAME=capacity TRACE=path/to/google2011_job_usage.csv.gz');
 const all = readTrace(file);
 const jobs = all.filter((_, i) => i % 2 === (half === 'tuning' ? 0 : 1));
 const row = (...cells: readonly (string | number)[]): void => console.log(`| ${cells.join(' | ')} |`);

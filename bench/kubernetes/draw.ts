@@ -40,7 +40,7 @@ function plot(points: readonly CurvePoint[], across: 'nodes' | 'pods', up: 'cpuP
 }
 
 const curve = Object.values(resultsFile.read()['load']?.samples ?? {})[0]?.[0]?.curve;
-if (!curve) throw new Error('there are no saved load test results: run make bench-kubernetes ROWS=load first');
+if (!curve) throw new Error('there are no saved load test results: run make bench NAME=kubernetes ROWS=load first');
 const byNodes = curve.filter(({ pods }) => pods === 0);
 const byPods = curve.slice(byNodes.length - 1);
 const panels = (['cpuPercent', 'pssMiB'] as const).flatMap((up, row) =>

@@ -1,5 +1,5 @@
 /**
- * The entry point of `make bench-kubernetes`. It runs Flotilla and upstream Kubernetes alternately under the same load.
+ * The entry point of `make bench NAME=kubernetes`. It runs Flotilla and upstream Kubernetes alternately under the same load.
  * `bench/README.md` documents the environment variables.
  */
 import { existsSync } from 'node:fs';

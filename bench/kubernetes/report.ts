@@ -1,4 +1,4 @@
-/** Formats the results of a `make bench-kubernetes` benchmark, and saves them in `bench/results/kubernetes.json`. */
+/** Formats the results of a `make bench NAME=kubernetes` benchmark, and saves them in `bench/results/kubernetes.json`. */
 import type { Machine } from '../report.ts';
 import { openResultsFile } from '../results-file.ts';
 import { pairwiseRatios, summarizeSamples } from '../statistics.ts';

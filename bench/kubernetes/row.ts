@@ -1,5 +1,5 @@
 /**
- * Defines the interface of one benchmark (a "row") of `make bench-kubernetes`, and helpers for its goals and time
+ * Defines the interface of one benchmark (a "row") of `make bench NAME=kubernetes`, and helpers for its goals and time
  * limits.
  */
 import { setTimeout as sleep } from 'node:timers/promises';

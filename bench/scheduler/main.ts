@@ -1,5 +1,5 @@
 /**
- * The entry point of `make bench-scheduler [ROWS="SchedulingBasic TopologySpreading"] [SCALE=0.1]`. It measures pods
+ * The entry point of `make bench NAME=scheduler [ROWS="SchedulingBasic TopologySpreading"] [SCALE=0.1]`. It measures pods
  * scheduled per second and compares the results with the thresholds of scheduler_perf. A workload passes if it reaches
  * its threshold and meets its goals for scheduling algorithm latency and for memory. The program exits with 1 if any
  * workload fails. Each workload that ran replaces its entry in `bench/results/scheduler.json`.

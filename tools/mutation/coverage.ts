@@ -1,5 +1,5 @@
 /**
- * The implementation of `make coverage`, which prints the lines that no test of `make test` executes. If `PACKAGE` is
+ * The implementation of `make test COVERAGE=1`, which prints the lines that no test of `make test` executes. If `PACKAGE` is
  * set, only that package's tests run and only its sources are shown. `ONLY` selects different test files. Code that
  * runs inside the bundled `flotilla` command is not counted.
  */

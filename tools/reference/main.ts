@@ -1,4 +1,4 @@
-/** `make references`: writes the pages in docs/reference/. */
+/** `make docs`: writes the pages in docs/reference/. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { generatePages, referenceDirectory } from './pages.ts';

@@ -26,6 +26,6 @@ export function defaultSentence({ default: value = '' }: OptionTable[string]): s
 
 /** Joins the blocks of a page, below its title and a note that the page is generated. Empty blocks are left out. */
 export function page(title: string, blocks: readonly string[]): string {
-  const note = '<!-- `make references` generates this page with the code in tools/reference/. Do not edit it. -->';
+  const note = '<!-- `make docs` generates this page with the code in tools/reference/. Do not edit it. -->';
   return `${[`# ${title}`, note, ...blocks].filter((block) => block !== '').join('\n\n')}\n`;
 }

@@ -16,11 +16,11 @@ import { schemaKeys } from './schema-keys.ts';
 
 const committedPage = (name: string): string => readFileSync(join(referenceDirectory, name), 'utf8');
 
-t.test('the pages in docs/reference are those that `make references` generates', async (t) => {
+t.test('the pages in docs/reference are those that `make docs` generates', async (t) => {
   const pages = await generatePages();
   t.strictSame(readdirSync(referenceDirectory).toSorted(), Object.keys(pages));
   for (const [name, content] of Object.entries(pages))
-    t.equal(committedPage(name), content, `${name} is current; if not, run make references`);
+    t.equal(committedPage(name), content, `${name} is current; if not, run make docs`);
 });
 
 t.test(

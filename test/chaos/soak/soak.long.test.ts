@@ -1,5 +1,5 @@
 /**
- * Runs one minute of the soak test (`make soak`) on a local, single-machine cluster. It checks only counts, such as
+ * Runs one minute of the soak test (`make bench NAME=soak`) on a local, single-machine cluster. It checks only counts, such as
  * those of processes and file descriptors, because memory and disk space need an hour to show a trend.
  */
 import { setTimeout as delay } from 'node:timers/promises';

@@ -1,4 +1,4 @@
-/** Tests which files `make watch` runs after a source file is saved. */
+/** Tests which files `make test WATCH=1` runs after a source file is saved. */
 import t from 'tap';
 import { testsAffectedBy } from './suites.ts';
 

@@ -1,5 +1,5 @@
 /**
- * The implementation of `make watch`, which runs tests whenever a source file is saved, until Ctrl-C. Saving a test
+ * The implementation of `make test WATCH=1`, which runs tests whenever a source file is saved, until Ctrl-C. Saving a test
  * file runs only that file. Saving any other file runs its package's tests from `make test`. If `ONLY` is set, the
  * files that it selects run instead.
  */

@@ -20,8 +20,9 @@ t.test(
       const known = catchingSeeds[name];
       if (known === undefined) continue;
       const caught = await hunter.hunt(mutant, [known, ...seedsFor(mutant, 1, seedsMore)]);
-      t.ok(caught, `${name}: seed ${known} does not catch it any more, nor do others; see make mutants`);
-      if (caught && caught.seed !== known) t.comment(`${name}: now seed ${caught.seed}; make mutants records that`);
+      t.ok(caught, `${name}: seed ${known} does not catch it any more, nor do others; see make sim PLANT_BUGS=1`);
+      if (caught && caught.seed !== known)
+        t.comment(`${name}: now seed ${caught.seed}; make sim PLANT_BUGS=1 records that`);
     }
   },
 );

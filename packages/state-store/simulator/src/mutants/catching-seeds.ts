@@ -1,5 +1,5 @@
 /**
- * For each mutant, a seed that caught it when `make mutants` was last run. After a code change, the same seed may
+ * For each mutant, a seed that caught it when `make sim PLANT_BUGS=1` was last run. After a code change, the same seed may
  * produce a different run.
  */
 export const catchingSeeds: Readonly<Record<string, number>> = {

@@ -1,5 +1,5 @@
 /**
- * The entry point of `make mutants`. For each mutant, it searches for a seed that catches it, trying the recorded seed
+ * The entry point of `make sim PLANT_BUGS=1`. For each mutant, it searches for a seed that catches it, trying the recorded seed
  * first, and writes the results to `catching-seeds.ts`. Arguments select mutants by any part of their name.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
