@@ -153,4 +153,4 @@ export {
   withoutInterruption,
   waitFor,
   waitUntil,
-} from './wait-until.ts';
+} from '../../../foundation/base/src/async/wait-until.ts';

@@ -10,7 +10,7 @@ import { drainNode, findNode, removeNode, whyNotReady } from '../dist/node-lifec
 import { nodeDirectories, openPodShutdown } from '../dist/node-lifecycle/pod-shutdown.js';
 import { stateDirectoryAt } from '../dist/state/state-directory.js';
 import { apiError, createPod, listPodNames, ownedBy, setNodeReady } from './support/bench.ts';
-import { createVolumeCluster } from './support/volume-cluster.ts';
+import { createVolumeCluster } from '../../../operations/volumes/test/support/volume-cluster.ts';
 
 void t.test('drainNode evicts all pods of the node except DaemonSet pods and mirror pods', async (t) => {
   const { api, context, server, reports } = await createVolumeCluster();

@@ -2,7 +2,7 @@
 import { startStore } from '@flotilla/store-server/embedded';
 import { openStoreClient } from '@flotilla/cluster/observe';
 import t from 'tap';
-import { revokeRestoredCandidates } from '../dist/backup/new-store.js';
+import { revokeRestoredCandidates } from '../dist/snapshots/new-store.js';
 
 t.test(
   "revokeRestoredCandidates revokes the leases of the old cluster's election candidates, and no other leases",

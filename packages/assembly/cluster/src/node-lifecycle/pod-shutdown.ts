@@ -11,7 +11,7 @@ import { type Clock, sleep } from '@flotilla/base';
 import type { RunningPod } from '@flotilla/kubelet';
 import { connectIfListening } from '@flotilla/linux';
 import type { StateDirectory } from '../state/state-directory.ts';
-import type { WaitMonitor } from '../wait-until.ts';
+import type { WaitMonitor } from '../../../../foundation/base/src/async/wait-until.ts';
 
 /**
  * A request from a client to the kubelet. `stop` starts a shutdown. `kill` does not; it makes the current or next

@@ -13,7 +13,7 @@ import t from 'tap';
 import { addonWatch, isAddonOff } from '../../dist/components/addon-watch.js';
 import { logRotation } from '../../dist/components/log-rotation.js';
 import { startNetworkReport } from '../../dist/components/node/network-report.js';
-import { networkReport } from '../../dist/status/network-findings.js';
+import { networkReport } from '../../../../operations/status/dist/network-findings.js';
 import { addonRights } from '../../dist/objects/addon-rights.js';
 import {
   defaultStorageClass,

@@ -6,8 +6,8 @@
 import { createTaskGroup, errorMessageOf, sleep, timeoutSignal } from '@flotilla/base';
 import { type Component, requireProvided, readMachineRecord, stateDirectoryAt } from '@flotilla/cluster';
 import type { EtcdClient } from '@flotilla/store-client';
-import { type BackupRecords, allRecords, readRecords } from '../backup/schedule/records.ts';
-import { msUntilDue, needsCleanup } from '../backup/schedule/timing.ts';
+import { type BackupRecords, allRecords, readRecords } from '../../../../operations/backup/src/schedule/records.ts';
+import { msUntilDue, needsCleanup } from '../../../../operations/backup/src/schedule/timing.ts';
 
 export interface BackupScheduleOptions {
   readonly nodeName: string;
@@ -56,8 +56,8 @@ export const backupSchedule: Component<BackupScheduleOptions> = {
       // schedule is still the old cluster's.
       if (readMachineRecord(state)?.isComplete === true) {
         const [{ runScheduledWork }, { withApiClient }] = await Promise.all([
-          import('../backup/run/run.ts'),
-          import('../backup/run/session.ts'),
+          import('../../../../operations/backup/src/run/run.ts'),
+          import('../../../../operations/backup/src/run/session.ts'),
         ]);
         const report = (progress: string): void => logger.info('scheduled backup', { progress });
         await withApiClient({ state, clock, env, signal, report, server, etcd: admin.etcd, isDatastore }, (session) =>

@@ -5,7 +5,7 @@
 import { nodes } from '@flotilla/api';
 import { type Component, firstExpiryMs, stateDirectoryAt } from '@flotilla/cluster';
 import { startWithClient } from '@flotilla/cluster/api-client';
-import { listSnapshots } from '../backup/snapshot-files.ts';
+import { listSnapshots } from '../snapshots/snapshot-files.ts';
 import { runPeriodically } from './periodically.ts';
 import { nodeReport } from './reports.ts';
 

@@ -4,8 +4,8 @@
  */
 import { rmSync } from 'node:fs';
 import { type Component, requireProvided } from '@flotilla/cluster';
-import { listSnapshots, snapshotFile } from '../backup/snapshot-files.ts';
-import { planSnapshots, readSchedule, saveSnapshot } from '../backup/snapshots.ts';
+import { listSnapshots, snapshotFile } from '../snapshots/snapshot-files.ts';
+import { planSnapshots, readSchedule, saveSnapshot } from '../snapshots/snapshots.ts';
 import { runPeriodically } from './periodically.ts';
 
 export interface SnapshotScheduleOptions {

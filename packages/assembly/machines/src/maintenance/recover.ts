@@ -10,8 +10,8 @@ import { OperatingError, errorCodeOf, errorMessageOf, syncDirectory } from '@flo
 import { removeSpareSegments, snapshotStatus } from '@flotilla/store-server';
 import { type MachineRecord, writeMachineRecord } from '@flotilla/cluster';
 import { removeTree } from '@flotilla/linux';
-import { createStore, snapshotOfStopped } from '../backup/new-store.ts';
-import { snapshotFile } from '../backup/snapshot-files.ts';
+import { createStore, snapshotOfStopped } from '../snapshots/new-store.ts';
+import { snapshotFile } from '../snapshots/snapshot-files.ts';
 import { findServer } from '../clients/clients.ts';
 import type { MachineContext } from '../context.ts';
 import { throwOnProblems } from '../set-up/preflight.ts';

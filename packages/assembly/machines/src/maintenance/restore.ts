@@ -2,15 +2,15 @@
 import { errorMessageOf } from '@flotilla/base';
 import { readMachineRecord, waitUntil } from '@flotilla/cluster';
 import { listClaims } from '@flotilla/cluster/volumes';
-import { type OpenedBackup, backupId, openBackupFile } from '../backup/backup-file.ts';
-import { withScratch } from '../backup/cluster-snapshot.ts';
+import { type OpenedBackup, backupId, openBackupFile } from '../snapshots/backup-file.ts';
+import { withScratch } from '../snapshots/cluster-snapshot.ts';
 import { withClients } from '../clients/clients.ts';
 import { type MachineContext, requireRecord } from '../context.ts';
 import { restoreScratch } from '../set-up/clean.ts';
 import { privilegeProblems, throwOnProblems } from '../set-up/preflight.ts';
 import type { MachineFlags } from '../set-up/request.ts';
 import { type SetUpOptions, type SetUpResult, setUpMachine } from '../set-up/set-up.ts';
-import { pauseBackups } from './backup-schedule.ts';
+import { pauseBackups } from '../../../../operations/backup/src/settings.ts';
 
 export interface RestoreRequest extends MachineFlags {
   readonly file: string;

@@ -4,7 +4,7 @@
  */
 import { hostname } from 'node:os';
 import type { ClusterSettings, MachineRecord } from '@flotilla/cluster';
-import type { OpenedBackup } from '../backup/backup-file.ts';
+import type { OpenedBackup } from '../snapshots/backup-file.ts';
 import type { MachineContext } from '../context.ts';
 import type { Datastore } from '../datastore.ts';
 import { resumedCluster } from '../supervisor/read-spec.ts';

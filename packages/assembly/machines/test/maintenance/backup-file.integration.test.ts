@@ -8,7 +8,7 @@ import { addressSettings, configMaps, nodes } from '@flotilla/api';
 import { rememberApiServers } from '@flotilla/cluster';
 import { describeFailure } from '@flotilla/linux/test/support/bench';
 import t from 'tap';
-import { readRecords } from '../../dist/backup/schedule/records.js';
+import { readRecords } from '../../../../operations/backup/dist/schedule/records.js';
 import { setUpMachine } from '../../dist/index.js';
 import {
   changeBackupSchedule,
@@ -21,7 +21,7 @@ import {
 import { ownGeneration } from '../../dist/trust/generation.js';
 import { create, merge } from '../support/bench.ts';
 import { createMachine, founder } from '../support/machine.ts';
-import { installRestic } from '../support/restic.ts';
+import { installRestic } from '../../../../operations/backup/test/support/restic.ts';
 
 const file = '/run/cluster.backup';
 const passphrase = (): Promise<string> => Promise.resolve('correct horse');

@@ -11,8 +11,8 @@ import { requestCertificate, servingCertificate } from '@flotilla/kubelet';
 import { describeFailure } from '@flotilla/linux/test/support/bench';
 import { packTar, writeImageArchive } from '@flotilla/oci/test/support/image-bench';
 import t, { type Test } from 'tap';
-import { describeSubject } from '../../dist/backup/index.js';
-import { readRecords } from '../../dist/backup/schedule/records.js';
+import { describeSubject } from '../../../../operations/backup/dist/index.js';
+import { readRecords } from '../../../../operations/backup/dist/schedule/records.js';
 import { withNodeClient } from '../../dist/clients/clients.js';
 import { requireRecord } from '../../dist/context.js';
 import { listSharedImages, setUpMachine, shareImages, unshareImages } from '../../dist/index.js';
@@ -27,8 +27,8 @@ import {
 } from '../../dist/maintenance/index.js';
 import { setReady, signal } from '../support/bench.ts';
 import { type TestMachine, createMachine, founder, kubelets } from '../support/machine.ts';
-import { installRestic } from '../support/restic.ts';
-import { addClaim, answerVolumeCall, directoryName } from '../support/volumes.ts';
+import { installRestic } from '../../../../operations/backup/test/support/restic.ts';
+import { addClaim, answerVolumeCall, directoryName } from '../../../../operations/backup/test/support/volumes.ts';
 
 const rows = Buffer.alloc(2048, 'rows');
 

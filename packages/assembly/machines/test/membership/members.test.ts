@@ -28,7 +28,7 @@ import {
   signal,
   startKind,
 } from '../support/bench.ts';
-import { listKeys, startStore } from '../support/store.ts';
+import { listKeys, startStore } from '../../../../operations/backup/test/support/store.ts';
 
 const real = await startStore(t);
 const urlOf = (name: string): string => `https://${name}.example:2380`;

@@ -31,7 +31,7 @@ import {
   signal,
   workerRecord,
 } from '../support/bench.ts';
-import { listKeys, startStore } from '../support/store.ts';
+import { listKeys, startStore } from '../../../../operations/backup/test/support/store.ts';
 
 const init = { type: 'init', nodeName: 'one', address: 'eth0' } as const;
 const join = { type: 'join', join: { role: 'worker', token: 'a.b', servers: [], caHash: '' } } as const;

@@ -34,7 +34,7 @@ import { pendingKeyFile } from '../../dist/trust/enrollment.js';
 import { createJoinString } from '../../dist/trust/tokens.js';
 import { addNode, createSteppedClock, merge, serverRecord, signal, startKind } from '../support/bench.ts';
 import { type TestMachine, createMachine, founder } from '../support/machine.ts';
-import { addClaim } from '../support/volumes.ts';
+import { addClaim } from '../../../../operations/backup/test/support/volumes.ts';
 
 const claimFile = '/run/flotilla-server-token.claim';
 const found = 'found the cluster at https://192.0.2.1:16443, and verified its CA';

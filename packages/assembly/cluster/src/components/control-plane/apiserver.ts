@@ -5,7 +5,7 @@ import type { OptionTable } from '@flotilla/base';
 import { packageFiles } from '../../package-files.ts';
 import { type Daemon, parseLogLevel, logLevelOption } from '../../manager/component.ts';
 import { type StateDirectory, stateDirectoryAt } from '../../state/state-directory.ts';
-import type { CheckContext } from '../../status/checks.ts';
+import type { CheckContext } from '../../../../../operations/status/src/checks.ts';
 import { tuneForServer } from '../v8-flags.ts';
 
 export { apiServerOptionTable, apiServerOptions };
@@ -36,7 +36,7 @@ export function createApiServer(check: ClusterCheck): Daemon<typeof table> {
     flags: table,
     async start(flags, { logger, clock }) {
       const checkCluster = async (root: string, signal: AbortSignal): Promise<readonly Finding[]> => {
-        const { withOwnServer } = await import('../../status/own-server.ts');
+        const { withOwnServer } = await import('./own-server.ts');
         const state = stateDirectoryAt(root);
         return withOwnServer({ kubeconfig: state.kubeconfig, address: server.address }, (clients) =>
           check({ ...clients, timeoutMs: checkTimeoutMs, clock, signal }, state),
@@ -58,5 +58,5 @@ export function createApiServer(check: ClusterCheck): Daemon<typeof table> {
 }
 
 export const apiServer = createApiServer(async (context) =>
-  (await import('../../status/cluster-checks.ts')).checkLocalCluster(context),
+  (await import('../../../../../operations/status/src/cluster-checks.ts')).checkLocalCluster(context),
 );

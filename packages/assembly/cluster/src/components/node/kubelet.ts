@@ -42,7 +42,7 @@ import { type Daemon, type StartedDaemon, parseLogLevel } from '../../manager/co
 import { selfSignedCertificate } from '../../pki/self-signed.ts';
 import { stateDirectoryAt } from '../../state/state-directory.ts';
 import { projectsDirectory } from '../../state/state-home.ts';
-import { networkReport } from '../../status/network-findings.ts';
+import { networkReport } from '../../../../../operations/status/src/network-findings.ts';
 import { clientFlags, startOwning } from '../api-client.ts';
 import { tuneForKubelet } from '../v8-flags.ts';
 import { readImageServers } from './image-servers.ts';

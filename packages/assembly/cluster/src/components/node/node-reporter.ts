@@ -17,13 +17,13 @@ import {
 } from '@flotilla/network';
 import { joinClusterNamespaces } from '@flotilla/runtime';
 import { stateDirectoryAt } from '../../state/state-directory.ts';
-import { type WatchedDirectory, measureDisks } from '../../status/disks.ts';
+import { type WatchedDirectory, measureDisks } from '../../../../../operations/status/src/disks.ts';
 import {
   type NetworkReport,
   type NodeReport,
   type ReportRequest,
   parseReportRequest,
-} from '../../status/node-report.ts';
+} from '../../../../../operations/status/src/node-report.ts';
 import type { RuntimeChoice } from './kubelet-runtime.ts';
 
 export interface NodeReporterOptions {

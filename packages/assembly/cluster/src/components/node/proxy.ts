@@ -6,7 +6,7 @@ import { type OptionTable, endAfter, endAll } from '@flotilla/base';
 import { parseProxyMode, proxyOptions, startProxy } from '@flotilla/proxy';
 import { type Daemon, parseLogLevel } from '../../manager/component.ts';
 import { metricsPorts } from '../../spec.ts';
-import { networkReport } from '../../status/network-findings.ts';
+import { networkReport } from '../../../../../operations/status/src/network-findings.ts';
 import { clientFlags, startWithClient } from '../api-client.ts';
 import { monitoringFlags, parseMonitoringFlags, syncedCheck } from '../monitoring.ts';
 import { startNetworkReport } from './network-report.ts';

@@ -1,0 +1,133 @@
+/** Implements `flotilla backup schedule` and `flotilla backup list`. */
+import { existsSync, statSync } from 'node:fs';
+import { dirname } from 'node:path';
+import { OperatingError, errorCodeOf } from '@flotilla/base';
+import { type RepositoryAccess, isDirectory } from './repository/access.ts';
+import { type Backup, filterByCluster } from './repository/catalog.ts';
+import { openRepository, readCatalog } from './repository/repository.ts';
+import { type Restic, withRestic } from './repository/restic.ts';
+import { readClusterId } from './run/run.ts';
+import { type BackupSession, publishReport, requireSettings } from './run/session.ts';
+import { type BackupSettings, encryptSettings, readRecords, recordKeys } from './schedule/records.ts';
+import { checkSchedule, defaultSchedule } from './schedule/timing.ts';
+import { withSession } from '../../../assembly/machines/src/maintenance/backup.ts';
+import type { MachineContext } from '../../../assembly/machines/src/context.ts';
+
+/** A change to the backup schedule. A field that is undefined keeps its current value. */
+export interface ScheduleChange {
+  readonly access: RepositoryAccess | undefined;
+  readonly interval: string | undefined;
+  readonly keep: number | undefined;
+}
+
+/**
+ * Creates or changes the backup schedule for all servers, and initializes the repository if it is new. If `change` sets
+ * no field, this only returns the current settings.
+ * @throws OperatingError `INVALID_SCHEDULE`, `NO_REPOSITORY`, and the errors of `openRepository`
+ */
+export function changeBackupSchedule(change: ScheduleChange, context: MachineContext): Promise<BackupSettings> {
+  return withSession(context, async (session) => {
+    const records = await readRecords(session.etcd, session);
+    const before = records.settings;
+    const { interval = before?.interval ?? defaultSchedule.interval, keep = before?.keep ?? defaultSchedule.keep } =
+      change;
+    checkSchedule({ interval, keep });
+    if ((change.access ?? change.interval ?? change.keep) === undefined) return requireSettings(records);
+    const access = change.access ?? requireSettings(records).access;
+    const repositoryId = change.access
+      ? await withRestic(access, context, (restic) => openOrCreate(restic, before, context))
+      : requireSettings(records).repositoryId;
+    const isNew = repositoryId !== before?.repositoryId;
+    const sinceMs = isNew ? context.clock.wallMs() : before.sinceMs;
+    const isPaused = before?.isPaused === true && (change.access ?? change.interval) === undefined;
+    const settings = { access, repositoryId, interval, keep, sinceMs, isPaused };
+    await writeSettings(session, settings, { clearsHistory: isNew });
+    return settings;
+  });
+}
+
+/**
+ * Removes the backup schedule, the repository's location and its password from the cluster. Existing backups stay in
+ * the repository.
+ */
+export function removeBackupSchedule(context: MachineContext): Promise<void> {
+  return withSession(context, (session) => writeSettings(session, undefined, { clearsHistory: true }));
+}
+
+/**
+ * Pauses scheduled backups. This is used after a restore from a file, because the original cluster may still be running
+ * and writing to the same repository.
+ */
+export function pauseBackups(context: MachineContext): Promise<void> {
+  return withSession(context, async (session) => {
+    const { settings } = await readRecords(session.etcd, session);
+    if (!settings) return;
+    await writeSettings(session, { ...settings, isPaused: true }, { clearsHistory: false });
+    context.report('scheduled backups are paused; `flotilla backup schedule` says how to resume them');
+  });
+}
+
+export async function writeSettings(
+  session: BackupSession,
+  settings: BackupSettings | undefined,
+  { clearsHistory }: { readonly clearsHistory: boolean },
+): Promise<void> {
+  const { etcd, state, signal } = session;
+  const key = recordKeys.settings;
+  const success = [
+    settings
+      ? ({ type: 'put', key, value: encryptSettings(settings, state) } as const)
+      : ({ type: 'deleteRange', key } as const),
+    ...(clearsHistory ? [{ type: 'deleteRange', key: recordKeys.history } as const] : []),
+  ];
+  await etcd.kv.txn({ success }, { signal });
+  await publishReport(session);
+}
+
+/**
+ * Opens the restic repository, and initializes it first if it does not exist. Refuses to recreate a repository that the
+ * cluster was already using.
+ * @returns the repository's ID
+ */
+async function openOrCreate(
+  restic: Restic,
+  before: BackupSettings | undefined,
+  context: MachineContext,
+): Promise<string> {
+  const { location, report } = restic;
+  try {
+    return await openRepository(restic);
+  } catch (error) {
+    if (errorCodeOf(error) !== 'REPOSITORY_MISSING') throw error;
+  }
+  const refusal = (text: string): OperatingError => new OperatingError('REPOSITORY_MISSING', text);
+  if (before?.access.location === location) {
+    const advice = 'if it is lost for good, run `flotilla backup schedule --off`, and then this command again';
+    throw refusal(`the cluster's repository is not there: check that its disk is mounted on this machine; ${advice}`);
+  }
+  if (isDirectory(location) && !existsSync(dirname(location)))
+    throw refusal(`${dirname(location)} does not exist: mount the disk for the backups there, or create the directory`);
+  await restic.run(['init']);
+  report('created a new repository');
+  if (isDirectory(location) && statSync(location).dev === statSync(context.state.root).dev)
+    report(
+      `warning: ${location} is on the same disk as the cluster's data, so a failure of that disk destroys the backups too`,
+    );
+  return await openRepository(restic);
+}
+
+/**
+ * Returns the complete backups, oldest first.
+ * @param access a repository from which to list the backups of all clusters, which works on any machine. Default: only
+ *   this cluster's backups are listed, from its configured repository.
+ */
+export async function listBackups(
+  access: RepositoryAccess | undefined,
+  context: MachineContext,
+): Promise<readonly Backup[]> {
+  if (access) return (await withRestic(access, context, readCatalog)).backups;
+  const settings = await withSession(context, async (session) =>
+    requireSettings(await readRecords(session.etcd, session)),
+  );
+  return filterByCluster(await withRestic(settings.access, context, readCatalog), readClusterId(context.state)).backups;
+}

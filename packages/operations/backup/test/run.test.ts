@@ -1,0 +1,481 @@
+/**
+ * Tests backup runs: the backup lock, the run history, backing up claims with their hooks, and the schedule that starts
+ * the runs.
+ */
+import { once } from 'node:events';
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { Readable } from 'node:stream';
+import { configMaps, persistentVolumeClaims, persistentVolumes, pods, readHold } from '@flotilla/api';
+import { type ApiClient, createMemoryServer } from '@flotilla/api-client';
+import { createManualClock } from '@flotilla/base';
+import { until } from '@flotilla/base/test/support/until';
+import { writeMachineRecord } from '@flotilla/cluster';
+import type { EtcdClient } from '@flotilla/store-client';
+import { describeFailure } from '@flotilla/linux/test/support/bench';
+import t, { type Test } from 'tap';
+import { WebSocketServer } from 'ws';
+import { describeSubject, openRepository, readCatalog, withRestic } from '../dist/index.js';
+import { showProgress } from '../dist/run/copy.js';
+import { withHooks } from '../dist/run/pod-hooks.js';
+import { readClusterId, runManualBackup, runScheduledWork } from '../dist/run/run.js';
+import type { BackupSession } from '../dist/run/session.js';
+import { tryLock } from '../dist/schedule/lock.js';
+import { encryptSettings, readRecords } from '../dist/schedule/records.js';
+import {
+  addNode,
+  create,
+  createContext,
+  createPki,
+  createSteppedClock,
+  hour,
+  noon,
+  serverRecord,
+  setReady,
+  signal,
+  startKind,
+} from '../../../assembly/machines/test/support/bench.ts';
+import { installRestic } from './support/restic.ts';
+import { listKeys, startStore } from './support/store.ts';
+import { addClaim, answerVolumeCall, directoryName } from './support/volumes.ts';
+
+const etcd = await startStore(t);
+const context = createContext(t);
+const { state, said } = context;
+await createPki(state.pki);
+writeMachineRecord(state, serverRecord);
+const statusPlace = { namespace: 'kube-system', name: 'flotilla-status' };
+const records = () => readRecords(etcd, context);
+const putRecord = (name: string, value: object) =>
+  etcd.kv.put({ key: `/flotilla/backups/${name}`, value: JSON.stringify(value) });
+
+/** A log of the hook commands that ran in pods and of the volumes that were read, in order. */
+const events: string[] = [];
+const statuses: Readonly<Record<string, object>> = {
+  fail: { details: { causes: [{ reason: 'ExitCode', message: '3' }] } },
+  absent: { message: 'no such program' },
+  cut: {},
+};
+const server = createServer((_, response) => response.writeHead(403).end());
+new WebSocketServer({ server }).on('connection', (socket, { url = '' }) => {
+  const { pathname, searchParams } = new URL(url, 'http://api');
+  const command = searchParams.get('command') ?? '';
+  events.push(`${pathname.split('/')[6]}: ${command}`);
+  if (command === 'hang') return;
+  if (command === 'fail') socket.send(Buffer.from(`\u0002${'.'.repeat(600)} oops\n`));
+  socket.send(Buffer.from(`\u0003${JSON.stringify(statuses[command] ?? { status: 'Success' })}`));
+  socket.close();
+});
+await once(server.listen(0, '127.0.0.1'), 'listening');
+t.teardown(() => server.close().closeAllConnections());
+const apiAccess = { server: `http://127.0.0.1:${(server.address() as AddressInfo).port}` };
+
+async function openCluster(t: Test, changes: object = {}) {
+  await etcd.kv.deleteRange({ key: '/', rangeEnd: '0' });
+  const [{ env, access }, client, archives] = [
+    installRestic(t),
+    createMemoryServer().client(),
+    new Map<string, Buffer>(),
+  ];
+  const kubelet: { onRead?: () => Promise<unknown> } = {};
+  async function* post(path: string, body: Uint8Array): AsyncGenerator<Buffer> {
+    const claim = /read\?directory=pvc-([a-z]+)/.exec(path)?.[1];
+    if (claim !== undefined) {
+      const hold = readHold(await client.resource(persistentVolumes).get({ name: `pvc-${claim}` }));
+      events.push(`read ${claim}${hold ? `, held for ${hold.purpose}` : ''}`);
+      await kubelet.onRead?.();
+    }
+    yield answerVolumeCall(archives, path, body);
+  }
+  const api: ApiClient = { ...client, transport: { ...client.transport, post } };
+  const clock = { ...context.clock, wallMs: () => noon };
+  const session: BackupSession = { ...context, clock, env, api, apiAccess, etcd, isDatastore: false, server: 'one' };
+  const repositoryId = await withRestic(access, session, (restic) =>
+    restic.run(['init']).then(() => openRepository(restic)),
+  );
+  const settings = { access, repositoryId, interval: '1h', keep: 1, sinceMs: noon - hour, isPaused: false, ...changes };
+  await etcd.kv.put({ key: '/flotilla/backups/settings', value: encryptSettings(settings, state) });
+  await create(api, configMaps, { metadata: statusPlace });
+  await addNode(api, 'one');
+  said();
+  events.length = 0;
+  return {
+    session,
+    api,
+    access,
+    archives,
+    kubelet,
+    backups: async () =>
+      (await withRestic(access, session, readCatalog)).backups.map(
+        ({ run, subject }) => `${run} ${describeSubject(subject)}`,
+      ),
+    published: async () => (await api.resource(configMaps).get(statusPlace)).data ?? {},
+    async addData(name: string, annotations = {}): Promise<void> {
+      await addClaim(api, name, { node: 'one', annotations });
+      archives.set(directoryName(name), Buffer.alloc(300_000, name));
+    },
+  };
+}
+
+/**
+ * Creates a pod that has the given backup hooks and uses the given claims.
+ * @param hooks hook annotations with abbreviated keys: `pre/command` stands for `pre.hook.backup.velero.io/command`
+ */
+function addPod(
+  api: ApiClient,
+  name: string,
+  hooks: Record<string, string>,
+  claims: readonly string[] = [],
+  nodeName = 'one',
+) {
+  const annotations = Object.fromEntries(
+    Object.entries(hooks).map(([key, value]) => [key.replace('/', '.hook.backup.velero.io/'), value]),
+  );
+  const volumes = claims.map((claimName) => ({ name: claimName, persistentVolumeClaim: { claimName } }));
+  return create(api, pods, {
+    metadata: { namespace: 'default', name, annotations },
+    spec: { nodeName, volumes, containers: [{ name: 'main', image: 'app' }] },
+  });
+}
+
+const freezing = { 'pre/command': 'freeze', 'post/command': 'thaw' };
+
+t.test(
+  'a backup run copies claims between their pre- and post-backup hooks, then backs up the store, and publishes its success',
+  async (t) => {
+    const { session, api, archives, addData, backups, published } = await openCluster(t);
+    await addData('db', { 'flotilla.dev/backup-directory': 'dump' });
+    archives.set(`${directoryName('db')}/dump`, Buffer.alloc(600_000, 'dump'));
+    await addData('log');
+    await addData('rest', { 'flotilla.dev/backup-directory': 'dump', 'flotilla.dev/backup-stop-pods': 'true' });
+    await addClaim(api, 'nfs', { node: 'one', isExternal: true });
+    await create(api, persistentVolumeClaims, {
+      metadata: { namespace: 'default', name: 'unbound' },
+      spec: { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1' } } },
+    });
+    await addPod(api, 'app', freezing, ['db', 'log']);
+    await addPod(api, 'pending', freezing, ['rest'], '');
+    t.strictSame(await runManualBackup(session), []);
+    t.strictSame(events, ['app: freeze', 'read db', 'read log', 'app: thaw', 'read rest, held for a backup']);
+    t.strictSame(said().slice(0, -2), [
+      "claim default/nfs is left out: its storage is not Flotilla's, and needs its own backups",
+      'running the pre-backup hook of pod default/app',
+      'running the post-backup hook of pod default/app',
+      'backed up claim default/db: 0.6 MB, of which 0.2 MB are new',
+      'backed up claim default/log: 0.3 MB, of which 0.1 MB are new',
+      'backed up claim default/rest: 0.3 MB, of which 0.1 MB are new',
+    ]);
+    t.strictSame(await backups(), [
+      '1 claim default/db',
+      '1 claim default/log',
+      '1 claim default/rest',
+      '1 the store and the keys',
+    ]);
+    const { backups: report = '', lastBackup } = await published();
+    t.strictSame(JSON.parse(report), {
+      lastSuccessMs: noon,
+      lastRun: { server: 'one', startedMs: noon, state: 'finished', failures: [] },
+      schedule: { interval: '1h', keep: 1, sinceMs: noon - hour, isPaused: false },
+      podsAwaitingHook: [],
+    });
+    t.equal(lastBackup, '2026-06-01T12:00:00.000Z');
+    t.match(
+      (await api.resource(persistentVolumeClaims).get({ namespace: 'default', name: 'db' })).metadata.annotations,
+      {
+        'flotilla.dev/last-backup': '2026-06-01T12:00:00',
+      },
+    );
+    t.strictSame(
+      await listKeys(etcd),
+      ['history', 'owed-hooks', 'settings'].map((name) => `/flotilla/backups/${name}`),
+    );
+    t.notMatch(
+      Buffer.from((await etcd.kv.range({ key: '/flotilla/backups/settings' })).kvs[0]?.value ?? '').toString(),
+      'hunter22',
+    );
+    t.match(readClusterId(state), /^flotilla-[0-9a-f]{12}$/);
+  },
+);
+
+t.test(
+  'a backup run removes old backups unless the restic repository is locked, but keeps the last non-empty backup of a volume that is now empty',
+  async (t) => {
+    const { session, access, archives, addData, backups } = await openCluster(t);
+    await addData('db');
+    await runManualBackup(session);
+    archives.set(directoryName('db'), Buffer.alloc(1536));
+    said();
+    await runManualBackup(session);
+    const lines = said();
+    t.strictSame(
+      [lines[0], ...lines.slice(3)],
+      [
+        'backed up claim default/db: it is empty',
+        'claim default/db has lost most of its data since backup 00000001, which is therefore kept',
+        'removing old backups',
+      ],
+    );
+    t.strictSame(await backups(), ['1 claim default/db', '2 claim default/db', '2 the store and the keys']);
+    writeFileSync(`${access.location}/fail-forget`, 'already locked');
+    t.strictSame(await runManualBackup(session), []);
+    t.match(said().at(-1), /^old backups stay until the next run, because the repository is locked;/);
+    writeFileSync(`${access.location}/fail-forget`, 'read-only');
+    t.strictSame(await runManualBackup(session), ['removing old backups: restic: read-only']);
+  },
+);
+
+t.test(
+  'a backup run reports each volume or image that it fails to back up, does not list it as a backup, and continues with the rest',
+  async (t) => {
+    const { session, api, kubelet, addData, backups, published } = await openCluster(t);
+    await putRecord('history', { lastSuccessMs: 5 });
+    await addData('annotated', { 'flotilla.dev/backup-stop-pods': 'yes' });
+    await addData('changing');
+    await addData('dumped', { 'flotilla.dev/backup-directory': 'dump' });
+    await addData('good');
+    await addPod(api, 'dumper', {}, ['dumped']);
+    kubelet.onRead = async () => {
+      if (events.at(-1) === 'read changing') await addPod(api, 'newcomer', freezing, ['changing']);
+      if (events.at(-1) === 'read good') await addPod(api, 'unhooked', {}, ['good']);
+    };
+    const digest = `sha256:${'1'.repeat(64)}`;
+    await create(api, configMaps, {
+      metadata: { namespace: 'kube-system', name: 'flotilla-images' },
+      data: { a: JSON.stringify({ name: 'app:1', digest, id: digest, size: 1 }) },
+    });
+    const failures = [
+      'claim default/annotated was not backed up: the annotation flotilla.dev/backup-stop-pods of claim annotated is neither true nor false',
+      'claim default/changing was not backed up: pod newcomer started or ended during the copy, which may therefore be inconsistent',
+      'claim default/dumped was not backed up: node one: no such directory',
+      'the shared images: one has no copy of app:1: load it again, or remove it with `flotilla image rm`',
+    ];
+    t.strictSame(await runManualBackup(session), failures);
+    t.equal(said()[0], `failed: ${failures[0]}`);
+    t.strictSame(await backups(), ['1 claim default/good', '1 the store and the keys']);
+    t.strictSame((await records()).history, {
+      lastSuccessMs: 5,
+      lastRun: { server: 'one', startedMs: noon, state: 'finished', failures },
+    });
+    t.equal((await published())['lastBackup'], undefined);
+  },
+);
+
+t.test('a backup run does not store the snapshot of a lagging store member in the repository', async (t) => {
+  const [{ session, backups }, behind] = [await openCluster(t), await startStore(t)];
+  const lagging = { ...etcd, endpoints: behind.endpoints, maintenance: behind.maintenance };
+  t.match(await runManualBackup({ ...session, etcd: lagging }), [
+    /^the store and the keys: this server's member lags behind/,
+  ]);
+  t.strictSame(await backups(), []);
+});
+
+t.test('runManualBackup refuses to run if backups are paused or the repository has been replaced', async (t) => {
+  t.equal(
+    await describeFailure(runManualBackup((await openCluster(t, { isPaused: true })).session)),
+    'BACKUPS_PAUSED: backups are paused since the restore: once the old cluster is off, run `flotilla backup schedule --interval 1h`',
+  );
+  const { session, api } = await openCluster(t, { repositoryId: 'another' });
+  const two = { atMs: 1, reason: 'unmounted' };
+  await putRecord('history', { unableServers: { two } });
+  await api.resource(configMaps).delete(statusPlace);
+  const reason =
+    'the repository at this location is not the one that was set up: mount the right disk, or choose this one with `flotilla backup schedule --repository`';
+  t.equal(await describeFailure(runManualBackup(session)), `REPOSITORY_REPLACED: ${reason}`);
+  t.strictSame((await records()).history, { unableServers: { two, one: { atMs: noon, reason } } });
+  t.match(said(), [/^`flotilla status` will not show the present state of backups: .*not found/]);
+});
+
+t.test(
+  'only one server at a time holds the backup lock, and a server that has lost the lock writes no backup records',
+  async (t) => {
+    const { session, kubelet, addData, published } = await openCluster(t);
+    await addData('db');
+    await putRecord('history', { lastRun: { state: 'finished', failures: ['earlier'] } });
+    const [lock, clock] = [await tryLock(etcd, 'two', signal), createSteppedClock()];
+    await runScheduledWork(session, () => t.fail('the lock is taken'));
+    const waiting = describeFailure(runManualBackup({ ...session, clock }));
+    t.strictSame([await clock.asleep(), said()], [1_000, ['waiting for the backup on two to end']]);
+    kubelet.onRead = async () => {
+      t.hasStrict(JSON.parse((await published())['backups'] ?? ''), {
+        lastRun: { state: 'running', failures: ['earlier'] },
+      });
+      await etcd.kv.deleteRange({ key: '/flotilla/backups/lock' });
+    };
+    await lock?.release();
+    await clock.wake();
+    t.equal(
+      await waiting,
+      'BACKUP_LOCK_LOST: the backup was stopped, because this server had no contact with the store for 30 s',
+    );
+    await runScheduledWork(session, () => false);
+    t.strictSame((await records()).history, {
+      lastRun: {
+        server: 'one',
+        startedMs: noon + 1_000,
+        state: 'interrupted',
+        failures: ['it was interrupted on one'],
+      },
+    });
+  },
+);
+
+async function runHooks(
+  { session, api }: Awaited<ReturnType<typeof openCluster>>,
+  name: string,
+  hooks: Record<string, string>,
+) {
+  const [users, lock, failures] = [
+    [await addPod(api, name, hooks)],
+    await tryLock(etcd, 'one', signal),
+    [] as string[],
+  ];
+  if (!lock) throw new Error('the lock is taken');
+  const work = async () => events.push(`copy with ${(await records()).owedHooks.length} owed`);
+  const outcome = await describeFailure(
+    withHooks({ ...session, lock }, { users, onPostFailure: (text) => failures.push(text) }, work),
+  );
+  await lock.release();
+  return { outcome, failures, events: events.splice(0), said: said().filter((text) => !text.startsWith('running')) };
+}
+
+t.test(
+  'a failed pre-backup hook cancels the copy unless its on-error is Continue, and the post-backup hook always runs',
+  async (t) => {
+    const cluster = await openCluster(t);
+    const [pre, post] = ['the pre-backup hook of pod default/', 'the post-backup hook of pod default/'];
+    const goingOn =
+      "could not be run: exec in c: no such program; continuing, because the hook's on-error annotation is Continue";
+    t.strictSame(await runHooks(cluster, 'a', { ...freezing, 'pre/command': 'fail' }), {
+      outcome: `HOOK_FAILED: ${pre}a exited with code 3`,
+      failures: [],
+      events: ['a: fail', 'a: thaw'],
+      said: [`${pre}a printed: "${'.'.repeat(494)} oops"`],
+    });
+    t.strictSame(await runHooks(cluster, 'b', { 'post/command': 'absent' }), {
+      outcome: 'no failure',
+      failures: [`${post}b could not be run: exec in b: no such program`],
+      events: ['copy with 1 owed', 'b: absent'],
+      said: [],
+    });
+    t.strictSame(
+      await runHooks(cluster, 'c', {
+        'pre/command': 'absent',
+        'pre/on-error': 'Continue',
+        'post/command': 'absent',
+        'post/on-error': 'Continue',
+      }),
+      {
+        outcome: 'no failure',
+        failures: [],
+        events: ['c: absent', 'copy with 1 owed', 'c: absent'],
+        said: [`${pre}c ${goingOn}`, `${post}c ${goingOn}`],
+      },
+    );
+    // The test retries with longer timeouts, because on a slow machine the timeout may expire before the command has
+    // started.
+    for (let ms = 50; ; ms *= 2) {
+      const { outcome } = await runHooks(cluster, `d${ms}`, { 'pre/command': 'hang', 'pre/timeout': `${ms}ms` });
+      if (outcome.startsWith('HOOK_NOT_STARTED') && ms < 5_000) continue;
+      t.equal(outcome, `HOOK_FAILED: ${pre}d${ms} did not end within its timeout of ${ms / 1000} s`);
+      break;
+    }
+  },
+);
+
+t.test(
+  'a post-backup hook that cannot be started stays pending until it has run or its pod has been deleted',
+  async (t) => {
+    const cluster = await openCluster(t);
+    const { session, api, published } = cluster;
+    t.hasStrict(await runHooks(cluster, 'a', { 'post/command': 'cut' }), {
+      failures: ['the post-backup hook of pod default/a could not be started'],
+    });
+    await setReady(api, 'one', 'False');
+    t.strictSame(await runHooks(cluster, 'b', { 'post/command': 'fail' }), {
+      outcome: 'no failure',
+      failures: ['the post-backup hook of pod default/b could not be started'],
+      events: ['copy with 2 owed'],
+      said: [
+        'the post-backup hook of pod default/b could not be started: node one is not Ready; it will be tried again',
+      ],
+    });
+    await runScheduledWork(session, () => false);
+    t.strictSame(JSON.parse((await published())['backups'] ?? '').podsAwaitingHook, ['default/a', 'default/b']);
+    await setReady(api, 'one', 'True');
+    await api.resource(pods).delete({ namespace: 'default', name: 'a' }, { gracePeriodSeconds: 0 });
+    await addPod(api, 'a', {});
+    await putRecord('history', { lastRun: { state: 'finished', failures: ['earlier'] } });
+    await runScheduledWork(session, () => false);
+    const { owedHooks, history } = await records();
+    t.strictSame([events, owedHooks], [['b: fail'], []]);
+    t.strictSame(history.lastRun, {
+      state: 'finished',
+      failures: ['earlier', 'the post-backup hook of pod default/b exited with code 3'],
+    });
+  },
+);
+
+t.test('showProgress reports the progress of a long backup copy every ten seconds', async (t) => {
+  const clock = createManualClock();
+  const pausesMs = [10_000, 1, 5_000, 6_000, 0];
+  said();
+  const chunks = Readable.from(pausesMs.map(() => Buffer.alloc(100_000)));
+  for await (const _ of showProgress(chunks, 'copying', { ...context, clock }))
+    await clock.advance(pausesMs.shift() ?? 0);
+  t.strictSame(said(), ['copying: 0.3 MB so far', 'copying: 0.5 MB so far']);
+});
+
+t.test(
+  'the backup-schedule component takes a backup when one is due, and otherwise only watches the backup records',
+  async (t) => {
+    const [{ session, backups }, clock] = [await openCluster(t), createSteppedClock()];
+    let watches = 0;
+    const watch: EtcdClient['watch'] = (options) => {
+      watches++;
+      return etcd.watch(options);
+    };
+    const [clusters, users] = [[{ name: 'a', cluster: apiAccess }], [{ name: 'a', user: {} }]];
+    const kubeconfig = JSON.stringify({
+      clusters,
+      users,
+      contexts: [{ name: 'a', context: { cluster: 'a', user: 'a' } }],
+      'current-context': 'a',
+    });
+    const complete = readFileSync(state.machine);
+    writeMachineRecord(state, { ...serverRecord, isComplete: false });
+    const options = { nodeName: 'one', stateDirectory: state.root, isDatastore: false };
+    const { logger, close } = await startKind(t, 'backup-schedule', options, {
+      clock,
+      env: session.env,
+      admin: { etcd: { ...etcd, watch } },
+    });
+    t.strictSame([await clock.asleep(), logger.take()], [10_000, []], 'a restore that is not complete takes no backup');
+    writeFileSync(state.machine, complete);
+    await clock.step();
+    await clock.step();
+    t.match(logger.lines, [['warn', 'failed to follow the backup schedule', { reason: /kubeconfig/ }]]);
+    t.equal(logger.take().length, 1, 'the same failure is logged once');
+    writeFileSync(state.kubeconfig, kubeconfig);
+    t.teardown(() => rmSync(state.kubeconfig));
+    await clock.step();
+    t.strictSame(await backups(), ['1 the store and the keys']);
+    t.match(logger.lines[0], ['info', 'scheduled backup', { progress: /./ }]);
+    await clock.wake();
+    await until(() => watches, { equals: 1 });
+
+    // The other server's clock is a day behind, but its backup must still count as recent.
+    await putRecord('history', {
+      lastRun: { server: 'two', startedMs: noon - 24 * hour, state: 'finished', failures: [] },
+    });
+    await until(() => watches, { equals: 2 });
+    await putRecord('history', { lastRun: { server: 'two', startedMs: noon, state: 'running', failures: [] } });
+    await clock.asleep();
+    t.hasStrict((await records()).history.lastRun, { server: 'two', state: 'interrupted' });
+    await close();
+    t.strictSame(
+      logger.lines.filter(([level]) => level !== 'info'),
+      [],
+    );
+  },
+);

@@ -1,0 +1,84 @@
+/**
+ * Runs health checks concurrently under one shared timeout. A check that fails or times out produces a `not-checked`
+ * finding, so it is never mistaken for a passed check.
+ */
+import { type Finding, findingCodes } from '@flotilla/api';
+import { type ApiClient, isForbidden } from '@flotilla/api-client';
+import { type Clock, errorMessageOf, unlessAborted } from '@flotilla/base';
+import type { AdminClients } from '../../../assembly/cluster/src/manager/component.ts';
+
+export interface CheckContext {
+  readonly api: ApiClient;
+  readonly access: AdminClients['access'];
+  /**
+   * The type of cluster, which determines the suggested remedies: `machines` if it was set up by `init` and `join`,
+   * `local` if by `flotilla up`.
+   */
+  readonly clusterType: 'machines' | 'local';
+  /**
+   * Whether to test a direct connection to each kubelet's port. True on a server, which must be able to reach every
+   * kubelet. Default: false.
+   */
+  readonly triesKubeletPorts?: boolean;
+  /** The timeout for all checks together. */
+  readonly timeoutMs: number;
+  readonly clock: Clock;
+  readonly signal: AbortSignal;
+}
+
+/**
+ * A set of checks. Each key names what is checked, and completes the message "did not check …". The signal passed to a
+ * check is aborted at the timeout.
+ */
+export type Checks = Readonly<Record<string, (signal: AbortSignal) => Promise<readonly Finding[]>>>;
+
+/** Maximum length of a finding's cause. It is limited because parts of the text come from tenants and nodes. */
+const maxCauseLength = 1_000;
+
+/**
+ * Runs all checks concurrently and returns their findings, sorted.
+ * @throws the abort reason if the context's signal is aborted
+ */
+export async function runChecks(
+  checks: Checks,
+  { timeoutMs, clock, signal }: Pick<CheckContext, 'timeoutMs' | 'clock' | 'signal'>,
+): Promise<readonly Finding[]> {
+  const late = new AbortController();
+  const timer = clock.after(timeoutMs, () => late.abort());
+  const run = async ([what, check]: [string, Checks[string]]): Promise<readonly Finding[]> => {
+    const limit = AbortSignal.any([signal, late.signal]);
+    try {
+      return await unlessAborted(check(limit), limit);
+    } catch (error) {
+      signal.throwIfAborted();
+      const reason = late.signal.aborted ? `no answer within ${timeoutMs / 1000} s` : errorMessageOf(error);
+      const remedy = isForbidden(error)
+        ? "run `flotilla status` on a server, or with an administrator's kubeconfig"
+        : 'fix the other findings first; on a slow cluster, give `flotilla status` a longer --timeout';
+      return [{ code: 'not-checked', subject: 'cluster', cause: `did not check ${what}: ${reason}`, remedy }];
+    }
+  };
+  return sortFindings((await Promise.all(Object.entries(checks).map(run)).finally(() => timer.cancel())).flat());
+}
+
+/** Sorts findings so that root causes come before their symptoms, and truncates `cause` texts that are too long. */
+export function sortFindings(findings: readonly Finding[]): readonly Finding[] {
+  const rank = ({ code }: Finding): number => findingCodes.indexOf(code);
+  return findings
+    .toSorted((a, b) => rank(a) - rank(b))
+    .map((one) =>
+      one.cause.length > maxCauseLength ? { ...one, cause: `${one.cause.slice(0, maxCauseLength)}…` } : one,
+    );
+}
+
+/**
+ * Keeps the first `max` findings, and replaces the rest with one finding that counts them.
+ * @param what completes the message "more findings about …"
+ */
+export function limitFindings(findings: readonly Finding[], max: number, what: string): readonly Finding[] {
+  const next = findings[max];
+  if (!next) return findings;
+  const cause = `there are ${findings.length - max} more findings about ${what}`;
+  const rest = { code: next.code, subject: 'cluster', cause, remedy: 'fix those that are listed, and check again' };
+  return [...findings.slice(0, max), rest];
+}
