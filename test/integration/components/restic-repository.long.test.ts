@@ -11,7 +11,7 @@ import { buffer } from 'node:stream/consumers';
 import { systemClock } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
 import { until } from '@flotilla/base/test/support/until';
-import * as backups from '@flotilla/machines/backups';
+import * as backups from '@flotilla/backup';
 import t, { type Test } from 'tap';
 import { makeRepositoryKeyCheap } from '../../support/restic.ts';
 import { missingTools } from '../../support/tools.ts';

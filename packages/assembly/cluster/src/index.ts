@@ -153,4 +153,4 @@ export {
   withoutInterruption,
   waitFor,
   waitUntil,
-} from '../../../foundation/base/src/async/wait-until.ts';
+} from '@flotilla/base';

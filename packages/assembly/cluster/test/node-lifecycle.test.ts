@@ -1,16 +1,16 @@
 /** Tests draining and removing a node, and stopping a node's pods through the kubelet's shutdown socket. */
 import { once } from 'node:events';
 import { configMaps, nodeIdentityPlace, nodes } from '@flotilla/api';
+import { apiError, createPod, listPodNames, ownedBy, setNodeReady } from '@flotilla/api-client/test/support/objects';
 import { createManualClock, systemClock } from '@flotilla/base';
 import { until } from '@flotilla/base/test/support/until';
 import { createDirectory, createRecordingLogger, describeFailure } from '@flotilla/linux/test/support/bench';
+import { createVolumeCluster } from '@flotilla/volumes/test/support/volume-cluster';
 import t, { type Test } from 'tap';
 import { serveShutdown } from '../dist/components/node/kubelet-shutdown.js';
 import { drainNode, findNode, removeNode, whyNotReady } from '../dist/node-lifecycle/index.js';
 import { nodeDirectories, openPodShutdown } from '../dist/node-lifecycle/pod-shutdown.js';
 import { stateDirectoryAt } from '../dist/state/state-directory.js';
-import { apiError, createPod, listPodNames, ownedBy, setNodeReady } from './support/bench.ts';
-import { createVolumeCluster } from '../../../operations/volumes/test/support/volume-cluster.ts';
 
 void t.test('drainNode evicts all pods of the node except DaemonSet pods and mirror pods', async (t) => {
   const { api, context, server, reports } = await createVolumeCluster();

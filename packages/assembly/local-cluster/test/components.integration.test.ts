@@ -12,15 +12,10 @@ import {
   services,
 } from '@flotilla/api';
 import { createMemoryServer } from '@flotilla/api-client';
+import { createPod, createReadyNode, listPodNames, mergePatch } from '@flotilla/api-client/test/support/objects';
 import { createManualClock } from '@flotilla/base';
 import { makeSigningRequest } from '@flotilla/base/certificate-signing-request';
-import {
-  componentContext,
-  createPod,
-  createReadyNode,
-  listPodNames,
-  mergePatch,
-} from '@flotilla/cluster/test/support/bench';
+import { componentContext } from '@flotilla/cluster/test/support/bench';
 import { createDirectory, describeFailure, override } from '@flotilla/linux/test/support/bench';
 import t from 'tap';
 import { chooseMachineAddress } from '../dist/sandbox/machine-address.js';

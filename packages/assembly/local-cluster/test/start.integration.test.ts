@@ -8,7 +8,9 @@ import { cpSync, existsSync, readFileSync, renameSync, writeFileSync } from 'nod
 import { createServer } from 'node:net';
 import { leases } from '@flotilla/api';
 import { createMemoryServer } from '@flotilla/api-client';
+import { createReadyNode, setNodeReady } from '@flotilla/api-client/test/support/objects';
 import { createManualClock } from '@flotilla/base';
+import { createHurriedClock } from '@flotilla/base/test/support/clocks';
 import {
   type AdminClients,
   markAsOriginal,
@@ -17,7 +19,6 @@ import {
   stateDirectory,
   writeRunning,
 } from '@flotilla/cluster';
-import { createHurriedClock, createReadyNode, setNodeReady } from '@flotilla/cluster/test/support/bench';
 import { createDirectory, createFiles, describeFailure } from '@flotilla/linux/test/support/bench';
 import t, { type Test } from 'tap';
 import { portUses } from '../dist/config/cluster-config.js';

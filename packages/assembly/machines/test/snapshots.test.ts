@@ -5,6 +5,9 @@ import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { configMaps } from '@flotilla/api';
 import { createMemoryServer } from '@flotilla/api-client';
+import { create } from '@flotilla/api-client/test/support/objects';
+import { startStore } from '@flotilla/backup/test/support/store';
+import { createSteppedClock, hour, noon } from '@flotilla/base/test/support/clocks';
 import { writeMachineRecord } from '@flotilla/cluster';
 import type { EtcdClient } from '@flotilla/store-client';
 import { createDirectory, describeFailure } from '@flotilla/linux/test/support/bench';
@@ -15,17 +18,7 @@ import { backupId, installKeys, openBackupFile, parseManifest } from '../dist/sn
 import { snapshotCluster, withScratch } from '../dist/snapshots/cluster-snapshot.js';
 import { listSnapshots, snapshotFile } from '../dist/snapshots/snapshot-files.js';
 import { changeSchedule, planSnapshots, readSchedule, saveSnapshot } from '../dist/snapshots/snapshots.js';
-import {
-  create,
-  createContext,
-  createSteppedClock,
-  hour,
-  noon,
-  serverRecord,
-  signal,
-  startKind,
-} from './support/bench.ts';
-import { startStore } from '../../../operations/backup/test/support/store.ts';
+import { createContext, serverRecord, signal, startKind } from './support/bench.ts';
 
 const etcd = await startStore(t);
 const schedulePlace = { namespace: 'kube-system', name: 'flotilla-snapshots' };

@@ -2,8 +2,6 @@
  * Implements the commands for backups in a restic repository: `backup schedule`, `backup now`, `backup list`,
  * `restore --repository` and `volume restore`.
  */
-import { OperatingError } from '@flotilla/base';
-import { tuneForBackup } from '@flotilla/cluster';
 import {
   type RepositoryAccess,
   type RepositoryFlags as RequiredFlags,
@@ -11,7 +9,9 @@ import {
   readRepositoryAccess,
   redactUrls,
   shortId,
-} from '@flotilla/machines/backups';
+} from '@flotilla/backup';
+import { OperatingError } from '@flotilla/base';
+import { tuneForBackup } from '@flotilla/cluster';
 import * as maintenance from '@flotilla/machines/maintenance';
 import { askYesOrNo } from '../terminal/ask.ts';
 import { textTable } from '../terminal/text-table.ts';

@@ -5,8 +5,8 @@
 import { once } from 'node:events';
 import type { Readable } from 'node:stream';
 import { type Pod, kubeletCommands } from '@flotilla/api';
+import { type PodExecution, execInPod } from '@flotilla/api-client/pod-exec';
 import { OperatingError, errorCodeOf } from '@flotilla/base';
-import { type PodExecution, execInPod } from '@flotilla/cluster/pod-exec';
 import { type ServiceState, readState } from '@flotilla/compose/project';
 import { oneOffsIn } from './selection.ts';
 import type { Session } from './session.ts';

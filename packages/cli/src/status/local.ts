@@ -3,7 +3,7 @@ import { dirname } from 'node:path';
 import type { Finding } from '@flotilla/api';
 import { type RunningCluster, stateDirectoryAt } from '@flotilla/cluster';
 import { type ClusterView, observeCluster, openAdminClients } from '@flotilla/cluster/observe';
-import { type CheckContext, checkLocalCluster, sortFindings, storeFindings } from '@flotilla/cluster/status';
+import { type CheckContext, checkLocalCluster, sortFindings, storeFindings } from '@flotilla/status';
 import { type ShownStatus, renderFindings } from '../view/findings.ts';
 import { renderView } from '../view/render.ts';
 import { findLostVolumes } from './lost-volumes.ts';

@@ -5,7 +5,7 @@
 import { type Finding, events, pods } from '@flotilla/api';
 import { unlessNotFound } from '@flotilla/api-client';
 import { errorMessageOf, timeoutSignal } from '@flotilla/base';
-import type { CheckContext } from '@flotilla/cluster/status';
+import type { CheckContext } from '@flotilla/status';
 
 export async function findLostVolumes(
   context: Pick<CheckContext, 'api' | 'timeoutMs' | 'signal'>,

@@ -3,6 +3,7 @@
  * archive.
  */
 import { OperatingError, systemClock } from '@flotilla/base';
+import { createNamedVolume } from '@flotilla/compose/project';
 import {
   type ClaimInfo,
   type VolumeContext,
@@ -11,8 +12,7 @@ import {
   listClaims,
   moveClaim,
   resetClaim,
-} from '@flotilla/cluster/volumes';
-import { createNamedVolume } from '@flotilla/compose/project';
+} from '@flotilla/volumes';
 import { blankControlCharacters, textTable } from '../terminal/text-table.ts';
 import { sizeText, timeText } from '../terminal/units.ts';
 import { type KubeconfigChoice, chooseKubeconfig } from '../cluster-choice/choose-cluster.ts';

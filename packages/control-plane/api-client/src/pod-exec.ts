@@ -6,10 +6,13 @@ import { once } from 'node:events';
 import { type Readable, Writable } from 'node:stream';
 import type { WriteStream } from 'node:tty';
 import type { Status } from '@flotilla/api';
-import { type ApiClientOptions, authorizationHeader } from '@flotilla/api-client';
 import { OperatingError, errorMessageOf, unlessAborted, readBytes } from '@flotilla/base';
 import { WebSocket } from 'ws';
-import { errorStreamMaxBytes } from '@flotilla/cri';
+import type { ApiClientOptions } from './client/client.ts';
+import { authorizationHeader } from './transport/transport.ts';
+
+/** Maximum size of a command's final Status, and of the body of a rejected upgrade. */
+export const statusMaxBytes = 4 << 20;
 
 export interface PodExecution {
   readonly namespace: string;
@@ -86,12 +89,12 @@ export async function execInPod(
   socket.on('message', (message: Buffer) => {
     const bytes = message.subarray(1);
     if (message[0] !== channels.status) deliver(bytes, message[0] === channels.stdout ? 'stdout' : 'stderr');
-    else if (statusText.length + bytes.length <= errorStreamMaxBytes) statusText += bytes.toString();
+    else if (statusText.length + bytes.length <= statusMaxBytes) statusText += bytes.toString();
     else socket.emit('error', new Error('the status of the command is too large'));
   });
   socket.on('unexpected-response', (_, response) => {
     isForbidden = execution.as !== undefined && response.statusCode === 403;
-    void readBytes(response, errorStreamMaxBytes).then(
+    void readBytes(response, statusMaxBytes).then(
       (body) => socket.emit('error', new Error(parseStatus(body.toString()).message)),
       () => socket.terminate(),
     );

@@ -4,11 +4,10 @@ import type { IncomingMessage } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { Readable } from 'node:stream';
 import type { WriteStream } from 'node:tty';
-import { errorStreamMaxBytes } from '@flotilla/cri';
 import { describeFailure } from '@flotilla/linux/test/support/bench';
 import t, { type Test } from 'tap';
 import { type WebSocket, WebSocketServer } from 'ws';
-import { type PodExecution, execInPod } from '../dist/pod-exec.js';
+import { type PodExecution, execInPod, statusMaxBytes } from '../dist/pod-exec.js';
 
 async function exec(
   t: Test,
@@ -109,7 +108,7 @@ void t.test(
     t.equal(await describeFailure(exec(t, reply())), 'EXEC_UNREACHABLE: exec in web: the connection was lost');
     t.equal(await describeFailure(exec(t, reply(), {}, 'wrong')), 'EXEC_UNREACHABLE: exec in web: forbidden');
     t.equal(
-      await describeFailure(exec(t, reply(`\x03${'x'.repeat(errorStreamMaxBytes + 1)}`))),
+      await describeFailure(exec(t, reply(`\x03${'x'.repeat(statusMaxBytes + 1)}`))),
       'EXEC_UNREACHABLE: exec in web: the status of the command is too large',
     );
   },

@@ -12,6 +12,18 @@ export { atTurnEnd, behindPromises, withoutBatching } from './async/turn-end.ts'
 export { answerProgressProbes, hungAfterMs, watchProgress } from './async/progress-watchdog.ts';
 export { withAnySignal } from './async/any-signal.ts';
 export { unlessAborted } from './async/unless-aborted.ts';
+export {
+  type Check,
+  type CommandContext,
+  type Round,
+  type WaitContext,
+  type WaitMonitor,
+  findLastingProblem,
+  showWhile,
+  withoutInterruption,
+  waitFor,
+  waitUntil,
+} from './async/wait-until.ts';
 export { type BoundedMap, createBoundedMap, memoizeRecent, memoizedWeakly } from './cache/bounded-map.ts';
 export { InFlightMap } from './cache/in-flight-map.ts';
 export { type TtlCache, type TtlCacheOptions, createTtlCache } from './cache/ttl-cache.ts';

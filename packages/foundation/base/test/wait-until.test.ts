@@ -1,6 +1,4 @@
 /** Tests when `waitUntil` and the related functions give up, and when they keep waiting. */
-import { createManualClock, sleep } from '@flotilla/base';
-import { describeFailure } from '@flotilla/linux/test/support/bench';
 import t from 'tap';
 import {
   type Check,
@@ -10,8 +8,11 @@ import {
   waitFor,
   waitUntil,
 } from '../dist/async/wait-until.js';
+import { createManualClock, errorCodeOf, errorMessageOf, sleep } from '../dist/index.js';
 
 const stallMs = 10_000;
+const describeFailure = (wait: Promise<unknown>) =>
+  wait.catch((error: unknown) => `${errorCodeOf(error)}: ${errorMessageOf(error)}`);
 
 function setUp(monitor: Partial<WaitMonitor> = {}) {
   const clock = createManualClock(0, () => Promise.resolve().then().then().then().then());

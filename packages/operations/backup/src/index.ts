@@ -1,26 +1,7 @@
-/**
- * The entry point `@flotilla/machines/backups`. It exports the operations on restic repositories and the backup
- * policies, none of which need a running cluster.
- */
-export {
-  type RepositoryAccess,
-  type RepositoryFlags,
-  readRepositoryAccess,
-  redactSecrets,
-  redactUrls,
-  sshDestination,
-} from './repository/access.ts';
-export {
-  type Backup,
-  type Subject,
-  describeSubject,
-  parseCatalog,
-  receiptTags,
-  shortId,
-  streamTags,
-} from './repository/catalog.ts';
-export { chooseClaimBackup, chooseClusterBackups } from './repository/choice.ts';
-export { planUnlock } from './repository/locks.ts';
+/** Backs up a running cluster into a restic repository, and restores claims and images from it. */
+export { type RepositoryAccess, type RepositoryFlags, readRepositoryAccess, redactUrls } from './repository/access.ts';
+export { type Backup, describeSubject, filterByCluster, shortId } from './repository/catalog.ts';
+export { type ClusterBackups, chooseClaimBackup, chooseClusterBackups, describeBackup } from './repository/choice.ts';
 export {
   confirmStream,
   forgetSnapshots,
@@ -31,6 +12,9 @@ export {
 } from './repository/repository.ts';
 export { type Restic, withRestic } from './repository/restic.ts';
 export { planRetention } from './repository/retention.ts';
-export { groupBySharedPods, parseClaimOptions, parseHook } from './schedule/hooks.ts';
-export type { BackupHistory, BackupRun } from './schedule/records.ts';
-export { backupFindings, msUntilDue } from './schedule/timing.ts';
+export { type ClaimRestore, fillClaim, restoreClaimFiles } from './restore-claim.ts';
+export { claimSubject } from './run/claims.ts';
+export { findMissingImages, restoreImages } from './run/images.ts';
+export { readClusterId, runManualBackup, runScheduledWork } from './run/run.ts';
+export { type BackupHost, type BackupSession } from './run/session.ts';
+export { type ScheduleChange, changeSettings, listOwnBackups, pauseBackups, writeSettings } from './settings.ts';

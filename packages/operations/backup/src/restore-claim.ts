@@ -1,5 +1,5 @@
 /** Implements `flotilla volume restore`, which restores one PersistentVolumeClaim from the backup repository. */
-import { type ClaimName, type Replacement, replaceClaim } from '@flotilla/cluster/volumes';
+import { type ClaimName, type Replacement, replaceClaim } from '@flotilla/volumes';
 import { type Backup, describeSubject, filterByCluster } from './repository/catalog.ts';
 import { chooseClaimBackup, describeBackup } from './repository/choice.ts';
 import { readBackup, readCatalog } from './repository/repository.ts';
@@ -7,8 +7,6 @@ import { type Restic, withRestic } from './repository/restic.ts';
 import { readClusterId } from './run/run.ts';
 import { type BackupSession, requireSettings } from './run/session.ts';
 import { readRecords } from './schedule/records.ts';
-import type { MachineContext } from '../../../assembly/machines/src/context.ts';
-import { withSession } from '../../../assembly/machines/src/maintenance/backup.ts';
 
 export interface ClaimRestore extends ClaimName {
   /** A prefix of the ID of the backup to restore. Default: the newest backup of a claim with this name. */
@@ -32,16 +30,14 @@ export interface ClaimRestore extends ClaimName {
  * @throws OperatingError `NO_REPOSITORY`, and the errors of `chooseClaimBackup` and `replaceClaim`. The claim is then
  *   unchanged.
  */
-export function restoreClaim(request: ClaimRestore, context: MachineContext): Promise<void> {
+export async function restoreClaimFiles(session: BackupSession, request: ClaimRestore): Promise<void> {
   const { namespace, name, node, to, replace } = request;
-  return withSession(context, async (session) => {
-    const { access } = requireSettings(await readRecords(session.etcd, session));
-    await withRestic(access, context, async (restic) => {
-      const { backups } = filterByCluster(await readCatalog(restic), readClusterId(context.state));
-      const backup = chooseClaimBackup(backups, { namespace, name, node }, request.backup);
-      const ownNode = backup.subject.kind === 'claim' ? backup.subject.node : undefined;
-      await fillClaim({ ...session, restic }, { namespace, name }, { backup, node: to ?? node ?? ownNode, replace });
-    });
+  const { access } = requireSettings(await readRecords(session.etcd, session));
+  await withRestic(access, session, async (restic) => {
+    const { backups } = filterByCluster(await readCatalog(restic), readClusterId(session.state));
+    const backup = chooseClaimBackup(backups, { namespace, name, node }, request.backup);
+    const ownNode = backup.subject.kind === 'claim' ? backup.subject.node : undefined;
+    await fillClaim({ ...session, restic }, { namespace, name }, { backup, node: to ?? node ?? ownNode, replace });
   });
 }
 

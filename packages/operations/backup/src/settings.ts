@@ -10,8 +10,6 @@ import { readClusterId } from './run/run.ts';
 import { type BackupSession, publishReport, requireSettings } from './run/session.ts';
 import { type BackupSettings, encryptSettings, readRecords, recordKeys } from './schedule/records.ts';
 import { checkSchedule, defaultSchedule } from './schedule/timing.ts';
-import { withSession } from '../../../assembly/machines/src/maintenance/backup.ts';
-import type { MachineContext } from '../../../assembly/machines/src/context.ts';
 
 /** A change to the backup schedule. A field that is undefined keeps its current value. */
 export interface ScheduleChange {
@@ -25,46 +23,34 @@ export interface ScheduleChange {
  * no field, this only returns the current settings.
  * @throws OperatingError `INVALID_SCHEDULE`, `NO_REPOSITORY`, and the errors of `openRepository`
  */
-export function changeBackupSchedule(change: ScheduleChange, context: MachineContext): Promise<BackupSettings> {
-  return withSession(context, async (session) => {
-    const records = await readRecords(session.etcd, session);
-    const before = records.settings;
-    const { interval = before?.interval ?? defaultSchedule.interval, keep = before?.keep ?? defaultSchedule.keep } =
-      change;
-    checkSchedule({ interval, keep });
-    if ((change.access ?? change.interval ?? change.keep) === undefined) return requireSettings(records);
-    const access = change.access ?? requireSettings(records).access;
-    const repositoryId = change.access
-      ? await withRestic(access, context, (restic) => openOrCreate(restic, before, context))
-      : requireSettings(records).repositoryId;
-    const isNew = repositoryId !== before?.repositoryId;
-    const sinceMs = isNew ? context.clock.wallMs() : before.sinceMs;
-    const isPaused = before?.isPaused === true && (change.access ?? change.interval) === undefined;
-    const settings = { access, repositoryId, interval, keep, sinceMs, isPaused };
-    await writeSettings(session, settings, { clearsHistory: isNew });
-    return settings;
-  });
-}
-
-/**
- * Removes the backup schedule, the repository's location and its password from the cluster. Existing backups stay in
- * the repository.
- */
-export function removeBackupSchedule(context: MachineContext): Promise<void> {
-  return withSession(context, (session) => writeSettings(session, undefined, { clearsHistory: true }));
+export async function changeSettings(session: BackupSession, change: ScheduleChange): Promise<BackupSettings> {
+  const records = await readRecords(session.etcd, session);
+  const before = records.settings;
+  const { interval = before?.interval ?? defaultSchedule.interval, keep = before?.keep ?? defaultSchedule.keep } =
+    change;
+  checkSchedule({ interval, keep });
+  if ((change.access ?? change.interval ?? change.keep) === undefined) return requireSettings(records);
+  const access = change.access ?? requireSettings(records).access;
+  const repositoryId = change.access
+    ? await withRestic(access, session, (restic) => openOrCreate(restic, before, session))
+    : requireSettings(records).repositoryId;
+  const isNew = repositoryId !== before?.repositoryId;
+  const sinceMs = isNew ? session.clock.wallMs() : before.sinceMs;
+  const isPaused = before?.isPaused === true && (change.access ?? change.interval) === undefined;
+  const settings = { access, repositoryId, interval, keep, sinceMs, isPaused };
+  await writeSettings(session, settings, { clearsHistory: isNew });
+  return settings;
 }
 
 /**
  * Pauses scheduled backups. This is used after a restore from a file, because the original cluster may still be running
  * and writing to the same repository.
  */
-export function pauseBackups(context: MachineContext): Promise<void> {
-  return withSession(context, async (session) => {
-    const { settings } = await readRecords(session.etcd, session);
-    if (!settings) return;
-    await writeSettings(session, { ...settings, isPaused: true }, { clearsHistory: false });
-    context.report('scheduled backups are paused; `flotilla backup schedule` says how to resume them');
-  });
+export async function pauseBackups(session: BackupSession): Promise<void> {
+  const { settings } = await readRecords(session.etcd, session);
+  if (!settings) return;
+  await writeSettings(session, { ...settings, isPaused: true }, { clearsHistory: false });
+  session.report('scheduled backups are paused; `flotilla backup schedule` says how to resume them');
 }
 
 export async function writeSettings(
@@ -92,7 +78,7 @@ export async function writeSettings(
 async function openOrCreate(
   restic: Restic,
   before: BackupSettings | undefined,
-  context: MachineContext,
+  session: BackupSession,
 ): Promise<string> {
   const { location, report } = restic;
   try {
@@ -109,7 +95,7 @@ async function openOrCreate(
     throw refusal(`${dirname(location)} does not exist: mount the disk for the backups there, or create the directory`);
   await restic.run(['init']);
   report('created a new repository');
-  if (isDirectory(location) && statSync(location).dev === statSync(context.state.root).dev)
+  if (isDirectory(location) && statSync(location).dev === statSync(session.state.root).dev)
     report(
       `warning: ${location} is on the same disk as the cluster's data, so a failure of that disk destroys the backups too`,
     );
@@ -117,17 +103,10 @@ async function openOrCreate(
 }
 
 /**
- * Returns the complete backups, oldest first.
- * @param access a repository from which to list the backups of all clusters, which works on any machine. Default: only
- *   this cluster's backups are listed, from its configured repository.
+ * Returns this cluster's complete backups, oldest first.
+ * @throws OperatingError `NO_REPOSITORY`
  */
-export async function listBackups(
-  access: RepositoryAccess | undefined,
-  context: MachineContext,
-): Promise<readonly Backup[]> {
-  if (access) return (await withRestic(access, context, readCatalog)).backups;
-  const settings = await withSession(context, async (session) =>
-    requireSettings(await readRecords(session.etcd, session)),
-  );
-  return filterByCluster(await withRestic(settings.access, context, readCatalog), readClusterId(context.state)).backups;
+export async function listOwnBackups(session: BackupSession): Promise<readonly Backup[]> {
+  const { access } = requireSettings(await readRecords(session.etcd, session));
+  return filterByCluster(await withRestic(access, session, readCatalog), readClusterId(session.state)).backups;
 }

@@ -2,23 +2,14 @@
  * Tests the error messages and the edge cases of the backup policies. `backup-decisions.test.ts` tests the main cases.
  */
 import type { PersistentVolumeClaim, Pod } from '@flotilla/api';
+import { day, hour, minute, noon } from '@flotilla/base/test/support/clocks';
 import { describeFailure } from '@flotilla/linux/test/support/bench';
 import t from 'tap';
-import {
-  type Backup,
-  type Subject,
-  backupFindings,
-  chooseClaimBackup,
-  chooseClusterBackups,
-  msUntilDue,
-  parseCatalog,
-  parseClaimOptions,
-  parseHook,
-  planRetention,
-} from '../dist/index.js';
-import { filterByCluster } from '../dist/repository/catalog.js';
-import { checkSchedule, needsCleanup } from '../dist/schedule/timing.js';
-import { day, hour, minute, noon } from '../../../assembly/machines/test/support/bench.ts';
+import { type Backup, type Subject, filterByCluster, parseCatalog } from '../dist/repository/catalog.js';
+import { chooseClaimBackup, chooseClusterBackups } from '../dist/repository/choice.js';
+import { planRetention } from '../dist/repository/retention.js';
+import { parseClaimOptions, parseHook } from '../dist/schedule/hooks.js';
+import { backupFindings, checkSchedule, msUntilDue, needsCleanup } from '../dist/schedule/timing.js';
 
 const claim = (name: string, fields = {}): Subject => ({
   kind: 'claim',

@@ -5,26 +5,24 @@ import { resolve } from 'node:path';
 import { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { OperatingError } from '@flotilla/base';
+import { createSteppedClock, minute, noon } from '@flotilla/base/test/support/clocks';
 import { createDirectory, describeFailure } from '@flotilla/linux/test/support/bench';
 import t, { type Test } from 'tap';
+import { type RepositoryAccess, readRepositoryAccess, redactSecrets } from '../dist/repository/access.js';
+import { retryWhileLocked } from '../dist/repository/locks.js';
 import {
-  type Restic,
   confirmStream,
   forgetSnapshots,
   openRepository,
   readBackup,
   readCatalog,
-  readRepositoryAccess,
-  redactSecrets,
   storeStream,
-  withRestic,
-} from '../dist/index.js';
-import type { RepositoryAccess } from '../dist/repository/access.js';
-import { retryWhileLocked } from '../dist/repository/locks.js';
-import { contextAt, createSteppedClock, minute, noon } from '../../../assembly/machines/test/support/bench.ts';
+} from '../dist/repository/repository.js';
+import { type Restic, withRestic } from '../dist/repository/restic.js';
+import { createContext } from './support/context.ts';
 import { installRestic } from './support/restic.ts';
 
-const context = contextAt('/absent');
+const context = createContext();
 const label = { clusterId: 'c', run: 1, subject: { kind: 'cluster' } } as const;
 const bytes = (content: string) => Readable.from([Buffer.from(content)]);
 

@@ -1,51 +1,57 @@
 /**
- * Tests backup runs: the backup lock, the run history, backing up claims with their hooks, and the schedule that starts
- * the runs.
+ * Tests backup runs: the backup lock, the run history, and backing up claims with their hooks.
  */
 import { once } from 'node:events';
-import { readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { Readable } from 'node:stream';
 import { configMaps, persistentVolumeClaims, persistentVolumes, pods, readHold } from '@flotilla/api';
 import { type ApiClient, createMemoryServer } from '@flotilla/api-client';
+import { create, createReadyNode, mergePatch, setNodeReady } from '@flotilla/api-client/test/support/objects';
 import { createManualClock } from '@flotilla/base';
-import { until } from '@flotilla/base/test/support/until';
-import { writeMachineRecord } from '@flotilla/cluster';
-import type { EtcdClient } from '@flotilla/store-client';
-import { describeFailure } from '@flotilla/linux/test/support/bench';
+import { makeCertificate } from '@flotilla/base/certificate';
+import { createSteppedClock, hour, noon } from '@flotilla/base/test/support/clocks';
+import { createDirectory, describeFailure } from '@flotilla/linux/test/support/bench';
 import t, { type Test } from 'tap';
 import { WebSocketServer } from 'ws';
-import { describeSubject, openRepository, readCatalog, withRestic } from '../dist/index.js';
+import { describeSubject } from '../dist/repository/catalog.js';
+import { openRepository, readCatalog } from '../dist/repository/repository.js';
+import { withRestic } from '../dist/repository/restic.js';
 import { showProgress } from '../dist/run/copy.js';
 import { withHooks } from '../dist/run/pod-hooks.js';
 import { readClusterId, runManualBackup, runScheduledWork } from '../dist/run/run.js';
-import type { BackupSession } from '../dist/run/session.js';
+import type { BackupHost, BackupSession } from '../dist/run/session.js';
 import { tryLock } from '../dist/schedule/lock.js';
 import { encryptSettings, readRecords } from '../dist/schedule/records.js';
-import {
-  addNode,
-  create,
-  createContext,
-  createPki,
-  createSteppedClock,
-  hour,
-  noon,
-  serverRecord,
-  setReady,
-  signal,
-  startKind,
-} from '../../../assembly/machines/test/support/bench.ts';
+import { createContext, signal } from './support/context.ts';
 import { installRestic } from './support/restic.ts';
 import { listKeys, startStore } from './support/store.ts';
 import { addClaim, answerVolumeCall, directoryName } from './support/volumes.ts';
 
 const etcd = await startStore(t);
-const context = createContext(t);
-const { state, said } = context;
-await createPki(state.pki);
-writeMachineRecord(state, serverRecord);
+const root = createDirectory(t);
+const ca = await makeCertificate({
+  subject: { commonName: 'ca' },
+  purpose: { type: 'authority' },
+  notBefore: new Date(noon),
+  notAfter: new Date(noon + hour),
+});
+writeFileSync(`${root}/ca.crt`, ca.certificate);
+writeFileSync(`${root}/ca.key`, ca.key);
+const state = { root, pki: root, sharedImages: `${root}/images` };
+const context = { ...createContext(), state };
+const { said } = context;
 const statusPlace = { namespace: 'kube-system', name: 'flotilla-status' };
+const host: BackupHost = {
+  withClusterArchive({ report }, _, use) {
+    report('took a snapshot');
+    return use(() => Readable.from([Buffer.alloc(10_000, 'store')]));
+  },
+  async publishStatus(api, key, value) {
+    await api.resource(configMaps).patch(statusPlace, mergePatch({ data: { [key]: value } }));
+  },
+};
 const records = () => readRecords(etcd, context);
 const putRecord = (name: string, value: object) =>
   etcd.kv.put({ key: `/flotilla/backups/${name}`, value: JSON.stringify(value) });
@@ -90,14 +96,14 @@ async function openCluster(t: Test, changes: object = {}) {
   }
   const api: ApiClient = { ...client, transport: { ...client.transport, post } };
   const clock = { ...context.clock, wallMs: () => noon };
-  const session: BackupSession = { ...context, clock, env, api, apiAccess, etcd, isDatastore: false, server: 'one' };
+  const session: BackupSession = { ...context, clock, env, api, apiAccess, etcd, host, server: 'one' };
   const repositoryId = await withRestic(access, session, (restic) =>
     restic.run(['init']).then(() => openRepository(restic)),
   );
   const settings = { access, repositoryId, interval: '1h', keep: 1, sinceMs: noon - hour, isPaused: false, ...changes };
   await etcd.kv.put({ key: '/flotilla/backups/settings', value: encryptSettings(settings, state) });
   await create(api, configMaps, { metadata: statusPlace });
-  await addNode(api, 'one');
+  await createReadyNode(api, 'one');
   said();
   events.length = 0;
   return {
@@ -261,15 +267,6 @@ t.test(
   },
 );
 
-t.test('a backup run does not store the snapshot of a lagging store member in the repository', async (t) => {
-  const [{ session, backups }, behind] = [await openCluster(t), await startStore(t)];
-  const lagging = { ...etcd, endpoints: behind.endpoints, maintenance: behind.maintenance };
-  t.match(await runManualBackup({ ...session, etcd: lagging }), [
-    /^the store and the keys: this server's member lags behind/,
-  ]);
-  t.strictSame(await backups(), []);
-});
-
 t.test('runManualBackup refuses to run if backups are paused or the repository has been replaced', async (t) => {
   t.equal(
     await describeFailure(runManualBackup((await openCluster(t, { isPaused: true })).session)),
@@ -391,7 +388,7 @@ t.test(
     t.hasStrict(await runHooks(cluster, 'a', { 'post/command': 'cut' }), {
       failures: ['the post-backup hook of pod default/a could not be started'],
     });
-    await setReady(api, 'one', 'False');
+    await setNodeReady(api, 'one', false);
     t.strictSame(await runHooks(cluster, 'b', { 'post/command': 'fail' }), {
       outcome: 'no failure',
       failures: ['the post-backup hook of pod default/b could not be started'],
@@ -402,7 +399,7 @@ t.test(
     });
     await runScheduledWork(session, () => false);
     t.strictSame(JSON.parse((await published())['backups'] ?? '').podsAwaitingHook, ['default/a', 'default/b']);
-    await setReady(api, 'one', 'True');
+    await setNodeReady(api, 'one', true);
     await api.resource(pods).delete({ namespace: 'default', name: 'a' }, { gracePeriodSeconds: 0 });
     await addPod(api, 'a', {});
     await putRecord('history', { lastRun: { state: 'finished', failures: ['earlier'] } });
@@ -425,57 +422,3 @@ t.test('showProgress reports the progress of a long backup copy every ten second
     await clock.advance(pausesMs.shift() ?? 0);
   t.strictSame(said(), ['copying: 0.3 MB so far', 'copying: 0.5 MB so far']);
 });
-
-t.test(
-  'the backup-schedule component takes a backup when one is due, and otherwise only watches the backup records',
-  async (t) => {
-    const [{ session, backups }, clock] = [await openCluster(t), createSteppedClock()];
-    let watches = 0;
-    const watch: EtcdClient['watch'] = (options) => {
-      watches++;
-      return etcd.watch(options);
-    };
-    const [clusters, users] = [[{ name: 'a', cluster: apiAccess }], [{ name: 'a', user: {} }]];
-    const kubeconfig = JSON.stringify({
-      clusters,
-      users,
-      contexts: [{ name: 'a', context: { cluster: 'a', user: 'a' } }],
-      'current-context': 'a',
-    });
-    const complete = readFileSync(state.machine);
-    writeMachineRecord(state, { ...serverRecord, isComplete: false });
-    const options = { nodeName: 'one', stateDirectory: state.root, isDatastore: false };
-    const { logger, close } = await startKind(t, 'backup-schedule', options, {
-      clock,
-      env: session.env,
-      admin: { etcd: { ...etcd, watch } },
-    });
-    t.strictSame([await clock.asleep(), logger.take()], [10_000, []], 'a restore that is not complete takes no backup');
-    writeFileSync(state.machine, complete);
-    await clock.step();
-    await clock.step();
-    t.match(logger.lines, [['warn', 'failed to follow the backup schedule', { reason: /kubeconfig/ }]]);
-    t.equal(logger.take().length, 1, 'the same failure is logged once');
-    writeFileSync(state.kubeconfig, kubeconfig);
-    t.teardown(() => rmSync(state.kubeconfig));
-    await clock.step();
-    t.strictSame(await backups(), ['1 the store and the keys']);
-    t.match(logger.lines[0], ['info', 'scheduled backup', { progress: /./ }]);
-    await clock.wake();
-    await until(() => watches, { equals: 1 });
-
-    // The other server's clock is a day behind, but its backup must still count as recent.
-    await putRecord('history', {
-      lastRun: { server: 'two', startedMs: noon - 24 * hour, state: 'finished', failures: [] },
-    });
-    await until(() => watches, { equals: 2 });
-    await putRecord('history', { lastRun: { server: 'two', startedMs: noon, state: 'running', failures: [] } });
-    await clock.asleep();
-    t.hasStrict((await records()).history.lastRun, { server: 'two', state: 'interrupted' });
-    await close();
-    t.strictSame(
-      logger.lines.filter(([level]) => level !== 'info'),
-      [],
-    );
-  },
-);

@@ -3,13 +3,12 @@
  * finding, so it is never mistaken for a passed check.
  */
 import { type Finding, findingCodes } from '@flotilla/api';
-import { type ApiClient, isForbidden } from '@flotilla/api-client';
+import { type ApiClient, type ApiClientOptions, isForbidden } from '@flotilla/api-client';
 import { type Clock, errorMessageOf, unlessAborted } from '@flotilla/base';
-import type { AdminClients } from '../../../assembly/cluster/src/manager/component.ts';
 
 export interface CheckContext {
   readonly api: ApiClient;
-  readonly access: AdminClients['access'];
+  readonly access: Pick<ApiClientOptions, 'server' | 'tls' | 'token'>;
   /**
    * The type of cluster, which determines the suggested remedies: `machines` if it was set up by `init` and `join`,
    * `local` if by `flotilla up`.

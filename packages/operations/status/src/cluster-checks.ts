@@ -20,7 +20,7 @@ import {
   nodes,
   ownIngresses,
 } from '@flotilla/api';
-import { volumeFindings } from '../../volumes/src/volume-findings.ts';
+import { volumeFindings } from '@flotilla/volumes';
 import { type CheckContext, type Checks, limitFindings, runChecks, sortFindings } from './checks.ts';
 import { getDocument, withConnection } from './get-document.ts';
 import { nodeFindings } from './node-findings.ts';

@@ -4,7 +4,7 @@
 import { type Finding, type StatusReport, statusPath } from '@flotilla/api';
 import { type RestConnection, openRestConnection } from '@flotilla/api-client/rest';
 import { OperatingError, isRecord, readBytes, stringOrEmpty } from '@flotilla/base';
-import type { AdminClients } from '../../../assembly/cluster/src/manager/component.ts';
+import { type CheckContext } from './checks.ts';
 
 export type Document =
   | { readonly type: 'found'; readonly value: unknown }
@@ -34,7 +34,7 @@ export async function getDocument(
 }
 
 export async function withConnection<T>(
-  access: AdminClients['access'],
+  access: CheckContext['access'],
   use: (connection: RestConnection) => Promise<T>,
 ): Promise<T> {
   const connection = openRestConnection({ ...access, userAgent: 'flotilla' });
@@ -47,7 +47,7 @@ export async function withConnection<T>(
  * @returns undefined if the server does not serve that path, or denies this client access to it
  */
 export async function fetchFindings(
-  access: AdminClients['access'],
+  access: CheckContext['access'],
   signal: AbortSignal,
 ): Promise<readonly Finding[] | undefined> {
   const document = await withConnection(access, (connection) => getDocument(connection, statusPath, { signal }));

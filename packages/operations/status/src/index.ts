@@ -1,7 +1,4 @@
-/**
- * The entry point `@flotilla/cluster/status`. It exports the health checks used by `flotilla status`,
- * `/flotilla/status` and `/metrics/findings`.
- */
+/** The health checks behind `flotilla status`, `/flotilla/status` and `/metrics/findings`. */
 export { type CheckContext, type Checks, runChecks, sortFindings } from './checks.ts';
 export { checkLocalCluster, commonChecks, storeFindings } from './cluster-checks.ts';
 export { diskFindings, measureDisks } from './disks.ts';

@@ -4,7 +4,7 @@
  */
 import { ApiError, type PersistentVolume, persistentVolumes } from '@flotilla/api';
 import { isConflict, isTooManyRequests, isUnreachable } from '@flotilla/api-client';
-import { findLastingProblem } from '../../../foundation/base/src/async/wait-until.ts';
+import { findLastingProblem } from '@flotilla/base';
 import type { QuietContext } from './context.ts';
 
 const retrying = { pollMs: 250, stallMs: 60_000, retries: isTransient };

@@ -3,8 +3,7 @@
  * kubeconfig is all they need.
  */
 import { type ApiClient, nameKey } from '@flotilla/api-client';
-import { OperatingError } from '@flotilla/base';
-import type { WaitContext } from '../../../foundation/base/src/async/wait-until.ts';
+import { type WaitContext, OperatingError } from '@flotilla/base';
 
 export interface VolumeContext extends WaitContext {
   readonly api: ApiClient;

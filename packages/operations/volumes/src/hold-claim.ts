@@ -20,8 +20,7 @@ import {
   withAnnotations,
 } from '@flotilla/api';
 import { nameKey, unlessNotFound } from '@flotilla/api-client';
-import { OperatingError, errorMessageOf, sleep, timeoutSignal } from '@flotilla/base';
-import { type Check, findLastingProblem } from '../../../foundation/base/src/async/wait-until.ts';
+import { type Check, OperatingError, errorMessageOf, findLastingProblem, sleep, timeoutSignal } from '@flotilla/base';
 import { changeVolume } from './change-volume.ts';
 import { listClaimPods, whyNotReplaceable } from './claim-pods.ts';
 import { getVolume, isDeclaredOff, nodesWithData, surveyNodes } from './claim-state.ts';

@@ -1,7 +1,4 @@
-/**
- * The entry point `@flotilla/cluster/volumes`. It exports the functions that list, read, replace and move the data of
- * PersistentVolumeClaims.
- */
+/** Lists, reads, replaces and moves the data of PersistentVolumeClaims. */
 export { exportClaim, importClaim } from './archive-files.ts';
 export { type ClaimInfo, listClaims, recordBackup } from './claim-list.ts';
 export { listDirectoryPods } from './claim-pods.ts';
@@ -11,3 +8,4 @@ export { moveClaim } from './move-claim.ts';
 export { readClaim } from './read-claim.ts';
 export { type Replacement, replaceClaim, resetClaim } from './replace-claim.ts';
 export { type Confirm, claimsOnNode, confirmStranding } from './stranded-claims.ts';
+export { volumeFindings } from './volume-findings.ts';

@@ -19,8 +19,7 @@ import {
   withAnnotations,
 } from '@flotilla/api';
 import { nameKey, unlessNotFound } from '@flotilla/api-client';
-import { errorMessageOf } from '@flotilla/base';
-import { findLastingProblem } from '../../../foundation/base/src/async/wait-until.ts';
+import { errorMessageOf, findLastingProblem } from '@flotilla/base';
 import { changeVolume } from './change-volume.ts';
 import { listClaims } from './claim-list.ts';
 import { listClaimPods, whyNotSchedulable } from './claim-pods.ts';

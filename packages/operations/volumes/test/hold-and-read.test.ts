@@ -16,6 +16,7 @@ import {
   readHold,
   sharedVolumeLabel,
 } from '@flotilla/api';
+import { apiError, mergePatch, patchStatus, setNodeReady } from '@flotilla/api-client/test/support/objects';
 import { createDirectory, describeFailure, override } from '@flotilla/linux/test/support/bench';
 import t from 'tap';
 import { changeVolume } from '../dist/change-volume.js';
@@ -30,7 +31,6 @@ import {
   recordBackup,
 } from '../dist/index.js';
 import { volumeFindings } from '../dist/volume-findings.js';
-import { apiError, mergePatch, patchStatus, setNodeReady } from '../../../assembly/cluster/test/support/bench.ts';
 import { type VolumeCluster, createVolumeCluster, data, failing, holdKey } from './support/volume-cluster.ts';
 
 const unusable = 'VOLUME_UNUSABLE: claim default/data';

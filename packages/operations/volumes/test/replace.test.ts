@@ -3,10 +3,16 @@
  * data must remain in use.
  */
 import { nodes, persistentVolumes, sharedVolumeLabel, storageClasses } from '@flotilla/api';
+import {
+  apiError,
+  createReadyNode,
+  mergePatch,
+  patchStatus,
+  setNodeReady,
+} from '@flotilla/api-client/test/support/objects';
 import { describeFailure } from '@flotilla/linux/test/support/bench';
 import t from 'tap';
 import { type Replacement, moveClaim, replaceClaim, resetClaim } from '../dist/index.js';
-import { apiError, createReadyNode, mergePatch, patchStatus, setNodeReady } from '../../../assembly/cluster/test/support/bench.ts';
 import { type VolumeCluster, createVolumeCluster, data, failing, holdKey, keeper } from './support/volume-cluster.ts';
 
 const unusable = 'VOLUME_UNUSABLE: claim default/data';

@@ -1,8 +1,7 @@
 /** Drains a node in the same way as `kubectl drain --ignore-daemonsets --delete-emptydir-data --force`. */
 import { type Node, type Pod, findCondition, isReady, nodes, pods } from '@flotilla/api';
 import { type ApiClient, evictPod, isTooManyRequests, keyOf, unlessNotFound } from '@flotilla/api-client';
-import { endAfter } from '@flotilla/base';
-import { type Check, type CommandContext, waitUntil } from '../../../../foundation/base/src/async/wait-until.ts';
+import { type Check, type CommandContext, endAfter, waitUntil } from '@flotilla/base';
 
 /** Returns the Node with this name, or undefined if it does not exist. */
 export function findNode(api: ApiClient, name: string, signal: AbortSignal): Promise<Node | undefined> {

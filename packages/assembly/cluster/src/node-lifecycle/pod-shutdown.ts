@@ -7,11 +7,10 @@ import { existsSync, readdirSync } from 'node:fs';
 import type { Socket } from 'node:net';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { type Clock, sleep } from '@flotilla/base';
+import { type Clock, type WaitMonitor, sleep } from '@flotilla/base';
 import type { RunningPod } from '@flotilla/kubelet';
 import { connectIfListening } from '@flotilla/linux';
 import type { StateDirectory } from '../state/state-directory.ts';
-import type { WaitMonitor } from '../../../../foundation/base/src/async/wait-until.ts';
 
 /**
  * A request from a client to the kubelet. `stop` starts a shutdown. `kill` does not; it makes the current or next

@@ -4,9 +4,8 @@
  */
 import { configMaps, nodeIdentityPlace, nodes, pods } from '@flotilla/api';
 import { type ApiClient, unlessNotFound } from '@flotilla/api-client';
-import { OperatingError } from '@flotilla/base';
-import { type Confirm, claimsOnNode, confirmStranding } from '../../../../operations/volumes/src/stranded-claims.ts';
-import type { CommandContext } from '../../../../foundation/base/src/async/wait-until.ts';
+import { type CommandContext, OperatingError } from '@flotilla/base';
+import { type Confirm, claimsOnNode, confirmStranding } from '@flotilla/volumes';
 import { drainNode, findNode } from './drain.ts';
 
 export interface NodeRemoval {

@@ -1,7 +1,7 @@
 /** Waits for the result of work done by the cluster's controllers, which may run on another machine. */
 import { ApiError, configMaps } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
-import { type WaitContext, waitFor } from '../../../../foundation/base/src/async/wait-until.ts';
+import { type WaitContext, waitFor } from '@flotilla/base';
 
 /**
  * The ConfigMap that is read to measure the API server's latency. Any user is allowed to request it, even if it does

@@ -18,6 +18,7 @@ import {
   services,
   validatingAdmissionPolicyBindings,
 } from '@flotilla/api';
+import { createPod, mergePatch } from '@flotilla/api-client/test/support/objects';
 import { silentLogger, systemClock, systemRandomness } from '@flotilla/base';
 import { createDirectory, createRecordingLogger, describeFailure } from '@flotilla/linux/test/support/bench';
 import t, { type Test } from 'tap';
@@ -26,7 +27,7 @@ import { readImageServers } from '../../dist/components/node/image-servers.js';
 import { reopenRuntime } from '../../dist/components/node/kubelet-runtime.js';
 import * as cluster from '../../dist/index.js';
 import { followElections, observeCluster } from '../../dist/observe/index.js';
-import { componentContext, createPod, mergePatch } from '../support/bench.ts';
+import { componentContext } from '../support/bench.ts';
 
 const { standardComponents, adminCredential } = cluster;
 const catalog = { entries: [...Object.values(standardComponents), ...cluster.addonEntries({})] };

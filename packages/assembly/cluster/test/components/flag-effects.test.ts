@@ -4,6 +4,7 @@
  */
 import { join } from 'node:path';
 import { addonSettings, configMaps, leases, nodes, services } from '@flotilla/api';
+import { createReadyNode, mergePatch } from '@flotilla/api-client/test/support/objects';
 import { until } from '@flotilla/base/test/support/until';
 import { createDirectory, describeFailure } from '@flotilla/linux/test/support/bench';
 import t from 'tap';
@@ -12,7 +13,7 @@ import { capacity } from '../../dist/components/addons/capacity.js';
 import { controllers } from '../../dist/components/control-plane/controllers.js';
 import { simulatedNodes } from '../../dist/components/node/nodes.js';
 import { type AnyComponent, startComponent } from '../../dist/manager/component.js';
-import { componentContext, createReadyNode, mergePatch } from '../support/bench.ts';
+import { componentContext } from '../support/bench.ts';
 
 void t.test(
   'in an in-memory cluster, the controller manager and simulated nodes honor their flags, and a disabled add-on cleans up',

@@ -6,14 +6,15 @@ import { readFileSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { addonSettings, configMaps, nodes } from '@flotilla/api';
 import { createMemoryServer } from '@flotilla/api-client';
+import { apiError, createReadyNode, mergePatch } from '@flotilla/api-client/test/support/objects';
 import { createManualClock } from '@flotilla/base';
 import { until } from '@flotilla/base/test/support/until';
 import { createDirectory, createRecordingLogger } from '@flotilla/linux/test/support/bench';
+import { networkReport } from '@flotilla/status/node';
 import t from 'tap';
 import { addonWatch, isAddonOff } from '../../dist/components/addon-watch.js';
 import { logRotation } from '../../dist/components/log-rotation.js';
 import { startNetworkReport } from '../../dist/components/node/network-report.js';
-import { networkReport } from '../../../../operations/status/dist/network-findings.js';
 import { addonRights } from '../../dist/objects/addon-rights.js';
 import {
   defaultStorageClass,
@@ -23,7 +24,7 @@ import {
   keepReconciled,
 } from '../../dist/objects/index.js';
 import { defaultIngressClass } from '../../dist/objects/ingress-class.js';
-import { apiError, componentContext, createReadyNode, mergePatch } from '../support/bench.ts';
+import { componentContext } from '../support/bench.ts';
 
 const metadata = { namespace: 'default', name: 'own' };
 

@@ -13,9 +13,9 @@
 import { dirname, join } from 'node:path';
 import { type Container, type Pod, pods } from '@flotilla/api';
 import { type KubeconfigOptions, createApiClient, loadKubeconfig } from '@flotilla/api-client';
+import { execInPod } from '@flotilla/api-client/pod-exec';
 import { OperatingError, errorMessageOf, sleep, timeoutSignal } from '@flotilla/base';
 import { type PodWait, type RunningCluster, nodeDirectories, stateDirectoryAt } from '@flotilla/cluster';
-import { execInPod } from '@flotilla/cluster/pod-exec';
 import { sendSignal } from '@flotilla/linux';
 import { type RecordedContainer, listRecordedContainers } from '@flotilla/runtime';
 import type { ClusterConfig } from '../config/cluster-config.ts';

@@ -3,11 +3,10 @@
  * and the backup lock selects the server that does the work. Without a schedule, it only keeps one watch open on the
  * store, and does not load the backup code.
  */
+import { type BackupRecords, allRecords, msUntilDue, needsCleanup, readRecords } from '@flotilla/backup/schedule';
 import { createTaskGroup, errorMessageOf, sleep, timeoutSignal } from '@flotilla/base';
 import { type Component, requireProvided, readMachineRecord, stateDirectoryAt } from '@flotilla/cluster';
 import type { EtcdClient } from '@flotilla/store-client';
-import { type BackupRecords, allRecords, readRecords } from '../../../../operations/backup/src/schedule/records.ts';
-import { msUntilDue, needsCleanup } from '../../../../operations/backup/src/schedule/timing.ts';
 
 export interface BackupScheduleOptions {
   readonly nodeName: string;
@@ -56,8 +55,8 @@ export const backupSchedule: Component<BackupScheduleOptions> = {
       // schedule is still the old cluster's.
       if (readMachineRecord(state)?.isComplete === true) {
         const [{ runScheduledWork }, { withApiClient }] = await Promise.all([
-          import('../../../../operations/backup/src/run/run.ts'),
-          import('../../../../operations/backup/src/run/session.ts'),
+          import('@flotilla/backup'),
+          import('../snapshots/backup-host.ts'),
         ]);
         const report = (progress: string): void => logger.info('scheduled backup', { progress });
         await withApiClient({ state, clock, env, signal, report, server, etcd: admin.etcd, isDatastore }, (session) =>

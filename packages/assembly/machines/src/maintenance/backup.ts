@@ -1,20 +1,33 @@
 /** Implements `flotilla backup` and `flotilla snapshot`, which run on a server. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import {
+  type Backup,
+  type ClaimRestore,
+  type RepositoryAccess,
+  type ScheduleChange,
+  changeSettings,
+  listOwnBackups,
+  readCatalog,
+  restoreClaimFiles,
+  runManualBackup,
+  withRestic,
+  writeSettings,
+} from '@flotilla/backup';
+import type { BackupSettings } from '@flotilla/backup/schedule';
 import { OperatingError, assert, errorMessageOf } from '@flotilla/base';
 import { type MachineRecord, type StateDirectory, readRunning } from '@flotilla/cluster';
 import { openStoreClient } from '@flotilla/cluster/observe';
 import { type Archive, writeArchive } from '../snapshots/archive.ts';
 import { type ServerStore, snapshotCluster, withScratch } from '../snapshots/cluster-snapshot.ts';
 import { snapshotOfStopped } from '../snapshots/new-store.ts';
-import { runManualBackup } from '../../../../operations/backup/src/run/run.ts';
-import { type BackupSession, withApiClient } from '../../../../operations/backup/src/run/session.ts';
 import { snapshotFile } from '../snapshots/snapshot-files.ts';
 import { saveSnapshot } from '../snapshots/snapshots.ts';
 import { openStore, withClients } from '../clients/clients.ts';
 import { type MachineContext, requireRecord } from '../context.ts';
 import { readDatastore } from '../datastore.ts';
 import { privilegeProblems, throwOnProblems } from '../set-up/preflight.ts';
+import { type ServerSession, withApiClient } from '../snapshots/backup-host.ts';
 import { publishStatusReport } from '../trust/objects.ts';
 
 /**
@@ -57,7 +70,7 @@ async function withServerStore<T>(context: MachineContext, use: (store: ServerSt
  * Calls `use` with a backup session (the store and API clients), for a command that uses the backup repository.
  * @throws OperatingError `NOT_A_MACHINE` or `NOT_A_SERVER` if this machine is not a server
  */
-export async function withSession<T>(context: MachineContext, use: (session: BackupSession) => Promise<T>): Promise<T> {
+export async function withSession<T>(context: MachineContext, use: (session: ServerSession) => Promise<T>): Promise<T> {
   const { state } = context;
   if (existsSync(state.root)) throwOnProblems(privilegeProblems());
   if (!existsSync(state.machine)) {
@@ -76,6 +89,37 @@ export async function withSession<T>(context: MachineContext, use: (session: Bac
  */
 export function backUpNow(context: MachineContext): Promise<readonly string[]> {
   return withSession(context, runManualBackup);
+}
+
+/** Runs `changeSettings` on this server, for `flotilla backup schedule`. */
+export function changeBackupSchedule(change: ScheduleChange, context: MachineContext): Promise<BackupSettings> {
+  return withSession(context, (session) => changeSettings(session, change));
+}
+
+/**
+ * Removes the backup schedule, the repository's location and its password from the cluster. Existing backups stay in
+ * the repository.
+ */
+export function removeBackupSchedule(context: MachineContext): Promise<void> {
+  return withSession(context, (session) => writeSettings(session, undefined, { clearsHistory: true }));
+}
+
+/**
+ * Returns the complete backups, oldest first.
+ * @param access a repository from which to list the backups of all clusters, which works on any machine. Default: only
+ *   this cluster's backups are listed, from its configured repository.
+ */
+export async function listBackups(
+  access: RepositoryAccess | undefined,
+  context: MachineContext,
+): Promise<readonly Backup[]> {
+  if (access) return (await withRestic(access, context, readCatalog)).backups;
+  return await withSession(context, listOwnBackups);
+}
+
+/** Runs `restoreClaimFiles` on this server, for `flotilla volume restore`. */
+export function restoreClaim(request: ClaimRestore, context: MachineContext): Promise<void> {
+  return withSession(context, (session) => restoreClaimFiles(session, request));
 }
 
 /**

@@ -8,31 +8,39 @@
  */
 import { rmSync } from 'node:fs';
 import { nodes } from '@flotilla/api';
+import {
+  type Backup,
+  type ClusterBackups,
+  type RepositoryAccess,
+  type Restic,
+  chooseClusterBackups,
+  claimSubject,
+  describeBackup,
+  describeSubject,
+  fillClaim,
+  filterByCluster,
+  findMissingImages,
+  readBackup,
+  readCatalog,
+  readClusterId,
+  restoreImages,
+  withRestic,
+  writeSettings,
+} from '@flotilla/backup';
+import { defaultSchedule, readRecords, recordKeys } from '@flotilla/backup/schedule';
 import { errorMessageOf } from '@flotilla/base';
 import { readMachineRecord, waitUntil } from '@flotilla/cluster';
 import { deletePodsOn, revokeNode, whyNotReady } from '@flotilla/cluster/node-lifecycle';
-import { type ClaimInfo, listClaims } from '@flotilla/cluster/volumes';
+import { type ClaimInfo, listClaims } from '@flotilla/volumes';
 import { unpackMembers } from '../snapshots/archive.ts';
 import { type OpenedBackup, openBackup } from '../snapshots/backup-file.ts';
 import { withScratch } from '../snapshots/cluster-snapshot.ts';
-import type { RepositoryAccess } from '../../../../operations/backup/src/repository/access.ts';
-import { type Backup, describeSubject, filterByCluster } from '../../../../operations/backup/src/repository/catalog.ts';
-import { type ClusterBackups, chooseClusterBackups, describeBackup } from '../../../../operations/backup/src/repository/choice.ts';
-import { readBackup, readCatalog } from '../../../../operations/backup/src/repository/repository.ts';
-import { type Restic, withRestic } from '../../../../operations/backup/src/repository/restic.ts';
-import { claimSubject } from '../../../../operations/backup/src/run/claims.ts';
-import { findMissingImages, restoreImages } from '../../../../operations/backup/src/run/images.ts';
-import { readClusterId } from '../../../../operations/backup/src/run/run.ts';
-import type { BackupSession } from '../../../../operations/backup/src/run/session.ts';
-import { readRecords, recordKeys } from '../../../../operations/backup/src/schedule/records.ts';
-import { defaultSchedule } from '../../../../operations/backup/src/schedule/timing.ts';
 import { restoreScratch } from '../set-up/clean.ts';
 import { privilegeProblems, throwOnProblems } from '../set-up/preflight.ts';
 import type { MachineFlags } from '../set-up/request.ts';
 import { type SetUpOptions, type SetUpResult, setUpMachine } from '../set-up/set-up.ts';
-import { writeSettings } from '../../../../operations/backup/src/settings.ts';
+import type { ServerSession } from '../snapshots/backup-host.ts';
 import { withSession } from './backup.ts';
-import { fillClaim } from '../../../../operations/backup/src/restore-claim.ts';
 import { readRestoreProgress, writeRestoreProgress } from './restore-progress.ts';
 
 export interface RepositoryRestore extends MachineFlags {
@@ -65,7 +73,7 @@ export interface RepositoryRestoreResult extends SetUpResult {
   readonly outcome: Outcome | undefined;
 }
 
-type Restoring = BackupSession & { readonly restic: Restic };
+type Restoring = ServerSession & { readonly restic: Restic };
 
 /** The prefix that marks a machine record's `backupId` as the ID of a restic snapshot. */
 const idPrefix = 'restic:';
@@ -162,7 +170,7 @@ async function loadImages(
  * original's backups expire.
  */
 async function takeOverRecords(
-  session: BackupSession,
+  session: ServerSession,
   { schedule = defaultSchedule }: OpenedBackup,
   repository: { readonly access: RepositoryAccess; readonly repositoryId: string },
 ): Promise<void> {

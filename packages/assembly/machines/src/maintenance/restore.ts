@@ -1,7 +1,8 @@
 /** Implements `flotilla restore` from a backup file. It runs `init` with the keys and the store from the backup. */
+import { pauseBackups } from '@flotilla/backup';
 import { errorMessageOf } from '@flotilla/base';
 import { readMachineRecord, waitUntil } from '@flotilla/cluster';
-import { listClaims } from '@flotilla/cluster/volumes';
+import { listClaims } from '@flotilla/volumes';
 import { type OpenedBackup, backupId, openBackupFile } from '../snapshots/backup-file.ts';
 import { withScratch } from '../snapshots/cluster-snapshot.ts';
 import { withClients } from '../clients/clients.ts';
@@ -10,7 +11,7 @@ import { restoreScratch } from '../set-up/clean.ts';
 import { privilegeProblems, throwOnProblems } from '../set-up/preflight.ts';
 import type { MachineFlags } from '../set-up/request.ts';
 import { type SetUpOptions, type SetUpResult, setUpMachine } from '../set-up/set-up.ts';
-import { pauseBackups } from '../../../../operations/backup/src/settings.ts';
+import { withSession } from './backup.ts';
 
 export interface RestoreRequest extends MachineFlags {
   readonly file: string;
@@ -49,7 +50,9 @@ export async function restoreCluster(
   return await withScratch(restoreScratch(state), async (directory) => {
     const backup = await openBackupFile(archive, directory);
     const tlsSans = [...backup.tlsSans, ...(flags.tlsSans ?? [])];
-    const restoreSteps = { afterStart: () => waitUntil(options, () => pauseBackups(options).then(() => undefined)) };
+    const restoreSteps = {
+      afterStart: () => waitUntil(options, () => withSession(options, pauseBackups).then(() => undefined)),
+    };
     const result = await setUpMachine(
       { type: 'init', ...flags, ...backup.settings, tlsSans, backup, restoreSteps },
       options,

@@ -14,7 +14,7 @@ import {
   measureDisks,
   runChecks,
   sortFindings,
-} from '@flotilla/cluster/status';
+} from '@flotilla/status';
 import { withClients } from '../clients/clients.ts';
 import type { MemberReport } from '../components/reports.ts';
 import { type MachineContext, requireRecord } from '../context.ts';

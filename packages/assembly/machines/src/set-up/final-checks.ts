@@ -6,11 +6,10 @@ import { existsSync } from 'node:fs';
 import type { Finding } from '@flotilla/api';
 import { OperatingError, errorMessageOf, ipAddressIn, sleep, timeoutSignal, unlessAborted } from '@flotilla/base';
 import { type MachineRecord, findLastingProblem, serviceOffsets } from '@flotilla/cluster';
-import { fetchFindings, serviceFindings } from '@flotilla/cluster/status';
 import { probeNamespace, probePodNetwork } from '@flotilla/network';
+import { fetchFindings, serviceFindings } from '@flotilla/status';
 import { withNodeClient } from '../clients/clients.ts';
-import { type MachineContext, requireRecord } from '../context.ts';
-import { machinePids } from '../context.ts';
+import { type MachineContext, machinePids, requireRecord } from '../context.ts';
 
 /**
  * How long the pod network check may keep failing before it gives up. A newly started proxy may need some time to

@@ -16,8 +16,8 @@ import {
   waitFor,
 } from '@flotilla/cluster';
 import { drainNode, findNode, revokeNode } from '@flotilla/cluster/node-lifecycle';
-import { type Confirm, claimsOnNode, confirmStranding } from '@flotilla/cluster/volumes';
 import type { Member } from '@flotilla/store-client';
+import { type Confirm, claimsOnNode, confirmStranding } from '@flotilla/volumes';
 import { type ClusterClients, withClients, withNodeClient } from '../clients/clients.ts';
 import { type MachineContext, requireRecord } from '../context.ts';
 import { readDatastore } from '../datastore.ts';

@@ -4,10 +4,10 @@
  */
 import { type Finding, type Node, configMaps, isReady, nodes } from '@flotilla/api';
 import { type ApiClient, unlessNotFound } from '@flotilla/api-client';
+import { type BackupReport, backupFindings } from '@flotilla/backup/schedule';
 import { durationMs, errorCodeOf, errorMessageOf } from '@flotilla/base';
 import type { MachineRecord } from '@flotilla/cluster';
-import { type CheckContext, commonChecks, runChecks } from '@flotilla/cluster/status';
-import { type BackupReport, backupFindings } from '../../../../operations/backup/src/schedule/timing.ts';
+import { type CheckContext, commonChecks, runChecks } from '@flotilla/status';
 import { readSchedule } from '../snapshots/snapshots.ts';
 import { openStore } from '../clients/clients.ts';
 import { type MemberReport, nodeReport } from '../components/reports.ts';

@@ -5,7 +5,7 @@
 import { type Finding, type Lease, configMaps, leases } from '@flotilla/api';
 import { unlessNotFound } from '@flotilla/api-client';
 import { errorMessageOf } from '@flotilla/base';
-import type { CheckContext } from '@flotilla/cluster/status';
+import type { CheckContext } from '@flotilla/status';
 import { machinePorts } from '../spec.ts';
 import { flotillaConfig } from '../trust/cluster-info.ts';
 import { httpsCall } from '../trust/https-call.ts';

@@ -19,22 +19,15 @@ import {
   storageClasses,
 } from '@flotilla/api';
 import { type ApiClient, createMemoryServer, unlessNotFound } from '@flotilla/api-client';
+import { create } from '@flotilla/api-client/test/support/objects';
 import { createManualClock, systemClock } from '@flotilla/base';
+import { createSteppedClock, day } from '@flotilla/base/test/support/clocks';
 import { until } from '@flotilla/base/test/support/until';
 import { openImageLibrary } from '@flotilla/oci';
 import { packTar, writeImageArchive } from '@flotilla/oci/test/support/image-bench';
 import t from 'tap';
 import { readClusterInfo } from '../../dist/trust/cluster-info.js';
-import {
-  addNode,
-  create,
-  createContext,
-  createPki,
-  createSteppedClock,
-  day,
-  merge,
-  startKind,
-} from '../support/bench.ts';
+import { addNode, createContext, createPki, merge, startKind } from '../support/bench.ts';
 
 const system = (name: string) => ({ namespace: 'kube-system', name });
 const apiSlice = { namespace: 'default', name: 'kubernetes' };

@@ -5,10 +5,12 @@
 import { onOwnSystem } from '../support/own-system.ts';
 import { existsSync, mkdirSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { addressSettings, configMaps, nodes } from '@flotilla/api';
+import { create } from '@flotilla/api-client/test/support/objects';
+import { readRecords } from '@flotilla/backup/schedule';
+import { installRestic } from '@flotilla/backup/test/support/restic';
 import { rememberApiServers } from '@flotilla/cluster';
 import { describeFailure } from '@flotilla/linux/test/support/bench';
 import t from 'tap';
-import { readRecords } from '../../../../operations/backup/dist/schedule/records.js';
 import { setUpMachine } from '../../dist/index.js';
 import {
   changeBackupSchedule,
@@ -19,9 +21,8 @@ import {
   takeSnapshot,
 } from '../../dist/maintenance/index.js';
 import { ownGeneration } from '../../dist/trust/generation.js';
-import { create, merge } from '../support/bench.ts';
+import { merge } from '../support/bench.ts';
 import { createMachine, founder } from '../support/machine.ts';
-import { installRestic } from '../../../../operations/backup/test/support/restic.ts';
 
 const file = '/run/cluster.backup';
 const passphrase = (): Promise<string> => Promise.resolve('correct horse');

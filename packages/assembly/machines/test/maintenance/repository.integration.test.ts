@@ -7,12 +7,14 @@ import { existsSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:https';
 import { buffer } from 'node:stream/consumers';
 import { nodes } from '@flotilla/api';
+import { describeSubject } from '@flotilla/backup';
+import { readRecords } from '@flotilla/backup/schedule';
+import { installRestic } from '@flotilla/backup/test/support/restic';
+import { addClaim, answerVolumeCall, directoryName } from '@flotilla/backup/test/support/volumes';
 import { requestCertificate, servingCertificate } from '@flotilla/kubelet';
 import { describeFailure } from '@flotilla/linux/test/support/bench';
 import { packTar, writeImageArchive } from '@flotilla/oci/test/support/image-bench';
 import t, { type Test } from 'tap';
-import { describeSubject } from '../../../../operations/backup/dist/index.js';
-import { readRecords } from '../../../../operations/backup/dist/schedule/records.js';
 import { withNodeClient } from '../../dist/clients/clients.js';
 import { requireRecord } from '../../dist/context.js';
 import { listSharedImages, setUpMachine, shareImages, unshareImages } from '../../dist/index.js';
@@ -27,8 +29,6 @@ import {
 } from '../../dist/maintenance/index.js';
 import { setReady, signal } from '../support/bench.ts';
 import { type TestMachine, createMachine, founder, kubelets } from '../support/machine.ts';
-import { installRestic } from '../../../../operations/backup/test/support/restic.ts';
-import { addClaim, answerVolumeCall, directoryName } from '../../../../operations/backup/test/support/volumes.ts';
 
 const rows = Buffer.alloc(2048, 'rows');
 

@@ -4,7 +4,9 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { type Finding, configMaps } from '@flotilla/api';
 import { createMemoryServer } from '@flotilla/api-client';
+import { create } from '@flotilla/api-client/test/support/objects';
 import { createManualClock } from '@flotilla/base';
+import { day, hour, minute, noon } from '@flotilla/base/test/support/clocks';
 import { type RunningCluster, processIdentity, writeMachineRecord, writeRunning } from '@flotilla/cluster';
 import t from 'tap';
 import type { MemberReport } from '../../dist/components/reports.js';
@@ -13,13 +15,8 @@ import { addFirewallCommands } from '../../dist/status/firewall-remedies.js';
 import {
   type NodeFacts,
   addNode,
-  create,
   createContext,
   createPki,
-  day,
-  hour,
-  minute,
-  noon,
   serverRecord,
   signal,
   workerRecord,

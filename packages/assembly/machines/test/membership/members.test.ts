@@ -3,7 +3,10 @@
  */
 import { configMaps } from '@flotilla/api';
 import { createMemoryServer } from '@flotilla/api-client';
+import { create } from '@flotilla/api-client/test/support/objects';
+import { listKeys, startStore } from '@flotilla/backup/test/support/store';
 import { OperatingError } from '@flotilla/base';
+import { createPollingClock, createSteppedClock } from '@flotilla/base/test/support/clocks';
 import { writeMachineRecord } from '@flotilla/cluster';
 import type { EtcdClient, Member } from '@flotilla/store-client';
 import { describeFailure } from '@flotilla/linux/test/support/bench';
@@ -19,16 +22,7 @@ import {
   withMembersLock,
 } from '../../dist/membership/members.js';
 import { faultTolerance, removalProblem } from '../../dist/membership/voters.js';
-import {
-  create,
-  createContext,
-  createHurriedClock,
-  createSteppedClock,
-  serverRecord,
-  signal,
-  startKind,
-} from '../support/bench.ts';
-import { listKeys, startStore } from '../../../../operations/backup/test/support/store.ts';
+import { createContext, serverRecord, signal, startKind } from '../support/bench.ts';
 
 const real = await startStore(t);
 const urlOf = (name: string): string => `https://${name}.example:2380`;
@@ -67,7 +61,7 @@ async function storeWith(description: string) {
   const store = {
     etcd: { ...real, cluster } as unknown as EtcdClient,
     tls: undefined,
-    clock: createHurriedClock(),
+    clock: createPollingClock(),
     signal,
   };
   for (const member of members.filter((_, i) => words[i]?.endsWith('!'))) await markCandidate(store, member);

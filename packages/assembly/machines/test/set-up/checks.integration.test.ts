@@ -7,6 +7,7 @@ import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { existsSync, mkdirSync, readFileSync, readdirSync, statSync } from 'node:fs';
 import { createServer } from 'node:net';
+import { listKeys, startStore } from '@flotilla/backup/test/support/store';
 import { systemClock } from '@flotilla/base';
 import { type MachineRecord, writeMachineRecord } from '@flotilla/cluster';
 import { createFiles, describeFailure, override } from '@flotilla/linux/test/support/bench';
@@ -31,7 +32,6 @@ import {
   signal,
   workerRecord,
 } from '../support/bench.ts';
-import { listKeys, startStore } from '../../../../operations/backup/test/support/store.ts';
 
 const init = { type: 'init', nodeName: 'one', address: 'eth0' } as const;
 const join = { type: 'join', join: { role: 'worker', token: 'a.b', servers: [], caHash: '' } } as const;

@@ -8,7 +8,9 @@ import { existsSync, mkdirSync, readFileSync, readdirSync, statSync, writeFileSy
 import { dirname } from 'node:path';
 import { addressSettings, certificateSigningRequests, configMaps, nodeIdentityPlace, nodes } from '@flotilla/api';
 import { unlessNotFound } from '@flotilla/api-client';
+import { addClaim } from '@flotilla/backup/test/support/volumes';
 import { OperatingError, createManualClock, systemClock } from '@flotilla/base';
+import { createSteppedClock } from '@flotilla/base/test/support/clocks';
 import {
   readApiServers,
   readMachineRecord,
@@ -32,9 +34,8 @@ import { machineStatus } from '../../dist/maintenance/status.js';
 import type { JoinRequest } from '../../dist/set-up/request.js';
 import { pendingKeyFile } from '../../dist/trust/enrollment.js';
 import { createJoinString } from '../../dist/trust/tokens.js';
-import { addNode, createSteppedClock, merge, serverRecord, signal, startKind } from '../support/bench.ts';
+import { addNode, merge, serverRecord, signal, startKind } from '../support/bench.ts';
 import { type TestMachine, createMachine, founder } from '../support/machine.ts';
-import { addClaim } from '../../../../operations/backup/test/support/volumes.ts';
 
 const claimFile = '/run/flotilla-server-token.claim';
 const found = 'found the cluster at https://192.0.2.1:16443, and verified its CA';

@@ -1,10 +1,11 @@
 /** Tests the preflight checks for a machine's name, clock, CIDR ranges, state directory and ports. */
 import { hostname } from 'node:os';
+import { noon } from '@flotilla/base/test/support/clocks';
 import { type FileTable, createDirectory } from '@flotilla/linux/test/support/bench';
 import t from 'tap';
 import * as preflight from '../../dist/set-up/preflight.js';
 import { chooseNodeName } from '../../dist/set-up/request.js';
-import { contextAt, noon } from '../support/bench.ts';
+import { contextAt } from '../support/bench.ts';
 
 t.test('the preflight check requires a node name to be a DNS name of at most 63 characters', async (t) => {
   for (const name of ['a', 'web-1', 'a.example.com', '0', 'a'.repeat(63)])

@@ -1,11 +1,11 @@
 /**
- * Provides state directories, clocks, API objects and component launchers for the tests that do not need a real
+ * Provides state directories, API objects and component launchers for the tests that do not need a real
  * cluster.
  */
-import { type KubeObject, type Node, nodes } from '@flotilla/api';
-import type { ApiClient, ResourceType } from '@flotilla/api-client';
-import { type Clock, systemClock } from '@flotilla/base';
-import { until } from '@flotilla/base/test/support/until';
+import { type Node, nodes } from '@flotilla/api';
+import type { ApiClient } from '@flotilla/api-client';
+import type { Clock } from '@flotilla/base';
+import { createPollingClock } from '@flotilla/base/test/support/clocks';
 import {
   type AdminClients,
   type MachineRecord,
@@ -26,8 +26,6 @@ import type { MachineContext } from '../../dist/context.js';
 import { machineCatalog } from '../../dist/plan/catalog.js';
 
 export const signal: AbortSignal = new AbortController().signal;
-export const noon = Date.parse('2026-06-01T12:00:00Z');
-export const [minute, hour, day] = [60_000, 3_600_000, 86_400_000];
 
 export const serverRecord: MachineRecord = {
   role: 'server',
@@ -42,75 +40,12 @@ export const serverRecord: MachineRecord = {
 };
 export const workerRecord: MachineRecord = { ...serverRecord, role: 'worker', origin: 'join' };
 
-/**
- * Returns a clock that speeds up polling. A timer of up to one second fires as soon as `isIdle` resolves, and advances
- * the monotonic time by ten seconds, so a command that polls without success times out almost immediately. Longer
- * timers run in real time.
- */
-export function createHurriedClock(isIdle: () => Promise<unknown> = () => Promise.resolve()): Clock {
-  let nowMs = 0;
-  return {
-    ...systemClock,
-    monotonicMs: () => nowMs,
-    after(delayMs, callback) {
-      if (delayMs > 1_000) return systemClock.after(delayMs, callback);
-      let isCancelled = false;
-      const fire = (): void => {
-        nowMs += 10_000;
-        if (!isCancelled) callback();
-      };
-      void isIdle().then(() => setTimeout(fire, 2));
-      return { cancel: () => void (isCancelled = true) };
-    },
-  };
-}
-
-export interface SteppedClock extends Clock {
-  /** Waits until the code under test has set a timer, and returns that timer's delay in milliseconds. */
-  asleep(): Promise<number>;
-  /** Advances the clock and fires the pending timers, which wakes the code under test. */
-  wake(): Promise<void>;
-  /**
-   * Wakes the code under test, waits until it sleeps again, and returns the length of that next sleep in milliseconds.
-   */
-  step(): Promise<number>;
-}
-
-/**
- * Returns a clock that a test advances one sleep at a time. It is meant for loops that do real I/O between their
- * sleeps.
- */
-export function createSteppedClock(startMs = noon): SteppedClock {
-  const timers = new Set<{ readonly delayMs: number; readonly callback: () => void }>();
-  let nowMs = 0;
-  const asleep = (): Promise<number> => until(() => timers.size > 0).then(() => [...timers][0]?.delayMs ?? NaN);
-  const wake = async (): Promise<void> => {
-    nowMs += await asleep();
-    const due = [...timers];
-    timers.clear();
-    for (const { callback } of due) callback();
-  };
-  return {
-    ...systemClock,
-    wallMs: () => startMs + nowMs,
-    monotonicMs: () => nowMs,
-    after(delayMs, callback) {
-      const timer = { delayMs, callback };
-      timers.add(timer);
-      return { cancel: () => void timers.delete(timer) };
-    },
-    asleep,
-    wake,
-    step: () => wake().then(asleep),
-  };
-}
-
 export interface TestContext extends MachineContext {
   /** Returns the messages that were passed to `report` since the last call. */
   readonly said: () => string[];
 }
 
-export function contextAt(root: string, clock = createHurriedClock()): TestContext {
+export function contextAt(root: string, clock = createPollingClock()): TestContext {
   const reports: string[] = [];
   const report = (text: string): void => void reports.push(text);
   return { state: stateDirectoryAt(root), clock, signal, env: {}, report, said: () => reports.splice(0) };
@@ -137,11 +72,6 @@ export async function createPki(
     purpose: { type: 'server', hosts: ['kubernetes.default.svc', '127.0.0.1', ...hosts] } as const,
   }));
   await ensureClusterCertificates({ directory, clusterName: 'flotilla', specs, nowMs: Date.now() });
-}
-
-export function create<T extends KubeObject>(api: ApiClient, type: ResourceType<T>, object: object): Promise<T> {
-  const apiVersion = type.group === '' ? type.version : `${type.group}/${type.version}`;
-  return api.resource(type).create({ apiVersion, kind: type.kind, ...object } as T);
 }
 
 export const merge = (body: object) => ({ type: 'application/merge-patch+json', body }) as const;

@@ -13,6 +13,7 @@ import { setTimeout } from 'node:timers/promises';
 import { removedVolumesAnnotation } from '@flotilla/api';
 import { findNode } from '@flotilla/cluster/node-lifecycle';
 import { silentLogger, systemClock } from '@flotilla/base';
+import { createPollingClock } from '@flotilla/base/test/support/clocks';
 import {
   type AdminClients,
   type ComponentPlan,
@@ -34,7 +35,7 @@ import { requireRecord } from '../../dist/context.js';
 import { machineCatalog } from '../../dist/plan/catalog.js';
 import type { SetUpOptions } from '../../dist/set-up/set-up.js';
 import { readMachineSpec } from '../../dist/supervisor/read-spec.js';
-import { type NodeFacts, type TestContext, addNode, contextAt, createHurriedClock, signal } from './bench.ts';
+import { type NodeFacts, type TestContext, addNode, contextAt, signal } from './bench.ts';
 
 export interface TestMachine extends TestContext, SetUpOptions {
   /** The value of the `restart` option in each call to the service's `start`, in order. */
@@ -137,7 +138,7 @@ export function createMachine(t: Test, directory: string, env: TestContext['env'
   const context = {
     ...contextAt(
       `/var/lib/${directory}`,
-      createHurriedClock(() => stopping),
+      createPollingClock(() => stopping),
     ),
     env,
   };

@@ -9,7 +9,9 @@ import { createServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { configMaps, endpointSlices, secrets, serviceUnavailable, unauthorized } from '@flotilla/api';
 import { createMemoryServer } from '@flotilla/api-client';
+import { create } from '@flotilla/api-client/test/support/objects';
 import { OperatingError, errorCodeOf } from '@flotilla/base';
+import { createSteppedClock, hour, minute, noon } from '@flotilla/base/test/support/clocks';
 import { authorityHash, certificateFiles, rememberApiServers } from '@flotilla/cluster';
 import { describeFailure } from '@flotilla/linux/test/support/bench';
 import t, { type Test } from 'tap';
@@ -23,18 +25,7 @@ import { beginGeneration, generationIn, newestGeneration, ownGeneration } from '
 import { httpsCall } from '../../dist/trust/https-call.js';
 import { parseJoinString } from '../../dist/trust/join-string.js';
 import { checkJoinable, createJoinString, listTokens, revokeToken } from '../../dist/trust/tokens.js';
-import {
-  create,
-  createContext,
-  createPki,
-  createSteppedClock,
-  hour,
-  minute,
-  noon,
-  signal,
-  startKind,
-  workerRecord,
-} from '../support/bench.ts';
+import { createContext, createPki, signal, startKind, workerRecord } from '../support/bench.ts';
 
 const context = createContext(t);
 const { state } = context;

@@ -6,7 +6,8 @@
  * with the cluster, or the API server responds slowly, counts at only one fifteenth of its length. With `--timeout`, a
  * wait never gives up by itself; it ends when the context's signal is aborted.
  */
-import { type Clock, OperatingError, errorMessageOf, sleep } from '@flotilla/base';
+import { OperatingError, errorMessageOf } from '../errors.ts';
+import { type Clock, sleep } from '../time/clock.ts';
 
 /** Lets a command's waits show progress in the terminal, honor `--timeout`, and detect whether this machine is busy. */
 export interface WaitMonitor {

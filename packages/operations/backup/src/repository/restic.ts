@@ -10,8 +10,7 @@ import { createInterface } from 'node:readline';
 import { text } from 'node:stream/consumers';
 import { type Clock, OperatingError, errorCodeOf, removeOwnTree } from '@flotilla/base';
 import { spawn } from '@flotilla/base/child-process';
-import { adjustOomScore } from '@flotilla/linux';
-import { toolEnvironment } from '@flotilla/linux';
+import { adjustOomScore, toolEnvironment } from '@flotilla/linux';
 import { type RepositoryAccess, redactSecrets, sshDestination } from './access.ts';
 
 export interface ResticContext {

@@ -4,14 +4,7 @@
  */
 import { type Pod, persistentVolumeClaims } from '@flotilla/api';
 import { OperatingError, errorMessageOf } from '@flotilla/base';
-import {
-  type ClaimInfo,
-  holdClaim,
-  listClaims,
-  listDirectoryPods,
-  readClaim,
-  recordBackup,
-} from '@flotilla/cluster/volumes';
+import { type ClaimInfo, holdClaim, listClaims, listDirectoryPods, readClaim, recordBackup } from '@flotilla/volumes';
 import { type ClaimSubject, describeSubject } from '../repository/catalog.ts';
 import { type ClaimBackupOptions, groupBySharedPods, parseClaimOptions, parseHook } from '../schedule/hooks.ts';
 import { type Copy, type RunContext, confirmCopy, copyToRepository } from './copy.ts';

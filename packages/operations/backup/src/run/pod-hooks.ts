@@ -5,8 +5,8 @@
  */
 import { type Pod, isFinished, isReady, nodes, pods } from '@flotilla/api';
 import { unlessNotFound } from '@flotilla/api-client';
+import { execInPod } from '@flotilla/api-client/pod-exec';
 import { OperatingError, errorCodeOf, errorMessageOf, timeoutSignal } from '@flotilla/base';
-import { execInPod } from '@flotilla/cluster/pod-exec';
 import { type PodHook, parseHook } from '../schedule/hooks.ts';
 import type { BackupLock } from '../schedule/lock.ts';
 import { readRecords } from '../schedule/records.ts';

@@ -6,15 +6,18 @@ import { X509Certificate, createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { OperatingError, errorCodeOf, errorMessageOf, sleep } from '@flotilla/base';
-import type { StateDirectory } from '@flotilla/cluster';
-import { packMembers } from '../../../../assembly/machines/src/snapshots/archive.ts';
-import { snapshotCluster, withScratch } from '../../../../assembly/machines/src/snapshots/cluster-snapshot.ts';
 import { type Catalog, describeSubject, filterByCluster, shortId } from '../repository/catalog.ts';
 import { forgetSnapshots, openRepository, readCatalog } from '../repository/repository.ts';
 import { type Restic, withRestic } from '../repository/restic.ts';
 import { planRetention } from '../repository/retention.ts';
 import { type BackupLock, lockLost, tryLock } from '../schedule/lock.ts';
-import { type BackupHistory, type BackupRecords, type BackupSettings, readRecords } from '../schedule/records.ts';
+import {
+  type BackupHistory,
+  type BackupRecords,
+  type BackupSettings,
+  type KeyDirectory,
+  readRecords,
+} from '../schedule/records.ts';
 import { backUpClaims } from './claims.ts';
 import { type RunContext, confirmCopy, copyToRepository } from './copy.ts';
 import { backUpImages } from './images.ts';
@@ -29,7 +32,7 @@ const lockPollMs = 1_000;
  * Returns the ID that identifies the cluster in a backup repository. The ID is derived from the CA's public key, so a
  * restored cluster keeps the same ID.
  */
-export function readClusterId({ pki }: StateDirectory): string {
+export function readClusterId({ pki }: KeyDirectory): string {
   const { publicKey } = new X509Certificate(readFileSync(join(pki, 'ca.crt')));
   const hash = createHash('sha256').update(publicKey.export({ type: 'spki', format: 'der' }));
   return `flotilla-${hash.digest('hex').slice(0, 12)}`;
@@ -180,9 +183,8 @@ async function storeEverything(context: RunContext, settings: BackupSettings): P
 
 function backUpStore(context: RunContext, { interval, keep }: BackupSettings): Promise<void> {
   const details = { takenAt: new Date(context.clock.wallMs()).toISOString(), schedule: { interval, keep } };
-  return withScratch(join(context.state.snapshots, 'for-repository'), async (directory) => {
-    const members = await snapshotCluster(context, directory, details);
-    await confirmCopy(context, await copyToRepository(context, { kind: 'cluster' }, () => packMembers(members)));
+  return context.host.withClusterArchive(context, details, async (open) => {
+    await confirmCopy(context, await copyToRepository(context, { kind: 'cluster' }, open));
   });
 }
 

@@ -1,22 +1,42 @@
 /**
- * Defines the clients that a server uses to take and restore backups, and publishes the backup report for
+ * Defines what a server must provide to take and restore backups, and publishes the backup report for
  * `flotilla status`.
  */
-import { type ApiClient, type ApiClientOptions, createApiClient, loadKubeconfig } from '@flotilla/api-client';
+import type { ApiClient, ApiClientOptions } from '@flotilla/api-client';
 import { OperatingError, errorMessageOf, timeoutSignal } from '@flotilla/base';
-import { type StateDirectory, readMachineRecord } from '@flotilla/cluster';
-import { machinePorts } from '../../../../assembly/machines/src/spec.ts';
-import { publishStatusReport } from '../../../../assembly/machines/src/trust/objects.ts';
-import type { ServerStore } from '../../../../assembly/machines/src/snapshots/cluster-snapshot.ts';
+import { type EtcdClient } from '@flotilla/store-client';
 import type { ResticContext } from '../repository/restic.ts';
-import { type BackupRecords, type BackupSettings, readRecords } from '../schedule/records.ts';
+import { type BackupRecords, type BackupSettings, type KeyDirectory, readRecords } from '../schedule/records.ts';
 import type { BackupReport } from '../schedule/timing.ts';
 
 export interface ServerContext extends ResticContext {
-  readonly state: StateDirectory;
+  readonly state: {
+    /** A directory on the disk that holds the cluster's data. */
+    readonly root: string;
+    /** The directory of the image library that all machines share. */
+    readonly sharedImages: string;
+  } & KeyDirectory;
 }
 
-export interface BackupSession extends ServerContext, ServerStore {
+/** The steps of a backup that depend on how the cluster was assembled. */
+export interface BackupHost {
+  /**
+   * Prepares a tar archive from which the cluster can be set up again, with a snapshot of the store and the keys. The
+   * archive can be opened until `use` settles.
+   * @param details is recorded in the archive; `takenAt` is an RFC 3339 time
+   */
+  withClusterArchive(
+    session: BackupSession,
+    details: { readonly takenAt: string; readonly schedule: Pick<BackupSettings, 'interval' | 'keep'> },
+    use: (open: () => AsyncIterable<Uint8Array>) => Promise<void>,
+  ): Promise<void>;
+  /** Saves a value for `flotilla status`: a `BackupReport` as JSON, or the RFC 3339 time of the last complete backup. */
+  publishStatus(api: ApiClient, key: 'backups' | 'lastBackup', value: string, signal: AbortSignal): Promise<void>;
+}
+
+export interface BackupSession extends ServerContext {
+  readonly host: BackupHost;
+  readonly etcd: EtcdClient;
   /** This server's node name. */
   readonly server: string;
   readonly api: ApiClient;
@@ -24,24 +44,6 @@ export interface BackupSession extends ServerContext, ServerStore {
 }
 
 const publishTimeoutMs = 10_000;
-
-/**
- * Adds an API client with the administrator's credentials to `context`, and calls `use` with the resulting backup
- * session.
- */
-export async function withApiClient<T>(
-  context: Omit<BackupSession, 'api' | 'apiAccess'>,
-  use: (session: BackupSession) => Promise<T>,
-): Promise<T> {
-  const loaded = await loadKubeconfig(context.state.kubeconfig);
-  const record = readMachineRecord(context.state);
-  // The kubeconfig points to the virtual address, if there is one. The server's own address is used instead, so that a
-  // backup is not interrupted when the virtual address moves to another server.
-  const hasVirtual = record?.settings.virtualAddress !== undefined;
-  const apiAccess = hasVirtual ? { ...loaded, server: `https://${record.address}:${machinePorts.api}` } : loaded;
-  const api = createApiClient({ ...apiAccess, transport: 'rest' });
-  return await use({ ...context, api, apiAccess }).finally(() => api.close());
-}
 
 /**
  * Returns the cluster's backup settings.
@@ -57,7 +59,7 @@ export function requireSettings({ settings }: BackupRecords): BackupSettings {
  * Publishes the backup status from the store's backup records to the API, where `flotilla status` reads it. It runs
  * even if the backup was interrupted, and never rejects.
  */
-export async function publishReport({ api, etcd, state, report }: BackupSession): Promise<void> {
+export async function publishReport({ api, etcd, host, state, report }: BackupSession): Promise<void> {
   const signal = timeoutSignal(publishTimeoutMs);
   try {
     const { settings, history, owedHooks } = await readRecords(etcd, { state, signal });
@@ -71,9 +73,9 @@ export async function publishReport({ api, etcd, state, report }: BackupSession)
       },
       podsAwaitingHook: owedHooks.map(({ pod }) => `${pod.namespace}/${pod.name}`),
     };
-    await publishStatusReport(api, 'backups', JSON.stringify(published), signal);
+    await host.publishStatus(api, 'backups', JSON.stringify(published), signal);
     if (history.lastSuccessMs !== undefined && history.lastSuccessMs === history.lastRun?.startedMs)
-      await publishStatusReport(api, 'lastBackup', new Date(history.lastSuccessMs).toISOString(), signal);
+      await host.publishStatus(api, 'lastBackup', new Date(history.lastSuccessMs).toISOString(), signal);
   } catch (error) {
     report(`\`flotilla status\` will not show the present state of backups: ${errorMessageOf(error)}`);
   }

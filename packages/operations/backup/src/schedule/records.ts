@@ -7,10 +7,14 @@
 import { createCipheriv, createDecipheriv, createPrivateKey, hkdfSync, randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { StateDirectory } from '@flotilla/cluster';
 import { type EtcdClient, prefixRange } from '@flotilla/store-client';
 import type { RepositoryAccess } from '../repository/access.ts';
 import type { PodHook } from './hooks.ts';
+
+export interface KeyDirectory {
+  /** The directory of the cluster's `ca.crt` and `ca.key`. */
+  readonly pki: string;
+}
 
 export interface BackupSchedule {
   /**
@@ -78,7 +82,7 @@ export const recordKeys = {
 
 export async function readRecords(
   etcd: EtcdClient,
-  { state, signal }: { readonly state: StateDirectory; readonly signal: AbortSignal },
+  { state, signal }: { readonly state: KeyDirectory; readonly signal: AbortSignal },
 ): Promise<BackupRecords> {
   const { header, kvs } = await etcd.kv.range(allRecords, { signal });
   const values = new Map(kvs.map(({ key, value }) => [Buffer.from(key).toString(), Buffer.from(value)]));
@@ -94,7 +98,7 @@ export async function readRecords(
 
 const [cipherName, nonceBytes, tagBytes] = ['aes-256-gcm', 12, 16] as const;
 
-function settingsKey({ pki }: StateDirectory): Buffer {
+function settingsKey({ pki }: KeyDirectory): Buffer {
   const caKey = createPrivateKey(readFileSync(join(pki, 'ca.key'))).export({ type: 'pkcs8', format: 'der' });
   return Buffer.from(hkdfSync('sha256', caKey, '', 'flotilla backup settings', 32));
 }
@@ -103,13 +107,13 @@ function settingsKey({ pki }: StateDirectory): Buffer {
  * Encrypts the backup settings with a key derived from the cluster's CA key.
  * @returns the nonce, the ciphertext and the authentication tag, concatenated
  */
-export function encryptSettings(settings: BackupSettings, state: StateDirectory): Buffer {
+export function encryptSettings(settings: BackupSettings, state: KeyDirectory): Buffer {
   const nonce = randomBytes(nonceBytes);
   const cipher = createCipheriv(cipherName, settingsKey(state), nonce);
   return Buffer.concat([nonce, cipher.update(JSON.stringify(settings)), cipher.final(), cipher.getAuthTag()]);
 }
 
-function decryptSettings(bytes: Buffer, state: StateDirectory): BackupSettings {
+function decryptSettings(bytes: Buffer, state: KeyDirectory): BackupSettings {
   const decipher = createDecipheriv(cipherName, settingsKey(state), bytes.subarray(0, nonceBytes));
   decipher.setAuthTag(bytes.subarray(-tagBytes));
   const plain = Buffer.concat([decipher.update(bytes.subarray(nonceBytes, -tagBytes)), decipher.final()]);

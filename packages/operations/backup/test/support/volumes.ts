@@ -12,7 +12,7 @@ import {
   placeOnNode,
 } from '@flotilla/api';
 import { type ApiClient, encodeVolumeFrame } from '@flotilla/api-client';
-import { create, merge } from '../../../../assembly/machines/test/support/bench.ts';
+import { create, mergePatch } from '@flotilla/api-client/test/support/objects';
 
 interface ClaimFacts {
   readonly node: string;
@@ -42,7 +42,7 @@ export async function addClaim(api: ApiClient, name: string, facts: ClaimFacts):
     metadata: { name: volumeName, labels, annotations: records },
     spec: { accessModes, capacity: size, claimRef, nodeAffinity, local },
   });
-  const bound = merge({ status: { phase: 'Bound' } });
+  const bound = mergePatch({ status: { phase: 'Bound' } });
   await api.resource(persistentVolumes).patch({ name: volumeName }, bound, { subresource: 'status' });
 }
 

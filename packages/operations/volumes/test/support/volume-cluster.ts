@@ -14,9 +14,16 @@ import {
   pods,
 } from '@flotilla/api';
 import { type ApiClient, type VolumeFrame, createMemoryServer, encodeVolumeFrame } from '@flotilla/api-client';
+import {
+  createPod,
+  createReadyNode,
+  mergePatch,
+  ownedBy,
+  patchStatus,
+} from '@flotilla/api-client/test/support/objects';
 import { errorMessageOf } from '@flotilla/base';
+import { createHurriedClock } from '@flotilla/base/test/support/clocks';
 import type { VolumeContext } from '../../dist/context.js';
-import { createHurriedClock, createPod, createReadyNode, mergePatch, patchStatus, ownedBy } from '../../../../assembly/cluster/test/support/bench.ts';
 
 export const data = { namespace: 'default', name: 'data' };
 export const keeper = { annotations: { 'flotilla.dev/removed-volumes': '' } };

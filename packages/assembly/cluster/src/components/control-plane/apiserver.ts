@@ -2,10 +2,10 @@
 import type { Finding } from '@flotilla/api';
 import { apiServerOptionTable, apiServerOptions, startApiServer } from '@flotilla/apiserver';
 import type { OptionTable } from '@flotilla/base';
+import type { CheckContext } from '@flotilla/status';
 import { packageFiles } from '../../package-files.ts';
 import { type Daemon, parseLogLevel, logLevelOption } from '../../manager/component.ts';
 import { type StateDirectory, stateDirectoryAt } from '../../state/state-directory.ts';
-import type { CheckContext } from '../../../../../operations/status/src/checks.ts';
 import { tuneForServer } from '../v8-flags.ts';
 
 export { apiServerOptionTable, apiServerOptions };
@@ -58,5 +58,5 @@ export function createApiServer(check: ClusterCheck): Daemon<typeof table> {
 }
 
 export const apiServer = createApiServer(async (context) =>
-  (await import('../../../../../operations/status/src/cluster-checks.ts')).checkLocalCluster(context),
+  (await import('@flotilla/status')).checkLocalCluster(context),
 );

@@ -1,6 +1,6 @@
 /** Opens the client with which an API server runs the health checks of its own cluster. */
 import { createApiClient, loadKubeconfig } from '@flotilla/api-client';
-import type { CheckContext } from '../../../../../operations/status/src/checks.ts';
+import type { CheckContext } from '@flotilla/status';
 
 /**
  * Calls `use` with a client that has the kubeconfig's credential but connects directly to `address`. The kubeconfig's

@@ -38,11 +38,11 @@ import {
 import { daemonOomScore, setOwnOomScore } from '@flotilla/linux';
 import { type NetworkChoice, chooseNetwork, writeCniConfig } from '@flotilla/network';
 import { readRegistrySettings } from '@flotilla/oci';
+import { networkReport } from '@flotilla/status/node';
 import { type Daemon, type StartedDaemon, parseLogLevel } from '../../manager/component.ts';
 import { selfSignedCertificate } from '../../pki/self-signed.ts';
 import { stateDirectoryAt } from '../../state/state-directory.ts';
 import { projectsDirectory } from '../../state/state-home.ts';
-import { networkReport } from '../../../../../operations/status/src/network-findings.ts';
 import { clientFlags, startOwning } from '../api-client.ts';
 import { tuneForKubelet } from '../v8-flags.ts';
 import { readImageServers } from './image-servers.ts';

@@ -16,14 +16,15 @@ import {
   probePodNetwork,
 } from '@flotilla/network';
 import { joinClusterNamespaces } from '@flotilla/runtime';
-import { stateDirectoryAt } from '../../state/state-directory.ts';
-import { type WatchedDirectory, measureDisks } from '../../../../../operations/status/src/disks.ts';
 import {
   type NetworkReport,
   type NodeReport,
   type ReportRequest,
+  type WatchedDirectory,
+  measureDisks,
   parseReportRequest,
-} from '../../../../../operations/status/src/node-report.ts';
+} from '@flotilla/status/node';
+import { stateDirectoryAt } from '../../state/state-directory.ts';
 import type { RuntimeChoice } from './kubelet-runtime.ts';
 
 export interface NodeReporterOptions {

@@ -1,0 +1,6 @@
+/**
+ * The entry point `@flotilla/backup/schedule`, with which a server follows the schedule without loading the code that
+ * takes backups.
+ */
+export { type BackupRecords, type BackupSettings, allRecords, readRecords, recordKeys } from './records.ts';
+export { type BackupReport, backupFindings, defaultSchedule, msUntilDue, needsCleanup } from './timing.ts';

@@ -1,0 +1,4 @@
+/** The entry point `@flotilla/status/node`, with which a node reports its measurements without loading the checks. */
+export { type WatchedDirectory, measureDisks } from './disks.ts';
+export { networkReport } from './network-findings.ts';
+export { type NetworkReport, type NodeReport, type ReportRequest, parseReportRequest } from './node-report.ts';
