@@ -31,6 +31,7 @@ export { firewallMarks } from './nftables/firewall-marks.ts';
 export { runNft, tableRemoval, tableReplacement } from './nftables/nft.ts';
 export { type TableKeeper, createTableKeeper } from './nftables/table-keeper.ts';
 export { adjustOomScore, daemonOomScore, setOwnOomScore } from './oom-adjustment.ts';
+export { type PerlScript, perlProgram } from './perl/programs.ts';
 export { nodeArchitecture, nodeOperatingSystem } from './platform.ts';
 export {
   type UnreclaimableMemory,

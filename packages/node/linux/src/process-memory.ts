@@ -4,7 +4,8 @@
  * because a container in a cgroup gets no swap, and a memory leak would otherwise be hidden in swap.
  */
 import { errorCodeOf } from '@flotilla/base';
-import { readScript, runProgram } from '@flotilla/base/child-process';
+import { runProgram } from '@flotilla/base/child-process';
+import { perlProgram } from './perl/programs.ts';
 import { kcmpSyscall } from './platform.ts';
 import { readProcFile } from './process-table.ts';
 import { toolEnvironment } from './tools.ts';
@@ -54,8 +55,6 @@ export function measureUnreclaimableMemory(pid: number): UnreclaimableMemory {
   return { totalBytes: Math.round(residentBytes) + (rollup.get('SwapPss') ?? 0) + pageTableBytes, sharedBytes };
 }
 
-const compareAddressSpaces = readScript(new URL('./address-spaces.pl', import.meta.url));
-
 /**
  * Returns one PID for each distinct address space among the given processes. A child of `vfork` or `posix_spawn` shares
  * its parent's address space until it calls `exec`, and /proc shows all of that memory for both. Returns all PIDs if
@@ -63,7 +62,7 @@ const compareAddressSpaces = readScript(new URL('./address-spaces.pl', import.me
  */
 export async function distinctAddressSpaces(pids: readonly number[]): Promise<readonly number[]> {
   if (pids.length < 2) return pids;
-  const argv = ['perl', '-e', compareAddressSpaces, '--', String(kcmpSyscall), ...pids.map(String)];
+  const argv = ['perl', '-e', perlProgram('address-spaces'), '--', String(kcmpSyscall), ...pids.map(String)];
   try {
     const { code, stdout } = await runProgram(argv, { env: toolEnvironment() });
     return code === 0 ? (stdout.match(/\d+/g) ?? []).map(Number) : pids;

@@ -1,8 +1,9 @@
 /** Finds deleted files that still use space because a process has them open or mapped. `du` cannot find such files. */
 import { open, readFile, readdir, readlink, stat, statfs } from 'node:fs/promises';
 import { errorCodeOf } from '@flotilla/base';
-import { readScript, runProgram } from '@flotilla/base/child-process';
+import { runProgram } from '@flotilla/base/child-process';
 import { type MachineMount, parseMounts } from './machine-mounts.ts';
+import { perlProgram } from './perl/programs.ts';
 import { kcmpSyscall } from './platform.ts';
 import { listThreadIds } from './process-table.ts';
 import { toolEnvironment } from './tools.ts';
@@ -44,8 +45,6 @@ export async function findUnlinkedFiles(pids: readonly number[]): Promise<readon
   return [...files.values()];
 }
 
-const compareTables = readScript(new URL('./descriptor-tables.pl', import.meta.url));
-
 /**
  * Returns the IDs whose descriptor tables must be searched: the given processes, and those of their threads that have a
  * separate table. All threads are returned only if the tables cannot be compared, because rereading a shared table for
@@ -54,7 +53,7 @@ const compareTables = readScript(new URL('./descriptor-tables.pl', import.meta.u
 async function descriptorHolders(pids: readonly number[]): Promise<ReadonlySet<number>> {
   const threads = pids.flatMap(listThreadIds);
   if (threads.every((id) => pids.includes(id))) return new Set(pids);
-  const argv = ['perl', '-e', compareTables, '--', String(kcmpSyscall), ...threads.map(String)];
+  const argv = ['perl', '-e', perlProgram('descriptor-tables'), '--', String(kcmpSyscall), ...threads.map(String)];
   const compared = await ifPossible(runProgram(argv, { env: toolEnvironment() }));
   return new Set([...pids, ...(compared?.code === 0 ? (compared.stdout.match(/\d+/g) ?? []).map(Number) : threads)]);
 }

@@ -6,8 +6,8 @@ import { once } from 'node:events';
 import { networkInterfaces, uptime } from 'node:os';
 import { createInterface } from 'node:readline';
 import { type Clock, OperatingError, isInRanges, readTail } from '@flotilla/base';
-import { readScript, spawn } from '@flotilla/base/child-process';
-import { toolEnvironment } from '@flotilla/linux';
+import { spawn } from '@flotilla/base/child-process';
+import { perlProgram, toolEnvironment } from '@flotilla/linux';
 import { type HolderAction, holderTimings } from './holder.ts';
 
 const noMac = '00:00:00:00:00:00';
@@ -60,8 +60,7 @@ interface LinkOptions {
  * @throws OperatingError `VIRTUAL_ADDRESS_FAILED` if the helper fails to start
  */
 export async function openLink({ name, address, onHeard, clock }: LinkOptions): Promise<Link> {
-  const program = readScript(new URL('./link.pl', import.meta.url));
-  const child = spawn('perl', ['-e', program, name, address], {
+  const child = spawn('perl', ['-e', perlProgram('virtual-address'), name, address], {
     env: toolEnvironment(),
     stdio: ['pipe', 'pipe', 'pipe'],
   });

@@ -4,18 +4,17 @@
  */
 import { constants } from 'node:fs';
 import { OperatingError } from '@flotilla/base';
-import { readScript, runProgram } from '@flotilla/base/child-process';
+import { runProgram } from '@flotilla/base/child-process';
+import { perlProgram } from '../perl/programs.ts';
 import { toolEnvironment } from '../tools.ts';
 import { newUserNamespaceArgs } from '../user-namespace.ts';
-
-const script = readScript(new URL('./owners.pl', import.meta.url));
 
 /**
  * Runs an action of `owners.pl` as root in a user namespace with the cluster's ID mapping, and returns its output.
  * @throws OperatingError `OWNERS_FAILED` if the script fails or is killed
  */
 export async function runOwnersAction(action: string, args: readonly string[], signal?: AbortSignal): Promise<string> {
-  const perl = ['perl', '-e', script, '--', String(constants.O_NOFOLLOW), action, ...args];
+  const perl = ['perl', '-e', perlProgram('owners'), '--', String(constants.O_NOFOLLOW), action, ...args];
   const options = { env: toolEnvironment(), ...(signal && { signal }) };
   const { code, stdout, stderr } = await runProgram(['unshare', ...newUserNamespaceArgs(), ...perl], options);
   signal?.throwIfAborted();

@@ -5,7 +5,8 @@
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import { OperatingError, readTail } from '@flotilla/base';
-import { readScript, spawn } from '@flotilla/base/child-process';
+import { spawn } from '@flotilla/base/child-process';
+import { perlProgram } from '../perl/programs.ts';
 import { toolEnvironment } from '../tools.ts';
 import { isOwnSender } from './nft.ts';
 
@@ -35,8 +36,10 @@ const families: Readonly<Record<string, string>> = {
  * helper has exited. Rejects if the helper exits earlier or cannot be started.
  */
 export async function followTableChanges(listener: TableChangeListener, signal: AbortSignal): Promise<void> {
-  const program = readScript(new URL('./table-changes.pl', import.meta.url));
-  const child = spawn('perl', ['-e', program], { env: toolEnvironment(), stdio: ['pipe', 'pipe', 'pipe'] });
+  const child = spawn('perl', ['-e', perlProgram('table-changes')], {
+    env: toolEnvironment(),
+    stdio: ['pipe', 'pipe', 'pipe'],
+  });
   createInterface({ input: child.stdout }).on('line', (line) => {
     if (line === 'ready') return listener.ready();
     const [sender, family, name] = line.split(' ');

@@ -7,7 +7,8 @@ import { once } from 'node:events';
 import { Server } from 'node:net';
 import { createInterface } from 'node:readline';
 import { assert } from '@flotilla/base';
-import { type StdioOptions, findNodeProgram, readScript } from '@flotilla/base/child-process';
+import { type StdioOptions, findNodeProgram } from '@flotilla/base/child-process';
+import { perlProgram } from '@flotilla/linux';
 import { type ProviderChild, startChild } from './child.ts';
 import type { Endpoints } from './packets.ts';
 import type { ProviderContext, RunningProvider } from './provider.ts';
@@ -38,8 +39,6 @@ export interface PacketRelay extends RunningProvider {
 }
 
 const waitingMaxBytes = 4 * 1024 * 1024;
-
-const program = readScript(new URL('./transparent-sockets.pl', import.meta.url));
 
 const handOver = `
 const server = require('net').createServer().listen({ fd: Number(process.argv[1]) }, () =>
@@ -111,7 +110,7 @@ function parseDatagram(fields: readonly string[]): Datagram {
 function startPerl({ gateway, family }: ProviderContext, args: readonly string[], stdio: StdioOptions): ProviderChild {
   return startChild(
     [...gateway.enterUser, `--net=${gateway.network}`],
-    ['perl', '-e', program, family, ...args],
+    ['perl', '-e', perlProgram('transparent-sockets'), family, ...args],
     stdio,
   );
 }

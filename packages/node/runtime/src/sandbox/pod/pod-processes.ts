@@ -3,15 +3,8 @@
  */
 import { existsSync } from 'node:fs';
 import type { PodSandboxConfig } from '@flotilla/cri';
+import { perlProgram } from '@flotilla/linux';
 import { type ClusterNamespaces, readOnlyPerl } from '../../namespaces/cluster-namespaces.ts';
-
-/**
- * The Perl source of the pause process, which is PID 1 of the pod's shared PID namespace and reaps orphans. It runs
- * with an empty root and an empty network namespace, because every container can read its /proc/1/mountinfo and
- * /proc/1/net.
- */
-const pause =
-  '$0 = "/pause"; $SIG{CHLD} = "IGNORE"; chroot "/run/empty" or die; print "ready"; close STDOUT; sleep while 1';
 
 /**
  * A shell script that creates a pod's PID namespace and starts the pause process in it. `unshare` bind-mounts the
@@ -20,7 +13,7 @@ const pause =
 const openScript = `set -e
 mkdir -p /run/pids /run/empty
 : > "/run/pids/$1"
-unshare --pid="/run/pids/$1" --net --fork --kill-child ${readOnlyPerl} -e '${pause}' </dev/null 2>/dev/null > "/run/pids/$1.ready" &
+unshare --pid="/run/pids/$1" --net --fork --kill-child ${readOnlyPerl} -e "$2" </dev/null 2>/dev/null > "/run/pids/$1.ready" &
 echo $! > "/run/pids/$1.holder"
 until [ -s "/run/pids/$1.ready" ]; do kill -0 $!; sleep 0.01; done`;
 
@@ -47,7 +40,7 @@ export function enterNodeProcesses({ identity, hasMachineNetwork, cgroup }: Clus
 }
 
 export function openPodProcesses(namespaces: ClusterNamespaces, id: string): Promise<void> {
-  return namespaces.run(openScript, [id]);
+  return namespaces.run(openScript, [id, perlProgram('pause')]);
 }
 
 /** Destroys the pod's shared PID namespace, which kills every process in it. */

@@ -2,19 +2,10 @@
 import { readFileSync } from 'node:fs';
 import { OperatingError } from '@flotilla/base';
 import { type PodSandboxConfig, sysctlNamespaceOf } from '@flotilla/cri';
+import { perlProgram } from '@flotilla/linux';
 import { type ClusterNamespaces, readOnlyPerl } from '../../namespaces/cluster-namespaces.ts';
 import { hasHostIpc, podIpcPath, sharesIpc } from './pod-ipc.ts';
 import { ownUsersOf } from './pod-users.ts';
-
-/**
- * A Perl script that writes sysctls. Its arguments are alternating names and values. In a name, a dot separates
- * directories and a slash represents a literal dot.
- */
-const writeSysctls = `while (my ($name, $value) = splice @ARGV, 0, 2) {
-  my $file;
-  open($file, "+<", "/proc/sys/" . $name =~ tr{./}{/.}r) && defined syswrite $file, $value
-    or die "failed to set the sysctl $name: $!\\n";
-}`;
 
 /**
  * Writes the pod's sysctls in its network and IPC namespaces.
@@ -49,7 +40,8 @@ export async function setPodSysctls(
     const fitted = name === 'net.ipv4.ping_group_range' ? fitGroupRange(value, gidMap, own?.host_id) : value;
     return fitted === undefined ? [] : [name, fitted];
   });
-  await namespaces.run('exec nsenter "$@"', [...enter, readOnlyPerl, '-e', writeSysctls, '--', ...assignments]);
+  const perl = [readOnlyPerl, '-e', perlProgram('sysctls'), '--', ...assignments];
+  await namespaces.run('exec nsenter "$@"', [...enter, ...perl]);
 }
 
 /**
