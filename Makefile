@@ -88,6 +88,7 @@ check: build ## check types, lint rules, formatting and import rules, and look f
 	node_modules/.bin/oxfmt --check
 	node_modules/.bin/knip
 	node dist-tools/lint/check-imports.js
+	node dist-tools/lint/check-perl.js
 	@! grep -rnE --include='*.ts' --include='*.tsx' '/\*\* (Of|What|Who|Whom|Whose|Told|By|Where) ' $(PACKAGES:=/src) $(wildcard $(PACKAGES:=/test)) test tools || \
 	{ echo 'make: begin these comments with their subject'; exit 1; }
 

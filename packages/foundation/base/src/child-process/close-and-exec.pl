@@ -10,6 +10,7 @@
 #   the program's argv
 # The environment variables V0, V1, ... contain the program's environment, each as NAME=value.
 my ($directory, $kept, $cgroups, $status_fd, $uid, $gid) = splice @ARGV, 0, 6;
+my ($EPERM, $ENOENT) = (1, 2);
 my %kept = map { $_ => 1 } split(' ', $kept), $status_fd;
 
 # Perl marks the status descriptor close-on-exec, so the parent reads EOF from it once the program is running.
@@ -19,7 +20,7 @@ open $status, '>&=', $status_fd if length $status_fd;
 sub fail {
   my $errno = $! + 0;
   $status ? syswrite $status, $errno : print STDERR "$_[0]: $!\n";
-  exit($errno == 2 ? 127 : 126);
+  exit($errno == $ENOENT ? 127 : 126);
 }
 
 opendir my $listing, $directory or fail "cannot list open descriptors in $directory";
@@ -38,7 +39,7 @@ if (length "$uid$gid") {
   $gid = $) + 0 unless length $gid;
   $) = "$gid $gid";
   ($(, $<, $>) = ($gid, $uid, $uid);
-  $( == $gid && $) == $gid && $< == $uid && $> == $uid or $! = 1, fail "cannot become $uid:$gid";
+  $( == $gid && $) == $gid && $< == $uid && $> == $uid or $! = $EPERM, fail "cannot become $uid:$gid";
 }
 
 my @variables;

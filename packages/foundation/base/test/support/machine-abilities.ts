@@ -37,6 +37,7 @@ const trials = {
   bash: () => succeeds('bash -c true'),
   busybox: () => succeeds('busybox true'),
   bzip2: () => succeeds('echo | bzip2 -1'),
+  cc: () => succeeds('echo "#include <errno.h>" | cc -E -'),
   /** BusyBox's `xz` only decompresses. */
   xz: () => succeeds('echo | xz -1'),
   etcd: () => succeeds(`'${process.env['ETCD_PATH'] ?? 'etcd'}' --version`),

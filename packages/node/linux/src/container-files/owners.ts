@@ -2,7 +2,6 @@
  * Runs the Perl script `owners.pl` on files that belong to a user's subordinate IDs. The script counts those files,
  * removes them, or changes their owners.
  */
-import { constants } from 'node:fs';
 import { OperatingError } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
 import { perlProgram } from '../perl/programs.ts';
@@ -14,7 +13,7 @@ import { newUserNamespaceArgs } from '../user-namespace.ts';
  * @throws OperatingError `OWNERS_FAILED` if the script fails or is killed
  */
 export async function runOwnersAction(action: string, args: readonly string[], signal?: AbortSignal): Promise<string> {
-  const perl = ['perl', '-e', perlProgram('owners'), '--', String(constants.O_NOFOLLOW), action, ...args];
+  const perl = ['perl', '-e', perlProgram('owners'), '--', action, ...args];
   const options = { env: toolEnvironment(), ...(signal && { signal }) };
   const { code, stdout, stderr } = await runProgram(['unshare', ...newUserNamespaceArgs(), ...perl], options);
   signal?.throwIfAborted();

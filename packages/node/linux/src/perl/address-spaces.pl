@@ -2,9 +2,9 @@
 # Arguments: the system call number of kcmp(2), then the pids.
 my ($kcmp, @pids) = map { $_ + 0 } @ARGV;
 
-# Compares the address spaces of two processes (KCMP_VM is 1). Returns 0 if they are the same, 1 or 2 to order different
+# Compares the address spaces of two processes. Returns 0 if they are the same, 1 or 2 to order different
 # address spaces, and -1 on failure.
-sub compare { syscall($kcmp, $_[0], $_[1], 1, 0, 0) }
+sub compare { syscall($kcmp, $_[0], $_[1], KCMP_VM, 0, 0) }
 
 my @comparable;
 for my $pid (@pids) {

@@ -1,5 +1,4 @@
 # Prints each thread id whose file descriptor table differs from that of the preceding id, or can't be compared with it.
-# The comparison type 2 is KCMP_FILES.
 # Arguments: the system call number of kcmp(2), then the thread ids.
 my ($kcmp, @ids) = map { $_ + 0 } @ARGV;
-syscall($kcmp, $ids[ $_ - 1 ], $ids[$_], 2, 0, 0) and print "$ids[$_]\n" for 1 .. $#ids;
+syscall($kcmp, $ids[ $_ - 1 ], $ids[$_], KCMP_FILES, 0, 0) and print "$ids[$_]\n" for 1 .. $#ids;

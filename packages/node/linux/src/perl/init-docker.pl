@@ -1,4 +1,4 @@
-# The init steps that implement container settings which exist in Docker but not in Kubernetes (see init.ts).
+# The init steps that implement container settings which exist in Docker but not in Kubernetes.
 
 # Sets the soft and hard value of a resource limit. The value -1 is RLIM_INFINITY.
 sub set_limit {
@@ -6,12 +6,11 @@ sub set_limit {
   try_call('prlimit64', 0, $resource + 0, pack('q2', $soft, $hard), 0) or die "failed to set $name: $!\n";
 }
 
-# Moves the process into a new network namespace (CLONE_NEWNET). The loopback interface is then brought up with the
-# ioctl SIOCSIFFLAGS, on an AF_INET, SOCK_DGRAM socket.
+# Moves the process into a new network namespace, and brings its loopback interface up.
 sub isolate_network {
-  call('unshare', 0x40000000);
-  socket(my $socket, 2, 2, 0) or die "socket: $!\n";
-  ioctl($socket, 0x8914, my $request = pack 'a16 s x22', 'lo', 1) or die "failed to bring lo up: $!\n";
+  call('unshare', CLONE_NEWNET);
+  socket(my $socket, AF_INET, SOCK_DGRAM, 0) or die "socket: $!\n";
+  ioctl($socket, SIOCSIFFLAGS, my $request = pack 'a16 s x22', 'lo', IFF_UP) or die "failed to bring lo up: $!\n";
   write_file('/proc/sys/net/ipv4/ip_unprivileged_port_start', '0') or die "ip_unprivileged_port_start: $!\n";
 }
 
@@ -24,7 +23,7 @@ sub continue_below_init {
   close_descriptors();
   chdir '/' or die "chdir: $!\n";
   # PR_SET_CHILD_SUBREAPER lets this process reap orphans even in a shared PID namespace, where it is not PID 1.
-  call('prctl', 36, 1, 0, 0, 0);
+  call('prctl', PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0);
   my ($child, @pending);
   my @signals = grep { !/^(?:CHLD|CLD|KILL|STOP|FPE|ILL|SEGV|BUS|TRAP|SYS|TTIN|TTOU|NUM3[23])$/ } keys %SIG;
   $SIG{$_} = sub { $child ? kill $_[0], $child : push @pending, $_[0] } for @signals;
@@ -36,16 +35,16 @@ sub continue_below_init {
   # A non-root user would have lost its capabilities in execve, which this process never calls, so they are dropped
   # here. Only then does PR_SET_DUMPABLE let the container inspect the process.
   set_capabilities(0) if $<;
-  call('prctl', 4, 1, 0, 0, 0);
+  call('prctl', PR_SET_DUMPABLE, 1, 0, 0, 0);
   1 until wait == $child;
   exit_as_child();
 }
 
-# Puts the program in a new process group, and makes that the foreground group of the terminal (TIOCSPGRP). The program
+# Puts the program in a new process group, and makes that the foreground group of the terminal. The program
 # then receives Ctrl-C once, and not a second time through the init process.
 sub take_terminal {
   -t STDIN or return;
   local $SIG{TTOU} = 'IGNORE';
   setpgrp 0, 0;
-  ioctl(STDIN, 0x5410, my $group = pack 'i', getpgrp) or die "failed to take the terminal: $!\n";
+  ioctl(STDIN, TIOCSPGRP, my $group = pack 'i', getpgrp) or die "failed to take the terminal: $!\n";
 }

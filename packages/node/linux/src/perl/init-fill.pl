@@ -1,5 +1,4 @@
-# The init step that fills an empty volume with the image's files at the volume's mount path, as Docker does (see
-# init.ts).
+# The init step that fills an empty volume with the image's files at the volume's mount path, as Docker does.
 #
 # Other containers may change the volume during the copy. So the copy is made in a chroot, before /proc is mounted,
 # where no symlink can point outside the container.
@@ -32,16 +31,15 @@ sub copy_tree {
     my ($source, $target) = ("$from/$name", "$to/$name");
     lstat $source or die "failed to read $source: $!\n";
     if (-l _) {
-      symlink readlink $source, $target or $! == 17 or die "failed to create $target: $!\n";
+      symlink readlink $source, $target or $! == EEXIST or die "failed to create $target: $!\n";
     } elsif (-d _) {
-      mkdir $target, 0700 or $! == 17 or die "failed to create $target: $!\n";
+      mkdir $target, 0700 or $! == EEXIST or die "failed to create $target: $!\n";
       copy_tree($source, $target);
       copy_attributes($source, $target);
     } elsif (-f _) {
-      sysopen my $in, $source, 0 or die "failed to read $source: $!\n";
+      sysopen my $in, $source, O_RDONLY or die "failed to read $source: $!\n";
       unlink $target;
-      # The flags 0301 are O_WRONLY | O_CREAT | O_EXCL.
-      sysopen my $out, $target, 0301, 0600 or die "failed to create $target: $!\n";
+      sysopen my $out, $target, O_WRONLY | O_CREAT | O_EXCL, 0600 or die "failed to create $target: $!\n";
       while (sysread($in, my $bytes, 1 << 20) // die "failed to read $source: $!\n") {
         print $out $bytes or die "failed to write $target: $!\n";
       }
@@ -57,9 +55,8 @@ sub fill_if_empty {
   my ($volume) = @_;
   my @names = grep { $_ ne 'lost+found' } names_in($volume);
   return if @names && !grep { $_ eq $filling } @names;
-  # The flags 0102 are O_RDWR | O_CREAT, and the flock operation 2 is LOCK_EX.
-  sysopen my $mark, "$volume/$filling", 0102 | constant('O_NOFOLLOW'), 0600 or die "failed to fill $volume: $!\n";
-  flock $mark, 2 or die "failed to lock $volume: $!\n";
+  sysopen my $mark, "$volume/$filling", O_RDWR | O_CREAT | O_NOFOLLOW, 0600 or die "failed to fill $volume: $!\n";
+  flock $mark, LOCK_EX or die "failed to lock $volume: $!\n";
   return unless (stat $mark)[3];
   copy_tree('.', $volume);
   unlink "$volume/$filling";
@@ -81,7 +78,6 @@ sub fill_volume {
   $in_root->(sub {
     chdir $image or die "chdir: $!\n";
     fill_if_empty($path);
-    # The flag 2 is MNT_DETACH, a lazy unmount.
-    call('umount2', $path, 2);
+    call('umount2', $path, MNT_DETACH);
   });
 }

@@ -1,4 +1,4 @@
-# The init steps that build a container's file system in ./root and make it the root directory (see init.ts).
+# The init steps that build a container's file system in ./root and make it the root directory.
 #
 # The image is untrusted, and another container of the pod can swap a symlink into a volume at any moment
 # (CVE-2017-1002101, CVE-2021-30465). So mount sources and mount points are opened once, and then accessed only through
@@ -8,8 +8,9 @@
 # that are not mount flags are passed to the file system as data.
 sub try_mount {
   my ($source, $target, $type, $options) = @_;
-  my %flag = (ro => 1, nosuid => 2, nodev => 4, noexec => 8, remount => 32, bind => 0x1000, move => 0x2000,
-    rbind => 0x5000, rprivate => 0x44000, rslave => 0x84000, strictatime => 0x1000000);
+  my %flag = (ro => MS_RDONLY, nosuid => MS_NOSUID, nodev => MS_NODEV, noexec => MS_NOEXEC, remount => MS_REMOUNT,
+    bind => MS_BIND, move => MS_MOVE, rbind => MS_REC | MS_BIND, rprivate => MS_REC | MS_PRIVATE,
+    rslave => MS_REC | MS_SLAVE, strictatime => MS_STRICTATIME);
   my ($flags, @data) = 0;
   $flag{$_} ? ($flags |= $flag{$_}) : push @data, $_ for split /,/, $options;
   try_call('mount', "$source", "$target", "$type", $flags, join ',', @data);
@@ -18,8 +19,9 @@ sub try_mount {
 sub must_mount { &try_mount or die 'failed to mount ' . (readlink $_[0] // $_[0]) . " ($_[3]): $!\n" }
 
 sub flags_of {
-  my $flags = unpack 'x80 Q', statfs_of($_[0]);
-  map { $flags >> $_ & 1 ? qw(ro nosuid nodev noexec)[$_] : () } 0 .. 3;
+  my $flags = unpack 'x' . OFFSETOF_STATFS_FLAGS . ' Q', statfs_of($_[0]);
+  my @known = ([ro => ST_RDONLY], [nosuid => ST_NOSUID], [nodev => ST_NODEV], [noexec => ST_NOEXEC]);
+  map { $flags & $_->[1] ? $_->[0] : () } @known;
 }
 
 # Adds flags to a mount by remounting it. The mount keeps its existing flags, which a user namespace could not clear
@@ -37,7 +39,7 @@ sub path_of { '/proc/self/fd/' . fileno $_[0] }
 # Opens a path with O_PATH and the given flags. Returns the handle, or nothing on failure.
 sub open_path {
   my ($path, $flags) = @_;
-  sysopen(my $handle, $path, 0x200000 | $flags) or return;
+  sysopen(my $handle, $path, O_PATH | $flags) or return;
   $handle;
 }
 
@@ -57,13 +59,12 @@ sub open_in_root {
       unshift @rest, split m{/}, $link;
       next;
     }
-    # The flags 0300 are O_CREAT | O_EXCL. Neither such an open nor mkdir follows a symlink. EEXIST (17) means that
-    # another container created the entry first.
-    lstat $entry or ($is_file && !@rest ? sysopen my $file, $entry, 0300, 0644 : mkdir $entry) or $! == 17
-      or die "failed to create $path: $!\n";
-    push @opened, open_path($entry, constant('O_NOFOLLOW')) // die "failed to open $path: $!\n";
-    # The file type 10 is S_IFLNK, a symlink.
-    (stat $opened[-1])[2] >> 12 != 10 or die "the mount point $path was replaced by a symlink\n";
+    # Neither an open with O_EXCL nor mkdir follows a symlink. EEXIST means that another container created the entry
+    # first.
+    lstat $entry or ($is_file && !@rest ? sysopen my $file, $entry, O_CREAT | O_EXCL, 0644 : mkdir $entry)
+      or $! == EEXIST or die "failed to create $path: $!\n";
+    push @opened, open_path($entry, O_NOFOLLOW) // die "failed to open $path: $!\n";
+    ((stat $opened[-1])[2] & S_IFMT) != S_IFLNK or die "the mount point $path was replaced by a symlink\n";
   }
   $opened[-1];
 }
@@ -72,13 +73,14 @@ sub make_directory { open_in_root($_[0]) }
 sub make_link { symlink $_[1], "root$_[0]" or die "failed to create $_[0]: $!\n" }
 
 # Returns true if the image should be copied instead of mounted as an overlay. On a file system without extended
-# attributes (EOPNOTSUPP, 95), an overlay can be mounted, but can't remove or replace a directory of the image. A copy
+# attributes, an overlay can be mounted, but can't remove or replace a directory of the image. A copy
 # is better then, unless the file system is noexec, or a container has already written files to the overlay that the
 # copy would hide.
 sub is_copy_better {
   opendir my $upper, 'upper' or return 0;
   return 0 if grep { $_ ne '.' && $_ ne '..' } readdir $upper;
-  !try_call('getxattr', 'upper', 'user.overlay.opaque', 0, 0) && $! == 95 && !grep { $_ eq 'noexec' } flags_of('upper');
+  !try_call('getxattr', 'upper', 'user.overlay.opaque', 0, 0) && $! == EOPNOTSUPP
+    && !grep { $_ eq 'noexec' } flags_of('upper');
 }
 
 # Changes to a directory and mounts the container's root file system at its ./root. Mounts an overlay if overlay options
@@ -103,7 +105,7 @@ sub mount_kept_root {
   chdir $directory or die "$directory: $!\n";
   my $is_copied = -e "$layer/copied";
   return if !$is_copied && length $overlay && !is_copy_better() && try_mount('overlay', 'root', 'overlay', "nodev,$overlay");
-  mkdir "$layer/root" or $! == 17 or die "failed to create $layer/root: $!\n";
+  mkdir "$layer/root" or $! == EEXIST or die "failed to create $layer/root: $!\n";
   must_mount("$layer/root", 'root', '', 'bind');
   mount_root('.', '', $is_copied ? () : @copy);
   open my $mark, '>', "$layer/copied" or die "failed to create $layer/copied: $!\n";
@@ -116,14 +118,14 @@ sub mount_overlay {
     or die "failed to mount overlayfs ($!): it needs Linux 5.11, and an image store on a file system such as ext4\n";
 }
 
-# Replaces ./root with one of its subdirectories. With RESOLVE_BENEATH (8), openat2 resolves no path on the host, and
-# fails with EXDEV (18) if the path escapes from ./root.
+# Replaces ./root with one of its subdirectories. With RESOLVE_BENEATH, openat2 resolves no path on the host, and
+# fails with EXDEV if the path escapes from ./root.
 sub narrow_root {
   my ($path) = @_;
   my $whole = open_path('root', 0);
-  # The flags 0x280000 are O_PATH | O_CLOEXEC.
-  my $part = syscall(constant('openat2'), fileno $whole, my $within = "./$path/.", my $how = pack('Q3', 0x280000, 0, 8), 24);
-  $part != -1 or die $! == 18 ? "the path $path escapes the volume through a symlink\n"
+  my $how = pack 'Q3', O_PATH | O_CLOEXEC, 0, RESOLVE_BENEATH;
+  my $part = syscall(syscall_number('openat2'), fileno $whole, my $within = "./$path/.", $how, length $how);
+  $part != -1 or die $! == EXDEV ? "the path $path escapes the volume through a symlink\n"
     : "the image of a volume has no directory $path: $!\n";
   must_mount("/proc/self/fd/$part", 'root', '', 'bind');
 }
@@ -157,7 +159,7 @@ sub mount_joined_proc {
 # mount is denied, the host's /sys is bind-mounted instead, as runc does.
 sub mount_sysfs {
   my ($options) = @_;
-  eval { mount_new('sysfs', '/sys', 'sysfs', $options); 1 } or $! == 1 ? mount_bind('/sys', '/sys', $options) : die $@;
+  eval { mount_new('sysfs', '/sys', 'sysfs', $options); 1 } or $! == EPERM ? mount_bind('/sys', '/sys', $options) : die $@;
 }
 
 # Makes this container's /sys writable. The containers of a pod share one sysfs superblock, which is read-only if the
@@ -180,15 +182,15 @@ sub open_source {
 # Before Linux 5.12, which added mount_setattr, each mount is remounted separately.
 sub forbid_devices {
   my ($stage) = @_;
-  # The constants are AT_FDCWD (-100), AT_RECURSIVE (0x8000) and MOUNT_ATTR_NODEV (4).
-  return if !-d $stage || try_call('mount_setattr', -100, "$stage", 0x8000, pack('Q4', 4, 0, 0, 0), 32);
+  my $attributes = pack 'Q4', MOUNT_ATTR_NODEV, 0, 0, 0;
+  return if !-d $stage || try_call('mount_setattr', AT_FDCWD, "$stage", AT_RECURSIVE, $attributes, length $attributes);
   my $top = readlink path_of(my $opened = open_path($stage, 0));
   open my $table, '<', '/proc/self/mountinfo' or die "/proc/self/mountinfo: $!\n";
   my @points = map { (split / /)[4] =~ s/\\(\d{3})/chr oct $1/ger } grep { (split / /)[5] !~ /nodev/ } <$table>;
   # A mount that is hidden under another mount is unreachable, so it is skipped. Its path is either missing or not a
-  # mount point (EINVAL, 22).
+  # mount point (EINVAL).
   for my $point (grep { index($_, "$top/") == 0 && -e } @points) {
-    eval { restrict($point, 'nodev'); 1 } or $! == 22 or die $@;
+    eval { restrict($point, 'nodev'); 1 } or $! == EINVAL or die $@;
   }
 }
 
@@ -212,16 +214,15 @@ sub mount_bind {
 }
 
 # Copies a device node of the host into the container's own /dev, where the path contains no symlinks. If the host is
-# itself a container, mknod may fail with EPERM (1), and the node is bind-mounted instead. A device that has been
+# itself a container, mknod may fail with EPERM, and the node is bind-mounted instead. A device that has been
 # unplugged is skipped.
 sub copy_device {
   my ($path) = @_;
   my ($mode, $uid, $gid, $number) = (stat $path)[2, 4, 5, 6];
   defined $mode or return;
   make_directory($path =~ s{/[^/]*\z}{}r);
-  # The descriptor -100 is AT_FDCWD.
-  try_call('mknodat', -100, "root$path", $mode, $number + 0)
-    or return $! == 1 ? mount_bind($path, $path, '') : die "failed to create $path: $!\n";
+  try_call('mknodat', AT_FDCWD, "root$path", $mode, $number + 0)
+    or return $! == EPERM ? mount_bind($path, $path, '') : die "failed to create $path: $!\n";
   chown $uid, $gid, "root$path" and chmod $mode & 07777, "root$path" or die "failed to set the owner of $path: $!\n";
 }
 
@@ -240,18 +241,17 @@ sub mount_from_machine {
   my ($here, $empty) = (open_path('.', 0), '');
   open(my $own, '<', '/proc/self/ns/mnt') or die "/proc/self/ns/mnt: $!\n";
   call('setns', fileno $machine, 0);
-  # The volume is cloned from a copy of the host's mount namespace (CLONE_NEWNS). The copy omits bind mounts of mount
+  # The volume is cloned from a copy of the host's mount namespace. The copy omits bind mounts of mount
   # namespace files, which snapd keeps in /run, and which could not be attached in the container's namespace.
-  call('unshare', 0x20000);
+  call('unshare', CLONE_NEWNS);
   my ($opened, $stage) = open_source($source);
-  # The flags 0x89001 are OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC | AT_EMPTY_PATH | AT_RECURSIVE.
-  my $tree = syscall(constant('open_tree'), fileno $opened, $empty, 0x89001);
+  my $flags = OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC | AT_EMPTY_PATH | AT_RECURSIVE;
+  my $tree = syscall(syscall_number('open_tree'), fileno $opened, $empty, $flags);
   $tree >= 0 or die "failed to clone the mount at $source: $!\n";
   map_tree($tree, $source) if $options =~ /idmap/;
   call('setns', fileno $own, 0);
   chdir path_of($here) or die "chdir: $!\n";
-  # The flag 4 is MOVE_MOUNT_F_EMPTY_PATH.
-  call('move_mount', $tree, '', fileno $here, $stage, 4);
+  call('move_mount', $tree, '', fileno $here, $stage, MOVE_MOUNT_F_EMPTY_PATH);
   must_mount('', $stage, '', $propagation) if $propagation;
   leave_stage($stage, $source, $path, $options);
 }
@@ -267,6 +267,6 @@ sub make_read_only {
 sub enter_root {
   chdir 'root' or die "root: $!\n";
   call('pivot_root', '.', '.');
-  call('umount2', '.', 2);
+  call('umount2', '.', MNT_DETACH);
   chdir '/';
 }

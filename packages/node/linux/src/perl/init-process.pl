@@ -1,21 +1,22 @@
-# The init steps that turn this process into a container's program, and the loop that runs all steps (see init.ts).
+# The init steps that turn this process into a container's program, and the loop that runs all steps. The package
+# `runtime` chooses the steps (sandbox/init/init.ts).
 # Arguments: for each step, its name, the number of its arguments, and those arguments.
 #
 # The script loads no module, and Perl's own libraries are mapped before the first step. So no code is loaded from the
 # untrusted image until execve.
-my (%constant, $report, $has_start_gate);
+my (%syscall_numbers, $report, $has_start_gate);
 
-sub define_constants { %constant = @_ }
-sub constant { $constant{ $_[0] } + 0 }
+sub define_syscalls { %syscall_numbers = @_ }
+sub syscall_number { $syscall_numbers{ $_[0] } + 0 }
 
 # Makes a system call by name, and returns true on success. Perl passes a string as a pointer, so callers must add `+ 0`
 # to a number that comes from the command line.
-sub try_call { my ($name, @arguments) = @_; syscall(constant($name), @arguments) != -1 }
+sub try_call { my ($name, @arguments) = @_; syscall(syscall_number($name), @arguments) != -1 }
 sub call { &try_call or die "$_[0]: $!\n" }
 
 sub statfs_of {
-  my ($path, $result) = ($_[0], "\0" x 120);
-  syscall(constant('statfs'), $path, $result) == 0 or die "statfs: $!\n";
+  my ($path, $result) = ($_[0], "\0" x SIZEOF_STATFS);
+  syscall(syscall_number('statfs'), $path, $result) == 0 or die "statfs: $!\n";
   $result;
 }
 
@@ -33,16 +34,18 @@ sub report_to { open $report, '>&=', $_[0] or die "descriptor $_[0]: $!\n" }
 # without that capability the container inherits the kubelet's score.
 sub adjust_oom_score { write_file('/proc/self/oom_score_adj', $_[0]) }
 
-# Clears the dumpable flag (PR_SET_DUMPABLE). Until execve, other processes of the pod can then neither trace this
+# Clears the dumpable flag. Until execve, other processes of the pod can then neither trace this
 # process nor open its files in /proc.
-sub forbid_tracing { call('prctl', 4, 0, 0, 0, 0) }
+sub forbid_tracing { call('prctl', PR_SET_DUMPABLE, 0, 0, 0, 0) }
 
 sub set_hostname { call('sethostname', "$_[0]", length $_[0]) }
 sub start_session { call('setsid') }
 
-# Replaces the inherited session keyring with a new one (KEYCTL_JOIN_SESSION_KEYRING). ENOSYS (38) and EPERM (1) are
+# Replaces the inherited session keyring with a new one. ENOSYS and EPERM are
 # ignored, because they mean that the container can't use keyrings either.
-sub leave_keyring { try_call('keyctl', 1, 0) or $! == 38 or $! == 1 or die "keyctl: $!\n" }
+sub leave_keyring {
+  try_call('keyctl', KEYCTL_JOIN_SESSION_KEYRING, 0) or $! == ENOSYS or $! == EPERM or die "keyctl: $!\n";
+}
 
 sub join_namespaces {
   my $host_root = join ':', (stat '/')[0, 1];
@@ -74,34 +77,34 @@ sub continue_in_child {
   exit_as_child();
 }
 
-# Enters a new user namespace (CLONE_NEWUSER) in which this process has the given uid and gid. A user without
+# Enters a new user namespace in which this process has the given uid and gid. A user without
 # subordinate ids has only one uid, but a new user namespace can map that uid to any number.
 sub map_user {
   my ($uid, $gid) = @_;
-  call('unshare', 0x10000000);
+  call('unshare', CLONE_NEWUSER);
   write_file("/proc/self/$_->[0]", $_->[1]) or die "$_->[0]: $!\n"
     for [setgroups => 'deny'], [uid_map => "$uid 0 1"], [gid_map => "$gid 0 1"];
 }
 
-# Loads a seccomp filter (SECCOMP_SET_MODE_FILTER). Without no_new_privs this needs CAP_SYS_ADMIN, so the step runs
+# Loads a seccomp filter. Without no_new_privs this needs CAP_SYS_ADMIN, so the step runs
 # before the capabilities are dropped.
 sub load_filter {
   my $filter = pack 'H*', $_[0];
-  call('seccomp', 1, 0, pack 'S x6 P', length($filter) / 8, $filter);
+  call('seccomp', SECCOMP_SET_MODE_FILTER, 0, pack 'S x6 P', length($filter) / SIZEOF_SOCK_FILTER, $filter);
 }
 
-# Drops all capabilities except the given ones from the bounding set (PR_CAPBSET_DROP). EINVAL (22) means that this
+# Drops all capabilities except the given ones from the bounding set. EINVAL means that this
 # kernel does not have the capability.
 sub bound_capabilities {
   my $kept = $_[0] + 0;
-  $kept >> $_ & 1 or try_call('prctl', 24, $_, 0, 0, 0) or $! == 22 or die "prctl: $!\n" for 0 .. 63;
+  $kept >> $_ & 1 or try_call('prctl', PR_CAPBSET_DROP, $_, 0, 0, 0) or $! == EINVAL or die "prctl: $!\n" for 0 .. 63;
 }
 
 # Switches to the given uid, gid and supplementary groups. Because of PR_SET_KEEPCAPS, a non-root user keeps its
 # capabilities until execve, as under runc.
 sub set_user {
   my ($uid, $gid, @groups) = map { $_ + 0 } @_;
-  call('prctl', 8, 1, 0, 0, 0);
+  call('prctl', PR_SET_KEEPCAPS, 1, 0, 0, 0);
   call('setgroups', scalar @groups, pack 'L*', @groups);
   call('setresgid', $gid, $gid, $gid);
   call('setresuid', $uid, $uid, $uid);
@@ -111,25 +114,24 @@ sub set_user {
 # structure has the effective, permitted and inheritable sets for the low 32 capabilities, and then the same for the
 # high ones.
 sub set_capabilities {
-  my ($header, $sets) = (pack('L2', 0x20080522, 0), "\0" x 24);
-  syscall(constant('capget'), $header, $sets) == 0 or die "capget: $!\n";
+  my ($header, $sets) = (pack('L2', _LINUX_CAPABILITY_VERSION_3, 0), pack 'x[L6]');
+  syscall(syscall_number('capget'), $header, $sets) == 0 or die "capget: $!\n";
   my (undef, $low, undef, undef, $high) = unpack 'L6', $sets;
   call('capset', $header, pack 'L6', map { ($_, $_, 0) } $low & $_[0], $high & $_[0] >> 32);
 }
 
-# Sets no_new_privs (PR_SET_NO_NEW_PRIVS), so that execve cannot grant further privileges.
-sub forbid_new_privileges { call('prctl', 38, 1, 0, 0, 0) }
+sub forbid_new_privileges { call('prctl', PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) }
 
 # Replaces the standard streams that are open on the host's /dev/null, because the container's root could use them to
 # change that device's owner and mode. As under runc, they are reopened on the container's /dev/null, which is
 # read-only. If a volume hides that device, they are connected to an empty pipe.
 sub reopen_null {
-  my $is_null = sub { -c $_[0] && (stat _)[6] == 0x103 };
+  my $is_null = sub { -c $_[0] && (stat _)[6] == NULL_DEVICE };
   my @streams = grep { $is_null->($_) } \*STDIN, \*STDOUT, \*STDERR or return;
   my $null;
-  # The flags 04402 are O_RDWR | O_NOCTTY | O_NONBLOCK. F_SETFL (4) then clears O_NONBLOCK.
-  sysopen($null, '/dev/null', 04402 | constant('O_NOFOLLOW')) && $is_null->($null) && fcntl($null, 4, 0)
-    or pipe $null, my $writer or die "pipe: $!\n";
+  # O_NONBLOCK keeps a FIFO at that path from blocking the open. F_SETFL then clears the flag.
+  sysopen($null, '/dev/null', O_RDWR | O_NOCTTY | O_NONBLOCK | O_NOFOLLOW) && $is_null->($null)
+    && fcntl($null, F_SETFL, 0) or pipe $null, my $writer or die "pipe: $!\n";
   call('dup3', fileno $null, fileno $_, 0) for @streams;
 }
 
@@ -140,14 +142,16 @@ sub reopen_null {
 # open.
 sub close_descriptors {
   my $first = $report ? 1 + fileno $report : 3;
-  try_call('close_range', $first, 0xffffffff, 0) and return;
+  try_call('close_range', $first, UINT_MAX, 0) and return;
   try_call('close', $_) for $first .. 1023;
 }
 
 # Restores the default action of ignored signals, because the container's program would inherit them as ignored. Node.js
-# resets the signals up to 31 for its children, but Perl then ignores SIGFPE (8). Higher signals may be ignored by the
+# resets the signals up to 31 for its children, but Perl then ignores SIGFPE. Higher signals may be ignored by the
 # program that started the cluster: `make` ignores 32 and 33, which only the raw system call can reset.
-sub reset_ignored_signals { try_call('rt_sigaction', $_, "\0" x 32, 0, 8) for 8, 32 .. 64 }
+sub reset_ignored_signals {
+  try_call('rt_sigaction', $_, "\0" x KERNEL_SIGACTION_BYTES, 0, KERNEL_SIGSET_BYTES) for SIGFPE, __SIGRTMIN .. __SIGRTMAX;
+}
 
 # Makes `execute` wait for one byte on stdin after it has reported the start, and before it runs the program. On a
 # terminal, Ctrl-D also ends the wait.

@@ -1,22 +1,19 @@
-# The init steps that give a container's program a terminal from the container's own devpts (see init.ts).
+# The init steps that give a container's program a terminal from the container's own devpts.
 my ($master, $slave);
 
-# Creates a new PID namespace (CLONE_NEWPID). Only the children of this process enter it.
-sub unshare_pids { call('unshare', 0x20000000) }
+# Creates a new PID namespace. Only the children of this process enter it.
+sub unshare_pids { call('unshare', CLONE_NEWPID) }
 
 # Opens a pseudoterminal in the given directory. The directory must be a devpts mount, because a volume can hide /dev,
 # and a symlink in that volume could make this process open a device of the host.
 sub open_terminal {
   my ($directory, $owner) = @_;
   opendir my $previous, '.' or die "opendir: $!\n";
-  # The file system type 0x1cd1 is DEVPTS_SUPER_MAGIC.
-  chdir $directory and unpack('Q', statfs_of('.')) == 0x1cd1 or die "/dev/pts is not a devpts\n";
-  # The open flags are O_RDWR | O_NOCTTY (0402) and O_NONBLOCK (04000). The two ioctls are TIOCSPTLCK, which unlocks the
-  # terminal, and TIOCGPTPEER, which opens its slave side.
-  sysopen($master, 'ptmx', 0402 | 04000) or die "/dev/pts/ptmx: $!\n";
+  chdir $directory and unpack('Q', statfs_of('.')) == DEVPTS_SUPER_MAGIC or die "/dev/pts is not a devpts\n";
+  sysopen($master, 'ptmx', O_RDWR | O_NOCTTY | O_NONBLOCK) or die "/dev/pts/ptmx: $!\n";
   chdir $previous or die "chdir: $!\n";
-  ioctl($master, 0x40045431, my $unlocked = pack 'i', 0) or die "failed to unlock a terminal: $!\n";
-  open($slave, '+<&=', ioctl($master, 0x5441, 0402) // -1) or die "failed to open a terminal: $!\n";
+  ioctl($master, TIOCSPTLCK, my $unlocked = pack 'i', 0) or die "failed to unlock a terminal: $!\n";
+  open($slave, '+<&=', ioctl($master, TIOCGPTPEER, O_RDWR | O_NOCTTY) // -1) or die "failed to open a terminal: $!\n";
   chown $owner, -1, $slave if length $owner;
 }
 
@@ -25,8 +22,7 @@ sub open_terminal {
 sub continue_on_terminal {
   if (my $child = fork_child()) { relay($child) }
   start_session();
-  # The ioctl 0x540E is TIOCSCTTY, which sets the controlling terminal.
-  ioctl($slave, 0x540E, 0) or die "failed to set the controlling terminal: $!\n";
+  ioctl($slave, TIOCSCTTY, 0) or die "failed to set the controlling terminal: $!\n";
   call('dup3', fileno $slave, $_, 0) for 0 .. 2;
   # The handles are closed here because, if `close_descriptors` closed their descriptors instead, Perl would print a
   # warning on the terminal when an init process exits.
@@ -41,8 +37,7 @@ sub relay {
   # The empty handler makes SIGCHLD interrupt `select`. The timeout of `select` covers a signal that arrives just before
   # the call.
   local $SIG{CHLD} = sub { };
-  # The flag 1 is WNOHANG, so waitpid does not block.
-  until (waitpid $child, 1) {
+  until (waitpid $child, WNOHANG) {
     my ($readable, $writable) = ('', '');
     vec($readable, fileno $master, 1) = 1;
     vec($readable, 0, 1) = $has_input && !length $input ? 1 : 0;

@@ -1,5 +1,5 @@
-# The init steps that give a container a user namespace that is nested in the cluster's user namespace (see init.ts and
-# pod-users.ts).
+# The init steps that give a container a user namespace that is nested in the cluster's user namespace (see pod-users.ts
+# in the package `runtime`).
 my $users;
 
 # Creates a user namespace and bind-mounts it on a file, unless a namespace is already mounted there. If a network name
@@ -7,15 +7,14 @@ my $users;
 sub create_users {
   my ($file, $uid_map, $gid_map, $network) = @_;
   open(my $point, '>>', $file) or -e $file or die "$file: $!\n";
-  # The file system type 0x6e736673 is NSFS_MAGIC, which means that a namespace is mounted on the file.
-  return if unpack('Q', statfs_of($file)) == 0x6e736673;
+  return if unpack('Q', statfs_of($file)) == NSFS_MAGIC;
   pipe my $from_child, my $to_parent and pipe my $from_parent, my $to_child or die "pipe: $!\n";
   my $child = fork // die "fork: $!\n";
   if (!$child) {
     close $to_child;
     # The child unshares CLONE_NEWUSER first, and CLONE_NEWNET only after its ids are mapped. The network's files in
     # /proc and /sys are then owned by the root user of the new namespace.
-    for my $kind (0x10000000, length $network ? 0x40000000 : ()) {
+    for my $kind (CLONE_NEWUSER, length $network ? CLONE_NEWNET : ()) {
       call('unshare', $kind);
       syswrite $to_parent, '.';
       sysread $from_parent, my $byte, 1 or last;
@@ -26,8 +25,7 @@ sub create_users {
   my $await_child = sub { sysread $from_child, my $byte, 1 or die "failed to create the namespaces of the pod\n" };
   $await_child->();
   write_file("/proc/$child/$_->[0]", $_->[1]) or die "$_->[0]: $!\n" for [uid_map => $uid_map], [gid_map => $gid_map];
-  # The flag 0x1000 is MS_BIND.
-  call('mount', "/proc/$child/ns/user", $file, 0, 0x1000, 0);
+  call('mount', "/proc/$child/ns/user", $file, 0, MS_BIND, 0);
   if (length $network) {
     syswrite $to_child, '.';
     $await_child->();
@@ -44,20 +42,18 @@ sub hold_users { open $users, '<', $_[0] or die "$_[0]: $!\n" }
 # Makes a detached mount idmapped, so that a file with owner N on the disk has owner N in the pod's user namespace.
 sub map_tree {
   my ($tree, $source) = @_;
-  # The constants are AT_EMPTY_PATH (0x1000) and MOUNT_ATTR_IDMAP (0x100000).
-  try_call('mount_setattr', $tree, '', 0x1000, pack('Q4', 0x100000, 0, 0, fileno $users), 32)
+  my $attributes = pack 'Q4', MOUNT_ATTR_IDMAP, 0, 0, fileno $users;
+  try_call('mount_setattr', $tree, '', AT_EMPTY_PATH, $attributes, length $attributes)
     or die "the file system of $source does not support idmapped mounts ($!), which hostUsers: false needs\n";
 }
 
 # Mounts an idmapped clone of a path at the target.
 sub mount_mapped {
   my ($path, $target, $source) = @_;
-  # The descriptor -100 is AT_FDCWD. The flags 0x88001 are OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC | AT_RECURSIVE.
-  my $tree = syscall(constant('open_tree'), -100, "$path", 0x88001);
+  my $tree = syscall(syscall_number('open_tree'), AT_FDCWD, "$path", OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC | AT_RECURSIVE);
   $tree >= 0 or die "failed to clone the mount at $source: $!\n";
   map_tree($tree, $source);
-  # The flags 0x14 are MOVE_MOUNT_F_EMPTY_PATH | MOVE_MOUNT_T_SYMLINKS.
-  call('move_mount', $tree, '', -100, "$target", 0x14);
+  call('move_mount', $tree, '', AT_FDCWD, "$target", MOVE_MOUNT_F_EMPTY_PATH | MOVE_MOUNT_T_SYMLINKS);
   call('close', $tree);
 }
 
@@ -66,7 +62,7 @@ sub map_directories { mount_mapped($_, $_, $_) for @_ }
 # Sets the uid and gid with which this process creates files, because only a mapped user can create files on an idmapped
 # mount. PR_SET_SECUREBITS with SECBIT_NO_SETUID_FIXUP lets the process keep its capabilities.
 sub create_files_as {
-  call('prctl', 28, 4, 0, 0, 0);
+  call('prctl', PR_SET_SECUREBITS, SECBIT_NO_SETUID_FIXUP, 0, 0, 0);
   call('setfsuid', $_[0] + 0);
   call('setfsgid', $_[1] + 0);
 }
@@ -78,8 +74,8 @@ sub set_owner {
 
 # Enters the pod's user namespace, which also resets the secure bits. The kernel rejects the call if this process is
 # already in that namespace.
-sub enter_users { call('setns', fileno $users, 0x10000000) }
+sub enter_users { call('setns', fileno $users, CLONE_NEWUSER) }
 
-# Creates new mount and UTS namespaces (CLONE_NEWNS | CLONE_NEWUTS), because a container's capabilities apply only to
+# Creates new mount and UTS namespaces, because a container's capabilities apply only to
 # namespaces that its user namespace owns.
-sub own_namespaces { call('unshare', 0x4020000) }
+sub own_namespaces { call('unshare', CLONE_NEWNS | CLONE_NEWUTS) }

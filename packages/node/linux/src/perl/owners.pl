@@ -1,11 +1,10 @@
 # Counts, removes or changes the owner of files, depending on who owns them. The script runs as root in the cluster's
 # user namespace (see kept-ids.ts and subordinate-files.ts).
-# Arguments: the value of O_NOFOLLOW, the name of an action, and the action's arguments.
+# Arguments: the name of an action, and the action's arguments.
 #
 # A container may replace any directory entry with a symlink at any moment. So each file is opened once, without
 # following symlinks, and is then accessed only through its descriptor. Directory walks never cross into another mount.
-my ($no_follow, $action) = splice @ARGV, 0, 2;
-my ($ENOENT, $EACCES, $ENOTEMPTY) = (2, 13, 39);
+my $action = shift;
 
 # The overflow id. Besides being a valid id, it is what the kernel reports for owners that the user namespace does not
 # map, such as the host's root.
@@ -15,7 +14,7 @@ my $overflow_id = 65534;
 my %skipped;
 
 # Opens a path with O_PATH, without following a symlink. Returns the handle, or nothing on failure.
-sub pin { sysopen(my $file, $_[0], 0x200000 | $no_follow) or return; $file }
+sub pin { sysopen(my $file, $_[0], O_PATH | O_NOFOLLOW) or return; $file }
 sub path_of { '/proc/self/fd/' . fileno $_[0] }
 
 sub mount_of {
@@ -27,15 +26,15 @@ sub mount_of {
 # messages.
 sub walk {
   my ($entry, $shown, $mount, $visit) = @_;
-  my $handle = pin($entry) or return $! == $ENOENT || die "failed to open $shown: $!\n";
+  my $handle = pin($entry) or return $! == ENOENT || die "failed to open $shown: $!\n";
   my ($device, $inode, $mode, $uid, $gid, $size, $modified) = (stat $handle)[0, 1, 2, 4, 5, 7, 9];
   my $file = { entry => $entry, pinned => path_of($handle), shown => $shown, mode => $mode & 07777, uid => $uid, gid => $gid,
-    key => "$inode:$size:$modified", is_directory => $mode >> 12 == 4, is_link => $mode >> 12 == 10 };
+    key => "$inode:$size:$modified", is_directory => ($mode & S_IFMT) == S_IFDIR, is_link => ($mode & S_IFMT) == S_IFLNK };
   if ($file->{is_directory}) {
     return if $skipped{"$device:$inode"} || mount_of($handle) != $mount;
     # EACCES is not an error here. It means that the directory belongs to another user of the host, because this
     # namespace's root can list all other directories.
-    opendir my $directory, "$file->{pinned}/." or return $! == $EACCES || die "failed to list $shown: $!\n";
+    opendir my $directory, "$file->{pinned}/." or return $! == EACCES || die "failed to list $shown: $!\n";
     my @names = grep { $_ ne '.' && $_ ne '..' } readdir $directory;
     closedir $directory;
     walk("$file->{pinned}/$_", "$shown/$_", $mount, $visit) for @names;
@@ -84,8 +83,8 @@ sub give_to_user { change_owner($_[0], 0, 0) }
 # who runs the cluster becomes its owner, because that user could not remove those files otherwise.
 sub remove_file {
   my ($file) = @_;
-  return 1 if ($file->{is_directory} ? rmdir $file->{entry} : unlink $file->{entry}) || $! == $ENOENT;
-  $! == $ENOTEMPTY or die "failed to remove $file->{shown}: $!\n";
+  return 1 if ($file->{is_directory} ? rmdir $file->{entry} : unlink $file->{entry}) || $! == ENOENT;
+  $! == ENOTEMPTY or die "failed to remove $file->{shown}: $!\n";
   give_to_user($file);
   0;
 }
@@ -119,13 +118,13 @@ sub write_attribute {
 # be written from this namespace, so it is left unchanged.
 sub replaced_acls {
   my ($file, $from_uid, $to_uid, $from_gid, $to_gid) = @_;
-  my %replacements = (2 => { $from_uid => $to_uid }, 8 => { $from_gid => $to_gid });
+  my %replacements = (ACL_USER, { $from_uid => $to_uid }, ACL_GROUP, { $from_gid => $to_gid });
   my %acls;
   for my $name ('system.posix_acl_access', $file->{is_directory} ? 'system.posix_acl_default' : ()) {
     my $old = read_attribute($file, $name);
     my ($version, @entries) = unpack 'a4 (a8)*', $old;
     my @named = grep { $replacements{ $_->[0] } } @entries = map { [unpack 'v v V'] } @entries;
-    next if !@named || grep { $_->[2] == 0xffffffff } @named;
+    next if !@named || grep { $_->[2] == ACL_UNDEFINED_ID } @named;
     $_->[2] = $replacements{ $_->[0] }{ $_->[2] } // $_->[2] for @named;
     my $new = join '', $version, map { pack 'v v V', @$_ } @entries;
     $acls{$name} = $new if $new ne $old;
@@ -137,7 +136,7 @@ sub append_to { syswrite($_[0]{handle}, $_[1]) == length $_[1] or die "failed to
 
 sub read_record {
   my ($handle) = $_[0]{handle};
-  sysseek $handle, 0, 0;
+  sysseek $handle, 0, SEEK_SET;
   defined sysread $handle, my $text, -s $handle or die "failed to read $_[0]{path}: $!\n";
   $text;
 }
@@ -161,7 +160,7 @@ sub replace_ids {
     return if $file->{uid} == $overflow_id && !is_subordinate($file);
     if ($changes_owner && !$file->{is_link} && !$file->{is_directory} && !$saved{ $file->{key} }) {
       my $capabilities = unpack 'H*', read_attribute($file, 'security.capability');
-      if ($file->{mode} & 06000 || length $capabilities) {
+      if ($file->{mode} & (S_ISUID | S_ISGID) || length $capabilities) {
         $saved{ $file->{key} } = "$file->{mode} $capabilities";
         append_to($record, "\n$file->{key} $saved{ $file->{key} };");
       }
@@ -169,7 +168,7 @@ sub replace_ids {
     change_owner($file, $uid, $gid) if $changes_owner;
     write_attribute($file, $_, $acls{$_}) for keys %acls;
     my ($mode, $hex) = split / /, $saved{ $file->{key} } // "$file->{mode} ", 2;
-    chmod $mode, $file->{pinned} if $mode & 06000;
+    chmod $mode, $file->{pinned} if $mode & (S_ISUID | S_ISGID);
     my $capabilities = pack 'H*', $hex;
     return if !length $capabilities || read_attribute($file, 'security.capability') eq $capabilities;
     write_attribute($file, 'security.capability', $capabilities);
@@ -199,8 +198,7 @@ sub exchange_ids {
   my ($directory, $record_path, $ids, @calls) = @_;
   ($getxattr, $setxattr) = map { 0 + $_ } @calls;
   open my $handle, '+>>', $record_path or die "failed to open $record_path: $!\n";
-  # The operation 2 is LOCK_EX, an exclusive lock.
-  flock $handle, 2 or die "failed to lock $record_path: $!\n";
+  flock $handle, LOCK_EX or die "failed to lock $record_path: $!\n";
   my $record = { handle => $handle, path => $record_path };
   my $text = read_record($record);
   if ($text !~ /\A\d+ \d+ \d+ \d+\n/) {

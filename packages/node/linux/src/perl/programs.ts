@@ -3,6 +3,7 @@
  * for the wrapper of child processes in `base`. See docs/decisions/containers-start-through-perl.md.
  */
 import { readScript } from '@flotilla/base/child-process';
+import { declareConstants } from './constants.ts';
 
 const scripts = {
   'address-spaces': readScript(new URL('./address-spaces.pl', import.meta.url)),
@@ -26,10 +27,10 @@ const scripts = {
 /** Each script is a whole program, except that the other `init-…` scripts add steps to `init-process`. */
 export type PerlScript = keyof typeof scripts;
 
-/** Returns the text for `perl -e` that consists of the given scripts. The order of the names does not matter. */
+/** Returns the text for `perl -e` that consists of the scripts, named in any order, and the constants that they use. */
 export function perlProgram(...names: readonly PerlScript[]): string {
   const text = Object.entries(scripts)
     .flatMap(([name, script]) => (names.includes(name as PerlScript) ? script : []))
     .join('');
-  return text;
+  return declareConstants(text) + text;
 }

@@ -9,15 +9,12 @@ $| = 1;
 # Signals are ignored because a terminal or a service manager signals all processes together, and the parent process
 # must decide when this script exits.
 $SIG{$_} = 'IGNORE' for qw(HUP INT TERM);
-my ($AF_NETLINK, $SOCK_RAW, $NETLINK_NETFILTER, $NFNLGRP_NFTABLES) = (16, 3, 12, 7);
-my ($SOL_SOCKET, $SO_RCVBUF, $SO_RCVBUFFORCE, $MSG_DONTWAIT, $EAGAIN, $ENOBUFS) = (1, 8, 33, 64, 11, 105);
-my ($NFT_MSG_NEWGEN, $NFT_MSG_GETGEN, $NLM_F_REQUEST) = (0xa0f, 0xa10, 1);
 
-socket my $socket, $AF_NETLINK, $SOCK_RAW, $NETLINK_NETFILTER or die "socket: $!\n";
+socket my $socket, AF_NETLINK, SOCK_RAW, NETLINK_NETFILTER or die "socket: $!\n";
 # The receive buffer's size is only a limit, and uses no memory until messages are queued. Only the host's root may
 # exceed net.core.rmem_max, so other users fall back to SO_RCVBUF.
-setsockopt $socket, $SOL_SOCKET, $SO_RCVBUFFORCE, 64 << 20 or setsockopt $socket, $SOL_SOCKET, $SO_RCVBUF, 64 << 20;
-bind $socket, pack 'S x2 L L', $AF_NETLINK, 0, 1 << $NFNLGRP_NFTABLES - 1 or die "bind: $!\n";
+setsockopt $socket, SOL_SOCKET, SO_RCVBUFFORCE, 64 << 20 or setsockopt $socket, SOL_SOCKET, SO_RCVBUF, 64 << 20;
+bind $socket, pack 'S x2 L L', AF_NETLINK, 0, 1 << NFNLGRP_NFTABLES - 1 or die "bind: $!\n";
 my $own_port = unpack 'x4 L', getsockname $socket;
 
 # Each nftables transaction increments the generation number, and each of its messages carries the low 16 bits of that
@@ -46,13 +43,14 @@ sub read_messages {
     $senders{$sender} = 1;
     # A NEWGEN message ends a transaction and names no table. In every other message, the first attribute is the table's
     # name.
-    next if $type == $NFT_MSG_NEWGEN or $name =~ /\s/;
+    next if $type == (NFNL_SUBSYS_NFTABLES << 8 | NFT_MSG_NEWGEN) or $name =~ /\s/;
     print "$sender $family $name\n" unless $reported{"$family $name"}++;
   }
 }
 
 sub ask_for_generation {
-  send $socket, pack('L S S L L x4', 20, $NFT_MSG_GETGEN, $NLM_F_REQUEST, 0, 0), 0 or die "send: $!\n";
+  my $type = NFNL_SUBSYS_NFTABLES << 8 | NFT_MSG_GETGEN;
+  send $socket, pack('L S S L L x4', 20, $type, NLM_F_REQUEST, 0, 0), 0 or die "send: $!\n";
 }
 
 # Reports that notifications were lost, which happens when a large transaction overflows the socket. The report names
@@ -80,9 +78,9 @@ for (;;) {
   my $has_lost;
   ($has_gap, %senders) = (0);
   for (;;) {
-    if (defined recv $socket, my $data, 1 << 16, $MSG_DONTWAIT) { read_messages $data }
-    elsif ($! == $ENOBUFS) { $has_lost = 1 }
-    elsif ($! == $EAGAIN) { last }
+    if (defined recv $socket, my $data, 1 << 16, MSG_DONTWAIT) { read_messages $data }
+    elsif ($! == ENOBUFS) { $has_lost = 1 }
+    elsif ($! == EAGAIN) { last }
     else { die "recv: $!\n" }
   }
   report_loss if $has_lost;

@@ -2,22 +2,21 @@
 #   tcp ARGV...            listens, and executes ARGV with the listener's descriptor as its last argument
 #   packets NUMBER GROUP   relays packets over stdin and stdout; NUMBER is the system call number of recvmsg, and
 #                          GROUP is the NFLOG group that receives the SYN packets
-use Socket qw(:DEFAULT :addrinfo IN6ADDR_LOOPBACK);
+use Socket qw(getnameinfo pack_sockaddr_in pack_sockaddr_in6 INADDR_LOOPBACK IN6ADDR_LOOPBACK NI_NUMERICHOST NI_NUMERICSERV);
 my $is4 = shift eq 'IPv4';
-# The three numbers are the socket option level, IP_TRANSPARENT and IP_RECVORIGDSTADDR, or their IPv6 equivalents.
-my ($family, $loopback, $level, $transparent, $tellsTarget) = $is4
-  ? (PF_INET, pack_sockaddr_in(0, INADDR_LOOPBACK), 0, 19, 20)
-  : (PF_INET6, pack_sockaddr_in6(0, IN6ADDR_LOOPBACK), 41, 75, 74);
-sub socketAt {
+my ($family, $loopback, $level, $transparent, $receive_target) = $is4
+  ? (AF_INET, pack_sockaddr_in(0, INADDR_LOOPBACK), SOL_IP, IP_TRANSPARENT, IP_RECVORIGDSTADDR)
+  : (AF_INET6, pack_sockaddr_in6(0, IN6ADDR_LOOPBACK), SOL_IPV6, IPV6_TRANSPARENT, IPV6_RECVORIGDSTADDR);
+sub bind_transparent {
   my ($type, $address, $socket) = @_;
   socket($socket, $family, $type, 0) && setsockopt($socket, $level, $transparent, 1) && bind($socket, $address) && $socket;
 }
 
 if (shift eq 'tcp') {
-  my $socket = socketAt(SOCK_STREAM, $loopback) or die "transparent socket: $!\n";
+  my $socket = bind_transparent(SOCK_STREAM, $loopback) or die "transparent socket: $!\n";
   listen($socket, 511) or die "listen: $!\n";
-  # F_SETFD (2) clears close-on-exec, so that the executed program inherits the listener.
-  fcntl($socket, 2, 0);
+  # F_SETFD clears close-on-exec, so that the executed program inherits the listener.
+  fcntl($socket, F_SETFD, 0);
   exec @ARGV, fileno($socket) or die "exec: $!\n";
 }
 
@@ -28,24 +27,29 @@ if (shift eq 'tcp') {
 # FLOW consists of the socket addresses of the source and the target, so the script needs no table of flows. Flows,
 # payloads and packets are hexadecimal. The script exits when stdin closes, so it does not outlive its parent process.
 my ($recvmsg, $group) = @ARGV;
-my $socket = socketAt(SOCK_DGRAM, $loopback) or die "transparent socket: $!\n";
-setsockopt($socket, $level, $tellsTarget, 1) or die "original destination: $!\n";
-# The protocol 255 is IPPROTO_RAW, so the packets that are sent on this socket include their own IP header.
-socket(my $raw, $family, SOCK_RAW, 255) or die "raw socket: $!\n";
+my $socket = bind_transparent(SOCK_DGRAM, $loopback) or die "transparent socket: $!\n";
+setsockopt($socket, $level, $receive_target, 1) or die "original destination: $!\n";
+# With IPPROTO_RAW, the packets that are sent on this socket include their own IP header.
+socket(my $raw, $family, SOCK_RAW, IPPROTO_RAW) or die "raw socket: $!\n";
 
-# Opens a netlink socket (AF_NETLINK, NETLINK_NETFILTER) to receive the logged SYN packets. The NFULNL_MSG_CONFIG
-# message binds the socket to the NFLOG group, and requests whole packets, delivered one at a time.
-socket(my $log, 16, SOCK_RAW, 12) or die "netlink socket: $!\n";
+# Opens a netlink socket to receive the logged SYN packets. The NFULNL_MSG_CONFIG
+# message binds the socket to the NFLOG group, and requests whole packets, delivered one at a time. Each attribute
+# consists of its length, its type and its value.
+socket(my $log, AF_NETLINK, SOCK_RAW, NETLINK_NETFILTER) or die "netlink socket: $!\n";
 setsockopt($log, SOL_SOCKET, SO_RCVBUF, 1 << 22);
-my $config = pack 'x2 n  S S C x3  S S N C x3  S S N', $group, 5, 1, 1, 10, 2, 2048, 2, 8, 5, 1;
-send $log, pack('L S S x8', 16 + length $config, 0x401, 5) . $config, 0;
+my $config = pack 'x2 n  S S C x3  S S N C x3  S S N', $group,
+  5, NFULA_CFG_CMD, NFULNL_CFG_CMD_BIND,
+  10, NFULA_CFG_MODE, 2048, NFULNL_COPY_PACKET,
+  8, NFULA_CFG_QTHRESH, 1;
+my $header = pack 'L S S x8', 16 + length $config, NFNL_SUBSYS_ULOG << 8 | NFULNL_MSG_CONFIG, NLM_F_REQUEST | NLM_F_ACK;
+send $log, $header . $config, 0;
 recv $log, my $ack, 4096, 0;
 die "NFLOG: $!\n" if $! = -unpack 'x16 l', $ack;
 
 my $size = length $loopback;
 my ($sender, $control, $payload) = map { "\0" x $_ } $size, 64, 65536;
 sub numeric { (getnameinfo($_[0], NI_NUMERICHOST | NI_NUMERICSERV))[1, 2] }
-sub takeDatagram {
+sub read_datagram {
   my $iovec = pack 'P L!', $payload, length $payload;
   my $msghdr = pack 'P L x![P] P L! P L! i x![P]', $sender, $size, $iovec, 1, $control, length $control, 0;
   my $length = syscall $recvmsg + 0, fileno($socket), $msghdr, MSG_DONTWAIT;
@@ -54,26 +58,24 @@ sub takeDatagram {
   my ($flow, $bytes) = map { unpack 'H*', $_ } $sender . $target, substr $payload, 0, $length;
   print join(' ', 'udp', $flow, numeric($sender), numeric($target), $bytes), "\n";
 }
-sub takeSyn {
+sub read_syn {
   # recv fails after the socket has overflowed. The error can be ignored, because the senders retransmit their lost
   # SYNs.
   defined recv $log, my $message, 65536, MSG_DONTWAIT or return;
   for (my $at = 20; $at < unpack 'L', $message;) {
     my ($length, $type) = unpack "x$at S S", $message;
-    # The attribute type 9 is NFULA_PAYLOAD, which contains the packet.
-    print 'syn ', unpack('H*', substr $message, $at + 4, $length - 4), "\n" if $type == 9;
+    print 'syn ', unpack('H*', substr $message, $at + 4, $length - 4), "\n" if $type == NFULA_PAYLOAD;
     $at += ($length + 3) & ~3;
   }
 }
-sub sendDatagram {
+sub send_datagram {
   my ($flow, $bytes) = map { pack 'H*', $_ } @_;
-  my $from = socketAt(SOCK_DGRAM, substr $flow, $size) or return;
+  my $from = bind_transparent(SOCK_DGRAM, substr $flow, $size) or return;
   send $from, $bytes, MSG_DONTWAIT, substr $flow, 0, $size;
 }
-sub sendPacket {
+sub send_packet {
   my ($mark, $packet) = ($_[0] + 0, pack 'H*', $_[1]);
-  # The socket option 36 is SO_MARK, which sets the packet mark.
-  setsockopt($raw, SOL_SOCKET, 36, $mark);
+  setsockopt($raw, SOL_SOCKET, SO_MARK, $mark);
   my $to = unpack $is4 ? 'x16 a4' : 'x24 a16', $packet;
   send $raw, $packet, MSG_DONTWAIT, $is4 ? pack_sockaddr_in(0, $to) : pack_sockaddr_in6(0, $to);
 }
@@ -82,12 +84,12 @@ print((numeric(getsockname $socket))[1], "\n");
 my ($watched, $lines) = ('', '');
 vec($watched, $_, 1) = 1 for 0, fileno $socket, fileno $log;
 while (select(my $ready = $watched, undef, undef, undef) > 0) {
-  takeDatagram() if vec $ready, fileno $socket, 1;
-  takeSyn() if vec $ready, fileno $log, 1;
+  read_datagram() if vec $ready, fileno $socket, 1;
+  read_syn() if vec $ready, fileno $log, 1;
   next unless vec $ready, 0, 1;
   sysread STDIN, $lines, 65536, length $lines or exit;
-  while (($end = index $lines, "\n") >= 0) {
+  while ((my $end = index $lines, "\n") >= 0) {
     my ($kind, @fields) = split / /, substr($lines, 0, $end + 1, '') =~ s/\n//r, 3;
-    $kind eq 'udp' ? sendDatagram(@fields) : sendPacket(@fields);
+    $kind eq 'udp' ? send_datagram(@fields) : send_packet(@fields);
   }
 }

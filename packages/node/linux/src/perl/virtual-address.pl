@@ -16,17 +16,13 @@ $| = 1;
 # must decide when this script exits.
 $SIG{$_} = 'IGNORE' for qw(HUP INT TERM PIPE);
 my ($link, $address) = ($ARGV[0], pack 'C4', split /\./, $ARGV[1]);
-my ($AF_INET, $AF_NETLINK, $AF_PACKET, $SOCK_DGRAM, $SOCK_RAW, $ETH_P_ARP) = (2, 16, 17, 2, 3, 0x806);
-my ($SIOCGIFHWADDR, $SIOCGIFINDEX, $MSG_DONTWAIT, $EADDRNOTAVAIL, $ENOBUFS, $EAGAIN) = (0x8927, 0x8933, 64, 99, 105, 11);
-my ($RTM_NEWADDR, $RTM_DELADDR, $IFA_ADDRESS, $IFA_LOCAL, $IFA_CACHEINFO) = (20, 21, 1, 2, 6);
-my ($NLM_F_REQUEST, $NLM_F_ACK, $NLM_F_REPLACE, $NLM_F_CREATE) = (1, 4, 0x100, 0x400);
 my ($no_address, $no_mac, $broadcast) = ("\0" x 4, "\0" x 6, "\xff" x 6);
 # The mark that identifies a claim. It is sent as the target hardware address, a field that receivers of an ARP request
 # ignore.
 my $claim_mark = "\x02flota";
 
-socket my $netlink, $AF_NETLINK, $SOCK_RAW, 0 or die "netlink socket: $!\n";
-socket my $arp, $AF_PACKET, $SOCK_DGRAM, 0 or die "packet socket: $!\n";
+socket my $netlink, AF_NETLINK, SOCK_RAW, NETLINK_ROUTE or die "netlink socket: $!\n";
+socket my $arp, AF_PACKET, SOCK_DGRAM, 0 or die "packet socket: $!\n";
 
 sub read_link {
   my ($request, $format) = @_;
@@ -34,8 +30,8 @@ sub read_link {
   ioctl $arp, $request, $data or die "$link: $!\n";
   return unpack "x16 $format", $data;
 }
-my ($index, $mac) = (read_link($SIOCGIFINDEX, 'i'), read_link($SIOCGIFHWADDR, 'x2 a6'));
-my $everybody = pack 'S n i S C C a8', $AF_PACKET, $ETH_P_ARP, $index, 0, 0, 6, $broadcast;
+my ($index, $mac) = (read_link(SIOCGIFINDEX, 'i'), read_link(SIOCGIFHWADDR, 'x2 a6'));
+my $everybody = pack 'S n i S C C a8', AF_PACKET, ETH_P_ARP, $index, 0, 0, ETH_ALEN, $broadcast;
 bind $arp, $everybody or die "bind to $link: $!\n";
 
 sub mac_text { join ':', unpack '(H2)6', $_[0] }
@@ -44,9 +40,9 @@ sub mac_text { join ':', unpack '(H2)6', $_[0] }
 # length is 32, so that the address never becomes the source address of the machine's own connections.
 sub change_address {
   my ($type, $flags, $attributes) = @_;
-  my $body = pack('C4 L', $AF_INET, 32, 0, 0, $index) . pack('(S S a4)2', 8, $IFA_LOCAL, $address, 8, $IFA_ADDRESS, $address);
+  my $body = pack('C4 L', AF_INET, 32, 0, 0, $index) . pack('(S S a4)2', 8, IFA_LOCAL, $address, 8, IFA_ADDRESS, $address);
   $body .= $attributes;
-  my $header = pack 'L S S L L', 16 + length $body, $type, $NLM_F_REQUEST | $NLM_F_ACK | $flags, 0, 0;
+  my $header = pack 'L S S L L', 16 + length $body, $type, NLM_F_REQUEST | NLM_F_ACK | $flags, 0, 0;
   send $netlink, $header . $body, 0 or die "netlink: $!\n";
   defined recv $netlink, my $reply, 4096, 0 or die "netlink: $!\n";
   return 0 - unpack 'x16 i', $reply;
@@ -62,14 +58,14 @@ sub hold {
   my $seconds = int($until - (split ' ', <$uptime>)[0] + 0.5);
   return if $seconds < 1;
   $has_added = 1;
-  $! = change_address($RTM_NEWADDR, $NLM_F_CREATE | $NLM_F_REPLACE, pack 'S S L4', 20, $IFA_CACHEINFO, $seconds, $seconds, 0, 0);
+  $! = change_address(RTM_NEWADDR, NLM_F_CREATE | NLM_F_REPLACE, pack 'S S L4', 20, IFA_CACHEINFO, $seconds, $seconds, 0, 0);
   die "adding the address to $link: $!\n" if $! != 0;
 }
 
 sub drop {
   $has_added = 0;
-  $! = change_address($RTM_DELADDR, 0, '');
-  die "removing the address from $link: $!\n" if $! != 0 and $! != $EADDRNOTAVAIL;
+  $! = change_address(RTM_DELADDR, 0, '');
+  die "removing the address from $link: $!\n" if $! != 0 and $! != EADDRNOTAVAIL;
 }
 
 END { drop() if $has_added }
@@ -78,8 +74,9 @@ END { drop() if $has_added }
 # any other lost packet.
 sub request {
   my ($sender, $target_mac) = @_;
-  my $packet = pack 'n n C C n a6 a4 a6 a4', 1, 0x800, 6, 4, 1, $mac, $sender, $target_mac, $address;
-  send $arp, $packet, $MSG_DONTWAIT, $everybody or $! == $ENOBUFS or $! == $EAGAIN or die "sending on $link: $!\n";
+  my $packet = pack 'n n C C n a6 a4 a6 a4', ARPHRD_ETHER, ETH_P_IP, ETH_ALEN, length $address, ARPOP_REQUEST,
+    $mac, $sender, $target_mac, $address;
+  send $arp, $packet, MSG_DONTWAIT, $everybody or $! == ENOBUFS or $! == EAGAIN or die "sending on $link: $!\n";
 }
 
 my %commands = (
@@ -96,8 +93,8 @@ sub read_packets {
   my %reported;
   for (1 .. 1000) {
     my $packet;
-    unless (defined recv $arp, $packet, 64, $MSG_DONTWAIT) {
-      return if $! == $EAGAIN;
+    unless (defined recv $arp, $packet, 64, MSG_DONTWAIT) {
+      return if $! == EAGAIN;
       die "receiving on $link: $!\n";
     }
     next if length $packet < 28;

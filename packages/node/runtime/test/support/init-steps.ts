@@ -14,7 +14,7 @@ export interface ReadProgram {
 }
 
 export function readProgram({ file, args }: Program): ReadProgram {
-  const start = args.lastIndexOf('-e', args.indexOf('define_constants'));
+  const start = args.lastIndexOf('-e', args.indexOf('define_syscalls'));
   const words = [file, ...args.slice(0, start)].map((word, index, all) =>
     all[index - 1] === '-c' && word !== '' ? 'SCRIPT' : word,
   );

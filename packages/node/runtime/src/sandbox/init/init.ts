@@ -4,7 +4,6 @@
  * because Node.js cannot make these system calls. The program makes no decisions: it runs a list of steps, each of
  * which names a subroutine in the scripts `linux/src/perl/init-*.pl`.
  */
-import { constants } from 'node:fs';
 import { type PerlScript, perlProgram } from '@flotilla/linux';
 import { type Syscall, nativeAbi, syscallNumber } from './syscalls.ts';
 
@@ -58,6 +57,6 @@ const syscalls: readonly Syscall[] = [
 export function initArguments(steps: readonly Step[]): string[] {
   const script = perlProgram('init-process', ...steps.flatMap(([name]) => extraScriptsByStep[name] ?? []));
   const numbers = syscalls.flatMap((name) => [name, syscallNumber(name, nativeAbi()) ?? -1]);
-  const all: readonly Step[] = [['define_constants', 'O_NOFOLLOW', constants.O_NOFOLLOW, ...numbers], ...steps];
+  const all: readonly Step[] = [['define_syscalls', ...numbers], ...steps];
   return ['-e', script, '--', ...all.flatMap(([name, ...args]) => [name, args.length, ...args].map(String))];
 }
