@@ -56,12 +56,12 @@ export interface Site {
 }
 
 /**
- * Starts a `flotilla up` cluster with an nginx pod on a simulated laptop. The programs at the paths in `hiddenPrograms`
- * are made unavailable on that laptop.
+ * Starts a `flotilla up` cluster with an nginx pod on a simulated laptop. Each shell pattern in `hiddenFiles` names
+ * a file that is made unavailable on that laptop.
  */
-export async function openLaptop(hosts: Hosts, hiddenPrograms: readonly string[] = []): Promise<Site> {
+export async function openLaptop(hosts: Hosts, hiddenFiles: readonly string[] = []): Promise<Site> {
   const host = await hosts.add('laptop', { diskMegabytes });
-  for (const path of hiddenPrograms) await host.sh('mount --bind /dev/null "$1"', path);
+  for (const pattern of hiddenFiles) await host.sh('mount --bind /dev/null $1', pattern);
   await host.sh('mkdir -p "$HOME/project"; cd "$HOME/project"; flotilla up --detach');
   const runningFile = await host.sh('find "$HOME" -name running.json');
   const { kubeconfig, processes } = JSON.parse(readFileSync(host.path(runningFile), 'utf8')) as RunningCluster;

@@ -29,10 +29,14 @@ const imageBytes = 1e9;
 const ports = { forwarded: 7082, outside: 7083 };
 
 /**
- * Maps each egress provider, which carries the pods' outbound traffic, to the programs that must be missing for
- * `flotilla up` to choose that provider.
+ * Maps each egress provider, which carries the pods' outbound traffic, to shell patterns for the files that must be
+ * missing for `flotilla up` to choose that provider. Only the built-in proxy needs Perl's module `Socket`.
  */
-const providers = { slirp4netns: [], pasta: ['slirp4netns'], 'the built-in proxy': ['slirp4netns', 'pasta'] } as const;
+const providers = {
+  slirp4netns: [],
+  pasta: ['/usr/bin/slirp4netns', '/usr/lib/*/perl-base/Socket.pm'],
+  'the built-in proxy': ['/usr/bin/slirp4netns'],
+} as const;
 
 interface Context extends BenchmarkContext {
   readonly samples: Samples;
@@ -171,8 +175,7 @@ async function measureAllEgress(context: Context): Promise<void> {
   for (const [provider, hidden] of isChosen('SITES', 'laptop') ? Object.entries(providers) : []) {
     await withScope(async (scope) => {
       const hosts = await openHosts(scope);
-      const paths = hidden.map((program) => `/usr/bin/${program}`);
-      const site = await openLaptop(hosts, paths);
+      const site = await openLaptop(hosts, hidden);
       // Check that the intended egress provider is in use. `flotilla up` falls back to the next provider if one does
       // not work, and the results would then carry the wrong name.
       const running = await site.host.sh('cat /proc/[0-9]*/comm 2>/dev/null || true');

@@ -36,7 +36,7 @@ t.test(
     echo $boot >random/boot_id; echo 32768 | tee pid_max >threads-max
     echo 1 >apparmor_restrict_unprivileged_userns
     mount --bind /bin/false /usr/bin/unshare
-    for tool in $(which newuidmap slirp4netns pasta); do mount --bind /dev/null $tool; done
+    for tool in $(which newuidmap slirp4netns); do mount --bind /dev/null $tool; done
     exec setpriv --reuid 4321 --regid 4321 --clear-groups "$@"`;
     const { code, stdout, stderr } = await runCommand(
       'unshare',

@@ -178,8 +178,8 @@ const untried: Finding = { found: 'installed, but not tried' };
 async function networkFindings(namespaces: OwnedNamespaces | undefined): Promise<Record<string, Finding>> {
   const nft = await nftables(namespaces);
   // Try egress only if nftables works. Egress needs nftables rules, so otherwise the failure would be wrongly blamed on
-  // pasta or slirp4netns.
-  return { nft, 'pasta or slirp4netns': await egress(nft.lack ? undefined : namespaces) };
+  // slirp4netns.
+  return { nft, slirp4netns: await slirp4netns(nft.lack ? undefined : namespaces) };
 }
 
 async function nftables(namespaces: OwnedNamespaces | undefined): Promise<Finding> {
@@ -194,26 +194,23 @@ async function nftables(namespaces: OwnedNamespaces | undefined): Promise<Findin
   }
 }
 
-async function egress(namespaces: OwnedNamespaces | undefined): Promise<Finding> {
+async function slirp4netns(namespaces: OwnedNamespaces | undefined): Promise<Finding> {
   const cost = "Egress goes through a built-in proxy, so pods can't ping hosts outside the cluster.";
-  const candidates = (['slirp4netns', 'pasta'] as const).filter(isInstalled);
-  if (candidates.length === 0) return findingOfLack('neither is installed', cost, [install('slirp4netns')]);
+  if (!isInstalled('slirp4netns')) return findingOfLack('not installed', cost, [install('slirp4netns')]);
   if (!namespaces) return untried;
   try {
     const running = await startEgress({
       gateway: toEgressGateway(namespaces),
       clusterRanges: [],
-      candidates,
+      candidates: ['slirp4netns'],
       clock: systemClock,
       logger: silentLogger,
     });
     await running.close();
-    return { found: `${running.provider} starts` };
+    return { found: 'it starts' };
   } catch (error) {
-    const remedy = candidates.includes('slirp4netns')
-      ? 'sudo modprobe tun; sudo chmod 666 /dev/net/tun'
-      : install('slirp4netns');
-    return findingOfLack(`neither starts (${errorMessageOf(error)})`, cost, [remedy]);
+    const remedy = 'sudo modprobe tun; sudo chmod 666 /dev/net/tun';
+    return findingOfLack(`it does not start (${errorMessageOf(error)})`, cost, [remedy]);
   }
 }
 

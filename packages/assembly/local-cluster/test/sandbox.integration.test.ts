@@ -141,7 +141,7 @@ void t.test(
         limitation: shared?.clusterNetwork?.limitation,
       };
     };
-    for (const program of ['slirp4netns', 'pasta']) hideProgram(t, program);
+    hideProgram(t, 'slirp4netns');
     const first = await start();
     t.equal(
       first.limitation,
@@ -185,18 +185,18 @@ void t.test(
     t.strictSame(findings, {
       'user namespaces': { found: 'a trial pod ran' },
       nft: { found: 'rules can be loaded' },
-      'pasta or slirp4netns': { found: 'slirp4netns starts' },
+      slirp4netns: { found: 'it starts' },
       ports: { found: 'those of `--config local` are free' },
       proxy: { found: 'none is used' },
     });
-    for (const program of ['slirp4netns', 'pasta']) standIn(t, program, 'echo broken >&2; exit 1');
+    standIn(t, 'slirp4netns', 'echo broken >&2; exit 1');
     t.match((await diagnoseMachine({})).findings, {
-      'pasta or slirp4netns': lack(/^neither starts \(/, noPing, 'sudo modprobe tun; sudo chmod 666 /dev/net/tun'),
+      slirp4netns: lack(/^it does not start \(/, noPing, 'sudo modprobe tun; sudo chmod 666 /dev/net/tun'),
     });
     standIn(t, 'nft', 'echo broken >&2; exit 1');
     t.match((await diagnoseMachine({})).findings, {
       nft: lack(/broken/, noNft, 'sudo modprobe -a nf_tables nft_chain_nat'),
-      'pasta or slirp4netns': { found: 'installed, but not tried' },
+      slirp4netns: { found: 'installed, but not tried' },
     });
   },
 );
@@ -214,7 +214,7 @@ void t.test(
     t.match(findings, {
       'user namespaces': lack(/denied/, noImages, /\w/),
       nft: { found: 'installed, but not tried' },
-      'pasta or slirp4netns': { found: 'installed, but not tried' },
+      slirp4netns: { found: 'installed, but not tried' },
     });
     t.strictSame(
       findings['ports below 1024'],
@@ -233,7 +233,7 @@ void t.test(
       /^SANDBOX_UNAVAILABLE: a trial pod did not start/,
     );
     setFirstPort('80');
-    for (const program of ['apt-get', 'dnf', 'zypper', 'pacman', 'apk', 'nft', 'slirp4netns', 'pasta', 'newuidmap'])
+    for (const program of ['apt-get', 'dnf', 'zypper', 'pacman', 'apk', 'nft', 'slirp4netns', 'newuidmap'])
       hideProgram(t, program);
     for (const [manager, install, uidmap] of [
       ['none', '# install', 'uidmap'],
@@ -246,7 +246,7 @@ void t.test(
       standIn(t, manager, '');
       t.hasStrict((await diagnoseMachine({})).findings, {
         nft: lack('not installed', noNft, `${install} nftables`),
-        'pasta or slirp4netns': lack('neither is installed', noPing, `${install} slirp4netns`),
+        slirp4netns: lack('not installed', noPing, `${install} slirp4netns`),
         'ports below 1024': { found: 'you may listen on 80 and 443' },
         'subordinate ids': lack(
           'newuidmap is not installed',

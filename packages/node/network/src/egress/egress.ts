@@ -1,8 +1,7 @@
 /**
  * Provides egress for the pods of a local cluster: they can reach everything that the machine can reach, except its
- * loopback addresses. IPv4 goes through slirp4netns or pasta if one of them is installed and works, and through the
- * built-in proxy otherwise. IPv6 always goes through the built-in proxy. A provider that exits is restarted. See
- * docs/decisions/egress.md.
+ * loopback addresses. IPv4 goes through the first provider that works: slirp4netns, the built-in proxy, or pasta. IPv6
+ * always goes through the built-in proxy. A provider that exits is restarted. See docs/decisions/egress.md.
  */
 import {
   type IpFamily,
@@ -25,7 +24,7 @@ import {
 } from './provider.ts';
 import { startPasta, startSlirp } from './tap-helpers.ts';
 
-const providers = { slirp4netns: startSlirp, pasta: startPasta, 'built-in': startBuiltInProxy } as const;
+const providers = { slirp4netns: startSlirp, 'built-in': startBuiltInProxy, pasta: startPasta } as const;
 
 export type EgressProviderName = keyof typeof providers;
 
@@ -52,10 +51,10 @@ const neverForwarded = ['0.0.0.0/8', '127.0.0.0/8', '224.0.0.0/4', '255.255.255.
 
 /**
  * Starts egress with the first provider that works on this machine.
- * @throws OperatingError `EGRESS_FAILED` if none works; the message is the error of the last provider tried
+ * @throws OperatingError `EGRESS_FAILED` if none works; the message gives the reason for each provider
  */
 export async function startEgress(options: EgressOptions): Promise<Egress> {
-  const { clusterRanges, candidates = ['slirp4netns', 'pasta', 'built-in'], limits = defaultEgressLimits() } = options;
+  const { clusterRanges, candidates = ['slirp4netns', 'built-in', 'pasta'], limits = defaultEgressLimits() } = options;
   const group = createTaskGroup();
   const start = async (family: IpFamily, names: readonly EgressProviderName[]): Promise<EgressProviderName> => {
     const internal = [...clusterRanges, ...neverForwarded].filter((range) => ipFamilyOf(range) === family);
@@ -78,15 +77,17 @@ async function startFirstUsable(
   context: ProviderContext,
 ): Promise<{ readonly name: EgressProviderName; readonly running: RunningProvider }> {
   let cause: unknown;
+  const reasons: string[] = [];
   for (const name of names) {
     try {
       return { name, running: await providers[name](context) };
     } catch (error) {
       cause = error;
+      reasons.push(names.length > 1 ? `${name}: ${errorMessageOf(error)}` : errorMessageOf(error));
       context.logger.info('egress provider is not usable', { provider: name, reason: errorMessageOf(error) });
     }
   }
-  throw new OperatingError('EGRESS_FAILED', errorMessageOf(cause), { cause });
+  throw new OperatingError('EGRESS_FAILED', reasons.join('; '), { cause });
 }
 
 async function keepRunning(

@@ -55,7 +55,7 @@ const readyPasta =
   'echo "$@" > /run/arguments; for a; do case $a in --pid=*) echo 1 > "${a#--pid=}";; esac; done; exec sleep 1000';
 
 t.test(
-  'startEgress tries slirp4netns, pasta and the built-in proxy in turn, and fails with the last error if none of them starts',
+  'startEgress tries slirp4netns, the built-in proxy and pasta in turn, and reports each reason if none of them starts',
   options,
   async (t) => {
     const bench = createIdleGateway();
@@ -63,11 +63,16 @@ t.test(
     hideProgram(t, 'slirp4netns');
     standIn(t, 'pasta', readyPasta);
     standIn(t, 'perl', 'echo "raw socket: not permitted" >&2; exit 1');
-    await t.rejects(startEgress(bench), { code: 'EGRESS_FAILED', message: 'raw socket: not permitted', cause: Error });
+    await t.rejects(startEgress(bench), {
+      code: 'EGRESS_FAILED',
+      message:
+        'slirp4netns: it is not installed; built-in: raw socket: not permitted; pasta: the machine has no IPv4 address',
+      cause: Error,
+    });
     t.strictSame(bench.logger.lines, [
       unusable('slirp4netns', 'it is not installed'),
-      unusable('pasta', 'the machine has no IPv4 address'),
       unusable('built-in', 'raw socket: not permitted'),
+      unusable('pasta', 'the machine has no IPv4 address'),
     ]);
     t.strictSame(listChildProcesses(process.pid), before);
   },
