@@ -106,6 +106,7 @@ export {
 } from './net/limit-connections.ts';
 export { type ResolverSettings, formatResolverFile, parseResolverFile } from './net/resolv-conf.ts';
 export { isForbiddenTarget, isLoopbackAddress } from './net/special-addresses.ts';
+export { emitFromSharedBuffer } from './net/shared-read-buffer.ts';
 export { countSpentBytes } from './net/spent-buffers.ts';
 export { type Warn, limitedWarnings } from './observability/limited-warnings.ts';
 export {

@@ -1,4 +1,5 @@
 /** Tests `joinSockets`, which proxies data between two TCP connections, when one connection closes or is reset. */
+import { spawnSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { type AddressInfo, type Server, type Socket, connect, createServer } from 'node:net';
@@ -6,6 +7,7 @@ import { buffer } from 'node:stream/consumers';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { countSpentBytes, joinSockets } from '@flotilla/base';
 import t, { type Test } from 'tap';
+import { hideReadInternals } from './support/socket-internals.ts';
 
 async function portOf(test: Test, server: Server): Promise<number> {
   server.listen(0, '127.0.0.1');
@@ -88,6 +90,17 @@ t.test('joinSockets forwards plain TCP without allocating a Buffer for each read
   t.equal(allocated, 0, 'this version of Node still has the internal fields of `onread`');
 });
 
+t.test('joinSockets falls back to ordinary reads if Node lacks the internal fields', async (t) => {
+  const { client, front, back, server } = await openRelay(t);
+  joinSockets(hideReadInternals(front), hideReadInternals(back));
+  let emittedBytes = 0;
+  front.on('data', ({ length }: Buffer) => (emittedBytes += length));
+  const sent = randomBytes(1 << 20);
+  server.pipe(server);
+  t.ok((await buffer(client.end(sent))).equals(sent));
+  t.equal(emittedBytes, sent.length);
+});
+
 t.test(
   'joinSockets forwards data and an EOF that a socket had already received before joinSockets was called',
   async (t) => {
@@ -133,3 +146,11 @@ t.test(
     t.end();
   },
 );
+
+t.test('countSpentBytes does not fail if V8 ignores the flag that exposes its collector', async (t) => {
+  const program = `require('node:v8').setFlagsFromString = () => {};
+    import(process.argv[1]).then(({ countSpentBytes }) => countSpentBytes(8 << 20));`;
+  const { href } = new URL('../dist/net/spent-buffers.js', import.meta.url);
+  const { status, stderr } = spawnSync(process.execPath, ['-e', program, href], { encoding: 'utf8' });
+  t.equal(status, 0, stderr);
+});

@@ -27,10 +27,11 @@ export function countSpentBytes(bytes: number): void {
   collect({ type: 'minor' });
 }
 
+/** Returns V8's `gc`. If V8 does not expose it, returns a function that leaves the Buffers to V8's own collections. */
 function exposeCollector(): Collect {
   setFlagsFromString('--expose-gc');
-  const exposed = runInNewContext('gc') as Collect;
+  const exposed = runInNewContext('globalThis.gc') as Collect | undefined;
   // Restore the flag, because V8 rejects the code cache of modules while its flags differ from those at startup.
   setFlagsFromString('--no-expose-gc');
-  return exposed;
+  return exposed ?? (() => undefined);
 }

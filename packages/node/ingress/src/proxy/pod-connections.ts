@@ -1,7 +1,7 @@
 /** Opens the ingress controller's connections to pods, and keeps them for further requests. */
-import { Agent, type ClientRequest } from 'node:http';
-import { type OnReadOpts, Socket, type SocketConstructorOpts } from 'node:net';
-import type { Clock, Dial, DialTarget } from '@flotilla/base';
+import { Agent, ClientRequest } from 'node:http';
+import type { Socket } from 'node:net';
+import { type Clock, type Dial, type DialTarget, emitFromSharedBuffer } from '@flotilla/base';
 
 /** A backend endpoint, together with the function that connects to it on behalf of its Ingress. */
 export interface ProxyTarget extends DialTarget {
@@ -44,17 +44,41 @@ const maxIdleConnections = 256;
  */
 const probeAfterMs = 1_000;
 
-export function createPodAgents(clock: Clock): PodAgents {
+export function createPodAgents(
+  clock: Clock,
+  { hasAgentInternals = 'addRequest' in Agent.prototype && 'onSocket' in ClientRequest.prototype } = {},
+): PodAgents {
   const readBuffer = Buffer.allocUnsafeSlow(readBufferBytes);
   const dial = ({ dial, host, port }: ProxyTarget): Promise<Socket> => {
     const over = new AbortController();
     const timer = clock.after(connectTimeoutMs, () => over.abort(), { unref: true });
     return dial({ host, port: Number(port) }, { signal: over.signal }).finally(() => timer.cancel());
   };
-  return {
-    requests: createAgent(async (target) => readInto(readBuffer, await dial(target)), maxIdleConnections),
-    upgrades: createAgent(dial, 0),
+  const dialForRequests: Connect = async (target) => {
+    const socket = await dial(target);
+    // All connections can share one buffer, because Node's HTTP parser copies what it keeps before its listener returns.
+    emitFromSharedBuffer(socket, readBuffer);
+    // Without a second listener, no request is in progress and the pod has sent unsolicited bytes. Close the connection,
+    // so that they cannot be mistaken for the response to the next client's request.
+    return socket.on('data', () => {
+      if (socket.listenerCount('data') === 1) socket.destroy();
+    });
   };
+  const createAgent = hasAgentInternals ? createLeanAgent : createStandardAgent;
+  return { requests: createAgent(dialForRequests, maxIdleConnections), upgrades: createAgent(dial, 0) };
+}
+
+type Connect = (target: ProxyTarget) => Promise<Socket>;
+
+const poolKeyOf = ({ pool, host, port }: ProxyTarget): string => `${pool} ${host}:${port}`;
+
+function createStandardAgent(connect: Connect, maxIdle: number): Agent {
+  return Object.assign(new Agent({ keepAlive: maxIdle > 0, maxFreeSockets: maxIdle }), {
+    getName: poolKeyOf,
+    createConnection(target: ProxyTarget, done: (error: unknown, socket?: Socket) => void): void {
+      connect(target).then((socket) => done(null, socket.setKeepAlive(true, probeAfterMs)), done);
+    },
+  });
 }
 
 /**
@@ -64,10 +88,10 @@ export function createPodAgents(clock: Clock): PodAgents {
 type WaitingRequest = ClientRequest & { onSocket(socket: Socket | undefined, error: unknown): void };
 
 /**
- * Returns an HTTP agent that keeps up to `maxIdle` idle connections for each target. It replaces the pooling of Node's
- * built-in agent, whose bookkeeping takes a sixth of the time spent on a request.
+ * Returns an HTTP agent that keeps up to `maxIdle` idle connections for each target. It avoids the bookkeeping of Node's
+ * own agent, which takes a sixth of a request's CPU time, but relies on the undocumented `addRequest` and `onSocket`.
  */
-function createAgent(connect: (target: ProxyTarget) => Promise<Socket>, maxIdle: number): Agent {
+function createLeanAgent(connect: Connect, maxIdle: number): Agent {
   /**
    * The idle connections, keyed by pool name and endpoint address. The most recently used connection is last in each
    * list.
@@ -95,7 +119,7 @@ function createAgent(connect: (target: ProxyTarget) => Promise<Socket>, maxIdle:
 
   return Object.assign(new Agent({ keepAlive: true }), {
     addRequest(request: WaitingRequest, target: ProxyTarget): void {
-      const key = `${target.pool} ${target.host}:${target.port}`;
+      const key = poolKeyOf(target);
       const kept = idle.get(key) ?? [];
       for (let socket = kept.pop(); socket; socket = kept.pop()) {
         if (!socket.writable) continue;
@@ -112,28 +136,4 @@ function createAgent(connect: (target: ProxyTarget) => Promise<Socket>, maxIdle:
       for (const socket of [...idle.values()].flat()) socket.destroy();
     },
   });
-}
-
-/**
- * Moves a connection to a new socket that reads into `buffer`. A plain socket allocates 64 KiB for each read, which halves the speed of a
- * download. All connections can share one buffer, because Node's HTTP parser copies what it keeps before its `data` listener returns.
- *
- * Node accepts the `onread` option only when a socket is created, but `dialed` may have been opened by another process.
- * So its underlying handle is moved to a new socket.
- */
-function readInto(buffer: Buffer, dialed: Socket): Socket {
-  const { _handle: handle } = dialed as Socket & { readonly _handle: object | null };
-  if (!handle) throw new Error('the connection was closed');
-  Object.assign(dialed, { _handle: null }).destroy();
-  const onread: OnReadOpts = {
-    buffer,
-    callback(length) {
-      // If there is no `data` listener, no request is in progress and the pod has sent unsolicited bytes. Close the
-      // connection, so that they cannot be mistaken for the response to the next client's request.
-      if (!socket.emit('data', buffer.subarray(0, length))) socket.destroy();
-      return true;
-    },
-  };
-  const socket = new Socket({ handle, onread } as SocketConstructorOpts);
-  return socket;
 }
