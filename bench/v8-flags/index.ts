@@ -22,11 +22,11 @@ const experiments: Readonly<Record<string, { readonly workload: Workload; readon
   'large puts': { workload: puts({ count: 500, valueBytes: 100_000 }), flags: ['heap-growing'] },
   rollout: {
     workload: controlPlaneRollout,
-    flags: ['invocation|max-inlined', 'maglev-destroy', 'heap-growing', 'semi-space-growth'],
+    flags: ['maglev-destroy', 'heap-growing', 'semi-space-growth'],
   },
   kubelet: {
     workload: kubeletBurst,
-    flags: ['optimize-for-size', 'semi-space-growth', 'soft-trigger', 'turbo-inlining'],
+    flags: ['optimize-for-size', 'semi-space-growth', 'soft-trigger'],
   },
 };
 

@@ -1,6 +1,6 @@
 /**
  * Tunes V8 for each kind of daemon process: how early V8 optimizes code, and how often it runs a full garbage
- * collection. A flag is kept only while `bench/v8-flags` shows that it helps. See
+ * collection. A flag is kept only if it gains 10 % in a repeated measurement, or if it bounds memory. See
  * docs/decisions/which-v8-flags-we-set.md.
  *
  * **Timing.** Node ships its built-in modules precompiled, and V8 rejects code that was compiled with other flags. A
@@ -49,11 +49,6 @@ function setFlags(...flags: readonly string[]): void {
 }
 
 /**
- * Flags that make Maglev compile a function after 200 calls, if its types have been stable for 50 calls. V8's defaults
- * are 400 and 500.
- */
-const earlyMaglev = ['--invocation-count-for-maglev=200', '--minimum-invocations-after-ic-update=50'];
-/**
  * Flags that make TurboFan optimize earlier on Node 20, which counts executed bytes of bytecode instead of calls. V8's
  * default budget is 67584.
  */
@@ -76,33 +71,23 @@ const compilerNiceness = 10;
 /** Applies the V8 settings shared by all processes that serve requests. */
 function tuneForLatency(): void {
   if (v8Major < 12) setFlags(...earlyTurbofan);
-  if (lowerCompilers()) setFlags('--no-parallel-scavenge');
+  if (lowerV8ThreadPriority()) setFlags('--no-parallel-scavenge');
 }
 
-/**
- * Tunes V8 for an API server or a controller manager. These run thousands of different functions, so in a burst of a
- * few thousand pods TurboFan would cost more than it saves. TurboFan is therefore delayed and inlines only a quarter as
- * much; Maglev's code runs in the meantime.
- */
+/** Tunes V8 for an API server, a controller manager or an ingress controller. */
 export function tuneForServer(): void {
-  const frugalTurbofan = [
-    '--invocation-count-for-turbofan=10000',
-    '--max-inlined-bytecode-size=100',
-    '--max-inlined-bytecode-size-cumulative=200',
-  ];
   tuneForLatency();
-  if (hasMaglev) setFlags(...earlyMaglev, ...frugalTurbofan, freesJobsAtOnce);
+  if (hasMaglev) setFlags(freesJobsAtOnce);
   sizeHeapByLiveData();
 }
 
 /**
  * Tunes V8 for a scheduler. It makes the optimizing compiler TurboFan start later than usual, because a scheduler's
- * work comes in bursts. Inlining keeps its defaults, because the loops over all nodes benefit from it.
+ * work comes in bursts.
  */
 export function tuneForScheduler(): void {
-  tuneForLatency();
-  if (hasMaglev) setFlags(...earlyMaglev, '--invocation-count-for-turbofan=20000', freesJobsAtOnce);
-  sizeHeapByLiveData();
+  tuneForServer();
+  if (hasMaglev) setFlags('--invocation-count-for-turbofan=20000');
 }
 
 /**
@@ -193,13 +178,9 @@ function youngGeneration(): { readonly used: number; readonly capacity: number }
  * By default, a burst of pod starts grows the young generation to 32 MiB, and at least 8 MiB of garbage accumulates in
  * the old generation before V8 collects it. With these flags the young generation keeps its size, and the old
  * generation is collected at a quarter of that amount.
- *
- * Inlining is disabled because the optimizing compiler needs megabytes for a function with inlined calls, and the C
- * library keeps that memory for each compiler thread.
  */
 export function tuneForKubelet(): void {
-  const collecting = ['--optimize-for-size', '--semi-space-growth-factor=1', '--incremental-marking-soft-trigger=25'];
-  setFlags(...collecting, '--no-turbo-inlining');
+  setFlags('--optimize-for-size', '--semi-space-growth-factor=1', '--incremental-marking-soft-trigger=25');
 }
 
 /**
@@ -254,7 +235,7 @@ export function sizedEnvironment(kind: string, env: NodeJS.ProcessEnv): NodeJS.P
  * process ID. Returns false if the threads cannot be identified by name (before Node 24), or if the system denies the
  * change.
  */
-function lowerCompilers(): boolean {
+function lowerV8ThreadPriority(): boolean {
   const tasks = '/proc/self/task';
   try {
     const isCompiler = (id: string): boolean => readFileSync(`${tasks}/${id}/comm`, 'latin1') === 'V8Worker\n';
