@@ -1,6 +1,7 @@
 /**
  * Flotilla's own lint rules, as an oxlint plugin. They reject assertions that cannot fail, tests that silently do not
- * run in CI, code that reads input without a size limit, and removals that could cross a mount point.
+ * run in CI, code that reads input without a size limit, removals that could cross a mount point, and labels and
+ * annotations that are not declared.
  */
 
 const isString = (node) => node.type === 'TemplateLiteral' || typeof node.value === 'string';
@@ -252,6 +253,24 @@ const recursiveRemovals = {
   },
 };
 
+/** The rule `declared-key`. An API version such as `compose.flotilla.dev/v1alpha1` needs no declaration. */
+const undeclaredKeys = {
+  create(context) {
+    const message = 'Use the constant for this name, or declare it as api/src/metadata-keys.ts describes.';
+    const isDeclaration = ({ type, typeAnnotation }) =>
+      type === 'TSSatisfiesExpression' && /^(Annotation|Label|QualifiedName)$/.test(lastName(typeAnnotation.typeName));
+    const check = (node, text) => {
+      if (/flotilla\.dev\/(?!v\d)/.test(text)) context.report({ node, message });
+    };
+    return {
+      Literal(node) {
+        if (!isDeclaration(node.parent)) check(node, String(node.value));
+      },
+      TemplateLiteral: (node) => check(node, node.quasis.map(({ value }) => value.cooked).join('_')),
+    };
+  },
+};
+
 export default {
   meta: { name: 'flotilla' },
   rules: {
@@ -263,6 +282,7 @@ export default {
     'no-empty-pattern': callRule('This matches any string or array. Use /^$/ or t.strictSame.', emptyPatterns),
     'no-hidden-scenario': hiddenScenarios,
     'no-recursive-removal': recursiveRemovals,
+    'declared-key': undeclaredKeys,
     'finite-limit': infiniteLimits,
     'bounded-decompression': callRule(
       'Pass maxOutputLength. For a stream, disable this rule with a comment that says what bounds the output.',

@@ -92,6 +92,27 @@ t.test(
   },
 );
 
+t.test('the lint rule declared-key allows a name under flotilla.dev only in its declaration', async (t) => {
+  const undeclared = [
+    "const key = 'flotilla.dev/a';",
+    "const key = 'flotilla.dev/a' satisfies string;",
+    "const labels = { 'compose.flotilla.dev/volume': '' };",
+    "list({ labelSelector: 'app,flotilla.dev/a=b' });",
+    'const key = `flotilla.dev/${name}` satisfies Label<Facts>;',
+  ];
+  const programs = [
+    ...undeclared,
+    "const key = 'flotilla.dev/a' satisfies Annotation<{ on: 'Pod' }>;",
+    "const taint = 'flotilla.dev/a' satisfies QualifiedName;",
+    "const apiVersion = 'compose.flotilla.dev/v1alpha1';",
+  ];
+  const found = findRefused('declared-key', programs);
+  t.strictSame(
+    programs.filter((_, index) => found.has(index)),
+    undeclared,
+  );
+});
+
 t.test('the lint rule no-recursive-removal reports recursive removals by Node and by other programs', async (t) => {
   const recursive = [
     'rmSync(path, { recursive: true });',

@@ -2,6 +2,7 @@
 import { fileURLToPath } from 'node:url';
 import { commandsPage, componentsPage } from './commands.ts';
 import { clusterConfigPage, componentConfigsPage, machineConfigPage } from './configs.ts';
+import { metadataKeysPage } from './metadata-keys.ts';
 
 export const referenceDirectory = fileURLToPath(new URL('../../docs/reference/', import.meta.url));
 
@@ -12,6 +13,7 @@ export async function generatePages(): Promise<Readonly<Record<string, string>>>
     'commands.md': commandsPage(),
     'component-configs.md': componentConfigsPage(),
     'components.md': await componentsPage(),
+    'labels-and-annotations.md': metadataKeysPage(),
     'machine-config.md': machineConfigPage(),
   };
 }

@@ -4,7 +4,15 @@
  */
 import { until } from '@flotilla/base/test/support/until';
 import type { Test } from 'tap';
-import { configMaps, namespaces, persistentVolumeClaims, roleBindings, roles, serviceAccounts } from '@flotilla/api';
+import {
+  configMaps,
+  namespaces,
+  persistentVolumeClaims,
+  roleBindings,
+  roles,
+  serviceAccounts,
+  serviceLabel,
+} from '@flotilla/api';
 import { createApiClient, loadKubeconfig } from '@flotilla/api-client';
 import {
   type Phase,
@@ -12,7 +20,6 @@ import {
   type StackServiceSpec,
   type Task,
   enableCompose,
-  serviceLabel,
   stackServices,
 } from '@flotilla/compose';
 import { skipWithout } from '../../support/programs.ts';

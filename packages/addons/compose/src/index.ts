@@ -2,6 +2,6 @@
 export { enableCompose } from './controller/installation.ts';
 export { type Manifests, buildManifests } from './plan/manifests.ts';
 export { findSpecProblems } from './plan/problems.ts';
-export { toObjectName, serviceLabel } from './stack-service/names.ts';
+export { toObjectName } from './stack-service/names.ts';
 export { stackServices } from './stack-service/stack-service.ts';
 export type * from './stack-service/stack-service.ts';

@@ -2,7 +2,7 @@
  * Creates and deletes the namespace in which `flotilla chaos` writes. The namespace also acts as a lock, because two
  * concurrent runs could make the store lose its quorum.
  */
-import { namespaces } from '@flotilla/api';
+import { type Annotation, namespaces } from '@flotilla/api';
 import { type ApiClient, isAlreadyExists, isConflict, isNotFound, unlessNotFound } from '@flotilla/api-client';
 import { OperatingError, errorMessageOf, sleep, systemClock } from '@flotilla/base';
 import { processIdentity } from '@flotilla/cluster';
@@ -12,7 +12,12 @@ export const chaosNamespace = 'flotilla-chaos';
  * The annotation that records which process created the namespace. Its value is that process's `processIdentity`, which
  * begins with the PID.
  */
-const ownerAnnotation = 'flotilla.dev/chaos-process';
+const ownerAnnotation = 'flotilla.dev/chaos-process' satisfies Annotation<{
+  on: 'Namespace';
+  value: 'text';
+  writer: 'administrator';
+  isPublic: false;
+}>;
 const pollMs = 200;
 
 /**

@@ -10,9 +10,10 @@ import {
   customResourceDefinitions,
   definitionSource,
   pods,
+  serviceLabel,
 } from '@flotilla/api';
 import { createMemoryServer } from '@flotilla/api-client';
-import { type StackService, serviceLabel, stackServices } from '@flotilla/compose';
+import { type StackService, stackServices } from '@flotilla/compose';
 import { stackServiceDefinition } from '@flotilla/compose/controller';
 import type { Test } from 'tap';
 import { WebSocketServer } from 'ws';

@@ -2,6 +2,7 @@
  * Defines the ConfigMap that records which add-ons are enabled in a cluster. Every component that implements part of an
  * add-on obeys this ConfigMap.
  */
+import type { QualifiedName } from './metadata-keys.ts';
 import type { ConfigMap } from './object.ts';
 
 /**
@@ -11,7 +12,7 @@ import type { ConfigMap } from './object.ts';
 export const addonSettings = { namespace: 'kube-system', name: 'flotilla-addons' } as const;
 
 /** The `spec.controller` value of the IngressClasses that the `ingress` add-on serves. */
-export const ingressControllerName = 'flotilla.dev/ingress-controller';
+export const ingressControllerName = 'flotilla.dev/ingress-controller' satisfies QualifiedName;
 
 export interface AddonSwitch {
   readonly name: string;

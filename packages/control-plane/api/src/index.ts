@@ -413,3 +413,14 @@ export {
 } from './docker/options.ts';
 export { sharedVolumeLabel } from './volume/local-provisioner.ts';
 export { isExtended } from './validation/resource-names.ts';
+export {
+  type Annotation,
+  type Label,
+  type QualifiedName,
+  fencedRenewalAnnotation,
+  hubLabel,
+  networkReport,
+  nodeReport,
+  serviceLabel,
+  starvationAnnotation,
+} from './metadata-keys.ts';

@@ -2,13 +2,14 @@
  * Derives the URLs of Services and Ingresses from their status. The functions are pure and the file imports only types,
  * so it can run in a browser.
  */
+import type { QualifiedName } from './metadata-keys.ts';
 import type { Ingress, Service, ServicePort } from './object.ts';
 
 /**
  * The condition that a local cluster sets on a Service that it exposes on the local machine. The message lists the
  * Service's URLs, separated by spaces.
  */
-export const servedCondition = 'flotilla.dev/Served';
+export const servedCondition = 'flotilla.dev/Served' satisfies QualifiedName;
 /** The Kubernetes condition type that reports LoadBalancer ports which cannot be served. */
 export const portsErrorCondition = 'LoadBalancerPortsError';
 

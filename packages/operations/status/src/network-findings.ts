@@ -1,19 +1,10 @@
 /** Derives findings about the pod network from the results of the kubelets' network probes. */
-import { type Finding, type Node, internalAddressOf, isReady, probeAddressIn } from '@flotilla/api';
+import { type Finding, type Node, internalAddressOf, isReady, networkReport, probeAddressIn } from '@flotilla/api';
 import type { ProbeFailure } from '@flotilla/network';
 import type { CheckContext } from './checks.ts';
 import { type ApiAddresses, type NodeSurvey, type SurveyedNode, hasOwnKubelet } from './survey-nodes.ts';
 
 type ClusterType = CheckContext['clusterType'];
-
-/**
- * The keys of the Node annotations that are set while the kubelet or the proxy cannot write or repair its network
- * configuration. The annotation's value is the reason.
- */
-export const networkReport = {
-  kubelet: 'flotilla.dev/pod-network-problem',
-  proxy: 'flotilla.dev/proxy-problem',
-} as const;
 
 const localRemedy = "see the cluster's logs; `flotilla down` and `flotilla up` create its network anew";
 

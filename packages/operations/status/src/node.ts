@@ -1,4 +1,3 @@
 /** The entry point `@flotilla/status/node`, with which a node reports its measurements without loading the checks. */
 export { type WatchedDirectory, measureDisks } from './disks.ts';
-export { networkReport } from './network-findings.ts';
 export { type NetworkReport, type NodeReport, type ReportRequest, parseReportRequest } from './node-report.ts';

@@ -9,9 +9,10 @@ import {
   networkPolicies,
   probeAddressIn,
   services,
+  starvationAnnotation,
 } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
-import { type ProcessorReport, parseStarvation, starvationAnnotation } from '@flotilla/api-client/renewal';
+import { type ProcessorReport, parseStarvation } from '@flotilla/api-client/renewal';
 import type { RestConnection } from '@flotilla/api-client/rest';
 import { dialTcp, errorCodeOf, errorMessageOf, ipFamilyOf, timeoutSignal } from '@flotilla/base';
 import type { CheckContext } from './checks.ts';

@@ -3,6 +3,7 @@
  * backups, and the commands that remove a node.
  */
 import {
+  type Annotation,
   type PersistentVolume,
   type PersistentVolumeClaim,
   directoryOnNode,
@@ -22,7 +23,12 @@ import type { ClaimName, QuietContext } from './context.ts';
 import { askKubelet } from './kubelet-calls.ts';
 
 /** The claim annotation that records the time of the last complete backup, in RFC 3339 format. */
-const lastBackupAnnotation = 'flotilla.dev/last-backup';
+const lastBackupAnnotation = 'flotilla.dev/last-backup' satisfies Annotation<{
+  on: 'PersistentVolumeClaim';
+  value: 'time';
+  writer: 'tenant';
+  isPublic: false;
+}>;
 
 export interface ClaimInfo extends ClaimName {
   readonly uid: string;

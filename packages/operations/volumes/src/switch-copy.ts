@@ -9,6 +9,7 @@
  */
 import { randomBytes } from 'node:crypto';
 import {
+  type Annotation,
   type PersistentVolume,
   directoriesAnnotation,
   directoryOnNode,
@@ -32,7 +33,12 @@ import { type Copy, type Upload, askKubelet, uploadVolume } from './kubelet-call
  * The PersistentVolume annotation that records, as `NODE/DIRECTORY`, the old copy of the data after the volume was
  * switched to a new copy. It is removed once the old copy has been deleted.
  */
-const replacedAnnotation = 'flotilla.dev/volume-replaced-copy';
+const replacedAnnotation = 'flotilla.dev/volume-replaced-copy' satisfies Annotation<{
+  on: 'PersistentVolume';
+  value: 'text';
+  writer: 'administrator';
+  isPublic: false;
+}>;
 const cleanupTimeoutMs = 20_000;
 const progressMs = 5_000;
 

@@ -16,6 +16,7 @@ import {
   networkPolicies,
   nodes,
   pods,
+  serviceLabel,
   services,
 } from '@flotilla/api';
 import {
@@ -32,7 +33,6 @@ import { hasNamesInHosts } from '../plan/name-resolution.ts';
 import { managerLabel } from '../plan/placement.ts';
 import type { PlanInput } from '../plan/plan.ts';
 import type { LocalHost } from '../plan/subject.ts';
-import { serviceLabel } from '../stack-service/names.ts';
 import { type StackService, stackServices } from '../stack-service/stack-service.ts';
 
 export type Caches = ReturnType<typeof createCaches>;

@@ -8,6 +8,7 @@
  * - It writes only in the StackService's namespace, and only to objects that it created for that StackService.
  */
 import {
+  type Annotation,
   type KubeObject,
   type PersistentVolumeClaim,
   controllerOf,
@@ -49,11 +50,13 @@ interface Writer extends ReconcilerOptions {
   readonly signal: AbortSignal;
 }
 
-/**
- * The annotation that holds a hash of the desired object as of the last write. If the hash is unchanged, the update is
- * skipped.
- */
-const planAnnotation = 'compose.flotilla.dev/plan';
+/** A hash of the desired object as of the last write. If the hash is unchanged, the update is skipped. */
+const planAnnotation = 'compose.flotilla.dev/plan' satisfies Annotation<{
+  on: 'any';
+  value: 'text';
+  writer: 'tenant';
+  isPublic: false;
+}>;
 /** The delay before the controller retries a write that the API server rejected. */
 const retryMs = 5_000;
 

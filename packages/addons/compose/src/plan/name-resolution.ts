@@ -17,9 +17,9 @@ import {
   hostGateway,
   isFinished,
   isTerminating,
+  serviceLabel,
 } from '@flotilla/api';
 import { memoizedWeakly } from '@flotilla/base';
-import { serviceLabel } from '../stack-service/names.ts';
 import type { Task } from '../stack-service/stack-service.ts';
 import { aliasesOf, networkAttachmentsOf } from './network.ts';
 import type { Subject } from './subject.ts';

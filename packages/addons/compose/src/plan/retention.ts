@@ -16,10 +16,11 @@ import {
   type StringMap,
   dockerAnnotations,
   missingImageVolumes,
+  serviceLabel,
   volumePerNodeAnnotation,
 } from '@flotilla/api';
 import { memoizedWeakly } from '@flotilla/base';
-import { anonymousVolumeLabel, serviceLabel, shortHash, slotLabel, targetAnnotation } from '../stack-service/names.ts';
+import { anonymousVolumeLabel, shortHash, slotLabel, targetAnnotation } from '../stack-service/names.ts';
 import type {
   AnonymousVolume,
   Mount,

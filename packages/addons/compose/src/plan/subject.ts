@@ -2,8 +2,7 @@
  * Defines `Subject`, the input of all planning functions: one spec of one service, plus the few facts about the cluster
  * that affect the service's objects.
  */
-import type { KubeObject, NetworkMember, Node, StringMap } from '@flotilla/api';
-import { serviceLabel } from '../stack-service/names.ts';
+import { type KubeObject, type NetworkMember, type Node, type StringMap, serviceLabel } from '@flotilla/api';
 import type { RestartPolicy, StackServiceSpec, StackServiceStatus } from '../stack-service/stack-service.ts';
 
 export interface Subject {

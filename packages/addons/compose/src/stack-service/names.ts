@@ -1,39 +1,74 @@
 /** Defines the labels, annotations and naming rules for the objects that belong to a StackService. */
 import { createHash } from 'node:crypto';
-
-/** The label on a StackService's pods and all its other objects. Its value is the StackService's name. */
-export const serviceLabel = 'compose.flotilla.dev/service';
+import type { Annotation, Label } from '@flotilla/api';
 
 /** The label on pods and workloads that holds the revision, a hash of the settings that the replicas run with. */
-export const revisionLabel = 'compose.flotilla.dev/revision';
+export const revisionLabel = 'compose.flotilla.dev/revision' satisfies Label<{
+  on: 'any';
+  value: 'text';
+  writer: 'tenant';
+  isPublic: false;
+}>;
 
 /**
  * The label that identifies which replica (slot) an object belongs to. It is set on workloads that run a single
  * replica, and on their pods and PersistentVolumeClaims.
  */
-export const slotLabel = 'compose.flotilla.dev/slot';
+export const slotLabel = 'compose.flotilla.dev/slot' satisfies Label<{
+  on: 'any';
+  value: 'text';
+  writer: 'tenant';
+  isPublic: false;
+}>;
 
 /** The label that marks the PersistentVolumeClaim of an anonymous volume. Its value is `true`. */
-export const anonymousVolumeLabel = 'compose.flotilla.dev/anonymous';
+export const anonymousVolumeLabel = 'compose.flotilla.dev/anonymous' satisfies Label<{
+  on: 'PersistentVolumeClaim';
+  value: 'boolean';
+  writer: 'tenant';
+  isPublic: false;
+}>;
 
 /** The annotation on an anonymous volume's PersistentVolumeClaim that holds the path at which the replica mounts it. */
-export const targetAnnotation = 'compose.flotilla.dev/target';
+export const targetAnnotation = 'compose.flotilla.dev/target' satisfies Annotation<{
+  on: 'PersistentVolumeClaim';
+  value: 'text';
+  writer: 'tenant';
+  isPublic: false;
+}>;
 
 /**
  * The annotation, with the value `true`, that marks a PersistentVolumeClaim that was created for a project but is not
  * the project's to delete. `down -v` keeps such a claim even when it runs without the Compose file.
  */
-export const borrowedAnnotation = 'compose.flotilla.dev/borrowed';
+export const borrowedAnnotation = 'compose.flotilla.dev/borrowed' satisfies Annotation<{
+  on: 'PersistentVolumeClaim';
+  value: 'boolean';
+  writer: 'tenant';
+  isPublic: false;
+}>;
 
 /**
  * The annotation on the PersistentVolumeClaim of a volume that other projects may share. Its value is the volume's
  * Docker name.
  */
-export const volumeNameAnnotation = 'compose.flotilla.dev/volume-name';
+export const volumeNameAnnotation = 'compose.flotilla.dev/volume-name' satisfies Annotation<{
+  on: 'PersistentVolumeClaim';
+  value: 'text';
+  writer: 'tenant';
+  isPublic: false;
+}>;
+
+const networkLabelPrefix = 'network.compose.flotilla.dev/' satisfies Label<{
+  on: 'Pod';
+  value: 'text';
+  writer: 'tenant';
+  isPublic: false;
+}>;
 
 /** Returns the key of the label that marks pods as attached to the given Docker network. */
 export function networkLabel(network: string): string {
-  return `network.compose.flotilla.dev/${network}`;
+  return networkLabelPrefix + network;
 }
 
 /**

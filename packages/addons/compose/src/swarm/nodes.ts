@@ -4,6 +4,7 @@
  */
 import {
   type Node,
+  type QualifiedName,
   type StringMap,
   internalAddressOf,
   isReady,
@@ -37,7 +38,7 @@ export interface SwarmNode {
 }
 
 /** The taint of a drained node. Unlike a cordon, it also evicts the pods of global services. */
-const drainTaint = { key: 'flotilla.dev/drained', effect: 'NoExecute' };
+const drainTaint = { key: 'flotilla.dev/drained' satisfies QualifiedName, effect: 'NoExecute' };
 
 export async function listNodes({ client, signal }: Call): Promise<readonly SwarmNode[]> {
   const { items } = await client.resource(nodeKind).list({ signal });

@@ -24,7 +24,7 @@ import {
   namespace,
 } from './engine-api.ts';
 import { toStackServiceSpec, storedName, unsupportedIn, withDefaults } from './service-spec.ts';
-import { findStored, listStored } from './stored.ts';
+import { findStored, kindLabel, listStored } from './stored.ts';
 
 export interface SwarmService extends ServiceSpec {
   readonly id: string;
@@ -33,7 +33,7 @@ export interface SwarmService extends ServiceSpec {
   readonly running: StackServiceSpec;
 }
 
-const swarmLabels = { 'compose.flotilla.dev/swarm': 'service' };
+const swarmLabels = { [kindLabel]: 'service' };
 /** How long a create or update request waits for the controller to process the new spec. */
 const verdictTimeoutMs = 30_000;
 const noVerdict =

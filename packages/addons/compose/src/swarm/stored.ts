@@ -2,7 +2,15 @@
  * This file serves Swarm's secrets, configs and networks. Each is stored as a Secret or ConfigMap, with its Swarm spec
  * in an annotation. The ConfigMap of a network has no data, and only records that the network exists.
  */
-import { type ConfigMap, type Secret, configMaps, deepEqual, secrets } from '@flotilla/api';
+import {
+  type Annotation,
+  type ConfigMap,
+  type Label,
+  type Secret,
+  configMaps,
+  deepEqual,
+  secrets,
+} from '@flotilla/api';
 import { type ResourceType, isAlreadyExists } from '@flotilla/api-client';
 import { toObjectName } from '../stack-service/names.ts';
 import { type StackServiceSpec, stackServices } from '../stack-service/stack-service.ts';
@@ -41,8 +49,18 @@ export interface Stored extends StoredSpec {
   readonly holder?: Holder;
 }
 
-const kindLabel = 'compose.flotilla.dev/swarm';
-const specAnnotation = 'compose.flotilla.dev/swarm-spec';
+export const kindLabel = 'compose.flotilla.dev/swarm' satisfies Label<{
+  on: 'ConfigMap' | 'Secret' | 'StackService';
+  value: 'text';
+  writer: 'tenant';
+  isPublic: false;
+}>;
+const specAnnotation = 'compose.flotilla.dev/swarm-spec' satisfies Annotation<{
+  on: 'ConfigMap' | 'Secret';
+  value: 'json';
+  writer: 'tenant';
+  isPublic: false;
+}>;
 
 function typeOf(kind: Kind): ResourceType<Holder> {
   return (kind === 'secret' ? secrets : configMaps) as ResourceType<Holder>;

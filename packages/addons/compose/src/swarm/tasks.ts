@@ -1,8 +1,8 @@
 /** This file serves Swarm's `/tasks` endpoints. A Swarm task is a pod of a Swarm service. */
-import { type Pod, isFinished, isTerminating, pods } from '@flotilla/api';
+import { type Pod, isFinished, isTerminating, pods, serviceLabel } from '@flotilla/api';
 import { describeReplica } from '../plan/replicas.ts';
 import { isGlobal, isJob } from '../plan/subject.ts';
-import { revisionLabel, serviceLabel } from '../stack-service/names.ts';
+import { revisionLabel } from '../stack-service/names.ts';
 import {
   type Call,
   type Collection,

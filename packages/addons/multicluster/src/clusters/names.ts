@@ -1,4 +1,6 @@
 /** This file defines the names and paths that the parent cluster, the agent and the CLI commands share. */
+import type { Annotation } from '@flotilla/api';
+
 export const parentAddon = 'multicluster';
 export const agentAddon = 'multicluster-agent';
 
@@ -16,11 +18,13 @@ export const childrenNamespace = 'clusternet-children';
 export const invitedGroup = 'system:bootstrappers:clusternet:register-cluster-token';
 /** The name of the ClusterRole that is bound to each child cluster's agent in the child's dedicated namespace. */
 export const childRole = 'clusternet:child';
-/**
- * The annotation on a ClusterRegistrationRequest that holds the SHA-256 hash of a secret known only to the registering
- * child.
- */
-export const secretHashAnnotation = 'flotilla.dev/secret-hash';
+/** The SHA-256 hash of a secret known only to the registering child. */
+export const secretHashAnnotation = 'flotilla.dev/secret-hash' satisfies Annotation<{
+  on: 'ClusterRegistrationRequest';
+  value: 'text';
+  writer: 'administrator';
+  isPublic: false;
+}>;
 
 export const proxiesApi = { group: 'proxies.clusternet.io', version: 'v1alpha1' };
 export const hubApis = [{ group: 'shadow', version: 'v1alpha1' }, proxiesApi];

@@ -3,7 +3,7 @@
  * Subscriptions can select on them. The status schema allows only labels with the prefix `node.clusternet.io/`. Labels
  * that an administrator has set are never changed or removed.
  */
-import { deepEqual } from '@flotilla/api';
+import { type Annotation, deepEqual } from '@flotilla/api';
 import { type Informer, keyOf, unlessNotFound } from '@flotilla/api-client';
 import type { ControllerTerm } from '@flotilla/api-client/controller';
 import { type ManagedCluster, managedClusters } from '../clusters/kinds.ts';
@@ -12,7 +12,12 @@ import { type ManagedCluster, managedClusters } from '../clusters/kinds.ts';
  * The annotation on a ManagedCluster that lists the keys of the labels copied from the child's report, separated by
  * commas.
  */
-const liftedAnnotation = 'multicluster.flotilla.dev/lifted-labels';
+const liftedAnnotation = 'multicluster.flotilla.dev/lifted-labels' satisfies Annotation<{
+  on: 'ManagedCluster';
+  value: 'list';
+  writer: 'administrator';
+  isPublic: false;
+}>;
 /**
  * The delay before the node labels that a child cluster reports are copied to its ManagedCluster. It limits how often a
  * child can change its labels, because each change reschedules all Subscriptions.

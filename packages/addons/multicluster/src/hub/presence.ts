@@ -4,7 +4,7 @@
  * alive. A Lease counts as live only while updates to it are being observed, so clocks on different machines are never
  * compared.
  */
-import { leases, microTimestamp } from '@flotilla/api';
+import { type Annotation, hubLabel, leases, microTimestamp } from '@flotilla/api';
 import { type ApiClient, createInformer } from '@flotilla/api-client';
 import type { Clock, Logger, TaskGroup } from '@flotilla/base';
 import { systemNamespace as namespace } from '../clusters/names.ts';
@@ -17,8 +17,14 @@ export interface Presence {
   readonly children: ReadonlySet<string>;
 }
 
-const hubLabel = 'flotilla.dev/hub';
-const childrenAnnotation = 'flotilla.dev/children';
+/** The namespaces of the child clusters that are connected to the hub. */
+const childrenAnnotation = 'flotilla.dev/children' satisfies Annotation<{
+  on: 'Lease';
+  namespace: 'clusternet-system';
+  value: 'list';
+  writer: 'administrator';
+  isPublic: false;
+}>;
 const leaseMs = 3 * heartbeatMs;
 const forgetMs = 24 * 60 * 60_000;
 

@@ -4,6 +4,7 @@
  * server that missed an edit does not revert it on restart.
  */
 import { createHash } from 'node:crypto';
+import type { Annotation } from '@flotilla/api';
 import { type JsonObject, OperatingError, isRecord } from '@flotilla/base';
 import { type KubeConnection, bodyOrThrow } from './connection.ts';
 import { findKind, resourcePath } from './discovery.ts';
@@ -11,7 +12,12 @@ import type { Manifest } from './manifests.ts';
 import { type ApplyOptions, serverSideApply } from './server-side-apply.ts';
 
 /** The annotation that records which file an object was applied from. Its value has the form `SERVER TIME DIGEST`. */
-const sourceAnnotation = 'flotilla.dev/manifest-source';
+const sourceAnnotation = 'flotilla.dev/manifest-source' satisfies Annotation<{
+  on: 'any';
+  value: 'text';
+  writer: 'tenant';
+  isPublic: false;
+}>;
 
 /**
  * An applied object records the modification time of its manifest file. That time may be at most this far in the

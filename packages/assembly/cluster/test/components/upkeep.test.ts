@@ -4,13 +4,12 @@
  */
 import { readFileSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { addonSettings, configMaps, nodes } from '@flotilla/api';
+import { addonSettings, configMaps, networkReport, nodes } from '@flotilla/api';
 import { createMemoryServer } from '@flotilla/api-client';
 import { apiError, createReadyNode, mergePatch } from '@flotilla/api-client/test/support/objects';
 import { createManualClock } from '@flotilla/base';
 import { until } from '@flotilla/base/test/support/until';
 import { createDirectory, createRecordingLogger } from '@flotilla/linux/test/support/bench';
-import { networkReport } from '@flotilla/status/node';
 import t from 'tap';
 import { addonWatch, isAddonOff } from '../../dist/components/addon-watch.js';
 import { logRotation } from '../../dist/components/log-rotation.js';

@@ -4,7 +4,7 @@
  * `node-role.kubernetes.io/*` labels nor change its own taints.
  */
 import { existsSync, readdirSync } from 'node:fs';
-import { type Node, type Taint, deepEqual, nodes } from '@flotilla/api';
+import { type Annotation, type Node, type Taint, deepEqual, nodes } from '@flotilla/api';
 import { type ApiClient, isConflict, unlessNotFound } from '@flotilla/api-client';
 import { allEnded, errorMessageOf } from '@flotilla/base';
 import { type Component, type NodeSettings, adminApi } from '@flotilla/cluster';
@@ -30,7 +30,12 @@ export interface NodeSettingsOptions {
  * The Node annotation that records the labels and taints last applied from the config. It ensures that labels and
  * taints that others have added or removed since are left alone.
  */
-const appliedAnnotation = 'flotilla.dev/node-settings';
+const appliedAnnotation = 'flotilla.dev/node-settings' satisfies Annotation<{
+  on: 'Node';
+  value: 'json';
+  writer: 'node';
+  isPublic: false;
+}>;
 const none: NodeSettings = { labels: {}, taints: [] };
 
 export const nodeSettings: Component<NodeSettingsOptions> = {

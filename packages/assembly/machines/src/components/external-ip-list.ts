@@ -4,6 +4,7 @@
  * cluster, the initial list is empty.
  */
 import {
+  type Annotation,
   type Service,
   configMaps,
   externalIpAllowList,
@@ -18,7 +19,12 @@ import type { Logger } from '@flotilla/base';
  * The annotation that is set on the allow list's namespace once the initial list has been created. It ensures that a
  * deleted list is recreated empty, instead of allowing all addresses that tenants have requested since.
  */
-const importedAnnotation = 'flotilla.dev/external-ips-imported';
+const importedAnnotation = 'flotilla.dev/external-ips-imported' satisfies Annotation<{
+  on: 'Namespace';
+  value: 'boolean';
+  writer: 'administrator';
+  isPublic: false;
+}>;
 
 /**
  * Creates the allow list for `externalIPs` if it does not exist. It is idempotent, and several servers may call it

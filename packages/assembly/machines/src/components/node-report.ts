@@ -2,12 +2,11 @@
  * This component annotates a machine's Node with the earliest expiry time of its certificates, and the time of its last
  * snapshot.
  */
-import { nodes } from '@flotilla/api';
+import { nodeReport, nodes } from '@flotilla/api';
 import { type Component, firstExpiryMs, stateDirectoryAt } from '@flotilla/cluster';
 import { startWithClient } from '@flotilla/cluster/api-client';
 import { listSnapshots } from '../snapshots/snapshot-files.ts';
 import { runPeriodically } from './periodically.ts';
-import { nodeReport } from './reports.ts';
 
 export interface NodeReportOptions {
   readonly nodeName: string;

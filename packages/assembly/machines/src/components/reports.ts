@@ -1,13 +1,7 @@
 /**
- * Defines the reports that machines publish for `flotilla status`, so that the command needs only a kubeconfig. The
- * reports are annotations on each Node, and the cluster-wide ConfigMap `kube-system/flotilla-status`.
+ * Defines the report about store members that servers publish in the ConfigMap `kube-system/flotilla-status`, so that
+ * `flotilla status` needs only a kubeconfig.
  */
-
-/** The keys of the Node annotations in which a machine reports its status. The values are RFC 3339 timestamps. */
-export const nodeReport = {
-  certificatesExpire: 'flotilla.dev/certificates-expire',
-  lastSnapshot: 'flotilla.dev/last-snapshot',
-} as const;
 
 export interface MemberReport {
   /** The member's name. A joining member has none until it starts, and is named by its address until then. */

@@ -4,22 +4,34 @@
  * value that no server has, and `flotilla status` reports differences that arise later.
  */
 import { createHash } from 'node:crypto';
-import type { Finding, Node } from '@flotilla/api';
+import type { Annotation, Finding, Node } from '@flotilla/api';
 import { isRecord } from '@flotilla/base';
 import type { ClusterSpec } from '@flotilla/cluster';
 import { machineConfigFile } from './machine-config.ts';
 
 /** The keys of the Node annotations in which a machine reports the state of its config. */
 export const configReport = {
-  /** The annotation that holds the machine's `SharedSettings` as JSON. */
-  settings: 'flotilla.dev/shared-settings',
-  /**
-   * The annotation that holds the error while the machine runs with an earlier config because its config file was
-   * rejected.
-   */
-  problem: 'flotilla.dev/config-problem',
-  /** The annotation that holds the error while a server cannot apply all of its manifests. */
-  manifestsProblem: 'flotilla.dev/manifests-problem',
+  /** The machine's `SharedSettings` as JSON. */
+  settings: 'flotilla.dev/shared-settings' satisfies Annotation<{
+    on: 'Node';
+    value: 'json';
+    writer: 'node';
+    isPublic: false;
+  }>,
+  /** The error while the machine runs with an earlier config because its config file was rejected. */
+  problem: 'flotilla.dev/config-problem' satisfies Annotation<{
+    on: 'Node';
+    value: 'text';
+    writer: 'node';
+    isPublic: false;
+  }>,
+  /** The error while a server cannot apply all of its manifests. */
+  manifestsProblem: 'flotilla.dev/manifests-problem' satisfies Annotation<{
+    on: 'Node';
+    value: 'text';
+    writer: 'node';
+    isPublic: false;
+  }>,
 } as const;
 
 /** The settings that must be the same on all machines, as a map from config key to effective value. */

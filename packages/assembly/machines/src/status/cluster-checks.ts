@@ -2,7 +2,7 @@
  * Contains the health checks for a cluster of machines: the checks common to all clusters, plus checks of the store
  * members, certificates, snapshots and backups.
  */
-import { type Finding, type Node, configMaps, isReady, nodes } from '@flotilla/api';
+import { type Finding, type Node, configMaps, isReady, nodeReport, nodes } from '@flotilla/api';
 import { type ApiClient, unlessNotFound } from '@flotilla/api-client';
 import { type BackupReport, backupFindings } from '@flotilla/backup/schedule';
 import { durationMs, errorCodeOf, errorMessageOf } from '@flotilla/base';
@@ -10,7 +10,7 @@ import type { MachineRecord } from '@flotilla/cluster';
 import { type CheckContext, commonChecks, runChecks } from '@flotilla/status';
 import { readSchedule } from '../snapshots/snapshots.ts';
 import { openStore } from '../clients/clients.ts';
-import { type MemberReport, nodeReport } from '../components/reports.ts';
+import type { MemberReport } from '../components/reports.ts';
 import { observeMembers } from '../components/store-report.ts';
 import { configFindings } from '../config/agreement.ts';
 import type { MachineContext } from '../context.ts';

@@ -2,7 +2,7 @@
  * Defines the Lease that decides which server may hold the virtual address, and the rules for taking it over. A
  * candidate measures the Lease's age on its own clock, from the moment that it first saw the current resourceVersion.
  */
-import { type Lease, leases, microTimestamp } from '@flotilla/api';
+import { type Annotation, type Lease, leases, microTimestamp } from '@flotilla/api';
 import { type ApiClient, unlessNotFound } from '@flotilla/api-client';
 
 export const virtualAddressLease = { namespace: 'kube-system', name: 'flotilla-virtual-address' } as const;
@@ -13,12 +13,21 @@ export const leaseNotes = {
    * The annotation that is set while the agent process on the server that holds the virtual address is not responding.
    * Any healthy server may then take over the Lease immediately.
    */
-  degraded: 'flotilla.dev/degraded',
-  /**
-   * The annotation that holds the MAC address of another machine that keeps answering ARP requests for the virtual
-   * address.
-   */
-  rival: 'flotilla.dev/also-answered-by',
+  degraded: 'flotilla.dev/degraded' satisfies Annotation<{
+    on: 'Lease';
+    namespace: 'kube-system';
+    value: 'boolean';
+    writer: 'administrator';
+    isPublic: false;
+  }>,
+  /** The MAC address of another machine that keeps answering ARP requests for the virtual address. */
+  rival: 'flotilla.dev/also-answered-by' satisfies Annotation<{
+    on: 'Lease';
+    namespace: 'kube-system';
+    value: 'text';
+    writer: 'administrator';
+    isPublic: false;
+  }>,
 } as const;
 
 export const leaseDurationMs = 7_000;

@@ -7,19 +7,13 @@
  * own clock*. The timestamps in the Lease are never compared with the local clock. A fenced leader need not wait for a
  * fenced predecessor, because the predecessor's writes already fail.
  */
-import { type Lease, leases, microTimestamp } from '@flotilla/api';
+import { type Lease, fencedRenewalAnnotation, leases, microTimestamp } from '@flotilla/api';
 import { type Timer, errorMessageOf, sleep } from '@flotilla/base';
 import type { ApiClient } from '../client/client.ts';
 import { isConflict, isLeaderFenced, isNotFound, unlessNotFound } from '../transport/errors.ts';
 import type { ElectionOptions } from './election.ts';
 
 const namespace = 'kube-system';
-
-/**
- * The annotation that marks the holder of a Lease as fenced. A fenced leader sets it to the value of `spec.renewTime`
- * on every write. Unfenced holders leave annotations unchanged, so after their writes the two values differ.
- */
-const fencedRenewal = 'flotilla.dev/fenced-renew-time';
 
 export interface Acquisition {
   readonly lease: Lease;
@@ -136,7 +130,7 @@ export function createLeaseLock(options: LeaseLockOptions): LeaseLock {
 }
 
 function hasFencedHolder({ metadata, spec }: Lease): boolean {
-  return spec?.renewTime !== undefined && metadata.annotations?.[fencedRenewal] === spec.renewTime;
+  return spec?.renewTime !== undefined && metadata.annotations?.[fencedRenewalAnnotation] === spec.renewTime;
 }
 
 /**
@@ -154,7 +148,7 @@ function heldLease(old: Lease | undefined, options: LeaseLockOptions, nowMs: num
     apiVersion: 'coordination.k8s.io/v1',
     kind: 'Lease',
     metadata: isFenced
-      ? { ...metadata, annotations: { ...old?.metadata.annotations, [fencedRenewal]: now } }
+      ? { ...metadata, annotations: { ...old?.metadata.annotations, [fencedRenewalAnnotation]: now } }
       : metadata,
     spec: {
       ...previous,

@@ -27,7 +27,6 @@ export {
   formatStarvation,
   isStarved,
   parseStarvation,
-  starvationAnnotation,
   startProcessorMeter,
 } from './processor-time.ts';
 

@@ -85,12 +85,6 @@ export function isStarved({ periodMs, ranMs, waitedMs }: ProcessorReport): boole
 }
 
 /**
- * The annotation on a node's Lease that reports CPU starvation of the kubelet. Its value looks like
- * `period=12000ms ran=40ms waited=9000ms`.
- */
-export const starvationAnnotation = 'flotilla.dev/cpu-starvation';
-
-/**
  * Formats a report as the value of the CPU starvation annotation. Returns undefined if the report shows no starvation.
  */
 export function formatStarvation(report: ProcessorReport | undefined): string | undefined {

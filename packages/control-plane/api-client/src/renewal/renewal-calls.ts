@@ -4,9 +4,10 @@
  */
 import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
+import { starvationAnnotation } from '@flotilla/api/metadata-keys';
 import { connectService, flotillaLeaseService, fromId, openChannel, toSafeInteger } from '@flotilla/wire';
 import type { GrpcAccess } from '../transport/election-service.ts';
-import { type ProcessorReport, formatStarvation, starvationAnnotation } from './processor-time.ts';
+import { type ProcessorReport, formatStarvation } from './processor-time.ts';
 import type { RenewedLease } from './renewal-order.ts';
 
 interface Call {

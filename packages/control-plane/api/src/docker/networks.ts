@@ -6,6 +6,7 @@
  *     Namespace shop    network.flotilla.dev/default: shop-default
  *     Namespace proxy   network.flotilla.dev/backend: shop-default     `backend` in proxy is `default` in shop
  */
+import type { Label } from '../metadata-keys.ts';
 import type { Namespace } from '../object.ts';
 
 export const dockerNetworkLabels = {
@@ -13,12 +14,22 @@ export const dockerNetworkLabels = {
    * The prefix of the Namespace label with which a namespace joins a Docker network. The rest of the key is the
    * network's name within the namespace, and the value is its cluster-wide name.
    */
-  memberPrefix: 'network.flotilla.dev/',
+  memberPrefix: 'network.flotilla.dev/' satisfies Label<{
+    on: 'Namespace';
+    value: 'text';
+    writer: 'administrator';
+    isPublic: false;
+  }>,
   /**
    * The prefix of the Namespace label that marks a network as internal. The rest of the key is the network's name
    * within the namespace, and the value is `true`.
    */
-  internalPrefix: 'internal.network.flotilla.dev/',
+  internalPrefix: 'internal.network.flotilla.dev/' satisfies Label<{
+    on: 'Namespace';
+    value: 'boolean';
+    writer: 'administrator';
+    isPublic: false;
+  }>,
 } as const;
 
 export interface NetworkMember {

@@ -3,10 +3,18 @@
  * of them, and any of them may ask for a protection. So each one blocks the Ingress, unless it is known to be harmless
  * or the owner has waived it. The controller, the API server's warning and `flotilla status` share this judgment.
  */
+import type { Annotation } from '../metadata-keys.ts';
 import type { Ingress } from '../object.ts';
 
-/** Lists the full names of the annotations, separated by commas, without which the Ingress may be served. */
-const waiverAnnotation = 'flotilla.dev/ignore-annotations';
+/**
+ * Lists the full names of unsupported annotations without which Flotilla's ingress controller may serve the Ingress.
+ */
+const waiverAnnotation = 'flotilla.dev/ignore-annotations' satisfies Annotation<{
+  on: 'Ingress';
+  value: 'list';
+  writer: 'tenant';
+  isPublic: true;
+}>;
 
 /** Most controllers have one of these words in their annotations' prefix, as in `alb.ingress.kubernetes.io`. */
 const controllerWords = /\b(?:ingress|nginx|haproxy|traefik|apisix|higress|pomerium|ngrok)\b/u;

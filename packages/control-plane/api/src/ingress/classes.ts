@@ -1,15 +1,21 @@
 /** Selects the Ingresses that Flotilla's ingress controller serves: those whose IngressClass names this controller. */
 import { ingressControllerName } from '../addons.ts';
+import type { Annotation } from '../metadata-keys.ts';
 import type { Ingress, IngressClass } from '../object.ts';
 
 const defaultAnnotation = 'ingressclass.kubernetes.io/is-default-class';
 /** The annotation that named the class before the field `ingressClassName` existed. */
 const classAnnotation = 'kubernetes.io/ingress.class';
 /**
- * An annotation on one of this controller's IngressClasses. It lists other class names, separated by commas, that the
- * controller also serves as long as no IngressClass with such a name exists.
+ * Names further classes that Flotilla's ingress controller serves, as long as no IngressClass with such a name exists.
+ * It counts only on an IngressClass of that controller.
  */
-const aliasAnnotation = 'flotilla.dev/also-serves';
+const aliasAnnotation = 'flotilla.dev/also-serves' satisfies Annotation<{
+  on: 'IngressClass';
+  value: 'list';
+  writer: 'administrator';
+  isPublic: true;
+}>;
 
 export const isOwnIngressClass = ({ spec }: IngressClass): boolean => spec.controller === ingressControllerName;
 

@@ -2,87 +2,156 @@
  * Annotations that request Docker behavior which the spec of a pod or Service cannot express. The `compose` add-on
  * writes them, and the kubelet, the proxy and the cluster DNS read them.
  */
+import type { QualifiedName, Annotation } from '../metadata-keys.ts';
 import type { Container, Pod } from '../object.ts';
 
 export const dockerAnnotations = {
-  /** Pod annotation: the `USER[:GROUP]` for containers that set no `runAsUser`. Names are looked up in the image. */
-  user: 'flotilla.dev/user',
+  /** The `USER[:GROUP]` for containers that set no `runAsUser`. Names are looked up in the image. */
+  user: 'flotilla.dev/user' satisfies Annotation<{ on: 'Pod'; value: 'text'; writer: 'tenant'; isPublic: false }>,
   /**
-   * Pod annotation: a `HealthcheckRequest` as JSON. Containers without probes get probes derived from the HEALTHCHECK
-   * of their image.
+   * A `HealthcheckRequest` as JSON. Containers without probes get probes derived from the HEALTHCHECK of their image.
    */
-  healthcheck: 'flotilla.dev/healthcheck',
+  healthcheck: 'flotilla.dev/healthcheck' satisfies Annotation<{
+    on: 'Pod';
+    value: 'json';
+    writer: 'tenant';
+    isPublic: false;
+  }>,
   /**
-   * Pod annotation: comma-separated names of PersistentVolumeClaim and emptyDir volumes. If such a volume is empty, it
-   * is populated with the image's files at the mount path.
+   * Comma-separated names of PersistentVolumeClaim and emptyDir volumes. If such a volume is empty, it is populated
+   * with the image's files at the mount path.
    */
-  fillVolumes: 'flotilla.dev/fill-volumes',
+  fillVolumes: 'flotilla.dev/fill-volumes' satisfies Annotation<{
+    on: 'Pod';
+    value: 'list';
+    writer: 'tenant';
+    isPublic: false;
+  }>,
   /**
-   * Pod annotation: a JSON list of the mount paths that exist only to back VOLUME directories of the image. A listed
-   * path that the image does not declare is not mounted. If the image declares a VOLUME that the container does not
-   * mount, the container is not started (see `missingImageVolumes`).
+   * A JSON list of the mount paths that exist only to back VOLUME directories of the image. A listed path that the
+   * image does not declare is not mounted. If the image declares a VOLUME that the container does not mount, the
+   * container is not started (see `missingImageVolumes`).
    */
-  imageVolumes: 'flotilla.dev/image-volumes',
+  imageVolumes: 'flotilla.dev/image-volumes' satisfies Annotation<{
+    on: 'Pod';
+    value: 'json';
+    writer: 'tenant';
+    isPublic: false;
+  }>,
   /**
-   * Pod annotation: `SERVICE/KEY`. The pod's first container reuses the writable layer of an earlier container with the
-   * same annotation value, namespace and node.
+   * `SERVICE/KEY`. The pod's first container reuses the writable layer of an earlier container with the same annotation
+   * value, namespace and node.
    */
-  keptLayer: 'flotilla.dev/kept-layer',
+  keptLayer: 'flotilla.dev/kept-layer' satisfies Annotation<{
+    on: 'Pod';
+    value: 'text';
+    writer: 'tenant';
+    isPublic: false;
+  }>,
   /**
    * Pod annotation, set to `true` together with `keptLayer`, for a pod that only accesses the files of an earlier
    * container. The pod gets that container's writable layer even if its image differs, and waits while another pod is
    * using the layer.
    */
-  visitsLayer: 'flotilla.dev/visits-layer',
+  visitsLayer: 'flotilla.dev/visits-layer' satisfies Annotation<{
+    on: 'Pod';
+    value: 'boolean';
+    writer: 'tenant';
+    isPublic: false;
+  }>,
   /**
-   * Pod annotation: if `true`, the process of the first container does not start until a client runs
-   * `kubeletCommands.start`. The container must have `stdin` enabled.
+   * If `true`, the process of the first container does not start until a client runs `kubeletCommands.start`. The
+   * container must have `stdin` enabled.
    */
-  startGate: 'flotilla.dev/start-gate',
+  startGate: 'flotilla.dev/start-gate' satisfies Annotation<{
+    on: 'Pod';
+    value: 'boolean';
+    writer: 'tenant';
+    isPublic: false;
+  }>,
   /**
-   * Pod annotation: the grace period in seconds for a delete request that specifies none, overriding
-   * `terminationGracePeriodSeconds`. With 0, the containers are killed without a stop signal.
+   * The grace period in seconds for a delete request that specifies none, overriding `terminationGracePeriodSeconds`.
+   * With 0, the containers are killed without a stop signal.
    */
-  stopTimeout: 'flotilla.dev/stop-timeout',
+  stopTimeout: 'flotilla.dev/stop-timeout' satisfies Annotation<{
+    on: 'Pod';
+    value: 'integer';
+    writer: 'tenant';
+    isPublic: false;
+  }>,
   /**
-   * Pod annotation: if `true`, and the node runs as an unprivileged user, the containers keep that user's UID and GID,
-   * like Podman's `keep-id`.
+   * If `true`, and the node runs as an unprivileged user, the pod's containers keep that user's UID and GID, as with
+   * Podman's `keep-id`.
    */
-  keepId: 'flotilla.dev/keep-id',
+  keepId: 'flotilla.dev/keep-id' satisfies Annotation<{
+    on: 'Pod';
+    value: 'boolean';
+    writer: 'tenant';
+    isPublic: true;
+  }>,
   /**
-   * Pod annotation: comma-separated names of PersistentVolumeClaims. If the pod keeps the UID and GID of the user who
-   * runs the node (see `keepId`), the node does not change the ownership of the files in these volumes.
+   * Comma-separated names of PersistentVolumeClaims. If the pod keeps the UID and GID of the user who runs the node
+   * (see `keepId`), the node does not change the ownership of the files in these volumes.
    */
-  protectedClaims: 'flotilla.dev/protected-claims',
+  protectedClaims: 'flotilla.dev/protected-claims' satisfies Annotation<{
+    on: 'Pod';
+    value: 'list';
+    writer: 'tenant';
+    isPublic: false;
+  }>,
   /**
-   * Service annotation: comma-separated `KEY=COUNT` pairs. Each node retains up to COUNT unused writable container
-   * layers, for reuse by pods whose `keptLayer` annotation is `SERVICE/KEY`.
+   * Comma-separated `KEY=COUNT` pairs. Each node retains up to COUNT unused writable container layers, for reuse by
+   * pods whose `keptLayer` annotation is `SERVICE/KEY`.
    */
-  keptLayers: 'flotilla.dev/kept-layers',
-  /** Pod annotation: `DockerOptions` as JSON. */
-  options: 'flotilla.dev/docker-options',
+  keptLayers: 'flotilla.dev/kept-layers' satisfies Annotation<{
+    on: 'Service';
+    value: 'list';
+    writer: 'tenant';
+    isPublic: false;
+  }>,
+  /** `DockerOptions` as JSON. */
+  options: 'flotilla.dev/docker-options' satisfies Annotation<{
+    on: 'Pod';
+    value: 'json';
+    writer: 'tenant';
+    isPublic: false;
+  }>,
   /**
    * Pod annotation, used with `restartPolicy: Never`: how many times the first container is restarted, regardless of
    * its exit code.
    */
-  maxRestarts: 'flotilla.dev/max-restarts',
-  /** Service annotation: /etc/hosts lines for the pods that name this Service in `DockerOptions.hostsFrom`. */
-  hosts: 'flotilla.dev/hosts',
+  maxRestarts: 'flotilla.dev/max-restarts' satisfies Annotation<{
+    on: 'Pod';
+    value: 'integer';
+    writer: 'tenant';
+    isPublic: false;
+  }>,
+  /** /etc/hosts lines for the pods that name this Service in `DockerOptions.hostsFrom`. */
+  hosts: 'flotilla.dev/hosts' satisfies Annotation<{ on: 'Service'; value: 'text'; writer: 'tenant'; isPublic: false }>,
+  /** Comma-separated network names. A DNS alias is resolved on the first of these networks that defines the alias. */
+  networks: 'flotilla.dev/networks' satisfies Annotation<{
+    on: 'Pod';
+    value: 'list';
+    writer: 'tenant';
+    isPublic: false;
+  }>,
   /**
-   * Pod annotation: comma-separated network names. A DNS alias is resolved on the first of these networks that defines
-   * the alias.
+   * Comma-separated DNS aliases in the form `ALIAS.NETWORK`. The alias `NAME-#` expands to `NAME-1`, `NAME-2` and so
+   * on, one for each endpoint.
    */
-  networks: 'flotilla.dev/networks',
-  /**
-   * Service annotation: comma-separated DNS aliases in the form `ALIAS.NETWORK`. The alias `NAME-#` expands to
-   * `NAME-1`, `NAME-2` and so on, one for each endpoint.
-   */
-  aliases: 'flotilla.dev/aliases',
-  /**
-   * Service annotation: if `true`, the cluster IP forwards all ports and protocols to the endpoints of the Service's
-   * first port.
-   */
-  allPorts: 'flotilla.dev/all-ports',
+  aliases: 'flotilla.dev/aliases' satisfies Annotation<{
+    on: 'Service';
+    value: 'list';
+    writer: 'tenant';
+    isPublic: false;
+  }>,
+  /** If `true`, the cluster IP forwards all ports and protocols to the endpoints of the Service's first port. */
+  allPorts: 'flotilla.dev/all-ports' satisfies Annotation<{
+    on: 'Service';
+    value: 'boolean';
+    writer: 'tenant';
+    isPublic: false;
+  }>,
 } as const;
 
 /** Special `pods/exec` commands that the kubelet executes itself, so they need no executable in the container. */
@@ -91,9 +160,9 @@ export const kubeletCommands = {
    * Attaches to a container that is held by `dockerAnnotations.startGate` and then starts its process, so that the
    * client misses no output.
    */
-  start: 'flotilla.dev/start',
+  start: 'flotilla.dev/start' satisfies QualifiedName,
   /** Sends the signal given as its argument, such as `SIGHUP` or `1`, to the container's main process. */
-  signal: 'flotilla.dev/signal',
+  signal: 'flotilla.dev/signal' satisfies QualifiedName,
 } as const;
 
 /** Returns the seconds of `dockerAnnotations.stopTimeout`, or undefined if the pod has no valid one. */

@@ -4,6 +4,7 @@
  * machines that join later and to a restored backup.
  */
 import { ipv4Number, isForbiddenTarget, isInRanges, parseIpv4Range } from '@flotilla/base';
+import type { Annotation } from '../metadata-keys.ts';
 import type { ConfigMap, Node } from '../object.ts';
 
 /**
@@ -13,10 +14,15 @@ import type { ConfigMap, Node } from '../object.ts';
 export const addressSettings = { namespace: 'kube-system', name: 'flotilla-addresses' } as const;
 
 /**
- * Node annotation with the comma-separated addresses at which external clients reach LoadBalancer Services on that
- * node. The node's proxy writes it.
+ * The addresses at which external clients reach LoadBalancer Services on the node. The node's proxy keeps the
+ * annotation up to date, and overwrites changes.
  */
-export const publicAddressesAnnotation = 'flotilla.dev/public-addresses';
+export const publicAddressesAnnotation = 'flotilla.dev/public-addresses' satisfies Annotation<{
+  on: 'Node';
+  value: 'list';
+  writer: 'node';
+  isPublic: true;
+}>;
 
 /**
  * Maximum number of public addresses for one node. The limit is low because the addresses are repeated in the status of

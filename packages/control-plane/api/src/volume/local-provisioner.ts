@@ -2,10 +2,11 @@
  * Names, labels and annotations of Flotilla's built-in volume provisioner, and functions that identify its
  * PersistentVolumes.
  */
+import type { Label, QualifiedName, Annotation } from '../metadata-keys.ts';
 import type { PersistentVolume } from '../object.ts';
 
 /** The name of the built-in provisioner, which backs each volume with a directory on a machine. */
-export const localProvisioner = 'flotilla.dev/local-path';
+export const localProvisioner = 'flotilla.dev/local-path' satisfies QualifiedName;
 /** PersistentVolume annotation: the provisioner that created the volume and is responsible for deleting it. */
 export const provisionedByAnnotation = 'pv.kubernetes.io/provisioned-by';
 
@@ -18,27 +19,47 @@ export const nodeVolumesPath = '/run/flotilla/volumes';
  * Label on a PersistentVolume that is backed by a directory on one node. Its value is the node's
  * `kubernetes.io/hostname`.
  */
-export const volumeNodeLabel = 'flotilla.dev/volume-node';
+export const volumeNodeLabel = 'flotilla.dev/volume-node' satisfies Label<{
+  on: 'PersistentVolume';
+  value: 'text';
+  writer: 'administrator';
+  isPublic: false;
+}>;
 /**
  * The value of `volumeNodeLabel` for a volume that has a separate directory on every node. It is not a valid node name,
  * so it cannot collide with one.
  */
 export const everyNode = 'Every_Node';
 /**
- * PersistentVolumeClaim annotation: `true` requests a volume with a separate directory on every node. As in Docker
- * Swarm, its pods can move to another node, where they see different files.
+ * If `true` when the claim is provisioned on a cluster of machines, its volume has a separate directory on every node.
+ * As in Docker Swarm, its pods can move to another node, where they see different files.
  */
-export const volumePerNodeAnnotation = 'flotilla.dev/volume-per-node';
+export const volumePerNodeAnnotation = 'flotilla.dev/volume-per-node' satisfies Annotation<{
+  on: 'PersistentVolumeClaim';
+  value: 'boolean';
+  writer: 'tenant';
+  isPublic: true;
+}>;
 /**
- * Label on a PersistentVolume that exposes the directory of another PersistentVolume to a second namespace. Its value
- * is the name of the original volume.
+ * Marks a PersistentVolume that exposes the directory of another one to a second namespace, and also its claim. The
+ * value is the name of the original volume. Only the label on the PersistentVolume can be trusted.
  */
-export const sharedVolumeLabel = 'flotilla.dev/shares-volume';
+export const sharedVolumeLabel = 'flotilla.dev/shares-volume' satisfies Label<{
+  on: 'PersistentVolume' | 'PersistentVolumeClaim';
+  value: 'text';
+  writer: 'tenant';
+  isPublic: false;
+}>;
 /**
- * Node annotation: the comma-separated PersistentVolumes whose directories the node has removed. Every node that stores
- * volumes has this annotation. The list is on the Node because nodes may not write PersistentVolumes.
+ * The comma-separated PersistentVolumes whose directories the node has removed. Every node that stores volumes has this
+ * annotation. The list is on the Node because nodes may not write PersistentVolumes.
  */
-export const removedVolumesAnnotation = 'flotilla.dev/removed-volumes';
+export const removedVolumesAnnotation = 'flotilla.dev/removed-volumes' satisfies Annotation<{
+  on: 'Node';
+  value: 'list';
+  writer: 'node';
+  isPublic: false;
+}>;
 
 /**
  * Returns true if the built-in provisioner can reclaim a volume: either its claim has been deleted, or the volume is

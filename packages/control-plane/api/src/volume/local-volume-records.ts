@@ -5,29 +5,51 @@
  * these annotations.
  */
 import { isRecord } from '@flotilla/base';
+import type { Annotation } from '../metadata-keys.ts';
 import type { PersistentVolume } from '../object.ts';
 import { everyNode, volumeDirectoryName, volumeNodeLabel } from './local-provisioner.ts';
 
 /**
- * PersistentVolume annotation: a JSON object that maps each node name to the directory created on that node. A pod
- * mounts only a recorded directory, and a recorded directory is never created again. Volumes from earlier Flotilla
- * versions lack the annotation.
+ * A JSON object that maps each node name to the directory created on that node. A pod mounts only a recorded directory,
+ * and a recorded directory is never created again. Volumes from earlier Flotilla versions lack the annotation.
  */
-export const directoriesAnnotation = 'flotilla.dev/volume-directories';
+export const directoriesAnnotation = 'flotilla.dev/volume-directories' satisfies Annotation<{
+  on: 'PersistentVolume';
+  value: 'json';
+  writer: 'administrator';
+  isPublic: false;
+}>;
 /**
- * Node annotation: the comma-separated volume directories that the kubelet has created but that are not yet recorded in
+ * The comma-separated volume directories that the kubelet has created but that are not yet recorded in
  * `directoriesAnnotation`.
  */
-export const createdVolumesAnnotation = 'flotilla.dev/created-volumes';
-/** Node annotation: the comma-separated volume directories that are recorded for this node but do not exist on it. */
-export const missingVolumesAnnotation = 'flotilla.dev/missing-volumes';
-/** PersistentVolume annotation: the node that the volume was on before it was last moved. */
-export const movedFromAnnotation = 'flotilla.dev/volume-moved-from';
-/**
- * PersistentVolume annotation: a `VolumeHold` as JSON. While it is set, pods that use the volume are not scheduled and
- * cannot mount it.
- */
-export const holdAnnotation = 'flotilla.dev/volume-hold';
+export const createdVolumesAnnotation = 'flotilla.dev/created-volumes' satisfies Annotation<{
+  on: 'Node';
+  value: 'list';
+  writer: 'node';
+  isPublic: false;
+}>;
+/** The comma-separated volume directories that are recorded for this node but do not exist on it. */
+export const missingVolumesAnnotation = 'flotilla.dev/missing-volumes' satisfies Annotation<{
+  on: 'Node';
+  value: 'list';
+  writer: 'node';
+  isPublic: false;
+}>;
+/** The node that the volume was on before it was last moved. */
+export const movedFromAnnotation = 'flotilla.dev/volume-moved-from' satisfies Annotation<{
+  on: 'PersistentVolume';
+  value: 'text';
+  writer: 'administrator';
+  isPublic: false;
+}>;
+/** A `VolumeHold` as JSON. While it is set, pods that use the volume are not scheduled and cannot mount it. */
+export const holdAnnotation = 'flotilla.dev/volume-hold' satisfies Annotation<{
+  on: 'PersistentVolume';
+  value: 'json';
+  writer: 'administrator';
+  isPublic: false;
+}>;
 /**
  * Milliseconds after which the provisioner removes a volume hold that has not been renewed, on the assumption that the
  * holder has died. A hold keeps pods from using the volume, for example during a backup.

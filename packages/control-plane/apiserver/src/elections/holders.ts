@@ -1,5 +1,12 @@
 /** Derives the current holder of each leader election from the store's contents, and keeps a history of holders. */
-import { type ElectionChange, type ElectionStatus, type Lease, isBuiltinElection } from '@flotilla/api';
+import {
+  type ElectionChange,
+  type ElectionStatus,
+  type Lease,
+  fencedRenewalAnnotation,
+  hubLabel,
+  isBuiltinElection,
+} from '@flotilla/api';
 
 /** The state of one election at one point in time. */
 export type Holder = Omit<ElectionStatus, 'changes'> & {
@@ -20,11 +27,6 @@ export interface LeaseTimes {
   readonly secondsSinceRenewal: number;
 }
 
-/**
- * The annotation that identifies the Lease object of a fenced election. The leader sets it to the same value as
- * `spec.renewTime`.
- */
-const fencedRenewal = 'flotilla.dev/fenced-renew-time';
 /**
  * Maximum number of ended elections that stay in the `/flotilla/elections` list. The limit is needed because a user can
  * create and end elections much faster than they expire from the list.
@@ -54,7 +56,7 @@ export function fencedState(lease: LeaseTimes & { readonly isDisconnected: boole
  * The labels that mark a Lease as the heartbeat of an API server or a multicluster hub. Each instance has its own
  * Lease, so these are not elections.
  */
-const heartbeatLabels = ['apiserver.kubernetes.io/identity', 'flotilla.dev/hub'];
+const heartbeatLabels = ['apiserver.kubernetes.io/identity', hubLabel];
 
 export function isHeartbeatLease({ metadata }: Lease): boolean {
   return heartbeatLabels.some((label) => metadata.labels?.[label] !== undefined);
@@ -69,7 +71,7 @@ export function electionNameOfLease({ metadata: { namespace, name } }: Lease): s
  * a Lease is not authoritative: it still names the last holder after the holder's key is deleted.
  */
 export function mirrorsFencedElection({ metadata, spec }: Lease): boolean {
-  return spec?.renewTime !== undefined && metadata.annotations?.[fencedRenewal] === spec.renewTime;
+  return spec?.renewTime !== undefined && metadata.annotations?.[fencedRenewalAnnotation] === spec.renewTime;
 }
 
 /** Returns the holder of an election that has a Lease object but no candidate keys. */

@@ -5,6 +5,7 @@
  */
 import { createHash } from 'node:crypto';
 import {
+  type Annotation,
   type Node,
   type PersistentVolume,
   type PersistentVolumeClaim,
@@ -28,7 +29,12 @@ const prefix = 'kubernetes.io/csi/';
  * The annotation that records a VolumeAttachment's volume name, so that the attachment can still be found after its
  * PersistentVolume is deleted.
  */
-const volumeAnnotation = 'flotilla.dev/volume';
+const volumeAnnotation = 'flotilla.dev/volume' satisfies Annotation<{
+  on: 'VolumeAttachment';
+  value: 'text';
+  writer: 'administrator';
+  isPublic: false;
+}>;
 
 /**
  * One use of a volume: a pod that needs it, the pod's node, and the PersistentVolume through which the pod refers to

@@ -1,6 +1,6 @@
 /** The `local` cloud provider, for a cluster whose nodes all run on this machine. */
 import { hostname, machine, networkInterfaces } from 'node:os';
-import type { Service } from '@flotilla/api';
+import type { Annotation, Service } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
 import { type Ipv4Range, OperatingError, ipv4Number, ipv4Text, isInRanges, parseIpv4Range } from '@flotilla/base';
 import { sharedAddressBalancers } from './node-ports.ts';
@@ -29,7 +29,18 @@ export function localCloud(loadBalancerRange: string, reservedPorts: readonly st
   };
 }
 
-const isOpenToLan = ({ metadata }: Service): boolean => metadata.annotations?.['flotilla.dev/lan'] === 'true';
+/**
+ * If `true`, a LoadBalancer Service of a local cluster listens at every IPv4 address of the machine, and not only on
+ * loopback.
+ */
+const lanAnnotation = 'flotilla.dev/lan' satisfies Annotation<{
+  on: 'Service';
+  value: 'boolean';
+  writer: 'tenant';
+  isPublic: true;
+}>;
+
+const isOpenToLan = ({ metadata }: Service): boolean => metadata.annotations?.[lanAnnotation] === 'true';
 
 /**
  * Wraps load balancers so that a Service with the `flotilla.dev/lan` annotation also gets this machine's LAN addresses.

@@ -9,6 +9,7 @@
  * It stops rebalancing a ReplicaSet as soon as an eviction fails to improve the spread.
  */
 import {
+  type Annotation,
   type Node,
   type Pod,
   type ReplicaSet,
@@ -27,7 +28,12 @@ import { hasEvictingTaint } from '../node-lifecycle/taints.ts';
 import { byController } from '../ownership/indexes.ts';
 import { availableInMs, isActive } from '../pod/state.ts';
 
-const failedAtAnnotation = 'flotilla.dev/failed-at';
+const failedAtAnnotation = 'flotilla.dev/failed-at' satisfies Annotation<{
+  on: 'Node';
+  value: 'time';
+  writer: 'node';
+  isPublic: false;
+}>;
 /** The cluster autoscaler's annotation. A pod that sets it to `false` is not evicted for rebalancing. */
 const safeToEvictAnnotation = 'cluster-autoscaler.kubernetes.io/safe-to-evict';
 

@@ -1,5 +1,6 @@
 /** Groups pods by the nodes and workloads that they belong to. */
 import type { KubeObject, Pod } from '@flotilla/api';
+import { serviceLabel } from '@flotilla/api/metadata-keys';
 import type { StackService } from './addon-kinds.ts';
 
 /** Returns the uid of the object's controlling owner, if it has one. */
@@ -43,7 +44,5 @@ export function podsOfStackService(
   { metadata: { namespace, name } }: StackService,
   pods: readonly Pod[],
 ): readonly Pod[] {
-  return pods.filter(
-    ({ metadata }) => metadata.namespace === namespace && metadata.labels?.['compose.flotilla.dev/service'] === name,
-  );
+  return pods.filter(({ metadata }) => metadata.namespace === namespace && metadata.labels?.[serviceLabel] === name);
 }

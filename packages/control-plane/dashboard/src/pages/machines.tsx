@@ -1,5 +1,6 @@
 /** The page that shows the cluster's machines and store members, like `flotilla status`. */
 import type { Node } from '@flotilla/api';
+import { nodeReport } from '@flotilla/api/metadata-keys';
 import type { VNode } from 'preact';
 import { capacityText } from '../objects/amounts.ts';
 import { Card } from '../parts/card.tsx';
@@ -27,7 +28,7 @@ const columns: readonly Column<Node>[] = [
   },
 ];
 
-const expiryOf = ({ metadata }: Node): string | undefined => metadata.annotations?.['flotilla.dev/certificates-expire'];
+const expiryOf = ({ metadata }: Node): string | undefined => metadata.annotations?.[nodeReport.certificatesExpire];
 
 /** Additional columns for data that only machines set up with `flotilla init` or `flotilla join` report. */
 const reportColumns: readonly Column<Node>[] = [
@@ -40,7 +41,7 @@ const reportColumns: readonly Column<Node>[] = [
   {
     title: 'Last snapshot',
     isDetail: true,
-    cell: ({ metadata }) => <Age since={metadata.annotations?.['flotilla.dev/last-snapshot']} />,
+    cell: ({ metadata }) => <Age since={metadata.annotations?.[nodeReport.lastSnapshot]} />,
   },
 ];
 

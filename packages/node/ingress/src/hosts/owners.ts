@@ -3,14 +3,19 @@
  * lists on the IngressClass. The owner of a wildcard also owns the hosts that the wildcard matches, except for hosts
  * that another namespace used earlier.
  */
-import type { IngressClass } from '@flotilla/api';
+import type { Annotation, IngressClass } from '@flotilla/api';
 import { type Claim, anyHost, hostKey, wildcardFor } from './claims.ts';
 
 /**
- * The IngressClass annotation that lets several namespaces share a host, in the format
- * `HOST=NAMESPACE,NAMESPACE HOST=*`. IngressClasses are cluster-scoped, so no namespaced role can set it.
+ * Lets several namespaces share an Ingress host. Each entry is `HOST=NAMESPACE,NAMESPACE` or `HOST=*`, and entries are
+ * separated by spaces.
  */
-const sharedHostsAnnotation = 'flotilla.dev/shared-hosts';
+const sharedHostsAnnotation = 'flotilla.dev/shared-hosts' satisfies Annotation<{
+  on: 'IngressClass';
+  value: 'text';
+  writer: 'administrator';
+  isPublic: true;
+}>;
 
 export interface SharedHosts {
   /** Maps each shared host key to the namespaces that may use it. `*` means all namespaces. */

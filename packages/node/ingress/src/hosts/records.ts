@@ -3,14 +3,20 @@
  * controllers agree on it and it survives restarts. Each namespace with an Ingress has one ConfigMap in `kube-system`,
  * where tenants cannot write. A namespace with too many hosts can therefore fill only its own ConfigMap.
  */
-import { type ConfigMap, type Ingress, configMaps, ingresses } from '@flotilla/api';
+import { type ConfigMap, type Ingress, type Label, configMaps, ingresses } from '@flotilla/api';
 import { type ApiClient, createInformer, isAlreadyExists, isConflict, isNotFound } from '@flotilla/api-client';
 import type { Clock, Logger } from '@flotilla/base';
 import { type HostRecords, anyHost, claimedHosts } from './claims.ts';
 
 const recordsNamespace = 'kube-system';
 /** The label that marks a ConfigMap as a host record. Its value is the namespace whose hosts the ConfigMap lists. */
-const recordLabel = 'flotilla.dev/ingress-hosts-of';
+const recordLabel = 'flotilla.dev/ingress-hosts-of' satisfies Label<{
+  on: 'ConfigMap';
+  namespace: 'kube-system';
+  value: 'text';
+  writer: 'administrator';
+  isPublic: false;
+}>;
 /**
  * The maximum size of the record that lists the hosts which a namespace has claimed, chosen to stay below the 1 MiB
  * limit of a ConfigMap. The newest hosts that do not fit are not recorded, and so count as claimed later than all

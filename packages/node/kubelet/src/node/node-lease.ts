@@ -4,7 +4,7 @@
  * thread also renews leader election leases. Each renewal also reports in an annotation whether the kubelet is starved
  * of CPU time.
  */
-import { leases, microTimestamp, type Lease, type Node } from '@flotilla/api';
+import { type Lease, type Node, leases, microTimestamp, starvationAnnotation } from '@flotilla/api';
 import { isAlreadyExists, isConflict, isNotFound, type ApiClient } from '@flotilla/api-client';
 import {
   type BackupRenewal,
@@ -13,7 +13,6 @@ import {
   formatStarvation,
   startBackupRenewal,
   startProcessorMeter,
-  starvationAnnotation,
 } from '@flotilla/api-client/renewal';
 import { errorMessageOf, sleep, timeoutSignal, untilSharedMoment, type Clock, type Logger } from '@flotilla/base';
 

@@ -2,7 +2,7 @@
  * Parses the annotations that control how a claim is backed up: Velero's hook annotations on its pods, and two Flotilla
  * annotations on the claim.
  */
-import type { PersistentVolumeClaim, Pod } from '@flotilla/api';
+import type { Annotation, PersistentVolumeClaim, Pod } from '@flotilla/api';
 import { OperatingError, durationMs } from '@flotilla/base';
 
 export interface PodHook {
@@ -23,8 +23,23 @@ export interface ClaimBackupOptions {
   readonly directory: string | undefined;
 }
 
-const stopAnnotation = 'flotilla.dev/backup-stop-pods';
-const directoryAnnotation = 'flotilla.dev/backup-directory';
+/** If `true`, a backup stops the pods that use the claim while it copies the files. Default: `false`. */
+const stopAnnotation = 'flotilla.dev/backup-stop-pods' satisfies Annotation<{
+  on: 'PersistentVolumeClaim';
+  value: 'boolean';
+  writer: 'tenant';
+  isPublic: true;
+}>;
+/**
+ * Names a directory at the top of the volume, such as one into which a hook dumps a database. While a pod uses the
+ * claim, a backup contains only that directory, and a restore turns its contents into the whole volume.
+ */
+const directoryAnnotation = 'flotilla.dev/backup-directory' satisfies Annotation<{
+  on: 'PersistentVolumeClaim';
+  value: 'text';
+  writer: 'tenant';
+  isPublic: true;
+}>;
 
 function invalidAnnotation(owner: string, key: string, problem: string): OperatingError {
   return new OperatingError('INVALID_ANNOTATION', `the annotation ${key} of ${owner} ${problem}`);

@@ -1,6 +1,14 @@
 /** Writes the objects of a Compose project to a cluster. It only ever deletes objects that have the project's label. */
 import { mkdirSync } from 'node:fs';
-import { type KubeObject, configMaps, isTerminating, namespaces, persistentVolumeClaims, secrets } from '@flotilla/api';
+import {
+  type Annotation,
+  type KubeObject,
+  configMaps,
+  isTerminating,
+  namespaces,
+  persistentVolumeClaims,
+  secrets,
+} from '@flotilla/api';
 import { type ResourceType, isAlreadyExists, unlessNotFound } from '@flotilla/api-client';
 import { type Clock, OperatingError, errorCodeOf, sleep, systemClock } from '@flotilla/base';
 import { type StackService, type Task, stackServices } from '../../stack-service/stack-service.ts';
@@ -25,7 +33,12 @@ const types: Readonly<Record<External['kind'], ResourceType>> = {
  * A pod annotation with the ID of the service's image, set when the image has been built or pulled. A new image under
  * the same tag thus changes the pod template and replaces the pods.
  */
-const imageIdAnnotation = 'compose.flotilla.dev/image-id';
+const imageIdAnnotation = 'compose.flotilla.dev/image-id' satisfies Annotation<{
+  on: 'Pod';
+  value: 'text';
+  writer: 'tenant';
+  isPublic: false;
+}>;
 
 const pollMs = 200;
 const terminationPolls = 150;

@@ -3,7 +3,16 @@
  * image, volumes and writable layer. Only one pod can use a writable layer at a time, so any command that starts the
  * service must first delete the temporary pod.
  */
-import { type Pod, type StringMap, controllerReference, dockerAnnotations, isFinished, pods } from '@flotilla/api';
+import {
+  type Annotation,
+  type Label,
+  type Pod,
+  type StringMap,
+  controllerReference,
+  dockerAnnotations,
+  isFinished,
+  pods,
+} from '@flotilla/api';
 import { unlessNotFound } from '@flotilla/api-client';
 import { OperatingError, sleep, systemClock } from '@flotilla/base';
 import { buildPodTemplate } from '../../plan/pod-template.ts';
@@ -18,9 +27,19 @@ import type { ServiceState, Site } from './project-state.ts';
  * The label that marks a temporary pod through which a service's files are accessed. Its value is the name of that
  * StackService.
  */
-const filesOfLabel = 'compose.flotilla.dev/files-of';
+const filesOfLabel = 'compose.flotilla.dev/files-of' satisfies Label<{
+  on: 'Pod';
+  value: 'text';
+  writer: 'tenant';
+  isPublic: false;
+}>;
 /** The annotation on a stopped StackService that records the ID of the image that its replicas last ran. */
-const lastImageAnnotation = 'compose.flotilla.dev/last-image-id';
+const lastImageAnnotation = 'compose.flotilla.dev/last-image-id' satisfies Annotation<{
+  on: 'StackService';
+  value: 'text';
+  writer: 'tenant';
+  isPublic: false;
+}>;
 /**
  * The `activeDeadlineSeconds` of a file access pod. It ends the pod if the command that created it was killed before
  * cleaning up.

@@ -1,9 +1,9 @@
 /** Reads the StackServices and pods of a Compose project, either once or continuously through watches. */
 import { EventEmitter, once } from 'node:events';
-import { type Pod, pods } from '@flotilla/api';
+import { type Pod, pods, serviceLabel } from '@flotilla/api';
 import { type ApiClient, createInformer, unlessNotFound } from '@flotilla/api-client';
 import type { TaskGroup } from '@flotilla/base';
-import { serviceLabel, slotLabel } from '../../stack-service/names.ts';
+import { slotLabel } from '../../stack-service/names.ts';
 import { type StackService, stackServices } from '../../stack-service/stack-service.ts';
 import { projectLabel } from '../translation/context.ts';
 import { nameAnnotation } from '../translation/service.ts';

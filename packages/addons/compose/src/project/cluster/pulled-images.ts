@@ -2,7 +2,7 @@
  * Pulls images on the nodes of a cluster, and marks the services that run an older image than the pulled one, so that
  * `up` recreates them.
  */
-import { type Node, type Pod, isReady, nodes, pods } from '@flotilla/api';
+import { type Annotation, type Node, type Pod, isReady, nodes, pods } from '@flotilla/api';
 import { unlessNotFound } from '@flotilla/api-client';
 import { OperatingError, sleep, systemClock } from '@flotilla/base';
 import { stackServices } from '../../stack-service/stack-service.ts';
@@ -12,7 +12,12 @@ import type { ProjectState, ServiceState, Site } from './project-state.ts';
  * The StackService annotation in which `pullOnNodes` records the ID of a newly pulled image, if the service's replicas
  * run a different one.
  */
-const pulledAnnotation = 'compose.flotilla.dev/pulled-image-id';
+const pulledAnnotation = 'compose.flotilla.dev/pulled-image-id' satisfies Annotation<{
+  on: 'StackService';
+  value: 'text';
+  writer: 'tenant';
+  isPublic: false;
+}>;
 const pollMs = 250;
 
 const imageIdOf = ({ status }: Pod): string => status?.containerStatuses?.[0]?.imageID ?? '';

@@ -4,6 +4,7 @@
  * administrator permissions.
  */
 import {
+  type Label,
   type Namespace,
   type ServiceCIDR,
   dockerNetworkLabels,
@@ -24,7 +25,12 @@ import { ownedByNamespace, unlessForbidden } from './shared-volumes.ts';
 /**
  * The label on a subnet's ServiceCIDR. Its value is the cluster-wide name of the network that the subnet belongs to.
  */
-const subnetLabel = 'compose.flotilla.dev/network';
+const subnetLabel = 'compose.flotilla.dev/network' satisfies Label<{
+  on: 'ServiceCIDR';
+  value: 'text';
+  writer: 'administrator';
+  isPublic: false;
+}>;
 
 export interface Joining extends Site {
   /** The project's namespace. */

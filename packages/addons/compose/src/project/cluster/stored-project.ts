@@ -2,9 +2,8 @@
  * Records project information in annotations on StackServices during `up`, and reads it back, so that later commands
  * can work with just the project name and no Compose file.
  */
-import { type KubeObject, type StringMap, pods } from '@flotilla/api';
+import { type Annotation, type KubeObject, type StringMap, pods, serviceLabel } from '@flotilla/api';
 import { type ApiClient, unlessNotFound } from '@flotilla/api-client';
-import { serviceLabel } from '../../stack-service/names.ts';
 import { type StackService, stackServices } from '../../stack-service/stack-service.ts';
 import type { Project } from '../loader/project.ts';
 import type { Service } from '../loader/schema.ts';
@@ -12,18 +11,27 @@ import { buildDictionary } from '../loader/shapes.ts';
 import { projectLabel } from '../translation/context.ts';
 import { type ProjectState, buildProjectState } from './project-state.ts';
 
-/**
- * The StackService annotation that holds the original project name, which may differ from the name of the project's
- * namespace.
- */
-const projectAnnotation = 'compose.flotilla.dev/project-name';
-/** The StackService annotation that holds the comma-separated paths of the project's Compose files. */
-const filesAnnotation = 'compose.flotilla.dev/config-files';
-/**
- * The StackService annotation that holds the comma-separated names of the service's dependencies that have
- * `restart: true`.
- */
-const restartsWithAnnotation = 'compose.flotilla.dev/restarts-with';
+/** The original project name, which may differ from the name of the project's namespace. */
+const projectAnnotation = 'compose.flotilla.dev/project-name' satisfies Annotation<{
+  on: 'StackService';
+  value: 'text';
+  writer: 'tenant';
+  isPublic: false;
+}>;
+/** The comma-separated paths of the project's Compose files. */
+const filesAnnotation = 'compose.flotilla.dev/config-files' satisfies Annotation<{
+  on: 'StackService';
+  value: 'list';
+  writer: 'tenant';
+  isPublic: false;
+}>;
+/** The comma-separated names of the service's dependencies that have `restart: true`. */
+const restartsWithAnnotation = 'compose.flotilla.dev/restarts-with' satisfies Annotation<{
+  on: 'StackService';
+  value: 'list';
+  writer: 'tenant';
+  isPublic: false;
+}>;
 
 /**
  * Returns the annotations that record the project's name and files, and the service's restart dependencies, on a

@@ -1,7 +1,7 @@
 /** Lists and deletes the PersistentVolumeClaims that hold a Compose project's volumes. */
-import { isTerminating, persistentVolumeClaims } from '@flotilla/api';
+import { isTerminating, persistentVolumeClaims, serviceLabel } from '@flotilla/api';
 import { unlessNotFound } from '@flotilla/api-client';
-import { anonymousVolumeLabel, borrowedAnnotation, serviceLabel, targetAnnotation } from '../../stack-service/names.ts';
+import { anonymousVolumeLabel, borrowedAnnotation, targetAnnotation } from '../../stack-service/names.ts';
 import type { StackService } from '../../stack-service/stack-service.ts';
 import type { Project } from '../loader/project.ts';
 import { type External, projectLabel } from '../translation/context.ts';

@@ -2,12 +2,17 @@
  * Defines the context shared by all parts of the translation from a Compose project to Kubernetes objects, and builds
  * the metadata of those objects.
  */
-import { type KubeObject, type StringMap, labelProblems } from '@flotilla/api';
+import { type KubeObject, type Label, type StringMap, labelProblems } from '@flotilla/api';
 import { toObjectName } from '../../stack-service/names.ts';
 import type { Project } from '../loader/project.ts';
 
 /** The label on every object that `flotilla compose up` writes. Its value is the project's namespace. */
-export const projectLabel = 'compose.flotilla.dev/project';
+export const projectLabel = 'compose.flotilla.dev/project' satisfies Label<{
+  on: 'any';
+  value: 'text';
+  writer: 'tenant';
+  isPublic: false;
+}>;
 
 export const projectNamespace = (project: Project): string => toObjectName(project.name);
 

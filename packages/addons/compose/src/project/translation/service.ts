@@ -1,4 +1,5 @@
 /** Translates one service of a Compose project into a StackService. */
+import type { Annotation } from '@flotilla/api';
 import { buildRestartPolicy } from '../../plan/subject.ts';
 import { toObjectName } from '../../stack-service/names.ts';
 import {
@@ -19,8 +20,13 @@ import { translateSecurity } from './security.ts';
 import { translateStorage } from './storage.ts';
 import { type Subject, unlessAllUndefined, createSubject, toWholeSeconds, unlessEmpty } from './subject.ts';
 
-/** The StackService annotation that holds the service's original name in the Compose file. */
-export const nameAnnotation = 'compose.flotilla.dev/name';
+/** The service's original name in the Compose file. */
+export const nameAnnotation = 'compose.flotilla.dev/name' satisfies Annotation<{
+  on: 'StackService';
+  value: 'text';
+  writer: 'tenant';
+  isPublic: false;
+}>;
 
 const conditions = {
   service_started: 'started',

@@ -2,7 +2,7 @@
  * This file deploys Descriptions, each of which holds one object, in the child cluster. The agent watches each deployed
  * kind, so that it detects drift and health changes without polling.
  */
-import { type KubeObject, type Node, type Pod, apiVersionOf, nodes, pods } from '@flotilla/api';
+import { type KubeObject, type Label, type Node, type Pod, apiVersionOf, nodes, pods } from '@flotilla/api';
 import {
   type ResourceType,
   createInformer,
@@ -33,7 +33,12 @@ import type { DeployerContext, Driver } from './releases.ts';
 /**
  * The label on each object that the agent deploys. Its value is `created`, or `adopted` if the object already existed.
  */
-export const managedLabel = 'multicluster.flotilla.dev/managed';
+export const managedLabel = 'multicluster.flotilla.dev/managed' satisfies Label<{
+  on: 'any';
+  value: 'text';
+  writer: 'tenant';
+  isPublic: false;
+}>;
 const fieldManager = 'flotilla-multicluster';
 /**
  * The delay before a changed object is reconciled again. It limits the write rate if another controller keeps reverting

@@ -3,7 +3,14 @@
  * record, so that a restarted agent does not upgrade unchanged releases. Between upgrades, the agent polls the chart's
  * objects for health and drift without running Helm.
  */
-import { type KubeObject, type Readiness, applyMergePatch, customResourceDefinitions, secrets } from '@flotilla/api';
+import {
+  type KubeObject,
+  type Label,
+  type Readiness,
+  applyMergePatch,
+  customResourceDefinitions,
+  secrets,
+} from '@flotilla/api';
 import { type ApiClient, createWorkQueue, unlessNotFound } from '@flotilla/api-client';
 import { isRecord, timeoutSignal } from '@flotilla/base';
 import { shortDigest, toFeed, feedText } from '../kinds/feed.ts';
@@ -20,7 +27,13 @@ import {
 import { type Credentials, type Helm, type HelmAccess, commonFlags, deployFlags, withHelm } from './helm.ts';
 import type { DeployerContext, Driver } from './releases.ts';
 
-export const digestLabel = 'multicluster.flotilla.dev/digest';
+/** Marks Helm's record of a release that the agent deployed. See `labelOf` for the value. */
+export const digestLabel = 'multicluster.flotilla.dev/digest' satisfies Label<{
+  on: 'Secret';
+  value: 'text';
+  writer: 'tenant';
+  isPublic: false;
+}>;
 const pollMs = { ready: 15_000, failed: 15_000, waiting: 2000 };
 /**
  * The field manager for drift corrections. It is Helm's own, so that Helm's next upgrade can remove the fields that a

@@ -2,7 +2,7 @@
  * This file creates the informers of the hub (the controller in the parent cluster), and has the functions that read
  * one Subscription's data from them.
  */
-import type { KubeObject } from '@flotilla/api';
+import type { Annotation, KubeObject } from '@flotilla/api';
 import { type Informer, nameKey, nameOfKey, withoutManagedFields } from '@flotilla/api-client';
 import type { ControllerTerm } from '@flotilla/api-client/controller';
 import { type ManagedCluster, isLost } from '../../clusters/kinds.ts';
@@ -27,17 +27,29 @@ import type { Site } from '../plan/schedule.ts';
 import { stripClusterFields } from '../templates/manifest.ts';
 
 /**
- * The annotation that holds the key of the Subscription for which a Base, Description or HelmRelease was created. It
- * replaces an owner reference, which cannot cross namespaces.
+ * The key of the Subscription for which a Base, Description or HelmRelease was created. It replaces an owner reference,
+ * which cannot cross namespaces.
  */
-export const subscriptionAnnotation = 'multicluster.flotilla.dev/subscription';
+export const subscriptionAnnotation = 'multicluster.flotilla.dev/subscription' satisfies Annotation<{
+  on: 'Base' | 'Description' | 'HelmRelease';
+  value: 'text';
+  writer: 'administrator';
+  isPublic: false;
+}>;
 /** The annotation on a Description or HelmRelease that identifies the deployed object or chart by its `feedId`. */
-export const feedAnnotation = 'multicluster.flotilla.dev/feed';
-/**
- * The annotation on a Description or HelmRelease that holds the size of the object to deploy, as computed by
- * `storedBytes`.
- */
-export const bytesAnnotation = 'multicluster.flotilla.dev/bytes';
+export const feedAnnotation = 'multicluster.flotilla.dev/feed' satisfies Annotation<{
+  on: 'Description' | 'HelmRelease';
+  value: 'text';
+  writer: 'administrator';
+  isPublic: false;
+}>;
+/** The size of the object to deploy, as computed by `storedBytes`. */
+export const bytesAnnotation = 'multicluster.flotilla.dev/bytes' satisfies Annotation<{
+  on: 'Description' | 'HelmRelease';
+  value: 'integer';
+  writer: 'administrator';
+  isPublic: false;
+}>;
 
 export const releaseBytes = (release: Release | undefined): number =>
   Number(release?.metadata.annotations?.[bytesAnnotation]) || 0;

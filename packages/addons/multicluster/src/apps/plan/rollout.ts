@@ -3,7 +3,7 @@
  * of a rollout. The functions are pure and keep no state: a rollout's progress is derived from the revisions of the
  * releases.
  */
-import type { KubeObject, Secret } from '@flotilla/api';
+import type { Annotation, KubeObject, Secret } from '@flotilla/api';
 import { type Feed, feedId, isStateless } from '../kinds/feed.ts';
 import {
   type BaseSpec,
@@ -18,13 +18,23 @@ import {
 import { sum } from './divide.ts';
 import { type Site, isDynamic } from './schedule.ts';
 
-export const revisionAnnotation = 'multicluster.flotilla.dev/revision';
+export const revisionAnnotation = 'multicluster.flotilla.dev/revision' satisfies Annotation<{
+  on: 'Description' | 'HelmRelease';
+  value: 'text';
+  writer: 'administrator';
+  isPublic: false;
+}>;
 
 /**
- * The annotation on a release that holds the number of the rollout step in which the release was last updated. It shows
- * the order in which a Subscription's clusters were updated.
+ * The number of the rollout step in which the release was last updated. It shows the order in which a Subscription's
+ * clusters were updated.
  */
-export const stepAnnotation = 'multicluster.flotilla.dev/step';
+export const stepAnnotation = 'multicluster.flotilla.dev/step' satisfies Annotation<{
+  on: 'Description' | 'HelmRelease';
+  value: 'integer';
+  writer: 'administrator';
+  isPublic: false;
+}>;
 
 export const lastRolloutStep = ({ releases }: Site): number =>
   Math.max(0, ...[...releases.values()].map(({ metadata }) => Number(metadata.annotations?.[stepAnnotation]) || 0));

@@ -7,6 +7,7 @@ import { readFile } from 'node:fs/promises';
 import { isIPv6 } from 'node:net';
 import { hostname } from 'node:os';
 import { dirname, resolve } from 'node:path';
+import { networkReport } from '@flotilla/api';
 import {
   type Clock,
   type EndStep,
@@ -38,7 +39,6 @@ import {
 import { daemonOomScore, setOwnOomScore } from '@flotilla/linux';
 import { type NetworkChoice, chooseNetwork, writeCniConfig } from '@flotilla/network';
 import { readRegistrySettings } from '@flotilla/oci';
-import { networkReport } from '@flotilla/status/node';
 import { type Daemon, type StartedDaemon, parseLogLevel } from '../../manager/component.ts';
 import { selfSignedCertificate } from '../../pki/self-signed.ts';
 import { stateDirectoryAt } from '../../state/state-directory.ts';

@@ -2,9 +2,9 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { dirname } from 'node:path';
+import { networkReport } from '@flotilla/api';
 import { type OptionTable, endAfter, endAll } from '@flotilla/base';
 import { parseProxyMode, proxyOptions, startProxy } from '@flotilla/proxy';
-import { networkReport } from '@flotilla/status/node';
 import { type Daemon, parseLogLevel } from '../../manager/component.ts';
 import { metricsPorts } from '../../spec.ts';
 import { clientFlags, startWithClient } from '../api-client.ts';

@@ -3,6 +3,7 @@
  * bootstrap tokens for workers (`bootstrap-token-ID`), and Flotilla's tokens for servers (`server-token-ID`).
  */
 import { createHash, createHmac } from 'node:crypto';
+import type { QualifiedName } from '../../metadata-keys.ts';
 import type { Secret } from '../../object.ts';
 
 export interface BootstrapToken {
@@ -80,7 +81,7 @@ export interface ServerToken {
 }
 
 export const serverTokens = {
-  secretType: 'flotilla.dev/server-token',
+  secretType: 'flotilla.dev/server-token' satisfies QualifiedName,
   secretPrefix: 'server-token-',
   /** Matches a server token, which has the form `ID.SECRET`. The first capture group is the ID. */
   form: /^([a-z0-9]{6})\.[a-z0-9]{32}$/,

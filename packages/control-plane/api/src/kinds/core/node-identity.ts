@@ -8,6 +8,7 @@
  * the orphan propagation policy.
  */
 import { shortIpv6 } from '@flotilla/base';
+import type { QualifiedName } from '../../metadata-keys.ts';
 import type { ConfigMap, Node } from '../../object.ts';
 
 const prefix = 'node-identity.';
@@ -16,7 +17,7 @@ const prefix = 'node-identity.';
  * The key in the `extra` of a node's UserInfo whose value is the hash of the public key with which the node
  * authenticated.
  */
-export const nodeKeyExtra = 'flotilla.dev/key-hash';
+export const nodeKeyExtra = 'flotilla.dev/key-hash' satisfies QualifiedName;
 
 /**
  * The purpose of a node's key: `client` authenticates the node to the API server, and `serving` is for the kubelet's

@@ -1,0 +1,107 @@
+/**
+ * Defines how a label or annotation under `flotilla.dev` is declared: its key is written once, followed by
+ * `satisfies Label<…>` or `satisfies Annotation<…>`. A key that several packages use is declared in `api`, beside the
+ * code that parses it or else in this file. Any other key is declared in its package.
+ *
+ * Declarations are types, so they add nothing to a running process. `tools/reference/metadata-keys.ts` reads them.
+ */
+
+/** A name under `flotilla.dev`. Use this type itself for what is no label or annotation, such as a taint. */
+export type QualifiedName = `${string}flotilla.dev/${string}`;
+
+interface KeyFacts {
+  /** The kinds of the objects that carry the key, as a union, or `any`. */
+  on: string;
+  /** Present if components read the key only in this namespace. */
+  namespace?: string;
+  /** The format of the value. A `list` is separated by commas, and a `time` is in RFC 3339 format. */
+  value: 'boolean' | 'integer' | 'json' | 'list' | 'text' | 'time';
+  /**
+   * The least trusted party that the default roles allow to write the key, whoever writes it normally. Readers must
+   * treat the value as that party's input. `node` is the kubelet that the object describes, and `administrator`
+   * includes the control plane. On a Pod, `tenant` includes the pod's node.
+   */
+  writer: 'tenant' | 'node' | 'administrator';
+  /** Whether users may rely on the key. The doc comment of a public key is its text in the reference. */
+  isPublic: boolean;
+}
+
+/** The key of a label. A key that ends in a slash is the prefix of a family of labels. */
+export type Label<_Facts extends KeyFacts> = QualifiedName;
+export type Annotation<_Facts extends KeyFacts> = QualifiedName;
+
+/** The label on a StackService's pods and all its other objects. Its value is the StackService's name. */
+export const serviceLabel = 'compose.flotilla.dev/service' satisfies Label<{
+  on: 'any';
+  value: 'text';
+  writer: 'tenant';
+  isPublic: false;
+}>;
+
+/**
+ * Marks a Lease as the heartbeat of a multicluster hub, so that it is not listed as an election. The value is empty.
+ */
+export const hubLabel = 'flotilla.dev/hub' satisfies Label<{
+  on: 'Lease';
+  value: 'text';
+  writer: 'tenant';
+  isPublic: false;
+}>;
+
+/**
+ * The annotation that marks the holder of a Lease as fenced. A fenced leader sets it to the value of `spec.renewTime`
+ * on every write. Unfenced holders leave annotations unchanged, so after their writes the two values differ.
+ */
+export const fencedRenewalAnnotation = 'flotilla.dev/fenced-renew-time' satisfies Annotation<{
+  on: 'Lease';
+  value: 'time';
+  writer: 'tenant';
+  isPublic: false;
+}>;
+
+/**
+ * The annotation on a node's Lease that reports CPU starvation of the kubelet. Its value looks like
+ * `period=12000ms ran=40ms waited=9000ms`.
+ */
+export const starvationAnnotation = 'flotilla.dev/cpu-starvation' satisfies Annotation<{
+  on: 'Lease';
+  namespace: 'kube-node-lease';
+  value: 'text';
+  writer: 'node';
+  isPublic: false;
+}>;
+
+/**
+ * The keys of the Node annotations that are set while the kubelet or the proxy cannot write or repair its network
+ * configuration. The annotation's value is the reason.
+ */
+export const networkReport = {
+  kubelet: 'flotilla.dev/pod-network-problem' satisfies Annotation<{
+    on: 'Node';
+    value: 'text';
+    writer: 'node';
+    isPublic: false;
+  }>,
+  proxy: 'flotilla.dev/proxy-problem' satisfies Annotation<{
+    on: 'Node';
+    value: 'text';
+    writer: 'node';
+    isPublic: false;
+  }>,
+} as const;
+
+/** The keys of the Node annotations in which a machine reports its status. The values are RFC 3339 timestamps. */
+export const nodeReport = {
+  certificatesExpire: 'flotilla.dev/certificates-expire' satisfies Annotation<{
+    on: 'Node';
+    value: 'time';
+    writer: 'node';
+    isPublic: false;
+  }>,
+  lastSnapshot: 'flotilla.dev/last-snapshot' satisfies Annotation<{
+    on: 'Node';
+    value: 'time';
+    writer: 'node';
+    isPublic: false;
+  }>,
+} as const;
