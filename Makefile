@@ -27,10 +27,10 @@ node_modules/.installed: $(MANIFESTS)
 	@touch $@
 
 # Installs only the dependencies of the workspaces. It skips the root package's development tools: the test runner, the
-# linters and the client libraries that tests use.
+# linters and the client libraries that tests use. `--legacy-peer-deps` skips TypeScript, an optional peer of Valibot.
 node_modules/.installed-for-up: $(MANIFESTS)
 	@echo 'make: installing the libraries (the tools for tests are left out)'
-	@npm ci --workspaces --prefer-offline --no-audit --no-fund --loglevel=error
+	@npm ci --workspaces --legacy-peer-deps --prefer-offline --no-audit --no-fund --loglevel=error
 	@touch $@
 
 WIRE := packages/foundation/wire
