@@ -1,10 +1,11 @@
 /** Reduces cached pods to the few fields that simulated nodes need, so that one process can cache 150,000 pods. */
 import type { Container, Pod } from '@flotilla/api';
 import { withoutManagedFields } from '@flotilla/api-client';
+import { memoizeRecent } from '@flotilla/base';
 import { nextStage } from './pod-stages.ts';
 
 const demandsMax = 1_000;
-const demands = new Map<string, Pod>();
+const parseDemand = memoizeRecent(demandsMax, (spec: string) => JSON.parse(`{"metadata":{},"spec":${spec}}`) as Pod);
 
 const containerDemandOf = ({ resources, ports, restartPolicy }: Container) => ({ resources, ports, restartPolicy });
 
@@ -19,10 +20,7 @@ export function reduceToAdmissionFields({ spec }: Pod): Pod {
     resources: spec.resources,
     overhead: spec.overhead,
   });
-  if (demands.size > demandsMax) demands.clear();
-  const demand = demands.get(text) ?? (JSON.parse(`{"metadata":{},"spec":${text}}`) as Pod);
-  demands.set(text, demand);
-  return demand;
+  return parseDemand(text);
 }
 
 const settled = [{ type: 'Ready', status: 'True' }];

@@ -1,22 +1,20 @@
 /** The CEL accessor functions of timestamps and durations, such as `getHours`. */
+import { memoizeRecent } from '@flotilla/base';
 import { type Functions, memberOverload, type Overload } from './declaration.ts';
 import * as types from '../types/type.ts';
 import { localMs } from '../values/time.ts';
 import { createFailure, type Failure, type Timestamp, type Value } from '../values/value.ts';
 import { duration, string, timestamp } from './parameters.ts';
 
-/** A cache of date formatters by time zone, because formatters are expensive to create. */
-const zones = new Map<string, Intl.DateTimeFormat>();
 const maxZones = 100;
 /** The work charged to the meter for looking up a time zone's offset, as a number of elements read. */
 const zoneWork = 100;
 
-function formatOf(timeZone: string): Intl.DateTimeFormat {
-  const known = zones.get(timeZone) ?? new Intl.DateTimeFormat('en-US', { timeZone, timeZoneName: 'longOffset' });
-  if (zones.size >= maxZones) zones.clear();
-  zones.set(timeZone, known);
-  return known;
-}
+/** Date formatters are expensive to create. */
+const formatOf = memoizeRecent(
+  maxZones,
+  (timeZone: string) => new Intl.DateTimeFormat('en-US', { timeZone, timeZoneName: 'longOffset' }),
+);
 
 /**
  * Returns the UTC offset in minutes at the given time. `zone` is a time zone name (`Europe/Berlin`) or an offset

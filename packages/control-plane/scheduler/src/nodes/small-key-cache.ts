@@ -14,7 +14,7 @@ const keyMaxLength = 8192;
 export function createSmallKeyCache<V>(
   capacity: number,
   dropped?: (value: V) => void,
-): Omit<BoundedMap<string, V>, 'size' | 'delete'> {
+): Omit<BoundedMap<string, V>, 'delete'> {
   const entries = createBoundedMap<string, V>(capacity, dropped);
   return {
     get: (key) => (key.length > keyMaxLength ? undefined : entries.get(key)),

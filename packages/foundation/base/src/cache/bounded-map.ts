@@ -1,7 +1,7 @@
-/** A map that holds at most `capacity` entries and evicts the least recently used entry when it is full. */
+/** LRU maps and memoization. */
+import { LRUCache } from 'lru-cache';
 
 export interface BoundedMap<K, V> {
-  readonly size: number;
   get(key: K): V | undefined;
   set(key: K, value: V): void;
   delete(key: K): void;
@@ -9,33 +9,15 @@ export interface BoundedMap<K, V> {
 
 /**
  * Creates an LRU map with at most `capacity` entries.
- * @param dropped called with each value that is evicted
+ * @param onEvict called with each value that is evicted, but not with one that is deleted or replaced
  */
-export function createBoundedMap<K, V>(capacity: number, dropped?: (value: V) => void): BoundedMap<K, V> {
-  // A Map iterates in insertion order and each access re-inserts its key, so the first key is the least recently used.
-  const entries = new Map<K, V>();
-  return {
-    get size() {
-      return entries.size;
-    },
-    get(key) {
-      const value = entries.get(key);
-      if (value === undefined) return undefined;
-      entries.delete(key);
-      entries.set(key, value);
-      return value;
-    },
-    set(key, value) {
-      entries.delete(key);
-      entries.set(key, value);
-      if (entries.size <= capacity) return;
-      const [oldest] = entries;
-      if (!oldest) return;
-      entries.delete(oldest[0]);
-      dropped?.(oldest[1]);
-    },
-    delete: (key) => void entries.delete(key),
-  };
+export function createBoundedMap<K, V>(capacity: number, onEvict?: (value: V) => void): BoundedMap<K, V> {
+  return new LRUCache<K & {}, V & {}>({
+    // The option `max` would allocate the whole capacity at once, and most of these maps stay nearly empty.
+    maxSize: capacity,
+    sizeCalculation: () => 1,
+    ...(onEvict && { dispose: (value, _key, reason) => reason === 'evict' && onEvict(value) }),
+  }) as BoundedMap<K, V>;
 }
 
 /** Memoizes the pure function `compute`, caching the results for the `capacity` most recently used arguments. */

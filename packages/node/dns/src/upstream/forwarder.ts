@@ -2,7 +2,7 @@
  * Resolves names outside the cluster, from the hosts file or else through the upstream servers. Identical queries share
  * one upstream request while it is pending, and its response is then cached.
  */
-import { type Clock, type Logger, ipFamilyOf } from '@flotilla/base';
+import { type Clock, type Logger, createBoundedMap, ipFamilyOf } from '@flotilla/base';
 import dnsPacket, { type Question } from 'dns-packet';
 import { ageAnswer, isSmallEnoughToKeep, lifetimeSeconds, questionKey } from '../protocol/message.ts';
 import { type Client, truncatedToFit } from '../protocol/transports.ts';
@@ -35,7 +35,7 @@ export interface ForwarderOptions {
   readonly logger: Logger;
 }
 
-interface Kept {
+interface CachedAnswer {
   readonly answer: Buffer;
   readonly receivedMs: number;
   readonly endsMs: number;
@@ -48,7 +48,7 @@ const waitingMax = 1_000;
 export function createForwarder(options: ForwarderOptions): Forwarder {
   const { waitingPerClientMax = 200, clock } = options;
   const ask = createFailover(options);
-  const kept = new Map<string, Kept>();
+  const cache = createBoundedMap<string, CachedAnswer>(answersMax);
   const waiting = new Map<string, { readonly client: string; readonly answer: Promise<Buffer | undefined> }>();
 
   const isBusy = (address: string): boolean =>
@@ -58,10 +58,8 @@ export function createForwarder(options: ForwarderOptions): Forwarder {
   const keep = (key: string, answer: Buffer): void => {
     const seconds = lifetimeSeconds(answer);
     if (seconds === 0) return;
-    const [oldest] = kept.keys();
-    if (kept.size >= answersMax && oldest !== undefined) kept.delete(oldest);
     const receivedMs = clock.monotonicMs();
-    kept.set(key, { answer, receivedMs, endsMs: receivedMs + seconds * 1000 });
+    cache.set(key, { answer, receivedMs, endsMs: receivedMs + seconds * 1000 });
   };
 
   return {
@@ -75,12 +73,12 @@ export function createForwarder(options: ForwarderOptions): Forwarder {
       // The key includes the servers, because a name may resolve differently after the machine has moved to another
       // network.
       const key = `${servers.join()} ${protocol} ${questionKey(question)}`;
-      const known = kept.get(key);
+      const known = cache.get(key);
       const nowMs = clock.monotonicMs();
       if (known && known.endsMs > nowMs) {
         return ageAnswer(known.answer, { question, seconds: Math.floor((nowMs - known.receivedMs) / 1000) });
       }
-      kept.delete(key);
+      cache.delete(key);
       const shared = waiting.get(key)?.answer;
       if (!shared && isBusy(address)) return undefined;
       const asking = shared ?? ask(question, { servers, protocol });

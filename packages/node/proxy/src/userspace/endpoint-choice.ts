@@ -2,7 +2,7 @@
  * Chooses the endpoint for a new client: round-robin or, with session affinity, the endpoint that the client used
  * before. The result is an ordered list, so that the caller can try the next endpoint if the first does not answer.
  */
-import { type Clock, isInRanges } from '@flotilla/base';
+import { type BoundedMap, type Clock, createBoundedMap, isInRanges } from '@flotilla/base';
 import { type Endpoint, type Route, endpointKey } from '../table/route.ts';
 
 interface EndpointChoice {
@@ -23,13 +23,13 @@ interface EndpointChoice {
 const maxClients = 10_000;
 
 function createEndpointChoice(clock: Clock): EndpointChoice {
-  const clients = new Map<string, { readonly key: string; readonly seenMs: number }>();
+  let clients: BoundedMap<string, { readonly key: string; readonly seenMs: number }> | undefined;
   let endpoints: readonly Endpoint[] = [];
   let affinityMs: number | undefined;
   let turn = 0;
 
   const remembered = (client: string): Endpoint | undefined => {
-    const entry = clients.get(client);
+    const entry = clients?.get(client);
     if (affinityMs === undefined || !entry || clock.monotonicMs() - entry.seenMs > affinityMs) return undefined;
     return endpoints.find((endpoint) => endpointKey(endpoint) === entry.key);
   };
@@ -38,7 +38,7 @@ function createEndpointChoice(clock: Clock): EndpointChoice {
     update(next, options) {
       endpoints = next;
       affinityMs = options.affinityMs;
-      if (affinityMs === undefined) clients.clear();
+      if (affinityMs === undefined) clients = undefined;
     },
     order(client) {
       if (endpoints.length === 0) return [];
@@ -49,10 +49,8 @@ function createEndpointChoice(clock: Clock): EndpointChoice {
     },
     chose(client, endpoint) {
       if (affinityMs === undefined) return;
-      clients.delete(client);
+      clients ??= createBoundedMap(maxClients);
       clients.set(client, { key: endpointKey(endpoint), seenMs: clock.monotonicMs() });
-      const [oldest] = clients.keys();
-      if (clients.size > maxClients && oldest !== undefined) clients.delete(oldest);
     },
   };
 }

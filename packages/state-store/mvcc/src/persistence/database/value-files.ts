@@ -11,6 +11,7 @@ import { closeSync, openSync, readSync, readdirSync } from 'node:fs';
 import { type FileHandle, mkdir, open, rm, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { errorCodeOf, errorMessageOf, syncDirectory } from '@flotilla/base';
+import { LRUCache } from 'lru-cache';
 import { stateDamaged } from '../format/rows.ts';
 import type { SyncOptions } from './state-database.ts';
 import type { ValuePlace } from './value-place.ts';
@@ -58,8 +59,12 @@ export class ValueFiles {
   /** True once the `values` folder has been created and its directory entry is durable. */
   #hasFolder = false;
   #current: CurrentFile | undefined;
-  /** The open file descriptors for reading, by file number, least recently used first. */
-  readonly #descriptors = new Map<number, number>();
+  /** The open file descriptors for reading, by file number. */
+  readonly #descriptors = new LRUCache<number, number>({
+    max: openFilesMax,
+    memoMethod: (number) => openSync(this.pathOf(number), 'r'),
+    dispose: (descriptor) => closeSync(descriptor),
+  });
 
   private constructor(options: ValueFilesOptions, lengths: Map<number, number>) {
     this.#folder = folderOf(options.directory);
@@ -127,7 +132,7 @@ export class ValueFiles {
   read(place: ValuePlace): Uint8Array {
     const bytes = new Uint8Array(place.length);
     try {
-      const descriptor = this.#descriptorOf(place.file);
+      const descriptor = this.#descriptors.memo(place.file);
       for (let done = 0; done < bytes.length;) {
         const count = readSync(descriptor, bytes, done, bytes.length - done, place.offset + done);
         if (count === 0) throw this.tooShort(place);
@@ -147,13 +152,13 @@ export class ValueFiles {
   }
 
   async remove(number: number): Promise<void> {
-    this.#closeDescriptor(number);
+    this.#descriptors.delete(number);
     this.#lengths.delete(number);
     await rm(this.pathOf(number), { force: true });
   }
 
   async close(): Promise<void> {
-    for (const number of this.#descriptors.keys()) this.#closeDescriptor(number);
+    this.#descriptors.clear();
     await this.endCurrent();
   }
 
@@ -179,23 +184,6 @@ export class ValueFiles {
     this.#lengths.set(number, 0);
     this.#current = { number, writer };
     return this.#current;
-  }
-
-  #descriptorOf(number: number): number {
-    const known = this.#descriptors.get(number);
-    const descriptor = known ?? openSync(this.pathOf(number), 'r');
-    this.#descriptors.delete(number);
-    this.#descriptors.set(number, descriptor);
-    const [longestUnused] = this.#descriptors.keys();
-    if (this.#descriptors.size > openFilesMax && longestUnused !== undefined) this.#closeDescriptor(longestUnused);
-    return descriptor;
-  }
-
-  #closeDescriptor(number: number): void {
-    const descriptor = this.#descriptors.get(number);
-    if (descriptor === undefined) return;
-    this.#descriptors.delete(number);
-    closeSync(descriptor);
   }
 }
 
