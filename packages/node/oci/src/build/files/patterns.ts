@@ -1,13 +1,15 @@
 /**
  * Matches the wildcard patterns in COPY sources and in `.dockerignore`. The syntax is that of Go's `filepath.Match`,
- * plus `**` for any number of directories.
+ * plus `**` for any number of directories. No library matches as Docker does: see `ignore-libraries.test.ts`.
  */
 import { posix } from 'node:path';
 import { splitEntryPath } from '../../layers/entries.ts';
 import { instructionError, wildcardRegExp } from '../dockerfile/words.ts';
 import { type FileNode, fromLatin1, resolveInTree, toLatin1, walkTree } from './tree.ts';
 
-const wildcards: Readonly<Record<string, string>> = { '**/': '(?:.*/)?', '**': '.*', '*': '[^/]*', '?': '[^/]' };
+/** Matches one code point. The flag `u` would do that too, but V8's linear-time engine does not support it. */
+const character = String.raw`(?:[\ud800-\udbff][\udc00-\udfff]|[^/\ud800-\udfff])`;
+const wildcards: Readonly<Record<string, string>> = { '**/': '(?:.*/)?', '**': '.*', '*': '[^/]*', '?': character };
 
 /**
  * Compiles a wildcard pattern to a regular expression that matches the paths that fit the pattern, and all paths below
