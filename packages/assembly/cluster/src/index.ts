@@ -10,7 +10,7 @@ export { addonInformer, isAddonOff } from './components/addon-watch.ts';
 export type { ComposeOptions } from './components/addons/compose.ts';
 export type { MulticlusterOptions } from './components/addons/multicluster.ts';
 export { hostEnvironment, tuneForBackup, tuneForKubelet, tuneForSupervisor } from './components/v8-flags.ts';
-export { type IpRoute, cidrsOverlap, queryIp, routedNetworks } from './ip-routes.ts';
+export { type IpRoute, queryIp, routedNetworks } from './ip-routes.ts';
 export {
   type AdminClients,
   type Component,

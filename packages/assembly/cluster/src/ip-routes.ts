@@ -37,10 +37,3 @@ export async function routedNetworks(): Promise<readonly string[]> {
     .map(({ dst }) => (dst.includes('/') ? dst : `${dst}/32`))
     .filter((cidr) => (parseIpv4Range(cidr)?.prefixLength ?? 0) >= 8);
 }
-
-/** Returns true if two IPv4 CIDRs overlap. Returns false if either argument is not an IPv4 CIDR. */
-export function cidrsOverlap(a: string, b: string): boolean {
-  const [first, second] = [parseIpv4Range(a), parseIpv4Range(b)];
-  if (!first || !second) return false;
-  return first.first < second.first + second.size && second.first < first.first + first.size;
-}

@@ -7,13 +7,13 @@ import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { createManualClock, seededRandomness, silentLogger, systemClock } from '@flotilla/base';
+import { cidrsOverlap, createManualClock, seededRandomness, silentLogger, systemClock } from '@flotilla/base';
 import { createDirectory, describeFailure, onLinux } from '@flotilla/linux/test/support/bench';
 import t from 'tap';
 import { assembleCluster } from '../dist/assembly/assemble.js';
 import { ephemeralSpec } from '../dist/assembly/ephemeral-cluster.js';
 import { defaultNodeIpFlags } from '../dist/components/node/kubelet-config-file.js';
-import { cidrsOverlap, queryIp, routedNetworks } from '../dist/ip-routes.js';
+import { queryIp, routedNetworks } from '../dist/ip-routes.js';
 import type { AdminClients } from '../dist/manager/component.js';
 import { followElections, nodeView, podView, readElections } from '../dist/observe/index.js';
 

@@ -332,8 +332,6 @@ export { withCreator } from './apply/managed-fields.ts';
 export { storedIfUnchanged } from './apply/managers.ts';
 export type { Configuration, TrackedWrite } from './apply/managed-fields.ts';
 export type { Manager, Writer } from './apply/managers.ts';
-export { parseRange as parseAddressRange, rangeText as addressRangeText } from './validation/addresses.ts';
-export type { Range as AddressRange } from './validation/addresses.ts';
 export {
   addonProblem,
   addonSettings,

@@ -2,8 +2,14 @@
  * Defines the options of `flotilla controllers` in one table, from which the flags, environment variables, help text
  * and defaults are derived.
  */
-import { type AddressRange, parseAddressRange } from '@flotilla/api';
-import { OperatingError, type OptionTable, durationProblem, parseIpv4Range } from '@flotilla/base';
+import {
+  OperatingError,
+  type OptionTable,
+  cidrsOverlap,
+  durationProblem,
+  parseIpRange,
+  parseIpv4Range,
+} from '@flotilla/base';
 import type { ClusterCidr } from './framework/settings.ts';
 
 export const defaults = {
@@ -174,27 +180,24 @@ export function parseClusterCidrs(
   ofNodes: PrefixLengths,
   serviceCidrs: readonly string[] = [],
 ): readonly ClusterCidr[] {
-  const families = new Set<number>();
+  const families = new Set<string>();
   return cidrs.map((cidr) => {
     const reject = (why: string): OperatingError => new OperatingError('INVALID_OPTIONS', `--cluster-cidr: ${why}`);
-    const range = parseAddressRange(cidr);
+    const range = parseIpRange(cidr);
     if (!range) throw reject(`"${cidr}" is not a CIDR such as 10.244.0.0/16`);
     if (families.has(range.family))
-      throw reject(`${cidr} is a second IPv${range.family} CIDR; only one per family is allowed`);
+      throw reject(`${cidr} is a second ${range.family} CIDR; only one per family is allowed`);
     families.add(range.family);
-    const overlapping = serviceCidrs.find((other) => overlaps(range, parseAddressRange(other)));
+    const overlapping = serviceCidrs.find((other) => cidrsOverlap(cidr, other));
     if (overlapping !== undefined) throw reject(`${cidr} overlaps the Service CIDR ${overlapping}`);
     const [nodePrefixLength, flag] =
-      range.family === 4 ? [ofNodes.ipv4, 'node-cidr-mask-size-ipv4'] : [ofNodes.ipv6, 'node-cidr-mask-size-ipv6'];
+      range.family === 'IPv4' ? [ofNodes.ipv4, 'node-cidr-mask-size-ipv4'] : [ofNodes.ipv6, 'node-cidr-mask-size-ipv6'];
+    const addressBits = range.family === 'IPv4' ? 32 : 128;
     const partBits = nodePrefixLength - range.prefixLength;
-    if (partBits < 0 || partBits > partBitsMax || nodePrefixLength > range.bits.length) {
-      const most = Math.min(range.bits.length, range.prefixLength + partBitsMax);
+    if (partBits < 0 || partBits > partBitsMax || nodePrefixLength > addressBits) {
+      const most = Math.min(addressBits, range.prefixLength + partBitsMax);
       throw reject(`--${flag} must be from ${range.prefixLength} to ${most} for ${cidr}, not ${nodePrefixLength}`);
     }
     return { cidr, nodePrefixLength };
   });
-}
-
-function overlaps(a: AddressRange, b: AddressRange | undefined): boolean {
-  return a.family === b?.family && a.bits.startsWith(b.bits.slice(0, Math.min(a.prefixLength, b.prefixLength)));
 }

@@ -86,6 +86,8 @@ export {
   type IpFamily,
   type IpRange,
   type Ipv4Range,
+  canonicalAddress,
+  cidrsOverlap,
   ipAddressIn,
   ipFamilyOf,
   ipNumber,

@@ -5,7 +5,7 @@
  */
 import { closeSync, openSync, readSync } from 'node:fs';
 import { endianness } from 'node:os';
-import { errorCodeOf, ipNumber, ipText } from '@flotilla/base';
+import { canonicalAddress, errorCodeOf, ipText } from '@flotilla/base';
 import type { Protocol } from './table/route.ts';
 
 /**
@@ -34,7 +34,7 @@ export function readBoundPorts(protocol: Protocol, directory = '/proc/net'): Bou
   };
   if (protocol === 'SCTP') {
     for (const [, , , , , port, , , ...addresses] of readRows(`${directory}/sctp/eps`)) {
-      for (const address of addresses) add(Number(port), canonical(ipNumber(address) ?? 0n, address.includes(':')));
+      for (const address of addresses) add(Number(port), canonicalAddress(address));
     }
   } else if (protocol !== 'ANY') {
     for (const suffix of ['', '6']) {
@@ -57,15 +57,7 @@ export function readBoundPorts(protocol: Protocol, directory = '/proc/net'): Bou
 function decodeAddress(hex: string): string {
   const bytes = Buffer.from(hex, 'hex');
   if (endianness() === 'LE') bytes.swap32();
-  return canonical(BigInt(`0x${bytes.toString('hex')}`), bytes.length > 4);
-}
-
-/**
- * Formats an address in canonical form. An IPv4-mapped address such as `::ffff:192.0.2.1` becomes plain IPv4, because a
- * socket that is bound to it receives IPv4 traffic.
- */
-function canonical(address: bigint, isIpv6: boolean): string {
-  return isIpv6 && address >> 32n !== 0xffffn ? ipText(address, 'IPv6') : ipText(BigInt.asUintN(32, address), 'IPv4');
+  return canonicalAddress(ipText(BigInt(`0x${bytes.toString('hex')}`), bytes.length > 4 ? 'IPv6' : 'IPv4'));
 }
 
 /**

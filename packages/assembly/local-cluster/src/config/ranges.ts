@@ -8,8 +8,8 @@
  *   pods could not reach that network.
  */
 import { existsSync } from 'node:fs';
-import { type Randomness, endAfter, isRecord, parseIpv4Range } from '@flotilla/base';
-import { type StateDirectory, cidrsOverlap, replaceFile, routedNetworks } from '@flotilla/cluster';
+import { type Randomness, cidrsOverlap, endAfter, isRecord, parseIpv4Range } from '@flotilla/base';
+import { type StateDirectory, replaceFile, routedNetworks } from '@flotilla/cluster';
 import { readJson } from '@flotilla/linux';
 import type { ClusterConfig } from './cluster-config.ts';
 import { type SocketLocks, createSocketLocks } from './socket-locks.ts';

@@ -2,9 +2,8 @@
  * Validates the rules of a cluster config that involve several fields, such as unique ports and names, and address
  * ranges that do not overlap.
  */
-import { ipv4Text, parseIpv4Range } from '@flotilla/base';
+import { cidrsOverlap, ipv4Text, parseIpv4Range } from '@flotilla/base';
 import type { Path, Report } from '@flotilla/base/schema';
-import { cidrsOverlap } from '@flotilla/cluster';
 import { checkStoreTimings } from '@flotilla/cluster/config';
 import { type ClusterConfig, monitoredComponents, portUses } from './cluster-config.ts';
 import { isLoopbackRange } from './ranges.ts';

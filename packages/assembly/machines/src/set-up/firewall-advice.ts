@@ -3,8 +3,8 @@
  * which machine's firewall is the likely cause.
  */
 import { readFileSync } from 'node:fs';
-import { OperatingError, errorCodeOf, errorMessageOf } from '@flotilla/base';
-import { type IpRoute, type MachineRecord, cidrsOverlap, queryIp } from '@flotilla/cluster';
+import { OperatingError, cidrsOverlap, errorCodeOf, errorMessageOf } from '@flotilla/base';
+import { type IpRoute, type MachineRecord, queryIp } from '@flotilla/cluster';
 import { dataPlanePorts } from '../requirements.ts';
 import { machinePorts } from '../spec.ts';
 import { type Firewall, type PortRange, activeFirewall, commandsToOpen } from '../system/firewall.ts';

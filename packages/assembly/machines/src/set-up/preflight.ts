@@ -7,8 +7,15 @@ import { once } from 'node:events';
 import { existsSync, readdirSync, statSync } from 'node:fs';
 import { createConnection, createServer } from 'node:net';
 import { join } from 'node:path';
-import { OperatingError, errorCodeOf, errorMessageOf, parseIpv4Range, timeoutSignal } from '@flotilla/base';
-import { type ClusterSettings, type MachineRecord, type StateDirectory, cidrsOverlap } from '@flotilla/cluster';
+import {
+  OperatingError,
+  cidrsOverlap,
+  errorCodeOf,
+  errorMessageOf,
+  parseIpv4Range,
+  timeoutSignal,
+} from '@flotilla/base';
+import { type ClusterSettings, type MachineRecord, type StateDirectory } from '@flotilla/cluster';
 import { missingPackages } from '@flotilla/linux';
 import { type NodePort, nodePorts, nodeTools } from '../requirements.ts';
 import { machinePorts } from '../spec.ts';

@@ -2,10 +2,10 @@
 import { existsSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
+import { cidrsOverlap } from '@flotilla/base';
 import {
   type MachineRecord,
   type StateDirectory,
-  cidrsOverlap,
   hasMemberLostData,
   readApiServers,
   splitHostPort,

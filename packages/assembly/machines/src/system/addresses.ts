@@ -1,6 +1,6 @@
 /** Reads a machine's IPv4 addresses and routes, and chooses the address at which other machines reach it. */
-import { OperatingError, ipv4Number, parseIpv4Range } from '@flotilla/base';
-import { type ClusterSettings, type IpRoute, type MachineRecord, cidrsOverlap, queryIp } from '@flotilla/cluster';
+import { OperatingError, cidrsOverlap, ipv4Number, parseIpv4Range } from '@flotilla/base';
+import { type ClusterSettings, type IpRoute, type MachineRecord, queryIp } from '@flotilla/cluster';
 
 export type OwnAddress = Pick<MachineRecord, 'address' | 'interface'>;
 

@@ -1,36 +1,21 @@
 /** Validation of IP addresses and CIDRs, with the same messages as Kubernetes. */
 import { isIP, isIPv4 } from 'node:net';
-import { ipNumber, ipText, parseIpRange, shortIpv6 } from '@flotilla/base';
+import { type IpRange, ipNumber, ipText, parseIpRange, shortIpv6 } from '@flotilla/base';
 import { type FieldError, invalidField } from '../field-error.ts';
 
-export interface Range {
-  readonly family: 4 | 6;
-  /** The bits of the address, most significant first. */
-  readonly bits: string;
-  readonly prefixLength: number;
-}
-
-/** Parses a CIDR. Returns undefined if it is invalid. */
-export function parseRange(cidr: string): Range | undefined {
-  const range = parseIpRange(cidr);
-  if (!range) return undefined;
-  const [family, width] = range.family === 'IPv4' ? ([4, 32] as const) : ([6, 128] as const);
-  return { family, bits: range.address.toString(2).padStart(width, '0'), prefixLength: range.prefixLength };
-}
-
 /** Formats a range in CIDR notation. */
-export function rangeText({ family, bits, prefixLength }: Range): string {
-  return `${ipText(BigInt(`0b${bits}`), `IPv${family}`)}/${prefixLength}`;
+export function rangeText({ family, address, prefixLength }: IpRange): string {
+  return `${ipText(address, family)}/${prefixLength}`;
+}
+
+/** Returns true if the range contains the address in front of the slash of `inner`. */
+export function containsAddress({ family, first, last }: IpRange, inner: IpRange): boolean {
+  return family === inner.family && first <= inner.address && inner.address <= last;
 }
 
 /** Returns true if `inner` is a strict subset of `outer`. */
-export function isWithin(inner: Range, outer: Range): boolean {
-  const { prefixLength } = outer;
-  return (
-    inner.family === outer.family &&
-    inner.prefixLength > prefixLength &&
-    inner.bits.slice(0, prefixLength) === outer.bits.slice(0, prefixLength)
-  );
+export function isWithin(inner: IpRange, outer: IpRange): boolean {
+  return inner.prefixLength > outer.prefixLength && containsAddress(outer, inner);
 }
 
 function withoutLeadingZeros(ip: string): string {
@@ -47,7 +32,7 @@ function hasLeadingZeros(ip: string): boolean {
 }
 
 /** Returns true for an IPv4-mapped IPv6 address, such as `::ffff:10.0.0.1`. */
-function isMapped(ip: string): boolean {
+export function isMapped(ip: string): boolean {
   return (ipNumber(ip) ?? 0n) >> 32n === 0xffffn;
 }
 
@@ -86,10 +71,10 @@ export function rangeErrors(field: string, cidr: string): readonly FieldError[] 
   if (hasLeadingZeros(address) || /^0\d/u.test(length)) {
     return [invalidField(field, cidr, 'must not have leading 0s in IP or prefix length')];
   }
-  const range = parseRange(cidr);
+  const range = parseIpRange(cidr);
   if (!range) return [invalidField(field, cidr, 'must be a valid CIDR value, (e.g. 10.9.8.0/24 or 2001:db8::/64)')];
   if (isMapped(address)) return [invalidField(field, cidr, 'must not have an IPv4-mapped IPv6 address')];
-  const isWhole = !range.bits.slice(range.prefixLength).includes('1');
+  const isWhole = range.address === range.first;
   return isWhole ? [] : [invalidField(field, cidr, 'must not have bits set beyond the prefix length')];
 }
 
@@ -109,7 +94,7 @@ export function ipWarnings(field: string, ip = ''): readonly string[] {
 
 /** Returns a warning for an IPv6 CIDR that is valid but not in canonical form. */
 export function rangeWarnings(field: string, cidr: string): readonly string[] {
-  const range = parseRange(cidr);
-  if (range?.family !== 6 || rangeText(range) === cidr) return [];
+  const range = parseIpRange(cidr);
+  if (range?.family !== 'IPv6' || rangeText(range) === cidr) return [];
   return [`${field}: IPv6 CIDR value "${cidr}" should be in RFC 5952 canonical format ("${rangeText(range)}")`];
 }

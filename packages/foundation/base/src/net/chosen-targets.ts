@@ -14,7 +14,7 @@ import { isIP } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { OperatingError } from '../errors.ts';
 import { type Dial, type NetworkAccess, ownNetwork } from './dial.ts';
-import { ipFamilyOf, ipNumber, ipText, shortIpv6 } from './ip-range.ts';
+import { canonicalAddress, ipFamilyOf } from './ip-range.ts';
 import { createLookupQueue } from './lookup-queue.ts';
 import { isForbiddenTarget, isLoopbackAddress } from './special-addresses.ts';
 
@@ -119,16 +119,6 @@ export async function checkName(host: string, check: TargetCheck): Promise<void>
     const refusal = await check(canonicalAddress(address));
     if (refusal !== undefined) throw new OperatingError('ADDRESS_FORBIDDEN', refusal);
   }
-}
-
-/**
- * Canonicalizes an IP address. It removes an IPv6 zone ID, and converts an IPv4-mapped address such as
- * `::ffff:10.0.0.1` to the IPv4 address that the kernel would connect to.
- */
-function canonicalAddress(written: string): string {
-  const [address = ''] = written.split('%');
-  const number = ipNumber(address) ?? 0n;
-  return number >> 32n === 0xffffn ? ipText(number & 0xffff_ffffn, 'IPv4') : shortIpv6(address);
 }
 
 /**

@@ -1,8 +1,10 @@
 /**
  * Parses and formats IPv4 and IPv6 addresses and CIDR ranges. Addresses are represented as bigints, or as plain numbers
- * in the IPv4-only functions.
+ * in the IPv4-only functions. Node decides which text is an address, because ipaddr.js accepts more than
+ * Kubernetes.
  */
 import { isIPv4, isIPv6 } from 'node:net';
+import ipaddr from 'ipaddr.js';
 
 export type IpFamily = 'IPv4' | 'IPv6';
 
@@ -46,18 +48,23 @@ export function ipv4Text(number: number): string {
 export function ipNumber(address: string): bigint | undefined {
   if (isIPv4(address)) return BigInt(ipv4Number(address) ?? 0);
   if (!isIPv6(address) || address.includes('%')) return undefined;
-  const [head = '', tail = ''] = shortIpv6(address).split('::');
-  const [first, last] = [head, tail].map((text) => (text === '' ? [] : text.split(':')));
-  const zeros = Array.from({ length: 8 - (first?.length ?? 0) - (last?.length ?? 0) }, () => '0');
-  const digits = [...(first ?? []), ...zeros, ...(last ?? [])].map((group) => group.padStart(4, '0'));
-  return BigInt(`0x${digits.join('')}`);
+  // ipaddr.js would read `::1.2.3.4` as `::ffff:1.2.3.4`, so it gets the canonical form.
+  return ipaddr.IPv6.parse(shortIpv6(address)).parts.reduce((number, part) => (number << 16n) + BigInt(part), 0n);
 }
 
 /** Formats an address in canonical form, as Kubernetes does. */
 export function ipText(number: bigint, family: IpFamily): string {
   if (family === 'IPv4') return ipv4Text(Number(number));
-  const digits = number.toString(16).padStart(32, '0');
-  return shortIpv6(digits.replace(/(.{4})(?=.)/gu, '$1:'));
+  return ipaddr.fromByteArray([...Buffer.from(number.toString(16).padStart(32, '0'), 'hex')]).toString();
+}
+
+/**
+ * Canonicalizes an IP address. It removes an IPv6 zone ID, and converts an IPv4-mapped address such as
+ * `::ffff:10.0.0.1` to the IPv4 address that the kernel uses in its place.
+ */
+export function canonicalAddress(written: string): string {
+  const [address = ''] = written.split('%');
+  return isIPv6(address) ? ipaddr.process(shortIpv6(address)).toString() : address;
 }
 
 /**
@@ -78,6 +85,12 @@ export function isInRanges(address: string, cidrs: readonly string[]): boolean {
     const range = parseIpRange(cidr.trim());
     return range?.family === ipFamilyOf(address) && range.first <= number && number <= range.last;
   });
+}
+
+/** Returns true if two CIDRs have an address in common, and false if either is invalid. */
+export function cidrsOverlap(one: string, other: string): boolean {
+  const [a, b] = [parseIpRange(one), parseIpRange(other)];
+  return a !== undefined && a.family === b?.family && a.first <= b.last && b.first <= a.last;
 }
 
 /** Canonicalizes an IPv6 address. Anything else, including an address with a zone, is returned unchanged. */

@@ -1,6 +1,6 @@
 /** Kubernetes' CEL libraries for IP addresses and CIDR ranges, as in `cidr('10.0.0.0/8').containsIP('10.1.2.3')`. */
 import { isIP } from 'node:net';
-import { shortIpv6 } from '@flotilla/base';
+import { type IpRange, ipText, parseIpRange } from '@flotilla/base';
 import {
   type CelType,
   type CostModel,
@@ -24,42 +24,20 @@ import {
   sumRanges,
   types,
 } from '@flotilla/cel';
-import { parseRange } from '../../validation/addresses.ts';
+import { containsAddress, isMapped, rangeText } from '../../validation/addresses.ts';
 
 const { string } = parameters;
 
-interface Address {
-  readonly family: 4 | 6;
-  /** The address as a string of binary digits, most significant bit first. */
-  readonly bits: string;
-}
+const ipType = opaqueType<IpRange>('net.IP');
+const cidrType = opaqueType<IpRange>('net.CIDR');
 
-interface Network extends Address {
-  readonly prefixLength: number;
-}
-
-const ipType = opaqueType<Address>('net.IP');
-const cidrType = opaqueType<Network>('net.CIDR');
-
-/** Formats an IP address in its canonical text form. */
-function addressText({ family, bits }: Address): string {
-  const width = family === 4 ? 8 : 16;
-  const groups = Array.from({ length: bits.length / width }, (_, index) =>
-    parseInt(bits.substr(index * width, width), 2),
-  );
-  if (family === 4) return groups.join('.');
-  return shortIpv6(groups.map((group) => group.toString(16)).join(':'));
-}
-
-const networkText = (network: Network): string => `${addressText(network)}/${network.prefixLength}`;
-const addressValue = (address: Address): Opaque => ipType.make(address, address.bits, address.bits.length / 8);
-const networkValue = (network: Network): Opaque =>
-  cidrType.make(network, networkText(network), Math.ceil(network.prefixLength / 8));
-
-const isMapped = ({ family, bits }: Address): boolean => family === 6 && /^0{80}1{16}/u.test(bits);
+const addressText = ({ address, family }: IpRange): string => ipText(address, family);
+const addressValue = (ip: IpRange): Opaque => ipType.make(ip, addressText(ip), ip.family === 'IPv4' ? 4 : 16);
+const networkValue = (network: IpRange): Opaque =>
+  cidrType.make(network, rangeText(network), Math.ceil(network.prefixLength / 8));
 
 function parseAddress(text: string): Value {
-  const range = parseRange(`${text}/0`);
+  const range = parseIpRange(`${text}/0`);
   const quoted = JSON.stringify(text);
   if (text.includes('%') && isIP(text) !== 0)
     return createFailure(`IP address ${quoted} with zone value is not allowed`);
@@ -67,41 +45,34 @@ function parseAddress(text: string): Value {
     const cause = `ParseAddr(${quoted}): unable to parse IP`;
     return createFailure(`IP Address ${quoted} parse error during conversion from string: ${cause}`);
   }
-  return isMapped(range) ? createFailure(`IPv4-mapped IPv6 address ${quoted} is not allowed`) : addressValue(range);
+  return isMapped(text) ? createFailure(`IPv4-mapped IPv6 address ${quoted} is not allowed`) : addressValue(range);
 }
 
 function parseNetwork(text: string): Value {
-  const range = /\/(?:0|[1-9]\d*)$/u.test(text) ? parseRange(text) : undefined;
+  const range = /\/(?:0|[1-9]\d*)$/u.test(text) ? parseIpRange(text) : undefined;
   const quoted = JSON.stringify(text);
   const problem = 'network address parse error during conversion from string';
   if (!range) {
     const cause = text.includes('/') ? 'unable to parse IP' : "no '/'";
     return createFailure(`${problem}: ${problem}: netip.ParsePrefix(${quoted}): ${cause}`);
   }
-  if (isMapped(range)) return createFailure(`${problem}: IPv4-mapped IPv6 address ${quoted} is not allowed`);
+  if (isMapped(addressText(range)))
+    return createFailure(`${problem}: IPv4-mapped IPv6 address ${quoted} is not allowed`);
   return networkValue(range);
-}
-
-function lies(address: Address, cidr: string): boolean {
-  const range = parseRange(cidr);
-  return range?.family === address.family && address.bits.startsWith(range.bits.slice(0, range.prefixLength));
 }
 
 const liesInAny =
   (...cidrs: readonly string[]) =>
-  (address: Address): boolean =>
-    cidrs.some((cidr) => lies(address, cidr));
+  (address: IpRange): boolean =>
+    cidrs.map(parseIpRange).some((range) => range && containsAddress(range, address));
 
 const isUnspecified = liesInAny('0.0.0.0/32', '::/128');
 const isLoopback = liesInAny('127.0.0.0/8', '::1/128');
 const isLinkLocalMulticast = liesInAny('224.0.0.0/24', 'ff02::/16');
 const isLinkLocalUnicast = liesInAny('169.254.0.0/16', 'fe80::/10');
 const isMulticast = liesInAny('224.0.0.0/4', 'ff00::/8', '255.255.255.255/32');
-const isGlobalUnicast = (address: Address): boolean =>
+const isGlobalUnicast = (address: IpRange): boolean =>
   ![isUnspecified, isLoopback, isMulticast, isLinkLocalUnicast].some((test) => test(address));
-
-const covers = (outer: Network, { family, bits }: Address): boolean =>
-  outer.family === family && bits.startsWith(outer.bits.slice(0, outer.prefixLength));
 
 /** The size range of an address in bytes, from IPv4 to IPv6. */
 const addressSize = { min: 4, max: 16 };
@@ -132,9 +103,9 @@ function coverFunction(inner: Parameter<Opaque>, parse: (text: string) => Value)
   const isNetwork = inner === cidrType;
   const run = (outer: Opaque, value: Opaque): boolean => {
     const network = cidrType.contentOf(outer);
-    if (!isNetwork) return covers(network, ipType.contentOf(value));
+    if (!isNetwork) return containsAddress(network, ipType.contentOf(value));
     const other = cidrType.contentOf(value);
-    return network.prefixLength <= other.prefixLength && covers(network, other);
+    return network.prefixLength <= other.prefixLength && containsAddress(network, other);
   };
   return [
     memberOverload({
@@ -159,7 +130,7 @@ const reading = stringScanCost({ of: 0 });
 const parsing = (gives: CelType, run: (text: string) => Value, cost = reading): readonly Overload[] => [
   globalOverload({ takes: [string], gives, cost, run: ([text]) => run(text) }),
 ];
-const addressTest = (test: (address: Address) => boolean): readonly Overload[] => [
+const addressTest = (test: (address: IpRange) => boolean): readonly Overload[] => [
   memberOverload({ takes: [ipType], gives: types.bool, run: ([value]) => test(ipType.contentOf(value)) }),
 ];
 
@@ -168,10 +139,7 @@ function isCanonical(text: string): Value {
   return ipType.accepts(value) ? addressText(ipType.contentOf(value)) === text : value;
 }
 
-function masked(network: Network): Opaque {
-  const { bits, prefixLength } = network;
-  return networkValue({ ...network, bits: bits.slice(0, prefixLength).padEnd(bits.length, '0') });
-}
+const masked = (network: IpRange): Opaque => networkValue({ ...network, address: network.first });
 
 export const addressFunctions: Functions = new Map([
   [
@@ -189,7 +157,13 @@ export const addressFunctions: Functions = new Map([
   ['ip.isCanonical', parsing(types.bool, isCanonical, stringScanCost({ of: 0, times: 2 }))],
   [
     'family',
-    [memberOverload({ takes: [ipType], gives: types.int, run: ([value]) => BigInt(ipType.contentOf(value).family) })],
+    [
+      memberOverload({
+        takes: [ipType],
+        gives: types.int,
+        run: ([value]) => (ipType.contentOf(value).family === 'IPv4' ? 4n : 6n),
+      }),
+    ],
   ],
   ['isUnspecified', addressTest(isUnspecified)],
   ['isLoopback', addressTest(isLoopback)],
@@ -221,7 +195,7 @@ export const addressFunctions: Functions = new Map([
       globalOverload({
         takes: [cidrType],
         gives: types.string,
-        run: ([value]) => networkText(cidrType.contentOf(value)),
+        run: ([value]) => rangeText(cidrType.contentOf(value)),
       }),
     ],
   ],

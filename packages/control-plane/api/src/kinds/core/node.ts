@@ -2,6 +2,7 @@
  * Defines the Node kind. As in Kubernetes, Nodes are stored under the key prefix `minions`, which was their original
  * name.
  */
+import { parseIpRange } from '@flotilla/base';
 import { findCondition, isReady } from '../../conditions.ts';
 import type { Node, NodeSpec, Taint } from '../../object.ts';
 import { loadModel } from '../../schema/model-of.ts';
@@ -11,7 +12,7 @@ import { duplicateField, forbidden, invalidField, type FieldError } from '../../
 import type { Column } from '../../kind.ts';
 import { deepEqual } from '../../object-rules.ts';
 import { taintEffects } from '../../pod/validation/scheduling.ts';
-import { parseRange, rangeErrors, rangeWarnings } from '../../validation/addresses.ts';
+import { rangeErrors, rangeWarnings } from '../../validation/addresses.ts';
 import { checkEach, requireOneOf, checkPositive, findRepeatedIndexes } from '../../validation/checks.ts';
 import { invalidAll } from '../../validation/metadata.ts';
 import { proxySubresource } from './connections.ts';
@@ -109,7 +110,7 @@ function validateResources({ status }: Node): readonly FieldError[] {
 
 function validateNode(node: Node): readonly FieldError[] {
   const { podCIDRs = [] } = node.spec;
-  const families = podCIDRs.map((cidr) => parseRange(cidr)?.family);
+  const families = podCIDRs.map((cidr) => parseIpRange(cidr)?.family);
   return [
     ...validateTaints(node),
     ...validateResources(node),

@@ -1,4 +1,5 @@
 /** Defines the NetworkPolicy kind, which restricts the ingress and egress traffic of pods. */
+import { parseIpRange } from '@flotilla/base';
 import { ageColumn, nameColumn, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, forbidden, invalidField, requiredField } from '../../field-error.ts';
@@ -6,7 +7,7 @@ import type { IPBlock, NetworkPolicy, NetworkPolicyPeer, NetworkPolicyPort } fro
 import { whenFieldChanged } from '../../object-rules.ts';
 import { selectorText } from '../../pod/pod-columns.ts';
 import { loadModel } from '../../schema/model-of.ts';
-import { isWithin, parseRange, rangeErrors } from '../../validation/addresses.ts';
+import { isWithin, rangeErrors } from '../../validation/addresses.ts';
 import { checkEach, knownValue, portReference } from '../../validation/checks.ts';
 import { validateLabelSelector } from '../../validation/label-selector.ts';
 import { dnsSubdomainProblems } from '../../validation/names.ts';
@@ -34,11 +35,11 @@ function portErrors(ports: NetworkPolicyPort, path: string): readonly FieldError
 
 function blockErrors({ cidr, except = [] }: IPBlock, path: string): readonly FieldError[] {
   if (cidr === '') return [requiredField(`${path}.cidr`)];
-  const whole = parseRange(cidr);
+  const whole = parseIpRange(cidr);
   return [
     ...rangeErrors(`${path}.cidr`, cidr),
     ...checkEach(whole && except, `${path}.except`, (part, at) => {
-      const range = parseRange(part);
+      const range = parseIpRange(part);
       const isInside = !range || !whole || isWithin(range, whole);
       return [
         ...rangeErrors(at, part),

@@ -2,13 +2,13 @@
  * Defines the ServiceCIDR kind (a range from which cluster IPs are allocated) and the IPAddress kind (a record of one
  * allocated IP).
  */
-import { shortIpv6 } from '@flotilla/base';
+import { parseIpRange, shortIpv6 } from '@flotilla/base';
 import { ageColumn, nameColumn, none, textColumn } from '../../columns.ts';
 import { defineKind } from '../../registration/define-kind.ts';
 import { type FieldError, invalidField, requiredField } from '../../field-error.ts';
 import type { IPAddress, ServiceCIDR } from '../../object.ts';
 import { loadModel } from '../../schema/model-of.ts';
-import { ipErrors, parseRange, rangeErrors } from '../../validation/addresses.ts';
+import { ipErrors, rangeErrors } from '../../validation/addresses.ts';
 import { checkEach, requireFormat, optionalFormatted } from '../../validation/checks.ts';
 import { checkImmutable } from '../../validation/metadata.ts';
 import { dnsSubdomainProblems, pathSegmentProblems } from '../../validation/names.ts';
@@ -64,7 +64,7 @@ export const ipAddresses = defineKind<IPAddress>({
 function rangesErrors({ spec }: ServiceCIDR): readonly FieldError[] {
   const { cidrs = [] } = spec;
   if (cidrs.length === 0) return [requiredField('spec.cidrs', 'at least one CIDR required')];
-  const families = cidrs.map((cidr) => parseRange(cidr)?.family);
+  const families = cidrs.map((cidr) => parseIpRange(cidr)?.family);
   return [
     ...checkEach(cidrs, 'spec.cidrs', (cidr, path) => rangeErrors(path, cidr)),
     ...(cidrs.length > 2 || (cidrs.length === 2 && families[0] === families[1])

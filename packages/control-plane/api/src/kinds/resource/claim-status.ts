@@ -2,11 +2,12 @@
  * Validation and defaulting of the status of a ResourceClaim, which holds the allocated devices, their consumers, and
  * the device status that drivers report.
  */
+import { parseIpRange } from '@flotilla/base';
 import { type FieldError, duplicateField, forbidden, invalidField, tooLong, tooMany } from '../../field-error.ts';
 import type { resourceV1 as v1 } from '../../object.ts';
 import { deepEqual } from '../../object-rules.ts';
 import { nodeSelectorErrors } from '../../pod/validation/scheduling.ts';
-import { parseRange, rangeText } from '../../validation/addresses.ts';
+import { rangeText } from '../../validation/addresses.ts';
 import { checkEach, notEmpty, requireOneOf, findRepeatedIndexes } from '../../validation/checks.ts';
 import { validateConditions } from '../../validation/conditions.ts';
 import { checkImmutable } from '../../validation/metadata.ts';
@@ -72,7 +73,7 @@ function allocationErrors(allocation: v1.AllocationResult, { spec, status }: v1.
 }
 
 function interfaceAddressErrors(address: string, field: string): readonly FieldError[] {
-  const range = parseRange(address);
+  const range = parseIpRange(address);
   if (!range) {
     return [invalidField(field, address, 'must be a valid address in CIDR form, (e.g. 10.9.8.7/24 or 2001:db8::1/64)')];
   }
