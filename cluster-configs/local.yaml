@@ -1,3 +1,4 @@
+# yaml-language-server: $schema=../docs/reference/cluster-config.schema.json
 # A cluster on one machine that survives the failure of any one component. Each component runs in a separate process.
 # docs/reference/cluster-config.md describes each field.
 name: local

@@ -18,7 +18,8 @@ import {
   serverKeys,
 } from '../../packages/assembly/machines/dist/config/machine-config.js';
 import { machineTimings } from '../../packages/assembly/machines/dist/spec.js';
-import { authFields, tlsFields } from '../../packages/node/oci/dist/registry/settings.js';
+import { registriesSchema } from '../../packages/node/oci/dist/registry/settings.js';
+import { describedJsonSchema, leafKeyNames } from './json-schema.ts';
 import {
   type KeyDescriptions,
   clusterConfigDescriptions,
@@ -42,17 +43,48 @@ function formatDefault(value: unknown): string {
   return value === undefined || value === '' ? 'none' : code(JSON.stringify(value).replaceAll('"', ''));
 }
 
-/** Formats a list item for each key. @throws unless the keys and the descriptions correspond exactly */
-export function keyItems(keys: readonly Key[], descriptions: KeyDescriptions): string {
+/** Returns the Markdown sentences about each key. @throws unless the keys and the descriptions correspond exactly */
+function keyTexts(keys: readonly Key[], descriptions: KeyDescriptions): ReadonlyMap<string, string> {
   const unused = Object.keys(descriptions).filter((name) => !keys.some((key) => key.name === name));
   if (unused.length > 0) throw new Error(`key-descriptions.ts describes keys that do not exist: ${unused.join(', ')}`);
   const items = keys.map(({ name, allowed, isRequired, defaultValue, note = '' }) => {
     const [description, defaultText = formatDefault(defaultValue)] = [descriptions[name] ?? []].flat();
     if (description === undefined) throw new Error(`describe the key ${name} in tools/reference/key-descriptions.ts`);
     const values = allowed === undefined ? '' : `Value: ${escapeText(allowed)}.`;
-    return listItem(name, description, values, isRequired ? 'Required.' : `Default: ${defaultText}.`, note);
+    const sentences = [description, values, isRequired ? 'Required.' : `Default: ${defaultText}.`, note];
+    return [name, sentences.filter((one) => one !== '').join(' ')] as const;
   });
-  return items.join('\n');
+  return new Map(items);
+}
+
+export function keyItems(keys: readonly Key[], descriptions: KeyDescriptions): string {
+  return [...keyTexts(keys, descriptions)].map(([name, text]) => listItem(name, text)).join('\n');
+}
+
+const editorNote = (name: string): string =>
+  `Your editor can complete and check these keys with [a JSON Schema](${name}.schema.json). If it uses the YAML language
+server, begin the file with \`# yaml-language-server: $schema=PACKAGE/docs/reference/${name}.schema.json\`, where
+\`PACKAGE\` is the directory of the npm package, such as \`node_modules/flotilla\`. Flotilla itself checks more, for example
+the rules that involve several keys.`;
+
+const registriesKeys = (): readonly Key[] => leafKeyNames(registriesSchema('.')).map((name) => ({ name }));
+
+/** Returns the text of each JSON Schema by its file name. */
+export function jsonSchemaFiles(): Readonly<Record<string, string>> {
+  return {
+    'cluster-config.schema.json': describedJsonSchema(
+      clusterConfigSchema,
+      keyTexts(schemaKeys(clusterConfigSchema), clusterConfigDescriptions),
+    ),
+    'machine-config.schema.json': describedJsonSchema(
+      machineConfigSchema,
+      keyTexts(machineKeys(), machineConfigDescriptions),
+    ),
+    'registries.schema.json': describedJsonSchema(
+      registriesSchema('.'),
+      keyTexts(registriesKeys(), registriesDescriptions),
+    ),
+  };
 }
 
 export function clusterConfigPage(): string {
@@ -61,6 +93,7 @@ export function clusterConfigPage(): string {
 \`[]\` stands for each entry of a list. For example, \`store.members[].name\` is written as
 \`store: { members: [{ name: first }] }\`. Relative paths start at the directory of the config file.
 [\`local.yaml\`](../../cluster-configs/local.yaml) is an example of such a file.`,
+    editorNote('cluster-config'),
     '## Keys',
     keyItems(schemaKeys(clusterConfigSchema), clusterConfigDescriptions),
   ]);
@@ -93,19 +126,23 @@ function machineKeyNote(name: string): string {
   return [...(isForServers ? ['Only servers use this key.'] : []), ...(mustAgree ? [agreement] : [])].join(' ');
 }
 
-export function machineConfigPage(): string {
+function machineKeys(): readonly Key[] {
   const defaults = lateMachineDefaults();
-  const keys = schemaKeys(machineConfigSchema).map((key) => ({
+  return schemaKeys(machineConfigSchema).map((key) => ({
     ...key,
     defaultValue: defaults[key.name] ?? key.defaultValue,
     note: machineKeyNote(key.name),
   }));
+}
+
+export function machineConfigPage(): string {
   return page('The config of a machine', [
     `This page lists every key of ${code(machineConfigFile)}, which configures a machine of \`flotilla init\` or
 \`flotilla join\`. A dot in a key stands for nesting: \`kubelet.maxPods\` is written as \`kubelet: { maxPods: 200 }\`.
 [A machine's config file](../machine-config.md) has an example, and explains how to apply a change.`,
+    editorNote('machine-config'),
     '## Keys',
-    keyItems(keys, machineConfigDescriptions),
+    keyItems(machineKeys(), machineConfigDescriptions),
   ]);
 }
 
@@ -120,20 +157,13 @@ function flagKeyItems(flagsOfKeys: Iterable<readonly [string, string]>, table: O
 }
 
 function registriesBlocks(): readonly string[] {
-  const names = [
-    'mirrors.HOST.endpoint',
-    ...authFields.map((field) => `configs.HOST.auth.${field}`),
-    ...[...tlsFields, 'insecure_skip_verify'].map((field) => `configs.HOST.tls.${field}`),
-  ];
   return [
     '## registries.yaml',
     `The file that you pass with \`--registries\` says how Flotilla reaches image registries, in the format of k3s. \`HOST\` stands for
 the host name of a registry, with its port if it has one. Relative paths start at the directory of the file.
 [Images](../images.md#registries) has an example.`,
-    keyItems(
-      names.map((name) => ({ name })),
-      registriesDescriptions,
-    ),
+    keyItems(registriesKeys(), registriesDescriptions),
+    editorNote('registries'),
   ];
 }
 

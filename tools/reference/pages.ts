@@ -1,8 +1,8 @@
-/** The list of the generated pages in docs/reference/. */
+/** The list of the generated pages and JSON Schemas in docs/reference/. */
 import { fileURLToPath } from 'node:url';
 import { commandsPage, componentsPage } from './commands.ts';
-import { clusterConfigPage, componentConfigsPage, machineConfigPage } from './configs.ts';
 import { metadataKeysPage } from './metadata-keys.ts';
+import { clusterConfigPage, componentConfigsPage, jsonSchemaFiles, machineConfigPage } from './configs.ts';
 
 export const referenceDirectory = fileURLToPath(new URL('../../docs/reference/', import.meta.url));
 
@@ -15,5 +15,6 @@ export async function generatePages(): Promise<Readonly<Record<string, string>>>
     'components.md': await componentsPage(),
     'labels-and-annotations.md': metadataKeysPage(),
     'machine-config.md': machineConfigPage(),
+    ...jsonSchemaFiles(),
   };
 }

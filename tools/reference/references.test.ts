@@ -5,8 +5,7 @@
 import { readFileSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { describeOptions } from '@flotilla/base';
-import { list } from '@flotilla/base/schema';
-import { boolean, integer, mapping, withDefault } from '@flotilla/cluster/config';
+import { boolean, integer, list, mapping, withDefault } from '@flotilla/base/schema';
 import t from 'tap';
 import { matchesShownOutput, readTutorial, tutorialsDirectory } from '#e2e/tutorials/pages.js';
 import { type Command, fullName, helpText, inspectProgram, loadComponentCommands } from './commands.ts';
@@ -18,7 +17,7 @@ const committedPage = (name: string): string => readFileSync(join(referenceDirec
 
 t.test('the pages in docs/reference are those that `make docs` generates', async (t) => {
   const pages = await generatePages();
-  t.strictSame(readdirSync(referenceDirectory).toSorted(), Object.keys(pages));
+  t.strictSame(readdirSync(referenceDirectory).toSorted(), Object.keys(pages).toSorted());
   for (const [name, content] of Object.entries(pages))
     t.equal(committedPage(name), content, `${name} is current; if not, run make docs`);
 });

@@ -1,7 +1,6 @@
 /**
- * Lists the keys of a config schema with their types and defaults. A schema is a function that parses a document, so this module
- * finds the keys by parsing small documents: an empty mapping yields the fields with their defaults, and an invalid value yields a
- * message that says which values are allowed.
+ * Lists the keys of a config schema with their types and defaults. It finds them by parsing small documents: an empty
+ * mapping yields the fields with their defaults, and an invalid value yields a message that says which values are allowed.
  */
 import { isRecord } from '@flotilla/base';
 import { type Path, type Schema, checkDocument, pathText } from '@flotilla/base/schema';
@@ -51,13 +50,11 @@ export function schemaKeys(schema: Schema<unknown>, parent: Path = []): readonly
     const path = [...parent, field];
     if (fieldsAt(schema, path).length > 0) return schemaKeys(schema, path);
     const { result: defaultValue, problem } = parseAt(schema, path, undefined);
-    const isList = Array.isArray(parseAt(schema, path, []).result);
+    const allowed = allowedAt(schema, path);
+    const isList = allowed.startsWith('a list');
     const entryKeys = isList ? schemaKeys(schema, [...path, 0]) : [];
     const entries = isList && entryKeys.length === 0 ? `, each of which is ${allowedAt(schema, [...path, 0])}` : '';
     const name = pathText(path).replaceAll('[0]', '[]');
-    return [
-      { name, allowed: allowedAt(schema, path) + entries, isRequired: problem !== undefined, defaultValue },
-      ...entryKeys,
-    ];
+    return [{ name, allowed: allowed + entries, isRequired: problem !== undefined, defaultValue }, ...entryKeys];
   });
 }

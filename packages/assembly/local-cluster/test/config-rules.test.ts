@@ -109,10 +109,13 @@ const rules: readonly (readonly [string, string])[] = [
       ] as const,
   ),
   [node('labels: { a.b/c: "", x.kubernetes.io/os: a, kubernetes.io/osx: b }'), ok],
-  [node('labels: []'), 'kubelets[0].labels must be a mapping such as { disk: ssd }'],
+  [node('labels: []'), 'kubelets[0].labels must be a mapping such as { disk: ssd }, not Array'],
   [node('labels: { a: -b }'), `kubelets[0].labels.a ${aValue} "-b"`],
   [node('labels: { A/b: c }'), `kubelets[0].labels.A/b ${aKey} "A/b"`],
-  [node('taints: [{ key: a }]'), 'kubelets[0].taints[0].effect is missing'],
+  [
+    node('taints: [{ key: a }]'),
+    'kubelets[0].taints[0].effect is missing: it must be one of NoSchedule, PreferNoSchedule, NoExecute',
+  ],
   [
     node('taints: ["a:x"]'),
     'kubelets[0].taints[0].effect must be one of NoSchedule, PreferNoSchedule, NoExecute, not "x"',

@@ -38,7 +38,7 @@ t.test('the error for an invalid scheduler configuration lists every problem', a
   await writeFile(file, `${head}percentageOfNodesToScore: 20\nextenders: [{urlPrefix: x}]\nprofile: []\n`);
   await t.rejects(readConfiguration(file), {
     code: 'INVALID_OPTIONS',
-    message: /profile is not known here.*percentageOfNodesToScore must not be set.*extenders are not supported/,
+    message: /percentageOfNodesToScore must not be set.*extenders are not supported.*profile is not known here/,
   });
   await writeFile(
     file,

@@ -57,7 +57,7 @@ t.test('readRegistrySettings reports all problems of a settings file in one erro
     other: 1,
   };
   writeFileSync(file, JSON.stringify(settings));
-  const expected = ['"other"', 'rewrite', 'mirror.example.com', '"user"', 'absent.crt'];
+  const expected = ['other is not known', 'rewrite', 'mirror.example.com', 'auth.user is not known', 'absent.crt'];
   for (const part of expected) {
     t.throws(() => readRegistrySettings(file), { code: 'INVALID_OPTIONS', message: new RegExp(part) });
   }

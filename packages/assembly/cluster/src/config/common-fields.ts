@@ -2,8 +2,7 @@
  * Defines the schemas of the fields that the local cluster config and the machine config have in common. Each kind of
  * config supplies its own defaults.
  */
-import { type Report, type Schema, list } from '@flotilla/base/schema';
-import { integer, text } from './field-schemas.ts';
+import { type Report, type Schema, integer, list, text } from '@flotilla/base/schema';
 
 export const apiServerFlagList: Schema<readonly string[]> = list(
   text(/^--[a-z][a-z0-9-]*(=.*)?$/, 'a flag such as --audit-log-maxage=7'),

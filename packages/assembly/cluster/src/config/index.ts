@@ -4,4 +4,3 @@
  */
 export { checkStoreTimings, timingSchemas, apiServerFlagList } from './common-fields.ts';
 export { type ConfigDocument, parseConfigDocument } from './config-document.ts';
-export { boolean, integer, mapping, mustBe, namedComponents, oneOf, text, withDefault } from './field-schemas.ts';

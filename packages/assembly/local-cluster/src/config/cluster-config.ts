@@ -3,26 +3,33 @@
  * cluster's components, their ports, and a few timings. docs/reference/ lists each field. Rules that involve several
  * fields are in `validation.ts`.
  */
-import { type Path, type Schema, checkDocument, dictionary, list, optional } from '@flotilla/base/schema';
+import { isRecord } from '@flotilla/base';
 import {
-  apiServerFlagList,
+  type Fields,
+  type Parsed,
+  type Path,
+  anyText,
   boolean,
+  checkDocument,
+  dictionary,
+  expanded,
   integer,
+  list,
   mapping,
-  mustBe,
-  namedComponents,
   oneOf,
+  optional,
+  refined,
   text,
-  timingSchemas,
   withDefault,
-} from '@flotilla/cluster/config';
+} from '@flotilla/base/schema';
+import { apiServerFlagList, timingSchemas } from '@flotilla/cluster/config';
 import { forwardZonesSchema, hostsSchema } from './dns-names.ts';
 
 /** The schema of a port field. 0, the default, means that a free port is chosen at the first start. */
 const port = withDefault(integer(0, 65_535), 0);
 const rangePattern = /^[\d.]+\/\d+$/;
-const range = optional(text(rangePattern, 'an IPv4 range such as 10.50.0.0/16'), undefined);
-const loopbackRange = optional(text(rangePattern, 'an IPv4 range such as 127.12.0.0/16'), undefined);
+const range = optional(text(rangePattern, 'an IPv4 range such as 10.50.0.0/16'));
+const loopbackRange = optional(text(rangePattern, 'an IPv4 range such as 127.12.0.0/16'));
 export const namePattern = /^[a-z0-9]([a-z0-9-]{0,40}[a-z0-9])?$/;
 const name = text(namePattern, 'a name of lower case letters, digits and dashes');
 
@@ -34,14 +41,11 @@ const labelKey = text(
 );
 const labelValue = text(new RegExp(`^(${labelPart})?$`), 'a string such as ssd or "true"');
 
-/** Validates a label's value and its key. The key is the last element of `path`. */
-const label: Schema<string> = (value, path, report) => {
-  const key = labelKey(path.at(-1), path, report);
-  if (/^kubernetes\.io\/(hostname|os|arch)$/.test(key)) report(path, 'is set by the kubelet');
-  return labelValue(value, path, report);
-};
-
-const labels = dictionary(label, () => 'must be a mapping such as { disk: ssd }');
+const ownLabelKey = refined(
+  labelKey,
+  (key) => /^kubernetes\.io\/(hostname|os|arch)$/.test(key) && 'is set by the kubelet',
+);
+const labels = dictionary(labelValue, 'a mapping such as { disk: ssd }', ownLabelKey);
 
 const taintFields = mapping({
   key: labelKey,
@@ -53,30 +57,43 @@ const taintFields = mapping({
  * The schema of a taint. It accepts a mapping as in a Node's spec, or a string as for `kubectl taint`, such as
  * `gpu=true:NoSchedule`.
  */
-const taint: typeof taintFields = (value, path, report) => {
-  const fields =
-    typeof value === 'string' ? { .../^(?<key>[^=:]*)=?(?<value>[^:]*):?(?<effect>.*)/.exec(value)?.groups } : value;
-  return taintFields(fields, path, report);
-};
+const taint = expanded(
+  [taintFields, anyText],
+  (value) =>
+    typeof value === 'string' ? { .../^(?<key>[^=:]*)=?(?<value>[^:]*):?(?<effect>.*)/.exec(value)?.groups } : value,
+  taintFields,
+);
 
-const taintList = list(taint, { min: 0, max: 100 });
-
-const taints: typeof taintList = (value, path, report) => {
-  const { value: all, problems } = checkDocument(taintList, value);
-  for (const problem of problems) report([...path, ...problem.path], problem.message);
+const taints = refined(list(taint, { min: 0, max: 100 }), (all) => {
   const distinct = new Set(all.map(({ key, effect }) => `${key}:${effect}`));
-  if (problems.length === 0 && distinct.size < all.length) report(path, 'must be unique by key and effect');
-  return all;
-};
+  return distinct.size < all.length && 'must be unique by key and effect';
+});
 
-export const nodeSchema = mapping({ name, port, labels: withDefault(labels, {}), taints: withDefault(taints, []) });
-export type NodeConfig = ReturnType<typeof nodeSchema>;
+/**
+ * Creates a schema that accepts either a list of components or their number. A component without a name is named after
+ * its position, such as `node-2`. Default: one component.
+ */
+function namedComponents<F extends Fields>(prefix: string, fields: F, bounds: { min: number; max: number }) {
+  const count = integer(bounds.min, bounds.max);
+  const named = (entry: unknown, i: number) => (isRecord(entry) ? { name: `${prefix}-${i + 1}`, ...entry } : entry);
+  const expand = (value: unknown): unknown => {
+    if (Array.isArray(value)) return value.map(named);
+    const { value: length, problems } = checkDocument(count, value);
+    return problems.length === 0 ? Array.from({ length }, (_, i) => named({}, i)) : value;
+  };
+  const forms = [count, list(mapping({ ...fields, name: optional(name) }), bounds)];
+  return withDefault(expanded(forms, expand, list(mapping(fields), bounds, ', or their number')), 1);
+}
+
+const nodeFields = { name, port, labels: withDefault(labels, {}), taints: withDefault(taints, []) };
+export const nodeSchema = mapping(nodeFields);
+export type NodeConfig = Parsed<typeof nodeSchema>;
 
 export const maxNodes = 200;
 
 export const clusterConfigSchema = mapping({
   /** The cluster's name, which is also the name of its state directory. Default: the config file's name. */
-  name: optional(name, undefined),
+  name: optional(name),
   /**
    * `separate` runs each component as its own process. `one` runs all components in one process, where they still
    * communicate over sockets.
@@ -100,37 +117,34 @@ export const clusterConfigSchema = mapping({
        * and change all cluster data.
        */
       tls: withDefault(boolean, true),
-      members: namedComponents('store', mapping({ name, clientPort: port, peerPort: port }), { min: 1, max: 7 }),
+      members: namedComponents('store', { name, clientPort: port, peerPort: port }, { min: 1, max: 7 }),
     }),
     {},
   ),
-  apiServers: namedComponents('apiserver', mapping({ name, port }), { min: 1, max: 16 }),
+  apiServers: namedComponents('apiserver', { name, port }, { min: 1, max: 16 }),
   /** Extra flags for each API server. `{name}` is replaced with the API server's name. */
   apiServerFlags: withDefault(apiServerFlagList, []),
   /**
    * The path of an AdmissionConfiguration. Like `schedulerConfig` and `initialObjects`, it is relative to the config
    * file's directory.
    */
-  admissionConfig: optional(text(/./, 'the path of an AdmissionConfiguration'), undefined),
-  schedulerConfig: optional(text(/./, 'the path of a KubeSchedulerConfiguration'), undefined),
+  admissionConfig: optional(text(/./, 'the path of an AdmissionConfiguration')),
+  schedulerConfig: optional(text(/./, 'the path of a KubeSchedulerConfiguration')),
   /** The path of a manifest. At each start, those of its objects that do not exist are created. */
-  initialObjects: optional(text(/./, 'the path of a manifest'), undefined),
+  initialObjects: optional(text(/./, 'the path of a manifest')),
   /** The path of a folder of manifests. They are applied at each start and whenever they change. */
-  manifests: optional(text(/./, 'the path of a folder'), undefined),
+  manifests: optional(text(/./, 'the path of a folder')),
   schedulers: withDefault(integer(0, 16), 1),
   controllers: withDefault(integer(0, 16), 1),
   /** Number of DNS servers. Only the sandbox runtime uses them. */
   dns: withDefault(integer(0, 4), 2),
   /** The cluster's nodes. Each node consists of a kubelet and a proxy. */
-  kubelets: namedComponents('node', nodeSchema, { min: 0, max: maxNodes }),
+  kubelets: namedComponents('node', nodeFields, { min: 0, max: maxNodes }),
   /**
    * The metrics port of each scheduler, controller manager, proxy or DNS server, by component name. Default: they serve
    * no metrics.
    */
-  metricsPorts: withDefault(
-    dictionary(integer(1, 65_535), (value) => mustBe('a mapping from component names to ports', value)),
-    {},
-  ),
+  metricsPorts: withDefault(dictionary(integer(1, 65_535), 'a mapping from component names to ports'), {}),
   /** The container runtime. `auto` uses `sandbox` if a trial pod starts with it, and `process` otherwise. */
   runtime: withDefault(oneOf(['auto', 'sandbox', 'process']), 'auto'),
   dualStack: withDefault(boolean, false),
@@ -142,7 +156,7 @@ export const clusterConfigSchema = mapping({
        * The path of a `registries.yaml` with registry mirrors, certificates and credentials. A relative path is
        * resolved against the config file's directory.
        */
-      registries: optional(text(/./, 'the path of a registries.yaml'), undefined),
+      registries: optional(text(/./, 'the path of a registries.yaml')),
     }),
     {},
   ),
@@ -178,7 +192,7 @@ export const clusterConfigSchema = mapping({
        * cluster.
        */
       ingressPorts: withDefault(
-        mapping({ http: optional(integer(1, 65_535), undefined), https: optional(integer(1, 65_535), undefined) }),
+        mapping({ http: optional(integer(1, 65_535)), https: optional(integer(1, 65_535)) }),
         {},
       ),
       /** The TCP ports on this machine's localhost that pods can reach through the name `host.flotilla.internal`. */
@@ -192,7 +206,7 @@ export const clusterConfigSchema = mapping({
   ),
 });
 
-export type ClusterConfig = Readonly<ReturnType<typeof clusterConfigSchema> & { name: string }>;
+export type ClusterConfig = Readonly<Parsed<typeof clusterConfigSchema> & { name: string }>;
 
 export interface PortUse {
   readonly path: Path;

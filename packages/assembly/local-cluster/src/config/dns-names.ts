@@ -4,8 +4,7 @@
  */
 import { isIP } from 'node:net';
 import { isInRanges } from '@flotilla/base';
-import { type Schema, dictionary } from '@flotilla/base/schema';
-import { mustBe } from '@flotilla/cluster/config';
+import { anyList, anyText, byValue, converted, dictionary, refined, text } from '@flotilla/base/schema';
 import type { ConfiguredNames } from '@flotilla/dns';
 import { parseNameServer } from '@flotilla/dns/name-server';
 
@@ -25,17 +24,15 @@ interface TableRules {
 
 /** Creates the schema of a mapping from DNS names to either one value or a list of values. */
 function nameTable({ allowsWildcards, example, expected, accepts }: TableRules) {
-  const entry: Schema<readonly string[]> = (value, path, report) => {
-    const name = String(path.at(-1));
-    if (!domainPattern.test(allowsWildcards ? name.replace(/^\*\./u, '') : name))
-      report(path, `must be a DNS name in lower case and without a final dot, as in ${example}`);
-    if (/(^|\.)cluster\.local$/u.test(name))
-      report(path, "is in cluster.local, which has only the cluster's own names");
-    const values: readonly unknown[] = Array.isArray(value) && value.length > 0 ? value : [value];
-    for (const one of values) if (typeof one !== 'string' || !accepts(one)) report(path, mustBe(expected, one));
-    return values.map(String);
-  };
-  return dictionary(entry, (value) => mustBe(`a mapping such as ${example}`, value));
+  const key = refined(anyText, (name) =>
+    domainPattern.test(allowsWildcards ? name.replace(/^\*\./u, '') : name)
+      ? /(^|\.)cluster\.local$/u.test(name) && "is in cluster.local, which has only the cluster's own names"
+      : `must be a DNS name in lower case and without a final dot, as in ${example}`,
+  );
+  const item = text(accepts, expected);
+  const [one, several] = [converted(item, (value) => [value]), anyList(item)];
+  const entry = byValue([one, several], (value) => (Array.isArray(value) && value.length > 0 ? several : one));
+  return dictionary(entry, `a mapping such as ${example}`, key);
 }
 
 export const hostsSchema = nameTable({

@@ -25,10 +25,10 @@ export interface LastStart {
 const schema = openRecord<LastStart>({
   sequence: anyNumber,
   config: anyText,
-  registries: optional(anyText, undefined),
-  manifests: optional(anyText, undefined),
-  nodes: optional(anyNumber, undefined),
-  members: optional(anyNumber, undefined),
+  registries: optional(anyText),
+  manifests: optional(anyText),
+  nodes: optional(anyNumber),
+  members: optional(anyNumber),
 });
 
 export function readLastStart(state: StateDirectory): LastStart | undefined {

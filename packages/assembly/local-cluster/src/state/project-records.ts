@@ -20,7 +20,7 @@ import { readRecord, writeRecord } from './records.ts';
 const recordName = 'project.json';
 const schema = openRecord<Pick<Project, 'path' | 'fingerprint'>>({
   path: anyText,
-  fingerprint: optional(anyText, undefined),
+  fingerprint: optional(anyText),
 });
 
 export const projectIdPattern = /^[0-9a-f]{16}$/;

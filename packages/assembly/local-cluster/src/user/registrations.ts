@@ -25,7 +25,7 @@ interface Registrations {
   readonly service?: string | undefined;
 }
 
-const schema = openRecord<Registrations>({ kubeconfigs: dictionary(anyText), service: optional(anyText, undefined) });
+const schema = openRecord<Registrations>({ kubeconfigs: dictionary(anyText), service: optional(anyText) });
 
 const read = (state: StateDirectory): Registrations => readRecord(state.registrations, schema) ?? { kubeconfigs: {} };
 

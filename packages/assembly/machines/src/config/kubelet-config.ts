@@ -1,8 +1,21 @@
 /** Defines the keys under `kubelet` in a machine's config, and converts them to kubelet flags. */
 import { durationMs } from '@flotilla/base';
-import { type Report, type Schema, list, optional } from '@flotilla/base/schema';
+import {
+  type Parsed,
+  type Report,
+  type Schema,
+  anyNumber,
+  expanded,
+  integer,
+  list,
+  mapping,
+  optional,
+  refined,
+  someOf,
+  text,
+  withDefault,
+} from '@flotilla/base/schema';
 import type { PlannedKubeletOptions } from '@flotilla/cluster';
-import { integer, mapping, mustBe, text, withDefault } from '@flotilla/cluster/config';
 import { allowedSysctlsProblem } from '@flotilla/kubelet';
 
 const quantityPattern = '\\d{1,15}(\\.\\d{1,9})?([KMGT]i|[mkMGT])?';
@@ -14,7 +27,7 @@ const percentPattern = '(100|\\d{1,2}(\\.\\d+)?)%';
  */
 function numberOrText(pattern: string, expected: string): Schema<string> {
   const schema = text(new RegExp(`^(${pattern})$`), expected);
-  return (value, path, report) => schema(typeof value === 'number' ? String(value) : value, path, report);
+  return expanded([schema, anyNumber], (value) => (typeof value === 'number' ? String(value) : value), schema);
 }
 
 const quantity = numberOrText(quantityPattern, 'a quantity such as 500m or 1Gi');
@@ -23,27 +36,14 @@ const threshold = numberOrText(
   'a quantity or a percentage, such as 500Mi or 10%',
 );
 
-const period: Schema<string> = (value, path, report) => {
-  if (typeof value === 'string' && (durationMs(value) ?? -1) >= 0) return value;
-  report(path, mustBe('a duration such as 1m30s', value));
-  return '';
-};
+const period = text((value) => (durationMs(value) ?? -1) >= 0, 'a duration such as 1m30s');
 
-const sysctlPattern: Schema<string> = (value, path, report) => {
-  if (typeof value !== 'string') report(path, mustBe('the name of a sysctl, such as net.core.somaxconn', value));
-  const problem = typeof value === 'string' ? allowedSysctlsProblem([value]) : undefined;
-  if (problem !== undefined) report(path, `can't be used: ${problem}`);
-  return String(value);
-};
+const sysctlPattern = refined(text(/^/, 'the name of a sysctl, such as net.core.somaxconn'), (name) => {
+  const problem = allowedSysctlsProblem([name]);
+  return problem && `can't be used: ${problem}`;
+});
 
 type Amounts = Readonly<Record<string, string>>;
-
-/** Returns a schema for a mapping in which each of the given keys is optional. */
-function someOf(keys: readonly string[], item: Schema<string>): Schema<Amounts> {
-  const schema = withDefault(mapping(Object.fromEntries(keys.map((key) => [key, optional(item, '')]))), {});
-  return (value, path, report) =>
-    Object.fromEntries(Object.entries(schema(value, path, report)).filter(([, one]) => one !== ''));
-}
 
 const resources = ['cpu', 'memory', 'ephemeral-storage'];
 const signals = [
@@ -66,19 +66,19 @@ const defaultEvictionHard: Amounts = {
 
 export const kubeletConfigSchema = mapping({
   /** The maximum number of pods on the node. The upper limit is 250 because a node's pod CIDR is a /24. */
-  maxPods: optional(integer(1, 250), undefined),
-  kubeReserved: someOf(resources, quantity),
-  systemReserved: someOf(resources, quantity),
+  maxPods: optional(integer(1, 250)),
+  kubeReserved: withDefault(someOf(resources, quantity), {}),
+  systemReserved: withDefault(someOf(resources, quantity), {}),
   /** The hard eviction thresholds. An eviction signal that is omitted keeps its default threshold. */
-  evictionHard: someOf(signals, threshold),
-  evictionSoft: someOf(signals, threshold),
-  evictionSoftGracePeriod: someOf(signals, period),
-  evictionMaxPodGracePeriod: optional(integer(0, 86_400), undefined),
-  evictionMinimumReclaim: someOf(signals, threshold),
+  evictionHard: withDefault(someOf(signals, threshold), {}),
+  evictionSoft: withDefault(someOf(signals, threshold), {}),
+  evictionSoftGracePeriod: withDefault(someOf(signals, period), {}),
+  evictionMaxPodGracePeriod: optional(integer(0, 86_400)),
+  evictionMinimumReclaim: withDefault(someOf(signals, threshold), {}),
   allowedUnsafeSysctls: withDefault(list(sysctlPattern, { min: 0, max: 100 }), []),
 });
 
-type KubeletConfig = ReturnType<typeof kubeletConfigSchema>;
+type KubeletConfig = Parsed<typeof kubeletConfigSchema>;
 
 export function checkKubeletConfig({ evictionSoft, evictionSoftGracePeriod }: KubeletConfig, report: Report): void {
   for (const signal of signals) {

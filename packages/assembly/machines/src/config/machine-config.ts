@@ -6,18 +6,21 @@
 import { existsSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { ipv4Number, isForbiddenTarget } from '@flotilla/base';
-import { type Path, type Report, type Schema, checkDocument, list, optional } from '@flotilla/base/schema';
-import type { MachineRecord, Timings } from '@flotilla/cluster';
 import {
-  apiServerFlagList,
-  checkStoreTimings,
+  type Parsed,
+  type Path,
+  type Report,
+  checkDocument,
+  converted,
   integer,
+  list,
   mapping,
-  mustBe,
+  optional,
   text,
-  timingSchemas,
   withDefault,
-} from '@flotilla/cluster/config';
+} from '@flotilla/base/schema';
+import type { MachineRecord, Timings } from '@flotilla/cluster';
+import { apiServerFlagList, checkStoreTimings, timingSchemas } from '@flotilla/cluster/config';
 import { checkKubeletConfig, kubeletConfigSchema } from './kubelet-config.ts';
 
 export const machineConfigFile = '/etc/flotilla/config.yaml';
@@ -35,15 +38,12 @@ export function unusedFolderWarnings(role: MachineRecord['role']): readonly stri
     : [];
 }
 
-const folder: Schema<string> = (value, path, report) =>
-  resolveConfigPath(text(/./, 'the path of a folder')(value, path, report));
+const folder = converted(text(/./, 'the path of a folder'), resolveConfigPath);
 
-const address: Schema<string> = (value, path, report) => {
-  if (typeof value === 'string' && ipv4Number(value) !== undefined && !isForbiddenTarget(value, { onLoopback: false }))
-    return value;
-  report(path, mustBe('an IPv4 address at which clients can reach a machine', value));
-  return '';
-};
+const address = text(
+  (value) => ipv4Number(value) !== undefined && !isForbiddenTarget(value, { onLoopback: false }),
+  'an IPv4 address at which clients can reach a machine',
+);
 
 export const machineConfigSchema = mapping({
   /**
@@ -55,7 +55,7 @@ export const machineConfigSchema = mapping({
    * The folder of manifests that a server applies. Default: the folder `manifests` next to the config file, if it
    * exists.
    */
-  manifests: optional(folder, undefined),
+  manifests: optional(folder),
   /** Addresses at which clients can reach this machine, in addition to those given with `--external-address`. */
   externalAddresses: withDefault(list(address, { min: 0, max: 16 }), []),
   store: withDefault(
@@ -69,20 +69,20 @@ export const machineConfigSchema = mapping({
    * The TTL of leader elections, in seconds. The defaults for this key and for the keys under `nodes` come from
    * `machineTimings`.
    */
-  electionTtlSeconds: optional(timingSchemas.electionTtlSeconds, undefined),
+  electionTtlSeconds: optional(timingSchemas.electionTtlSeconds),
   nodes: withDefault(
     mapping({
-      monitorGraceSeconds: optional(timingSchemas.monitorGraceSeconds, undefined),
-      podEvictionSeconds: optional(timingSchemas.podEvictionSeconds, undefined),
-      notReadyEvictionSeconds: optional(timingSchemas.podEvictionSeconds, undefined),
-      pressureTransitionSeconds: optional(integer(0, 86_400), undefined),
+      monitorGraceSeconds: optional(timingSchemas.monitorGraceSeconds),
+      podEvictionSeconds: optional(timingSchemas.podEvictionSeconds),
+      notReadyEvictionSeconds: optional(timingSchemas.podEvictionSeconds),
+      pressureTransitionSeconds: optional(integer(0, 86_400)),
     }),
     {},
   ),
   kubelet: withDefault(kubeletConfigSchema, {}),
 });
 
-export type MachineConfig = Readonly<ReturnType<typeof machineConfigSchema>>;
+export type MachineConfig = Readonly<Parsed<typeof machineConfigSchema>>;
 
 /** Returns the default config, which applies to a machine that has no config file. */
 export const defaultMachineConfig = (): MachineConfig => checkDocument(machineConfigSchema, {}).value;

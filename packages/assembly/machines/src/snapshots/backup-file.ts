@@ -40,14 +40,11 @@ const manifestSchema = openRecord<BackupManifest>({
   settings: openRecord<ClusterSettings>({
     podCidr: anyText,
     serviceCidr: anyText,
-    virtualAddress: optional(anyText, undefined),
+    virtualAddress: optional(anyText),
   }),
   tlsSans: anyList(anyText),
-  datastoreRevision: optional(anyNumber, undefined),
-  schedule: optional(
-    openRecord<NonNullable<BackupManifest['schedule']>>({ interval: anyText, keep: anyNumber }),
-    undefined,
-  ),
+  datastoreRevision: optional(anyNumber),
+  schedule: optional(openRecord<NonNullable<BackupManifest['schedule']>>({ interval: anyText, keep: anyNumber })),
 });
 
 /** A backup that has been decrypted and verified. */

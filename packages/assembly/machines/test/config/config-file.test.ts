@@ -92,7 +92,7 @@ t.test("checkMachineConfig reports each problem in a machine's config with its l
     [flags('--oidc-ca-file=/dev/zero'), /\/dev\/zero is not a regular file$/],
     [flags('--audit-policy-file=@/policy'), /--audit-policy-file needs --audit-log-path$/],
     [flags('--audit-log-path=@/log'), /nothing is audited without --audit-policy-file$/],
-    [flags('--audit-policy-file=@/broken', '--audit-log-path=-'), /can't be used: broken: apiVersion must be/],
+    [flags('--audit-policy-file=@/broken', '--audit-log-path=-'), /can't be used: broken: apiVersion is missing/],
     [
       flags('--audit-policy-file=@/policy', '--audit-log-path=@/policy/log'),
       /apiServerFlags\[1\] can't be used: ENOTDIR/,

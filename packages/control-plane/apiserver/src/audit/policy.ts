@@ -2,7 +2,7 @@
  * Reads and evaluates the audit policy (`--audit-policy-file`), which selects the requests to log, their stages, and
  * the level of detail.
  */
-import { type Schema, boolean, list, oneOf, optional, record, text } from '@flotilla/base/schema';
+import { type Schema, anything, boolean, list, mapping, oneOf, optional, text } from '@flotilla/base/schema';
 import { type Attributes, type ResourceAttributes } from '../request/attributes.ts';
 import type { User } from '../request/user.ts';
 import { readConfiguration } from '../config/files.ts';
@@ -47,20 +47,20 @@ export interface AuditDecision {
 const texts: Schema<readonly string[]> = optional(list(text(/^/, 'text'), { min: 0, max: 10_000 }), []);
 const omitStages: Schema<readonly AuditStage[]> = optional(list(oneOf(stages), { min: 0, max: 10 }), []);
 
-const schema = record({
+const schema = mapping({
   apiVersion: text(/^audit\.k8s\.io\/v1$/, 'audit.k8s.io/v1'),
   kind: text(/^Policy$/, 'Policy'),
-  metadata: optional((value: unknown) => value, undefined),
+  metadata: anything,
   omitStages,
   omitManagedFields: optional(boolean, false),
   rules: list(
-    record<AuditRule>({
+    mapping({
       level: oneOf(levels),
       users: texts,
       userGroups: texts,
       verbs: texts,
       resources: optional(
-        list(record({ group: optional(text(/^/, 'a group'), ''), resources: texts, resourceNames: texts }), {
+        list(mapping({ group: optional(text(/^/, 'a group'), ''), resources: texts, resourceNames: texts }), {
           min: 0,
           max: 10_000,
         }),
@@ -69,7 +69,7 @@ const schema = record({
       namespaces: texts,
       nonResourceURLs: texts,
       omitStages,
-      omitManagedFields: optional<boolean | undefined>(boolean, undefined),
+      omitManagedFields: optional(boolean),
     }),
     { min: 1, max: 10_000 },
   ),

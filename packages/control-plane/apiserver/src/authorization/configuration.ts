@@ -5,7 +5,7 @@
 import { dirname, resolve } from 'node:path';
 import { accessReviewScope } from '@flotilla/api';
 import { durationMs } from '@flotilla/base';
-import { type Schema, boolean, list, oneOf, optional, record, text } from '@flotilla/base/schema';
+import { type Parsed, boolean, converted, list, mapping, oneOf, optional, refined, text } from '@flotilla/base/schema';
 import { invalidConfiguration, readConfiguration } from '../config/files.ts';
 import { reviewVersions, webhookSettings } from '../egress/review-webhook.ts';
 import { celExpressionSchema } from '../config/expressions.ts';
@@ -14,20 +14,12 @@ import type { AccessWebhookSettings } from './webhook.ts';
 
 const longestTimeoutMs = 30_000;
 
-/** Parses a duration such as `5s` into milliseconds. */
-const duration: Schema<number> = (value, path, report) => {
-  const ms = typeof value === 'string' ? durationMs(value) : undefined;
-  if (ms === undefined) report(path, 'must be a duration such as 5s or 10m');
-  return ms ?? 0;
-};
-const timeout: Schema<number> = (value, path, report) => {
-  const ms = duration(value, path, report);
-  if (ms > longestTimeoutMs) report(path, 'must be 30s at most');
-  return ms;
-};
-const condition = record({ expression: celExpressionSchema(accessReviewScope, ['bool']) });
+const durationText = text((value) => durationMs(value) !== undefined, 'a duration such as 5s or 10m');
+const duration = converted(durationText, (value) => durationMs(value) ?? 0);
+const timeout = refined(duration, (ms) => ms > longestTimeoutMs && 'must be 30s at most');
+const condition = mapping({ expression: celExpressionSchema(accessReviewScope, ['bool']) });
 
-const webhook = record({
+const webhook = mapping({
   authorizedTTL: optional(duration, 300_000),
   cacheAuthorizedRequests: optional(boolean, true),
   unauthorizedTTL: optional(duration, 30_000),
@@ -36,21 +28,21 @@ const webhook = record({
   subjectAccessReviewVersion: oneOf(reviewVersions),
   matchConditionSubjectAccessReviewVersion: optional(oneOf(['v1']), 'v1'),
   failurePolicy: oneOf(['NoOpinion', 'Deny']),
-  connectionInfo: record({
+  connectionInfo: mapping({
     type: oneOf(['KubeConfigFile']),
     kubeConfigFile: text(/./u, 'the path of a kubeconfig'),
   }),
   matchConditions: optional(list(condition, { min: 0, max: 64 }), []),
 });
 
-const schema = record({
+const schema = mapping({
   apiVersion: text(/^apiserver\.config\.k8s\.io\/v1(alpha1|beta1)?$/u, 'apiserver.config.k8s.io/v1'),
   kind: text(/^AuthorizationConfiguration$/u, 'AuthorizationConfiguration'),
   authorizers: list(
-    record({
+    mapping({
       type: oneOf(modeNames),
       name: text(/^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$/u, 'a name that consists of lowercase letters, digits, - and .'),
-      webhook: optional<ReturnType<typeof webhook> | undefined>(webhook, undefined),
+      webhook: optional(webhook),
     }),
     { min: 1, max: 100 },
   ),
@@ -80,10 +72,7 @@ export async function readAuthorizers(file: string): Promise<readonly Authorizer
   return choices;
 }
 
-async function webhookOf(
-  file: string,
-  settings: ReturnType<typeof webhook> | undefined,
-): Promise<AccessWebhookSettings> {
+async function webhookOf(file: string, settings: Parsed<typeof webhook> | undefined): Promise<AccessWebhookSettings> {
   const problems: string[] = [];
   const path = resolve(dirname(file), settings?.connectionInfo.kubeConfigFile ?? '');
   const version = settings?.subjectAccessReviewVersion ?? '';

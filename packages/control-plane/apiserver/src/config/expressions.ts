@@ -1,5 +1,5 @@
 /** Compiles and evaluates the CEL expressions in the authentication and authorization configuration files. */
-import { type Schema, text } from '@flotilla/base/schema';
+import { type Schema, converted, text } from '@flotilla/base/schema';
 import { type Program, type Scope, type Value, compileExpression, isProgram } from '@flotilla/cel';
 
 const someText = text(/\S/u, 'an expression');
@@ -9,14 +9,12 @@ const someText = text(/\S/u, 'an expression');
  * @param kinds the allowed result types, such as `bool`.
  */
 export function celExpressionSchema(scope: Scope, kinds: readonly string[]): Schema<Program | undefined> {
-  return (value, path, report) => {
-    const source = someText(value, path, report);
-    if (source === '') return undefined;
+  return converted(someText, (source, report) => {
     const compiled = compileExpression(source, scope);
     if (isProgram(compiled) && [...kinds, 'dyn'].includes(compiled.type.kind)) return compiled;
-    report(path, isProgram(compiled) ? `must evaluate to ${kinds.join(' or ')}` : compiled.problem);
+    report([], isProgram(compiled) ? `must evaluate to ${kinds.join(' or ')}` : compiled.problem);
     return undefined;
-  };
+  });
 }
 
 /**

@@ -2,7 +2,7 @@
 import { readFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import { OperatingError, errorCodeOf, errorMessageOf } from '@flotilla/base';
-import { type Problem, type Schema, pathText } from '@flotilla/base/schema';
+import { type Schema, checkDocument, pathText } from '@flotilla/base/schema';
 import { parse } from 'yaml';
 
 /**
@@ -30,9 +30,8 @@ export async function readConfiguration<T>(path: string, schema: Schema<T>): Pro
  * @throws OperatingError `INVALID_OPTIONS` if the document is invalid.
  */
 export function checkedConfiguration<T>(path: string, document: unknown, schema: Schema<T>): T {
-  const problems: Problem[] = [];
-  const configuration = schema(document, [], (at, message) => problems.push({ path: at, message }));
-  if (problems.length === 0) return configuration;
+  const { value, problems } = checkDocument(schema, document);
+  if (problems.length === 0) return value;
   throw invalidConfiguration(path, problems.map((one) => `${pathText(one.path)} ${one.message}`).join('; '));
 }
 

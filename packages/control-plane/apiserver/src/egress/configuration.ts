@@ -4,7 +4,7 @@
  */
 import { readFile } from 'node:fs/promises';
 import { type OperatingError, errorMessageOf } from '@flotilla/base';
-import { type Schema, list, oneOf, optional, record, text } from '@flotilla/base/schema';
+import { list, mapping, oneOf, optional, text } from '@flotilla/base/schema';
 import { invalidConfiguration, readConfiguration } from '../config/files.ts';
 import { type ClusterDial, type ProxyAddress, dialDirect, dialThrough } from './dial.ts';
 
@@ -14,39 +14,23 @@ interface TlsFiles {
   readonly clientCert: string;
 }
 
-interface Configuration {
-  readonly apiVersion: string;
-  readonly kind: string;
-  readonly egressSelections: readonly {
-    readonly name: 'cluster';
-    readonly connection: {
-      readonly proxyProtocol: 'Direct' | 'HTTPConnect';
-      readonly transport: {
-        readonly uds: { readonly udsName: string } | undefined;
-        readonly tcp: { readonly url: string; readonly tlsConfig: TlsFiles | undefined } | undefined;
-      };
-    };
-  }[];
-}
-
 const file = optional(text(/./, 'the path of a file'), '');
-const schema: Schema<Configuration> = record({
+const schema = mapping({
   apiVersion: text(/^apiserver\.k8s\.io\/v1(alpha|beta)1$/, 'apiserver.k8s.io/v1beta1'),
   kind: text(/^EgressSelectorConfiguration$/, 'EgressSelectorConfiguration'),
   egressSelections: list(
-    record({
+    mapping({
       name: oneOf(['cluster']),
-      connection: record({
+      connection: mapping({
         proxyProtocol: oneOf(['Direct', 'HTTPConnect']),
         transport: optional(
-          record({
-            uds: optional(record({ udsName: text(/./, 'the path of a socket') }), undefined),
+          mapping({
+            uds: optional(mapping({ udsName: text(/./, 'the path of a socket') })),
             tcp: optional(
-              record({
+              mapping({
                 url: text(/^https?:\/\/[^/]+\/?$/, 'a URL such as https://127.0.0.1:8131'),
-                tlsConfig: optional(record({ caBundle: file, clientKey: file, clientCert: file }), undefined),
+                tlsConfig: optional(mapping({ caBundle: file, clientKey: file, clientCert: file })),
               }),
-              undefined,
             ),
           }),
           { uds: undefined, tcp: undefined },

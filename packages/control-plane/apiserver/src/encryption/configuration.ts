@@ -2,7 +2,7 @@
  * Reads the EncryptionConfiguration of `--encryption-provider-config`, which selects the resources that are encrypted
  * in the store and the providers that encrypt them.
  */
-import { type Schema, list, optional, record, text } from '@flotilla/base/schema';
+import { type Schema, list, mapping, optional, text } from '@flotilla/base/schema';
 import { invalidConfiguration, readConfiguration } from '../config/files.ts';
 import { type NamedSecret, type Provider, aesCbc, aesGcm, identity, createSecretboxProvider } from './providers.ts';
 
@@ -31,32 +31,31 @@ interface ProviderChoice {
 }
 
 const keys: Schema<Keys | undefined> = optional(
-  record({
+  mapping({
     keys: list(
-      record({
+      mapping({
         name: text(/^[^:]+$/, 'a name without colons'),
         secret: text(/^[A-Za-z0-9+/]+={0,2}$/, 'a secret in base64'),
       }),
       { min: 1, max: 1_000 },
     ),
   }),
-  undefined,
 );
 
 const resourceName = /^(\*\.\*?|(\*\.)?[a-z0-9-]+(\.[a-z0-9-]+)*)$/;
 
-const schema = record({
+const schema = mapping({
   apiVersion: text(/^apiserver\.config\.k8s\.io\/v1$/, 'apiserver.config.k8s.io/v1'),
   kind: text(/^EncryptionConfiguration$/, 'EncryptionConfiguration'),
   resources: list(
-    record({
+    mapping({
       resources: list(text(resourceName, 'a resource such as secrets, deployments.apps, *.apps or *.*'), {
         min: 1,
         max: 1_000,
       }),
       providers: list(
-        record<ProviderChoice>({
-          identity: optional(record({}), undefined),
+        mapping({
+          identity: optional(mapping({})),
           aesgcm: keys,
           aescbc: keys,
           secretbox: keys,

@@ -210,7 +210,7 @@ plugins:
       defaults: { enforce: strict }`,
     });
     await t.rejects(readPluginSettings(`${directory}/wrong.yaml`), {
-      message: /wrong.yaml: defaults.enforce must be privileged, baseline or restricted/u,
+      message: /wrong.yaml: defaults.enforce must be one of privileged, baseline, restricted/u,
     });
     const pluginSettings = await readPluginSettings(`${directory}/admission.yaml`);
     const server = await cluster.another({ pluginSettings });

@@ -3,14 +3,14 @@
  * in a pod spec, that applies to every pod of a profile.
  */
 import type { NodeAffinity } from '@flotilla/api';
-import { type Schema, integer, list, oneOf, optional, record, text } from '@flotilla/base/schema';
+import { type Schema, integer, list, mapping, oneOf, optional, text } from '@flotilla/base/schema';
 
 const most = 10_000;
 
 const requirements = (key: Schema<string>) =>
   optional(
     list(
-      record({
+      mapping({
         key,
         operator: oneOf(['In', 'NotIn', 'Exists', 'DoesNotExist', 'Gt', 'Lt']),
         values: optional(list(text(/^/, 'a text'), { min: 0, max: most }), []),
@@ -20,21 +20,19 @@ const requirements = (key: Schema<string>) =>
     [],
   );
 
-const term = record({
+const term = mapping({
   matchExpressions: requirements(text(/./, 'a label key')),
   matchFields: requirements(oneOf(['metadata.name'])),
 });
 
 export const addedAffinity: Schema<NodeAffinity | undefined> = optional(
-  record({
+  mapping({
     requiredDuringSchedulingIgnoredDuringExecution: optional(
-      record({ nodeSelectorTerms: list(term, { min: 1, max: most }) }),
-      undefined,
+      mapping({ nodeSelectorTerms: list(term, { min: 1, max: most }) }),
     ),
     preferredDuringSchedulingIgnoredDuringExecution: optional(
-      list(record({ weight: integer({ min: 1, max: 100 }), preference: term }), { min: 0, max: most }),
+      list(mapping({ weight: integer(1, 100), preference: term }), { min: 0, max: most }),
       [],
     ),
   }),
-  undefined,
 );

@@ -7,16 +7,21 @@ import { readFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { OperatingError, errorMessageOf } from '@flotilla/base';
 import {
-  type Problem,
   type Schema,
+  anyNumber,
+  anyText,
+  anything,
   boolean,
+  checkDocument,
+  converted,
   integer,
   list,
+  mapping,
   optional,
   pathText,
-  record,
   text,
 } from '@flotilla/base/schema';
+import * as v from 'valibot';
 import { parse } from 'yaml';
 
 /** A plugin that is enabled at an extension point, with its optional score weight. */
@@ -72,16 +77,12 @@ const defaultElection = 'kube-scheduler';
 const name = text(/./, 'a name');
 const noPlugins: PluginSet = { enabled: [], disabled: [] };
 const pluginSet: Schema<PluginSet> = optional(
-  record({
-    enabled: optional(
-      list(record({ name, weight: optional(integer({ min: 0, max: 1_000_000 }), undefined) }), { min: 0, max: 256 }),
-      [],
-    ),
-    disabled: optional(list(record({ name }), { min: 0, max: 256 }), []),
+  mapping({
+    enabled: optional(list(mapping({ name, weight: optional(integer(0, 1_000_000)) }), { min: 0, max: 256 }), []),
+    disabled: optional(list(mapping({ name }), { min: 0, max: 256 }), []),
   }),
   noPlugins,
 );
-const anything: Schema<unknown> = (value) => value;
 
 const pluginFields = Object.fromEntries(
   ['multiPoint', ...extensionPoints].map((point) => [point, pluginSet]),
@@ -97,75 +98,62 @@ export const defaultProfileConfiguration: ProfileConfiguration = {
   pluginConfig: [],
 };
 
-const everyNode: Schema<unknown> = (value, path, report) => {
-  if (value === undefined || value === null || value === 0 || value === 100) return undefined;
-  report(path, 'must not be set: every node is scored, which is faster than sampling');
-  return undefined;
-};
-const noExtenders: Schema<unknown> = (value, path, report) => {
-  if (value === undefined || value === null || (Array.isArray(value) && value.length === 0)) return undefined;
-  report(path, 'are not supported; write a plugin and name its file under profiles[].plugins');
-  return undefined;
-};
-const anyText = text(/^/, 'a text');
-const anyNumber: Schema<unknown> = (value, path, report) => {
-  if (typeof value !== 'number') report(path, 'must be a number');
-  return value;
-};
-const duration: Schema<number> = (value, path, report) => {
-  const match = /^(?:(\d+)m)?(?:(\d+)s)?$/.exec(typeof value === 'string' ? value : '');
-  const seconds = Number(match?.[1] ?? 0) * 60 + Number(match?.[2] ?? 0);
-  if (seconds === 0) report(path, 'must be a duration such as 15s');
-  return seconds;
-};
+const everyNode = v.nullish(
+  v.picklist([0, 100], 'must not be set: every node is scored, which is faster than sampling'),
+);
+const extendersMessage = 'are not supported; write a plugin and name its file under profiles[].plugins';
+const noExtenders = v.nullish(v.pipe(v.array(anything, extendersMessage), v.empty(extendersMessage)));
+const durationPattern = /^(?=.*[1-9])(?:(\d+)m)?(?:(\d+)s)?$/;
+const duration = converted(text(durationPattern, 'a duration such as 15s'), (value) => {
+  const [, minutes = 0, seconds = 0] = durationPattern.exec(value) ?? [];
+  return Number(minutes) * 60 + Number(seconds);
+});
 
-const schema = record({
+const schema = mapping({
   apiVersion: text(/^kubescheduler\.config\.k8s\.io\/v1$/, 'kubescheduler.config.k8s.io/v1'),
   kind: text(/^KubeSchedulerConfiguration$/, 'KubeSchedulerConfiguration'),
   profiles: optional(
     list<ProfileConfiguration>(
-      record({
+      mapping({
         schedulerName: optional(name, 'default-scheduler'),
-        plugins: optional(record(pluginFields), withoutPlugins),
-        pluginConfig: optional(list(record({ name, args: anything }), { min: 0, max: 256 }), []),
+        plugins: optional(mapping(pluginFields), withoutPlugins),
+        pluginConfig: optional(list(mapping({ name, args: anything }), { min: 0, max: 256 }), []),
         percentageOfNodesToScore: everyNode,
-      }) as Schema<ProfileConfiguration>,
+      }),
       { min: 1, max: 64 },
     ),
     [defaultProfileConfiguration],
   ),
-  podInitialBackoffSeconds: optional(integer({ min: 1, max: 86_400 }), 1),
-  podMaxBackoffSeconds: optional(integer({ min: 1, max: 86_400 }), 10),
+  podInitialBackoffSeconds: optional(integer(1, 86_400), 1),
+  podMaxBackoffSeconds: optional(integer(1, 86_400), 10),
   percentageOfNodesToScore: everyNode,
   extenders: noExtenders,
   // `parallelism` is accepted but ignored, because scheduling cycles run one at a time on a single thread.
-  parallelism: optional(integer({ min: 1, max: 1_000_000 }), 16),
+  parallelism: optional(integer(1, 1_000_000), 16),
   enableProfiling: optional(boolean, true),
   enableContentionProfiling: optional(boolean, true),
   delayCacheUntilActive: optional(boolean, false),
   clientConnection: optional(
-    record({
+    mapping({
       kubeconfig: optional(anyText, ''),
       acceptContentTypes: optional(anyText, ''),
       contentType: optional(anyText, ''),
       // `qps` and `burst` are accepted but ignored. The client has no rate limit, and relies on the API server's fair
       // queuing.
-      qps: optional(anyNumber, undefined),
-      burst: optional(anyNumber, undefined),
+      qps: optional(anyNumber),
+      burst: optional(anyNumber),
     }),
-    undefined,
   ),
   leaderElection: optional(
-    record({
+    mapping({
       leaderElect: optional(boolean, true),
-      leaseDuration: optional(duration, undefined),
-      renewDeadline: optional(duration, undefined),
-      retryPeriod: optional(duration, undefined),
+      leaseDuration: optional(duration),
+      renewDeadline: optional(duration),
+      retryPeriod: optional(duration),
       resourceLock: optional(text(/^leases$/, 'leases'), 'leases'),
       resourceName: optional(text(/^[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?$/, 'the name of a Lease'), defaultElection),
       resourceNamespace: optional(text(/^kube-system$/, 'kube-system'), 'kube-system'),
     }),
-    undefined,
   ),
 });
 
@@ -174,18 +162,21 @@ const schema = record({
  * @throws OperatingError `INVALID_OPTIONS`, listing every problem
  */
 export async function readConfiguration(path: string): Promise<SchedulerConfiguration> {
-  const problems: Problem[] = [];
   let document: unknown;
   try {
     document = parse(await readFile(path, 'utf8'));
   } catch (error) {
     throw new OperatingError('INVALID_OPTIONS', `${path}: ${errorMessageOf(error)}`);
   }
-  const read = schema(document, [], (at, message) => problems.push({ path: at, message }));
-  if (new Set(read.profiles.map(({ schedulerName }) => schedulerName)).size < read.profiles.length) {
+  const { value: read, problems: fieldProblems } = checkDocument(schema, document);
+  const problems = [...fieldProblems];
+  const isValid = (field: keyof typeof read): boolean =>
+    fieldProblems.every(({ path: [key = field] }) => key !== field);
+  if (isValid('profiles') && new Set(read.profiles.map((one) => one.schedulerName)).size < read.profiles.length) {
     problems.push({ path: ['profiles'], message: 'must each have a unique schedulerName' });
   }
-  if (read.podMaxBackoffSeconds < read.podInitialBackoffSeconds) {
+  const hasBackoffs = isValid('podMaxBackoffSeconds') && isValid('podInitialBackoffSeconds');
+  if (hasBackoffs && read.podMaxBackoffSeconds < read.podInitialBackoffSeconds) {
     problems.push({ path: ['podMaxBackoffSeconds'], message: 'must not be less than podInitialBackoffSeconds' });
   }
   if (problems.length > 0) {

@@ -4,15 +4,18 @@
  */
 import { userPriorityMax } from '@flotilla/api';
 import {
+  type Fields,
   type Path,
   type Report,
   type Schema,
   boolean,
+  checkDocument,
+  converted,
   integer,
   list,
+  mapping,
   oneOf,
   optional,
-  record,
   text,
 } from '@flotilla/base/schema';
 import type { AnyPlugin, PluginContext } from '../framework/plugin.ts';
@@ -57,70 +60,61 @@ const apiVersion = optional(text(/^kubescheduler\.config\.k8s\.io\/v1$/, 'kubesc
  * @param check reports fields that contradict each other
  */
 function withArgs<A extends object>(
-  fields: { readonly [K in keyof A]: Schema<A[K]> },
+  fields: Fields<A>,
   create: (context: PluginContext, args: A) => AnyPlugin,
   check?: (args: A, path: Path, report: Report) => void,
 ): PluginFactory {
-  const schema = record({ ...fields, apiVersion, kind: optional(text(/Args$/, 'the kind of the arguments'), '') });
+  const schema = mapping({ ...fields, apiVersion, kind: optional(text(/Args$/, 'the kind of the arguments'), '') });
   return (args, path, report) => {
-    const read = schema(args ?? {}, path, report) as A;
-    check?.(read, path, report);
-    return (context) => create(context, read);
+    const { value, problems } = checkDocument(schema, args ?? {});
+    for (const problem of problems) report([...path, ...problem.path], problem.message);
+    if (problems.length === 0) check?.(value as A, path, report);
+    return (context) => create(context, value as A);
   };
 }
 
 const plain = (create: (context: PluginContext) => AnyPlugin): PluginFactory => withArgs({}, create);
 
-const percentage = integer({ min: 0, max: 100 });
+const percentage = integer(0, 100);
 const weightedResources: Schema<readonly WeightedResource[]> = optional(
-  list(record({ name: text(/./, 'a resource name'), weight: optional(integer({ min: 1, max: 100 }), 1) }), {
+  list(mapping({ name: text(/./, 'a resource name'), weight: optional(integer(1, 100), 1) }), {
     min: 1,
     max: 64,
   }),
   defaultResources,
 );
-const names = optional(list(text(/./, 'a name'), { min: 0, max: 256 }), undefined);
+const names = optional(list(text(/./, 'a name'), { min: 0, max: 256 }));
 
-interface RawStrategy {
-  readonly type: ScoringStrategy['type'];
-  readonly resources: readonly WeightedResource[];
-  readonly requestedToCapacityRatio:
-    | { readonly shape: readonly { readonly utilization: number; readonly score: number }[] }
-    | undefined;
-}
-
-const rawStrategy: Schema<RawStrategy> = record({
+const rawStrategy = mapping({
   type: optional(oneOf(['LeastAllocated', 'MostAllocated', 'RequestedToCapacityRatio']), 'LeastAllocated'),
   resources: weightedResources,
   requestedToCapacityRatio: optional(
-    record({
-      shape: list(record({ utilization: percentage, score: integer({ min: 0, max: 10 }) }), { min: 1, max: 101 }),
+    mapping({
+      shape: list(mapping({ utilization: percentage, score: integer(0, 10) }), { min: 1, max: 101 }),
     }),
-    undefined,
   ),
 });
 
-const scoringStrategy: Schema<ScoringStrategy> = (value, path, report) => {
-  const { type, resources, requestedToCapacityRatio } = rawStrategy(value, path, report);
+const scoringStrategy = converted(rawStrategy, (strategy, report): ScoringStrategy => {
+  const { type, resources, requestedToCapacityRatio } = strategy;
   if (type !== 'RequestedToCapacityRatio') return { type, resources };
   const shape = requestedToCapacityRatio?.shape ?? [];
-  if (shape.length === 0) report([...path, 'requestedToCapacityRatio'], 'must have a shape for this type');
+  if (shape.length === 0) report(['requestedToCapacityRatio'], 'must have a shape for this type');
   if (shape.some(({ utilization }, i) => utilization <= (shape[i - 1]?.utilization ?? -1))) {
-    report([...path, 'requestedToCapacityRatio', 'shape'], 'must have increasing utilization values');
+    report(['requestedToCapacityRatio', 'shape'], 'must have increasing utilization values');
   }
   return { type, resources, shape };
-};
+});
 
 const spreadDefaults = optional(
   list(
-    record({
+    mapping({
       topologyKey: text(/./, 'a label key'),
-      maxSkew: integer({ min: 1, max: 1_000_000 }),
+      maxSkew: integer(1, 1_000_000),
       whenUnsatisfiable: oneOf(['DoNotSchedule', 'ScheduleAnyway']),
     }),
     { min: 0, max: 16 },
   ),
-  undefined,
 );
 
 export interface TableEntry {
@@ -146,7 +140,7 @@ export const pluginTable: readonly TableEntry[] = [
     name: 'NodeResourcesFit',
     factory: withArgs(
       {
-        scoringStrategy: optional(scoringStrategy, undefined),
+        scoringStrategy: optional(scoringStrategy),
         ignoredResources: names,
         ignoredResourceGroups: names,
       },
@@ -157,7 +151,7 @@ export const pluginTable: readonly TableEntry[] = [
   { name: 'NodeVolumeLimits', factory: plain(nodeVolumeLimits) },
   {
     name: 'VolumeBinding',
-    factory: withArgs({ bindTimeoutSeconds: optional(integer({ min: 0, max: 86_400 }), 600) }, (context, args) =>
+    factory: withArgs({ bindTimeoutSeconds: optional(integer(0, 86_400), 600) }, (context, args) =>
       volumeBinding(context, args),
     ),
   },
@@ -198,8 +192,8 @@ export const pluginTable: readonly TableEntry[] = [
     factory: withArgs(
       {
         minCandidateNodesPercentage: optional(percentage, 10),
-        minCandidateNodesAbsolute: optional(integer({ min: 0, max: 1_000_000 }), 100),
-        productionPriority: optional(integer({ min: 0, max: userPriorityMax }), undefined),
+        minCandidateNodesAbsolute: optional(integer(0, 1_000_000), 100),
+        productionPriority: optional(integer(0, userPriorityMax)),
       },
       (context, args) => defaultPreemption(context, args),
     ),

@@ -1,8 +1,8 @@
 /**
- * Schema combinators that validate a parsed JSON or YAML document and convert it to a typed value. A schema never
- * throws. It reports each problem with its path and continues, so one run finds all problems. Unknown fields are
- * reported too, so that a misspelled field is not silently ignored.
+ * The Valibot schemas that config and state files are made of, with Flotilla's error messages. See
+ * docs/decisions/libraries-for-small-jobs.md.
  */
+import * as v from 'valibot';
 import { isRecord } from '../is-record.ts';
 
 /** The location of a value in a document, as a list of keys and array indexes. */
@@ -16,11 +16,9 @@ export interface Problem {
 
 export type Report = (path: Path, message: string) => void;
 
-/**
- * Validates and converts a value, calling `report` for each problem. The result is meaningful only if no problem was
- * reported.
- */
-export type Schema<T> = (value: unknown, path: Path, report: Report) => T;
+export type Schema<T> = v.GenericSchema<unknown, T>;
+export type Parsed<S extends Schema<unknown>> = v.InferOutput<S>;
+export type Fields<T = Record<string, unknown>> = { readonly [K in keyof T]: Schema<T[K]> };
 
 /** Formats a path for a message, for example `store.members[1].clientPort`. */
 export function pathText(path: Path): string {
@@ -30,132 +28,142 @@ export function pathText(path: Path): string {
   }, '');
 }
 
-function shown(value: unknown): string {
-  return value === undefined ? 'nothing' : JSON.stringify(value);
-}
-
-export function integer(bounds: { min: number; max: number }): Schema<number> {
-  return (value, path, report) => {
-    if (typeof value === 'number' && Number.isSafeInteger(value) && value >= bounds.min && value <= bounds.max)
-      return value;
-    report(path, `must be a whole number from ${bounds.min} to ${bounds.max}, not ${shown(value)}`);
-    return bounds.min;
-  };
-}
-
-export const boolean: Schema<boolean> = (value, path, report) => {
-  if (typeof value !== 'boolean') report(path, `must be true or false, not ${shown(value)}`);
-  return value === true;
-};
-
-/**
- * Returns a schema for a string that matches `pattern`.
- * @param meaning a description of a valid value, which follows "must be" in the error message
- */
-export function text(pattern: RegExp, meaning: string): Schema<string> {
-  return (value, path, report) => {
-    if (typeof value === 'string' && pattern.test(value)) return value;
-    report(path, `must be ${meaning}, not ${shown(value)}`);
-    return '';
-  };
-}
-
-export function oneOf<const T extends string>(choices: readonly [T, ...T[]]): Schema<T> {
-  return (value, path, report) => {
-    const choice = choices.find((candidate) => candidate === value);
-    if (choice === undefined) report(path, `must be one of ${choices.join(', ')}, not ${shown(value)}`);
-    return choice ?? choices[0];
-  };
-}
-
-/** Returns a schema that yields `fallback` if the field is missing or null. */
-export function optional<T>(schema: Schema<T>, fallback: T): Schema<T> {
-  return (value, path, report) => (value === undefined || value === null ? fallback : schema(value, path, report));
-}
-
-export function list<T>(item: Schema<T>, bounds: { min: number; max: number }): Schema<readonly T[]> {
-  return (value, path, report) => {
-    if (!Array.isArray(value) || value.length < bounds.min || value.length > bounds.max) {
-      report(path, `must be a list of ${bounds.min} to ${bounds.max} entries`);
-      return [];
-    }
-    return value.map((entry: unknown, i) => item(entry, [...path, i], report));
-  };
-}
-
-/** Returns a schema for a mapping with the given fields. Any other field is reported as unknown. */
-export function record<T extends object>(fields: { readonly [K in keyof T]: Schema<T[K]> }): Schema<T> {
-  return (value, path, report) => {
-    const given = asMapping(value);
-    if (!given) report(path, `must be a mapping with ${Object.keys(fields).join(', ')}`);
-    for (const key of Object.keys(given ?? {})) {
-      if (!(key in fields)) report([...path, key], `is not known here; known are ${Object.keys(fields).join(', ')}`);
-    }
-    const read: Partial<T> = {};
-    for (const key in fields) {
-      // If the value is not a mapping, that was already reported, so suppress the errors for its individual fields.
-      read[key] = fields[key](given?.[key], [...path, key], given ? report : () => undefined);
-    }
-    return read as T;
-  };
-}
-
-export const anyText: Schema<string> = text(/^/, 'a string');
-
-export const anyNumber: Schema<number> = (value, path, report) => {
-  if (typeof value === 'number') return value;
-  report(path, `must be a number, not ${shown(value)}`);
-  return 0;
-};
-
-/** Returns a schema for a list of any length. */
-export function anyList<T>(item: Schema<T>): Schema<readonly T[]> {
-  return (value, path, report) => {
-    if (Array.isArray(value)) return value.map((entry: unknown, i) => item(entry, [...path, i], report));
-    report(path, `must be a list, not ${shown(value)}`);
-    return [];
-  };
-}
-
-/**
- * Returns a schema for a mapping with arbitrary keys, whose values all match `item`.
- * @param problem returns the error message for a value that is not a mapping
- */
-export function dictionary<T>(
-  item: Schema<T>,
-  problem: (value: unknown) => string = () => 'must be a mapping',
-): Schema<Readonly<Record<string, T>>> {
-  return (value, path, report) => {
-    const given = asMapping(value);
-    if (!given) report(path, problem(value));
-    return Object.fromEntries(
-      Object.entries(given ?? {}).map(([key, one]) => [key, item(one, [...path, key], report)]),
-    );
-  };
-}
-
-/**
- * Returns a lenient version of `record`, for files that are written by a program. Unknown fields are dropped instead of
- * reported, because a newer version may have added them. Fields whose value is undefined are omitted from the result.
- */
-export function openRecord<T extends object>(fields: { readonly [K in keyof T]-?: Schema<T[K]> }): Schema<T> {
-  const exact = record<Record<string, unknown>>(fields);
-  return (value, path, report) => {
-    const given = asMapping(value);
-    const known = given && Object.fromEntries(Object.keys(fields).map((key) => [key, given[key]]));
-    return Object.fromEntries(Object.entries(exact(known, path, report)).filter(([, one]) => one !== undefined)) as T;
-  };
-}
-
-/** Validates a whole document against a schema. The returned `value` is meaningful only if `problems` is empty. */
+/** Validates and converts a document, and finds all its problems. `value` is usable only if there are none. */
 export function checkDocument<T>(
   schema: Schema<T>,
   document: unknown,
 ): { readonly value: T; readonly problems: readonly Problem[] } {
-  const problems: Problem[] = [];
-  return { value: schema(document, [], (path, message) => problems.push({ path, message })), problems };
+  const { output, issues = [] } = v.safeParse(schema, document);
+  const problems = issues.map(({ path = [], message }) => ({ path: path.map(({ key }) => key) as Path, message }));
+  // A value can fail several checks that share one message.
+  return { value: output as T, problems: [...new Map(problems.map((one) => [JSON.stringify(one), one])).values()] };
 }
 
-function asMapping(value: unknown): Readonly<Record<string, unknown>> | undefined {
-  return isRecord(value) ? value : undefined;
+function mustBe(expected: string): (issue: v.BaseIssue<unknown>) => string {
+  return ({ input, received }) =>
+    input === undefined
+      ? `is missing: it must be ${expected}`
+      : `must be ${expected}, not ${typeof input === 'string' ? JSON.stringify(input) : received}`;
+}
+
+export const anything: Schema<unknown> = v.unknown();
+export const anyNumber: Schema<number> = v.number(mustBe('a number'));
+export const boolean: Schema<boolean> = v.boolean(mustBe('true or false'));
+/** Its error message omits the value, which may be a password. */
+export const anyText: Schema<string> = v.string('must be a string');
+
+export function integer(min: number, max: number): Schema<number> {
+  const message = mustBe(`a whole number from ${min} to ${max}`);
+  return v.pipe(v.number(message), v.integer(message), v.minValue(min, message), v.maxValue(max, message));
+}
+
+/** @param expected a description of a valid value, which follows "must be" in the error message */
+export function text(rule: RegExp | ((text: string) => boolean), expected: string): Schema<string> {
+  const message = mustBe(expected);
+  return v.pipe(v.string(message), rule instanceof RegExp ? v.regex(rule, message) : v.check(rule, message));
+}
+
+export function oneOf<const T extends string>(choices: readonly T[]): Schema<T> {
+  return v.picklist(choices, mustBe(`one of ${choices.join(', ')}`));
+}
+
+/** Yields `fallback`, without parsing it, for a value that is missing or null. */
+export function optional<T>(schema: Schema<T>): Schema<T | undefined>;
+export function optional<T>(schema: Schema<T>, fallback: T): Schema<T>;
+export function optional<T>(schema: Schema<T>, fallback?: T): Schema<T | undefined> {
+  // Valibot skips an omitted field altogether unless it has a default.
+  return converted(v.nullish(schema, fallback === undefined ? undefined : null), (value) => value ?? fallback);
+}
+
+/** Parses `fallback` in place of a value that is missing or null, so the defaults of nested fields apply. */
+export function withDefault<T>(schema: Schema<T>, fallback: NonNullable<unknown>): Schema<T> {
+  return v.nullish(schema, fallback);
+}
+
+/** Converts a value that `schema` has accepted. `convert` may report problems, with paths relative to the value. */
+export function converted<T, U>(schema: Schema<T>, convert: (value: T, report: Report) => U): Schema<U> {
+  const action = v.rawTransform<T, U>(({ dataset, addIssue }) =>
+    convert(dataset.value, (path, message) =>
+      addIssue({ message, path: path.map((key) => ({ key })) as [v.IssuePathItem] }),
+    ),
+  );
+  return v.pipe(schema, action);
+}
+
+/** Reports the message that `findProblem` returns for a value that `schema` has accepted. */
+export function refined<T>(schema: Schema<T>, findProblem: (value: T) => string | false | undefined): Schema<T> {
+  return converted(schema, (value, report) => {
+    const problem = findProblem(value);
+    if (problem) report([], problem);
+    return value;
+  });
+}
+
+/**
+ * Chooses a schema by the value, because a union would report only that no alternative fits.
+ * @param forms the alternatives as editors see them in the JSON Schema
+ */
+export function byValue<T>(forms: readonly Schema<unknown>[], choose: (value: unknown) => Schema<T>): Schema<T> {
+  return Object.assign(v.lazy(choose), { forms });
+}
+
+/** Rewrites a value, such as a shorthand, before `schema` parses it. `forms` is as for `byValue`. */
+export function expanded<T>(
+  forms: readonly Schema<unknown>[],
+  expand: (value: unknown) => unknown,
+  schema: Schema<T>,
+): Schema<T> {
+  return byValue(forms, () => v.pipe(anything, v.transform(expand), schema));
+}
+
+export function anyList<T>(item: Schema<T>): Schema<readonly T[]> {
+  return v.array(item, mustBe('a list'));
+}
+
+export function list<T>(
+  item: Schema<T>,
+  { min, max }: { min: number; max: number },
+  advice = '',
+): Schema<readonly T[]> {
+  const message = `must be a list of ${min} to ${max} entries${advice}`;
+  return v.pipe(v.array(item, message), v.minLength(min, message), v.maxLength(max, message));
+}
+
+/** A mapping with the given fields. Unlike `v.strictObject`, it rejects a list, and reports every unknown field. */
+export function mapping<F extends Fields>(fields: F, advice = '') {
+  return byValue([v.strictObject(fields)], (value) => {
+    const known = Object.keys(fields).join(', ');
+    if (!isRecord(value)) return v.never(`must be a mapping with ${known}${advice}`);
+    const unknown = v.never(`is not known here; known are ${known}`);
+    const keys = Object.keys({ ...fields, ...value });
+    const entries = keys.map(
+      (key) => [key, Object.hasOwn(fields, key) ? (fields[key] as Schema<unknown>) : unknown] as const,
+    );
+    // An omitted field is passed as undefined, so that its own schema says what is expected.
+    const complete = () => Object.fromEntries(keys.map((key) => [key, value[key]]));
+    return v.pipe(anything, v.transform(complete), v.object(Object.fromEntries(entries)));
+  }) as Schema<{ [K in keyof F]: Parsed<F[K]> }>;
+}
+
+/** A mapping with arbitrary keys. It is parsed as a Map, because `v.record` drops keys such as `prototype`. */
+export function dictionary<T>(
+  item: Schema<T>,
+  expected = 'a mapping',
+  key = anyText,
+): Schema<Readonly<Record<string, T>>> {
+  const entries = converted(v.map(key, item, mustBe(expected)), (map) => Object.fromEntries(map));
+  const form = v.record(key as v.GenericSchema<string>, item);
+  return expanded([form], (value) => (isRecord(value) ? new Map(Object.entries(value)) : value), entries);
+}
+
+/** A mapping that a program has written. Unknown fields are dropped, because a newer version may have added them. */
+export function openRecord<T extends object>(fields: { readonly [K in keyof T]-?: Schema<T[K]> }): Schema<T> {
+  return v.object(fields, ({ path }) => (path ? 'is missing' : 'must be a mapping')) as Schema<unknown> as Schema<T>;
+}
+
+/** A mapping in which each of `keys` is optional. The result has only the keys that were given. */
+export function someOf(keys: readonly string[], item: Schema<string>): Schema<Readonly<Record<string, string>>> {
+  return converted(mapping(Object.fromEntries(keys.map((key) => [key, optional(item)]))), (given) =>
+    Object.fromEntries(Object.entries(given).filter((entry): entry is [string, string] => entry[1] !== undefined)),
+  );
 }

@@ -13,7 +13,22 @@
  */
 import { readFileSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
-import { OperatingError, isRecord, errorMessageOf } from '@flotilla/base';
+import { OperatingError, errorMessageOf } from '@flotilla/base';
+import {
+  type Schema,
+  anyText,
+  boolean,
+  checkDocument,
+  converted,
+  dictionary,
+  list,
+  mapping,
+  optional,
+  pathText,
+  someOf,
+  text,
+  withDefault,
+} from '@flotilla/base/schema';
 import type { AuthConfig } from '@flotilla/cri';
 import { parse } from 'yaml';
 import { dockerHub } from '../format/image-name.ts';
@@ -72,33 +87,22 @@ export const loopbackRemedy = 'to allow a registry on this machine, name it in t
 export function readRegistrySettings(path?: string, { allowsLocalhost = true } = {}): RegistrySettings {
   if (path === undefined)
     return settingsFrom({ endpoints: new Map(), tls: new Map(), credentials: new Map(), allowsLocalhost });
-  const problems: string[] = [];
   let document: unknown;
   try {
     document = parse(readFileSync(path, 'utf8')) ?? {};
   } catch (error) {
     throw new OperatingError('INVALID_OPTIONS', `${path}: ${errorMessageOf(error)}`, { cause: error });
   }
-  const { mirrors = {}, configs = {}, ...others } = isRecord(document) ? document : { document };
-  for (const name of Object.keys(others)) problems.push(`"${name}" is neither mirrors nor configs`);
-  const endpoints = new Map<string, readonly string[]>();
-  for (const [host, mirror] of entriesOf(mirrors, 'mirrors', problems)) {
-    endpoints.set(host, readEndpoints(mirror, `mirrors.${host}`, problems));
-  }
+  const { value, problems } = checkDocument(registriesSchema(dirname(path)), document);
+  const lines = problems.map((one) => `${path}: ${pathText(one.path) || 'the file'} ${one.message}`);
+  if (lines.length > 0) throw new OperatingError('INVALID_OPTIONS', lines.join('\n'));
+  const endpoints = new Map(Object.entries(value.mirrors).map(([host, { endpoint }]) => [host, endpoint]));
   const tls = new Map<string, RegistryTls>();
   const credentials = new Map<string, AuthConfig>();
-  for (const [host, config] of entriesOf(configs, 'configs', problems)) {
-    const { auth, tls: certificates, ...rest } = isRecord(config) ? config : { config };
-    for (const name of Object.keys(rest)) problems.push(`configs.${host}: "${name}" is neither auth nor tls`);
-    if (auth !== undefined)
-      credentials.set(host, readTexts(auth, { path: `configs.${host}.auth`, known: authFields, problems }));
-    if (certificates !== undefined) {
-      const context = { path: `configs.${host}.tls`, directory: dirname(path), problems };
-      tls.set(host, readTls(certificates, context));
-    }
+  for (const [host, config] of Object.entries(value.configs)) {
+    if (config.auth) credentials.set(host, config.auth);
+    if (config.tls) tls.set(host, config.tls);
   }
-  if (problems.length > 0)
-    throw new OperatingError('INVALID_OPTIONS', problems.map((one) => `${path}: ${one}`).join('\n'));
   return settingsFrom({ endpoints, tls, credentials, allowsLocalhost });
 }
 
@@ -137,71 +141,29 @@ function baseOf(url: string): string {
   return `${origin}${pathname === '/' ? '/v2' : pathname.replace(/\/$/, '')}`;
 }
 
-export const authFields = ['username', 'password', 'auth', 'identity_token'] as const;
-export const tlsFields = ['ca_file', 'cert_file', 'key_file'] as const;
-
-function entriesOf(value: unknown, path: string, problems: string[]): [string, unknown][] {
-  if (isRecord(value)) return Object.entries(value);
-  problems.push(`${path} must be a map of registries`);
-  return [];
-}
-
-function readEndpoints(mirror: unknown, path: string, problems: string[]): readonly string[] {
-  const { endpoint, ...others } = isRecord(mirror) ? mirror : {};
-  for (const name of Object.keys(others)) problems.push(`${path}: unknown field "${name}"; only endpoint is supported`);
-  const urls: readonly unknown[] = Array.isArray(endpoint) ? endpoint : [];
-  if (urls.length === 0) problems.push(`${path}.endpoint must be a list of URLs such as https://mirror.example.com`);
-  return urls.flatMap((url) => {
-    if (typeof url === 'string' && URL.canParse(url) && /^https?:/.test(url)) return [url];
-    problems.push(`${path}.endpoint: ${JSON.stringify(url)} is not a URL such as https://mirror.example.com`);
-    return [];
-  });
-}
-
-interface FieldContext<Name extends string> {
-  readonly path: string;
-  readonly known: readonly Name[];
-  readonly problems: string[];
-}
-
-function readTexts<Name extends string>(value: unknown, { path, known, problems }: FieldContext<Name>) {
-  const texts: Partial<Record<Name, string>> = {};
-  if (!isRecord(value)) problems.push(`${path} must be a map`);
-  for (const [name, text] of Object.entries(isRecord(value) ? value : {})) {
-    const field = known.find((one) => one === name);
-    if (field === undefined) problems.push(`${path}: "${name}" is not one of ${known.join(', ')}`);
-    else if (typeof text !== 'string') problems.push(`${path}.${name} must be a string`);
-    else texts[field] = text;
-  }
-  return texts;
-}
-
-interface TlsContext {
-  readonly path: string;
-  /** The directory of the settings file, against which relative paths are resolved. */
-  readonly directory: string;
-  readonly problems: string[];
-}
-
-function readTls(value: unknown, { path, directory, problems }: TlsContext): RegistryTls {
-  const { insecure_skip_verify: insecure = false, ...files } = isRecord(value) ? value : {};
-  if (typeof insecure !== 'boolean') problems.push(`${path}.insecure_skip_verify must be true or false`);
-  const texts = readTexts(files, { path, known: tlsFields, problems });
-  const read = (name: (typeof tlsFields)[number]): string | undefined => {
-    const file = texts[name];
-    if (file === undefined) return undefined;
+/** Returns the schema of a `registries.yaml`. Parsing reads the files that it names, relative to `directory`. */
+export function registriesSchema(directory: string) {
+  const example = 'such as https://mirror.example.com';
+  const url = text((value) => URL.canParse(value) && /^https?:/.test(value), `a URL ${example}`);
+  const mirror = mapping({ endpoint: list(url, { min: 1, max: 100 }, `, ${example}`) });
+  const file = converted(optional(anyText), (name, report) => {
     try {
-      return readFileSync(resolve(directory, file), 'utf8');
+      return name === undefined ? undefined : readFileSync(resolve(directory, name), 'utf8');
     } catch (error) {
-      problems.push(`${path}.${name}: ${errorMessageOf(error)}`);
+      report([], `can't be read: ${errorMessageOf(error)}`);
       return undefined;
     }
-  };
-  const [ca, cert, key] = [read('ca_file'), read('cert_file'), read('key_file')];
-  return {
-    ...(ca !== undefined && { ca }),
-    ...(cert !== undefined && { cert }),
-    ...(key !== undefined && { key }),
-    ...(insecure === true && { rejectUnauthorized: false }),
-  };
+  });
+  const tls = converted(
+    mapping({ ca_file: file, cert_file: file, key_file: file, insecure_skip_verify: withDefault(boolean, false) }),
+    ({ ca_file: ca, cert_file: cert, key_file: key, insecure_skip_verify: isInsecure }): RegistryTls => ({
+      ...(ca !== undefined && { ca }),
+      ...(cert !== undefined && { cert }),
+      ...(key !== undefined && { key }),
+      ...(isInsecure && { rejectUnauthorized: false }),
+    }),
+  );
+  const auth = someOf(['username', 'password', 'auth', 'identity_token'], anyText);
+  const byHost = <T>(item: Schema<T>) => withDefault(dictionary(item, 'a mapping of registries'), {});
+  return mapping({ mirrors: byHost(mirror), configs: byHost(mapping({ auth: optional(auth), tls: optional(tls) })) });
 }

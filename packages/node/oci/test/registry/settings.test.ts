@@ -85,21 +85,28 @@ t.test(
   async (t) => {
     const example = 'such as https://mirror.example.com';
     const cases: readonly (readonly [unknown, readonly string[]])[] = [
-      [[1], ['"document" is neither mirrors nor configs']],
-      [{ mirrors: [], configs: 1 }, ['mirrors must be a map of registries', 'configs must be a map of registries']],
-      [{ mirrors: { a: null } }, [`mirrors.a.endpoint must be a list of URLs ${example}`]],
+      [[1], ['the file must be a mapping with mirrors, configs']],
+      [
+        { mirrors: [], configs: 1 },
+        ['mirrors must be a mapping of registries, not Array', 'configs must be a mapping of registries, not 1'],
+      ],
+      [{ mirrors: { a: null } }, ['mirrors.a must be a mapping with endpoint']],
+      [{ mirrors: { a: {} } }, [`mirrors.a.endpoint must be a list of 1 to 100 entries, ${example}`]],
       [
         { mirrors: { a: { rewrite: 1, endpoint: ['ftp://http:1', 'http://[', ['http://a']] } } },
         [
-          'mirrors.a: unknown field "rewrite"; only endpoint is supported',
-          ...['"ftp://http:1"', '"http://["', '["http://a"]'].map(
-            (url) => `mirrors.a.endpoint: ${url} is not a URL ${example}`,
+          ...['"ftp://http:1"', '"http://["', 'Array'].map(
+            (url, i) => `mirrors.a.endpoint[${i}] must be a URL ${example}, not ${url}`,
           ),
+          'mirrors.a.rewrite is not known here; known are endpoint',
         ],
       ],
       [
         { configs: { a: 1, b: { auth: 'x' } } },
-        ['configs.a: "config" is neither auth nor tls', 'configs.b.auth must be a map'],
+        [
+          'configs.a must be a mapping with auth, tls',
+          'configs.b.auth must be a mapping with username, password, auth, identity_token',
+        ],
       ],
       [
         {
@@ -107,9 +114,9 @@ t.test(
         },
         [
           'configs.a.auth.password must be a string',
-          'configs.a.tls.insecure_skip_verify must be true or false',
-          'configs.a.tls: "ca" is not one of ca_file, cert_file, key_file',
-          "configs.a.tls.key_file: ENOENT: no such file or directory, open '/absent'",
+          "configs.a.tls.key_file can't be read: ENOENT: no such file or directory, open '/absent'",
+          'configs.a.tls.insecure_skip_verify must be true or false, not "yes"',
+          'configs.a.tls.ca is not known here; known are ca_file, cert_file, key_file, insecure_skip_verify',
         ],
       ],
     ];

@@ -2,7 +2,7 @@
  * Reads `--admission-control-config-file`: an AdmissionConfiguration with plugin settings, inline or in separate files.
  */
 import { dirname, resolve } from 'node:path';
-import { type Schema, list, optional, record, text } from '@flotilla/base/schema';
+import { type Schema, anything, list, mapping, optional, text } from '@flotilla/base/schema';
 import { checkedConfiguration, invalidConfiguration, readConfiguration } from '../../config/files.ts';
 import { type PodSecuritySettings, podSecuritySchema } from './pod-security/settings.ts';
 import { type LimitedResource, quotaSettingsSchema } from './resource-quota/limited-resources.ts';
@@ -13,17 +13,15 @@ export interface PluginSettings {
   readonly limitedResources?: readonly LimitedResource[];
 }
 
-const anything: Schema<unknown> = (value) => value;
-
-const schema = record({
+const schema = mapping({
   apiVersion: text(/^apiserver\.config\.k8s\.io\/v1$/u, 'apiserver.config.k8s.io/v1'),
   kind: text(/^AdmissionConfiguration$/u, 'AdmissionConfiguration'),
   plugins: optional(
     list(
-      record({
+      mapping({
         name: text(/./u, 'the name of a plugin'),
         path: optional(text(/^/u, 'a path'), ''),
-        configuration: optional(anything, undefined),
+        configuration: optional(anything),
       }),
       { min: 0, max: 100 },
     ),

@@ -1,6 +1,6 @@
 /** Reads `--authentication-config`: an AuthenticationConfiguration with JWT authenticators and anonymous access. */
 import { claimsScope, readUser, userScope } from '@flotilla/api';
-import { type Schema, boolean, list, optional, record, text } from '@flotilla/base/schema';
+import { type Parsed, anyText, boolean, list, mapping, optional, refined, text } from '@flotilla/base/schema';
 import { type Program, type Value, readAny } from '@flotilla/cel';
 import type { JWTPayload } from 'jose';
 import { invalidConfiguration, readConfiguration } from '../../config/files.ts';
@@ -16,31 +16,24 @@ export interface AuthenticationFile {
 }
 
 const word = text(/\S/u, 'a non-empty string');
-const anyText = text(/^/u, 'a text');
-const perhapsEmpty = optional<string | undefined>(anyText, undefined);
+const perhapsEmpty = optional(anyText);
 const many = { min: 0, max: 64 };
-const url: Schema<string> = (value, path, report) => {
-  const given = word(value, path, report);
-  const problem = given === '' ? undefined : issuerProblem(given);
-  if (problem !== undefined) report(path, problem);
-  return given;
-};
-const someClaims = (...kinds: readonly string[]) =>
-  optional<Program | undefined>(celExpressionSchema(claimsScope, kinds), undefined);
+const url = refined(word, issuerProblem);
+const someClaims = (...kinds: readonly string[]) => optional(celExpressionSchema(claimsScope, kinds));
 const prefixed = (...kinds: readonly string[]) =>
-  record({ claim: optional(word, ''), prefix: perhapsEmpty, expression: someClaims(...kinds) });
+  mapping({ claim: optional(word, ''), prefix: perhapsEmpty, expression: someClaims(...kinds) });
 
-const provider = record({
-  issuer: record({
+const provider = mapping({
+  issuer: mapping({
     url,
-    discoveryURL: optional<string | undefined>(url, undefined),
+    discoveryURL: optional(url),
     certificateAuthority: perhapsEmpty,
     audiences: list(word, { min: 1, max: 64 }),
     audienceMatchPolicy: optional(text(/^(MatchAny)?$/u, 'MatchAny'), 'MatchAny'),
   }),
   claimValidationRules: optional(
     list(
-      record({
+      mapping({
         claim: optional(word, ''),
         requiredValue: optional(anyText, ''),
         expression: someClaims('bool'),
@@ -50,16 +43,13 @@ const provider = record({
     ),
     [],
   ),
-  claimMappings: record({
+  claimMappings: mapping({
     username: prefixed('string'),
-    groups: optional<Mapping | undefined>(prefixed('string', 'list'), undefined),
-    uid: optional<Omit<Mapping, 'prefix'> | undefined>(
-      record({ claim: optional(word, ''), expression: someClaims('string') }),
-      undefined,
-    ),
+    groups: optional(prefixed('string', 'list')),
+    uid: optional(mapping({ claim: optional(word, ''), expression: someClaims('string') })),
     extra: optional(
       list(
-        record({
+        mapping({
           key: text(/^[a-z0-9.-]+\/[^A-Z]+$/u, 'a lowercase, domain-prefixed path such as example.com/team'),
           valueExpression: celExpressionSchema(claimsScope, ['string', 'list']),
         }),
@@ -69,32 +59,21 @@ const provider = record({
     ),
   }),
   userValidationRules: optional(
-    list(record({ expression: celExpressionSchema(userScope, ['bool']), message: optional(anyText, '') }), many),
+    list(mapping({ expression: celExpressionSchema(userScope, ['bool']), message: optional(anyText, '') }), many),
     [],
   ),
 });
-type ProviderConfig = ReturnType<typeof provider>;
+type ProviderConfig = Parsed<typeof provider>;
 
-/** The source of a user attribute: either a token claim or a CEL expression. */
-interface Mapping {
-  readonly claim: string;
-  readonly prefix: string | undefined;
-  readonly expression: Program | undefined;
-}
-
-const schema = record({
+const schema = mapping({
   apiVersion: text(/^apiserver\.config\.k8s\.io\/v1(alpha1|beta1)?$/u, 'apiserver.config.k8s.io/v1'),
   kind: text(/^AuthenticationConfiguration$/u, 'AuthenticationConfiguration'),
   jwt: optional(list(provider, many), []),
   anonymous: optional(
-    record({
+    mapping({
       enabled: boolean,
-      conditions: optional<readonly { readonly path: string }[] | undefined>(
-        list(record({ path: text(/^\//u, 'a path that begins with /') }), many),
-        undefined,
-      ),
+      conditions: optional(list(mapping({ path: text(/^\//u, 'a path that begins with /') }), many)),
     }),
-    undefined,
   ),
 });
 

@@ -4,7 +4,7 @@ import { baselineChecks } from './baseline.ts';
 import type { Check, Find, PodLike } from './check.ts';
 import { restrictedChecks } from './restricted.ts';
 
-const levels = ['privileged', 'baseline', 'restricted'] as const;
+export const levels = ['privileged', 'baseline', 'restricted'] as const;
 export type Level = (typeof levels)[number];
 const modes = ['enforce', 'audit', 'warn'] as const;
 type Mode = (typeof modes)[number];
@@ -58,7 +58,7 @@ export function readPolicyLabels(
   return { policy: { enforce, audit, warn: { level: enforce.level, version } }, errors };
 }
 
-export function isLevel(text: string): text is Level {
+function isLevel(text: string): text is Level {
   return levels.some((level) => level === text);
 }
 

@@ -2,8 +2,8 @@
  * Parses a PodSecurityConfiguration, which contains the default policy for namespaces without labels, and the
  * exemptions.
  */
-import { type Schema, list, optional, record, text } from '@flotilla/base/schema';
-import { type Policy, isLevel, isVersion, openPolicy } from './policy.ts';
+import { converted, list, mapping, oneOf, optional, text } from '@flotilla/base/schema';
+import { type Policy, isVersion, levels, openPolicy } from './policy.ts';
 
 export interface Exemptions {
   readonly usernames: readonly string[];
@@ -19,26 +19,18 @@ export interface PodSecuritySettings {
 const noExemptions: Exemptions = { usernames: [], runtimeClasses: [], namespaces: [] };
 export const plainSettings: PodSecuritySettings = { defaults: openPolicy, exemptions: noExemptions };
 
-const level: Schema<Policy['enforce']['level']> = (value, path, report) => {
-  if (typeof value === 'string' && isLevel(value)) return value;
-  report(path, 'must be privileged, baseline or restricted');
-  return 'restricted';
-};
-const version: Schema<string> = (value, path, report) => {
-  if (typeof value === 'string' && isVersion(value)) return value;
-  report(path, 'must be latest, or a version such as v1.30');
-  return 'latest';
-};
+const level = oneOf(levels);
+const version = text(isVersion, 'latest, or a version such as v1.30');
 const names = optional(list(text(/./u, 'a name'), { min: 0, max: 10_000 }), []);
 
-const configuration = record({
+const configuration = mapping({
   apiVersion: text(
     /^pod-security\.admission\.config\.k8s\.io\/v1(alpha1|beta1)?$/u,
     'pod-security.admission.config.k8s.io/v1',
   ),
   kind: text(/^PodSecurityConfiguration$/u, 'PodSecurityConfiguration'),
   defaults: optional(
-    record({
+    mapping({
       enforce: optional(level, 'privileged'),
       'enforce-version': optional(version, 'latest'),
       audit: optional(level, 'privileged'),
@@ -46,13 +38,11 @@ const configuration = record({
       warn: optional(level, 'privileged'),
       'warn-version': optional(version, 'latest'),
     }),
-    undefined,
   ),
-  exemptions: optional(record({ usernames: names, runtimeClasses: names, namespaces: names }), noExemptions),
+  exemptions: optional(mapping({ usernames: names, runtimeClasses: names, namespaces: names }), noExemptions),
 });
 
-export const podSecuritySchema: Schema<PodSecuritySettings> = (value, path, report) => {
-  const { defaults: given, exemptions } = configuration(value, path, report);
+export const podSecuritySchema = converted(configuration, ({ defaults: given, exemptions }): PodSecuritySettings => {
   const defaults: Policy = given
     ? {
         enforce: { level: given.enforce, version: given['enforce-version'] },
@@ -61,4 +51,4 @@ export const podSecuritySchema: Schema<PodSecuritySettings> = (value, path, repo
       }
     : openPolicy;
   return { defaults, exemptions };
-};
+});

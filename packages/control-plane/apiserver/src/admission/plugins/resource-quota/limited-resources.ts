@@ -3,10 +3,10 @@
  * if it has a quota for them.
  */
 import { type KubeObject, type Resource, type ResourceQuota, isInScope } from '@flotilla/api';
-import { list, oneOf, optional, record, text } from '@flotilla/base/schema';
+import { type Parsed, list, mapping, oneOf, optional, text } from '@flotilla/base/schema';
 
 const bounds = { min: 0, max: 100 };
-const scope = record({
+const scope = mapping({
   scopeName: oneOf([
     'PriorityClass',
     'CrossNamespacePodAffinity',
@@ -19,19 +19,19 @@ const scope = record({
   operator: oneOf(['In', 'NotIn', 'Exists', 'DoesNotExist']),
   values: optional(list(text(/./u, 'a name'), bounds), []),
 });
-const limitedResource = record({
+const limitedResource = mapping({
   apiGroup: optional(text(/^$/u, 'empty: only the core group has scopes'), ''),
   resource: oneOf(['pods', 'persistentvolumeclaims']),
   matchScopes: list(scope, bounds),
 });
 
-export const quotaSettingsSchema = record({
+export const quotaSettingsSchema = mapping({
   apiVersion: text(/^apiserver\.config\.k8s\.io\/v1$/u, 'apiserver.config.k8s.io/v1'),
   kind: text(/^ResourceQuotaConfiguration$/u, 'ResourceQuotaConfiguration'),
   limitedResources: optional(list(limitedResource, bounds), []),
 });
 
-export type LimitedResource = ReturnType<typeof limitedResource>;
+export type LimitedResource = Parsed<typeof limitedResource>;
 
 /**
  * Returns an error message if a new object matches a scope listed in `limitedResources`, and no quota in the object's
