@@ -40,5 +40,5 @@ t.test('@balena/dockerignore would copy files into an image that Docker leaves o
     findMistakes((lines, path) => create().add(lines).ignores(path)),
     ['**.key', '(a)*', 'a|b', '?.key'],
   );
-  t.throws(() => create().add('c++').ignores('c++/a'));
+  t.throws(() => create().add('c++').ignores('c++/a'), /Invalid regular expression/);
 });
