@@ -56,7 +56,7 @@ export class CarelessRun {
   }
 
   async go(): Promise<RunReport> {
-    const { scheduler, invariant, marks, trace } = this.#site.world;
+    const { scheduler, invariant, marks, trace } = this.#site.simulation;
     const rejected = (error: unknown): void => this.rejected(error);
     let isOver = false;
     this.#play().then(() => (isOver = true), rejected);
@@ -82,7 +82,7 @@ export class CarelessRun {
 
   async #play(): Promise<void> {
     const site = this.#site;
-    const { chance, invariant, trace, printed } = site.world;
+    const { chance, invariant, trace, printed } = site.simulation;
     for (const host of site.hosts) {
       if (chance.happens(0.2)) host.downUntilMs = chance.magnitude(50, 5000);
       else if (chance.happens(0.25)) void interrupt(site, host);
@@ -102,11 +102,11 @@ export class CarelessRun {
 
   #setCareless(isCareless: boolean): void {
     this.#isCareless = isCareless;
-    this.#site.world.ports.network.isUnreliable = isCareless;
+    this.#site.simulation.ports.network.isUnreliable = isCareless;
   }
 
   async #makeMistakes(): Promise<void> {
-    const { chance } = this.#site.world;
+    const { chance } = this.#site.simulation;
     for (let left = chance.within(1, 5); left > 0; left--) {
       await this.#site.wait(chance.happens(0.25) ? chance.magnitude(5, 300) : chance.between(300, 2000));
       await this.#cause(mistakes);
@@ -117,25 +117,25 @@ export class CarelessRun {
 
   async #injectFaults(): Promise<void> {
     while (this.#isCareless) {
-      await this.#site.wait(this.#site.world.chance.magnitude(100, 3000));
+      await this.#site.wait(this.#site.simulation.chance.magnitude(100, 3000));
       if (this.#isCareless) await this.#cause(faults);
     }
   }
 
   async #cause(mishaps: Readonly<Record<string, Mishap>>): Promise<void> {
-    const { hosts, world } = this.#site;
-    const [[name, mishap], host] = [world.chance.pick(Object.entries(mishaps)), world.chance.pick(hosts)];
-    world.trace.note('!', `${name} (${host.name})`);
+    const { hosts, simulation } = this.#site;
+    const [[name, mishap], host] = [simulation.chance.pick(Object.entries(mishaps)), simulation.chance.pick(hosts)];
+    simulation.trace.note('!', `${name} (${host.name})`);
     this.#kinds.add(name);
     await mishap(this.#site, host);
   }
 
   /** Acts as the service manager and as the clients. */
   #supervise(): void {
-    const { hosts, twins, world } = this.#site;
+    const { hosts, twins, simulation } = this.#site;
     const all = [...hosts, ...twins];
-    for (const host of all) if (!host.process && host.downUntilMs <= world.scheduler.nowMs) host.start();
-    if (this.#isCareless) void this.#site.write(world.chance.pick(all));
-    world.scheduler.after(superviseEveryMs, () => this.#supervise());
+    for (const host of all) if (!host.process && host.downUntilMs <= simulation.scheduler.nowMs) host.start();
+    if (this.#isCareless) void this.#site.write(simulation.chance.pick(all));
+    simulation.scheduler.after(superviseEveryMs, () => this.#supervise());
   }
 }

@@ -30,7 +30,7 @@ import { startVirtualTransport } from '../network/virtual-transport.ts';
 import { Directory } from './directory.ts';
 import type { Invariant, Participant } from './invariant.ts';
 
-export interface World extends Pick<RunContext, 'scheduler' | 'trace' | 'marks' | 'ports'> {
+export interface Simulation extends Pick<RunContext, 'scheduler' | 'trace' | 'marks' | 'ports'> {
   readonly chance: Chance;
   readonly metrics: StoreMetrics;
   readonly invariant: Invariant;
@@ -67,11 +67,11 @@ export class Host {
   /** True once the member has caught up, which is when a real member opens its client port. */
   isReady = false;
   flags: Partial<StoreOptionValues>;
-  readonly #world: World;
+  readonly #simulation: Simulation;
 
-  constructor(world: World, { name, url, flags }: Pick<Host, 'name' | 'url' | 'flags'>) {
-    const { scheduler, chance } = world;
-    this.#world = world;
+  constructor(simulation: Simulation, { name, url, flags }: Pick<Host, 'name' | 'url' | 'flags'>) {
+    const { scheduler, chance } = simulation;
+    this.#simulation = simulation;
     this.name = name;
     this.url = url;
     this.flags = flags;
@@ -83,7 +83,7 @@ export class Host {
   /** Kills the member, moves its directory aside, and puts another in its place. */
   mount(directory = new Directory(this.url)): Directory {
     this.kill();
-    this.#world.invariant.directories.add(directory);
+    this.#simulation.invariant.directories.add(directory);
     return (this.directory = directory);
   }
 
@@ -92,11 +92,11 @@ export class Host {
     this.process = undefined;
     this.member = undefined;
     this.isReady = false;
-    if (losesPower) this.directory.volume.losePower(this.#world.chance, this.#world.marks);
+    if (losesPower) this.directory.volume.losePower(this.#simulation.chance, this.#simulation.marks);
   }
 
   start(extraFlags: Partial<StoreOptionValues> = {}): void {
-    const { trace, marks, invariant, printed, scheduler, chance } = this.#world;
+    const { trace, marks, invariant, printed, scheduler, chance } = this.#simulation;
     const process = this.#spawn();
     const driveFailures = new DriveFailures(this.drive);
     const fail = (error: unknown, how: EndKind): void => {
@@ -126,7 +126,7 @@ export class Host {
     void restoreFromContent(storeSettings(this.flags), this.#diskOf(process), { content, bumpRevisionBy })
       .then(() => 'done', errorMessageOf)
       .then((outcome) => {
-        this.#world.trace.note(this.name, `restore: ${outcome}`);
+        this.#simulation.trace.note(this.name, `restore: ${outcome}`);
         if (process.isAlive) this.kill();
       });
   }
@@ -135,11 +135,16 @@ export class Host {
     this.kill();
     // A restore that has left no trace has not begun.
     if (this.directory.isBlank) this.directory.restoredKeys = [];
-    return (this.process = new Process({ name: this.name, scheduler: this.#world.scheduler, pace: 1, turnMs: 0.05 }));
+    return (this.process = new Process({
+      name: this.name,
+      scheduler: this.#simulation.scheduler,
+      pace: 1,
+      turnMs: 0.05,
+    }));
   }
 
   async #run(process: Process, flags: StoreSettings, onFailure: (error: Error) => void): Promise<void> {
-    const { ports, metrics, invariant, trace } = this.#world;
+    const { ports, metrics, invariant, trace } = this.#simulation;
     const { directory, name } = this;
     const disk = this.#diskOf(process);
     const settings = await settleMembership(flags, { files: disk.files, ask: (url) => ports.ask(process, url) });
@@ -185,7 +190,7 @@ export class Host {
   }
 
   #listen(given: PeerEnd, to: Participant): ReturnType<MemberEnvironment['startTransport']> {
-    const { ports, marks, invariant, participants } = this.#world;
+    const { ports, marks, invariant, participants } = this.#simulation;
     const end: PeerEnd = {
       ...given,
       onDelivery(sender, messages) {
@@ -199,7 +204,7 @@ export class Host {
   }
 
   #diskOf(process: Process) {
-    const { marks, chance, trace, printed } = this.#world;
+    const { marks, chance, trace, printed } = this.#simulation;
     const disk = { process, volume: this.directory.volume, drive: this.drive, marks, chance };
     const print = (message: string, { reason, remedy }: LogFields = {}): void => {
       const line = [message, reason, remedy].filter((part) => typeof part === 'string').join(': ');

@@ -29,22 +29,22 @@ export const mistakes: Readonly<Record<string, Mishap>> = {
     host.mount(other.directory);
     other.mount(directory);
   },
-  'starts a copy beside the original'({ world, twins }, { name, url, flags, directory }) {
-    const twin = new Host(world, { name: `${name}-copy${twins.length + 1}`, url, flags });
+  'starts a copy beside the original'({ simulation, twins }, { name, url, flags, directory }) {
+    const twin = new Host(simulation, { name: `${name}-copy${twins.length + 1}`, url, flags });
     twin.mount(directory.copy());
-    twin.downUntilMs = world.scheduler.nowMs + world.chance.between(0, 1000);
+    twin.downUntilMs = simulation.scheduler.nowMs + simulation.chance.between(0, 1000);
     twins.push(twin);
   },
   async 'rolls a directory back'(site, host) {
     const { directory } = host;
     const copy = directory.copy();
-    await site.wait(site.world.chance.magnitude(50, 2000));
+    await site.wait(site.simulation.chance.magnitude(50, 2000));
     copy.isRolledBack ||= copy.version < directory.version;
     host.mount(copy);
-    site.world.invariant.destroy(directory);
+    site.simulation.invariant.destroy(directory);
   },
   async 'restores some members, and interrupts some restores'(site, host) {
-    const { chance } = site.world;
+    const { chance } = site.simulation;
     await site.saveBackup(site.leaders[0] ?? host);
     const latest = site.backups.at(-1);
     if (!latest) return;
@@ -60,7 +60,7 @@ export const mistakes: Readonly<Record<string, Mishap>> = {
     await site.remove(host, { via: pickOther(site, host) });
   },
   async 'replaces a member, and may skip a step'(site, host) {
-    const { chance } = site.world;
+    const { chance } = site.simulation;
     const via = pickOther(site, host);
     if (!(await site.remove(host, { via }))) return;
     const flags = await site.add(host, { via });
@@ -68,7 +68,7 @@ export const mistakes: Readonly<Record<string, Mishap>> = {
     if (chance.happens(0.85)) host.flags = { ...host.flags, ...flags };
   },
   'changes the initial flags'(site) {
-    const { chance } = site.world;
+    const { chance } = site.simulation;
     for (const host of someHosts(site)) {
       const flags = chance.pick<Host['flags']>([
         site.foundingFlags,
@@ -82,7 +82,7 @@ export const mistakes: Readonly<Record<string, Mishap>> = {
   },
   async 'forces a new cluster beside the old one'(site, host) {
     host.start({ 'force-new-cluster': true });
-    if (site.world.chance.happens(0.3)) await interrupt(site, host);
+    if (site.simulation.chance.happens(0.3)) await interrupt(site, host);
   },
 };
 
@@ -91,7 +91,7 @@ export const faults: Readonly<Record<string, Mishap>> = {
   crash,
   'crash of a leader': (site, host) => crash(site, site.leaders[0] ?? host),
   async partition(site) {
-    const { ports, chance } = site.world;
+    const { ports, chance } = site.simulation;
     const side = someHosts(site);
     for (const { name } of site.hosts.filter((host) => !side.includes(host))) {
       for (const host of side) {
@@ -104,11 +104,11 @@ export const faults: Readonly<Record<string, Mishap>> = {
   },
   async pause(site, { process }) {
     process?.pause();
-    await site.wait(site.world.chance.magnitude(50, 2500));
+    await site.wait(site.simulation.chance.magnitude(50, 2500));
     process?.resume();
   },
   async 'disk trouble'(site, { drive }) {
-    const { chance } = site.world;
+    const { chance } = site.simulation;
     const forMs = chance.magnitude(50, 1500);
     chance.pick([() => drive.fill(), () => drive.stall(forMs), () => void (drive.failsNextSync = true)])();
     await site.wait(forMs);
@@ -117,17 +117,17 @@ export const faults: Readonly<Record<string, Mishap>> = {
   },
 };
 
-function wipe({ world }: Site, host: Host): void {
-  world.trace.note(host.name, 'is wiped');
-  world.invariant.destroy(host.directory);
+function wipe({ simulation }: Site, host: Host): void {
+  simulation.trace.note(host.name, 'is wiped');
+  simulation.invariant.destroy(host.directory);
   host.mount();
 }
 
 function crash(site: Site, host: Host): void {
-  keepDown(site, host, site.world.chance.magnitude(20, 3000));
+  keepDown(site, host, site.simulation.chance.magnitude(20, 3000));
 }
 
-function keepDown({ world: { chance, scheduler } }: Site, host: Host, forMs: number): void {
+function keepDown({ simulation: { chance, scheduler } }: Site, host: Host, forMs: number): void {
   host.kill({ losesPower: chance.happens(0.5) });
   host.downUntilMs = scheduler.nowMs + forMs;
 }
@@ -135,14 +135,14 @@ function keepDown({ world: { chance, scheduler } }: Site, host: Host, forMs: num
 /** Crashes a host within the next few disk operations. */
 export async function interrupt(site: Site, host: Host): Promise<void> {
   const { syncMs, writeMs } = host.drive.speed;
-  await site.wait(site.world.chance.between(0, 25 * (syncMs + writeMs)));
+  await site.wait(site.simulation.chance.between(0, 25 * (syncMs + writeMs)));
   crash(site, host);
 }
 
-function someHosts({ world: { chance }, hosts }: Site): readonly Host[] {
+function someHosts({ simulation: { chance }, hosts }: Site): readonly Host[] {
   return chance.shuffle(hosts).slice(0, chance.within(1, hosts.length));
 }
 
-function pickOther({ world, hosts }: Site, host: Host): Host {
-  return world.chance.pick(hosts.filter((other) => other !== host));
+function pickOther({ simulation, hosts }: Site, host: Host): Host {
+  return simulation.chance.pick(hosts.filter((other) => other !== host));
 }

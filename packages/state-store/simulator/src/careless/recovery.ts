@@ -10,8 +10,8 @@ const stepMs = 30_000;
 
 /** Returns the reason why the store does not serve again, or undefined if it does. */
 export async function followRemedies(site: Site): Promise<string | undefined> {
-  const { hosts, world } = site;
-  const isAdvised = (remedy: RegExp): boolean => [...world.printed].some((line) => remedy.test(line));
+  const { hosts, simulation } = site;
+  const isAdvised = (remedy: RegExp): boolean => [...simulation.printed].some((line) => remedy.test(line));
   for (const twin of site.twins.splice(0)) twin.kill();
   returnDirectories(site);
   for (const host of hosts) {
@@ -68,18 +68,18 @@ async function findOutsiders(site: Site, via: Host): Promise<readonly Host[]> {
 }
 
 async function regainQuorum(site: Site): Promise<Host | undefined> {
-  const { hosts, world } = site;
+  const { hosts, simulation } = site;
   for (const host of hosts) stop(host);
   const newestFirst = hosts.toSorted((a, b) => b.directory.durableKeys.length - a.directory.durableKeys.length);
   for (const host of newestFirst) {
-    world.trace.note('!', `forces a new cluster on ${host.name}`);
+    simulation.trace.note('!', `forces a new cluster on ${host.name}`);
     host.start({ 'force-new-cluster': true });
     await site.until(stepMs, () => host.isReady || !host.process);
     if (!host.process) continue;
-    world.marks.hit('remedy: new cluster forced');
+    simulation.marks.hit('remedy: new cluster forced');
     return await findServing(site);
   }
-  world.marks.hit('remedy: all members restored or begun anew');
+  simulation.marks.hit('remedy: all members restored or begun anew');
   const backup = site.backups.at(-1);
   for (const host of hosts) {
     host.mount();
@@ -91,8 +91,8 @@ async function regainQuorum(site: Site): Promise<Host | undefined> {
 }
 
 async function replace(site: Site, { host, via }: { readonly host: Host; readonly via: Host }): Promise<boolean> {
-  site.world.trace.note('!', `replaces ${host.name} through ${via.name}`);
-  site.world.marks.hit('remedy: member replaced');
+  site.simulation.trace.note('!', `replaces ${host.name} through ${via.name}`);
+  site.simulation.marks.hit('remedy: member replaced');
   stop(host);
   if (!(await site.until(stepMs, () => site.remove(host, { via })))) return false;
   host.mount();

@@ -3,13 +3,13 @@ import { type Member, clusterHandlers } from '@flotilla/store-server';
 import { etcdserverpb, fromUnsignedId } from '@flotilla/wire';
 import { buildCallContext } from '../clients/calls.ts';
 import { keyOfWrite } from './directory.ts';
-import { type Backup, Host, type World, readKeys } from './host.ts';
+import { type Backup, Host, type Simulation, readKeys } from './host.ts';
 
 const callTimeoutMs = 3000;
 const context = buildCallContext('operator', new Uint8Array(0), new AbortController().signal);
 
 export class Site {
-  readonly world: World;
+  readonly simulation: Simulation;
   readonly hosts: readonly Host[];
   /** Hosts that run a copy of a member with that member's flags. No URL leads to them. */
   readonly twins: Host[] = [];
@@ -18,9 +18,9 @@ export class Site {
   readonly foundingFlags: Host['flags'];
   #writes = 0;
 
-  constructor(world: World) {
-    const { chance, ports } = world;
-    this.world = world;
+  constructor(simulation: Simulation) {
+    const { chance, ports } = simulation;
+    this.simulation = simulation;
     const places = Array.from({ length: chance.pick([2, 3, 3, 3, 3, 4, 5, 5]) }, (_, i) => ({
       name: `m${i + 1}`,
       url: `http://127.0.0.1:${2380 + i}`,
@@ -37,7 +37,7 @@ export class Site {
     };
     this.hosts = places.map(({ name, url }) => {
       ports.place(url, name);
-      return new Host(world, { name, url, flags: { ...shared, name, 'initial-advertise-peer-urls': [url] } });
+      return new Host(simulation, { name, url, flags: { ...shared, name, 'initial-advertise-peer-urls': [url] } });
     });
   }
 
@@ -46,12 +46,12 @@ export class Site {
   }
 
   wait(ms: number): Promise<void> {
-    return new Promise((resolve) => void this.world.scheduler.after(ms, resolve));
+    return new Promise((resolve) => void this.simulation.scheduler.after(ms, resolve));
   }
 
   /** Returns false if the condition has not become true in time. */
   async until(withinMs: number, condition: () => boolean | Promise<boolean>): Promise<boolean> {
-    const { scheduler } = this.world;
+    const { scheduler } = this.simulation;
     const endMs = scheduler.nowMs + withinMs;
     for (; scheduler.nowMs < endMs; await this.wait(200)) if (await condition()) return true;
     return false;
@@ -62,7 +62,7 @@ export class Site {
     const key = keyOfWrite(++this.#writes);
     return this.#call(host, async ({ proposals }) => {
       const { ok } = await proposals.submit('put', etcdserverpb.PutRequest.encode({ key: Buffer.from(key) }).finish());
-      if (ok) this.world.invariant.acknowledge(key);
+      if (ok) this.simulation.invariant.acknowledge(key);
       return ok ? key : undefined;
     });
   }
@@ -102,7 +102,7 @@ export class Site {
   }
 
   #cluster(member: Member): ReturnType<typeof clusterHandlers> {
-    return clusterHandlers(member, { clock: { wallMs: () => this.world.scheduler.nowMs } });
+    return clusterHandlers(member, { clock: { wallMs: () => this.simulation.scheduler.nowMs } });
   }
 
   /** Returns undefined if the member does not serve, or the call fails or times out. */
@@ -110,7 +110,7 @@ export class Site {
     return new Promise((resolve) => {
       const giveUp = (): void => resolve(undefined);
       if (!member || !process || !isReady) return giveUp();
-      this.world.scheduler.after(callTimeoutMs, giveUp);
+      this.simulation.scheduler.after(callTimeoutMs, giveUp);
       process.take(() => void act(member).then(resolve, giveUp));
     });
   }
