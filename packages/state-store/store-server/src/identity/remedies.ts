@@ -9,7 +9,7 @@ type Self = Pick<StoreSettings, 'dataDir' | 'walDir' | 'foundedMarker' | 'member
 /** Returns the commands that replace this member, which its cluster knows as `id`. */
 function replacement({ dataDir, walDir, foundedMarker, membership: { self } }: Self, id = idText(self.id)): string {
   const paths = [foundedMarker, walDir, dataDir].flatMap((path) => path?.replace(/\/+$/, '') ?? []);
-  const moves = paths.map((path) => `\`mv ${path} ${path}.${id}\``).join(', ');
+  const moves = paths.map((path) => `\`test ! -e ${path} || mv ${path} ${path}.${id}\``).join(', ');
   return (
     `To replace this member, stop its service, run \`etcdctl member remove ${id}\`, ${moves} (of a mount ` +
     `point, move the contents) and \`etcdctl member add ${self.name} --peer-urls=${self.peerUrls.join()}\`, and ` +

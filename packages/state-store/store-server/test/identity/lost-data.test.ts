@@ -36,7 +36,8 @@ t.test('an emptied member stops, and prints the commands that replace it', async
   await stopAll();
   await wipe(m2);
   const emptied = await start(m2);
-  const message = /`etcdctl member remove \w+`, `mv .*`etcdctl member add m2 --peer-urls=http.*--force-new-cluster/;
+  const message =
+    /`etcdctl member remove \w+`, `test ! -e (\S+) \|\| mv \1 .*`etcdctl member add m2 --peer-urls=http.*--force-new-cluster/;
   await Promise.all([t.rejects(emptied.stopped, { code: 'DATA_LOST', message }), start(m3)]);
 });
 
