@@ -7,11 +7,14 @@ import type { Message, NodeId } from '@flotilla/raft';
 import { connectService } from '@flotilla/wire';
 import { urlToAddress } from '../cluster/urls.ts';
 import type { CallerTls } from '../tls/caller-tls.ts';
-import { createFrameEncoder } from './frame.ts';
+import { createFrameEncoder, encodeFrames } from './frame.ts';
 import { type Disconnection, type PeerAddress, PeerLink } from './peer-link.ts';
 import { PeerDialer } from './peer-dialer.ts';
 import { type Hello, peerService } from './peer-service.ts';
 import { type Peer, type PeerReceiver, type PeerTransport, introductionTimeoutMs } from './transport.ts';
+
+/** An older heartbeat is not repeated, because this member may no longer lead. */
+const heartbeatFreshMs = 200;
 
 export interface GrpcTransportOptions {
   readonly clusterId: bigint;
@@ -37,15 +40,19 @@ interface GrpcTransport extends PeerTransport {
 }
 
 export function startGrpcTransport(options: GrpcTransportOptions): GrpcTransport {
-  const { receiver } = options;
+  const { receiver, clock } = options;
   const tasks = createTaskGroup();
   const links = new Map<NodeId, OpenLink>();
   const open = (peer: PeerAddress): void => {
-    const link = new PeerLink({
+    const link: PeerLink = new PeerLink({
       ...options,
       peer,
       onSent: (bytes) => options.onSent(peer.id, bytes),
-      onConnected: () => options.onConnected(peer.id),
+      onConnected() {
+        options.onConnected(peer.id);
+        const last = links.get(peer.id)?.heartbeat;
+        if (last && clock.monotonicMs() - last.atMs < heartbeatFreshMs) link.send(encodeFrames([last.message]));
+      },
       onDisconnected: (how) => options.onDisconnected(peer.id, how),
     });
     const end = new AbortController();
@@ -64,7 +71,7 @@ export function startGrpcTransport(options: GrpcTransportOptions): GrpcTransport
 
   tasks.run('round trips', (signal) => {
     measureRoundTrips({
-      clock: options.clock,
+      clock,
       signal,
       connected: () => [...links].filter(([, { link }]) => link.connected).map(([id]) => id),
       ping: (to, onAnswer) => linkTo(to).ping(onAnswer),
@@ -85,8 +92,10 @@ export function startGrpcTransport(options: GrpcTransportOptions): GrpcTransport
     send(messages) {
       const encode = createFrameEncoder();
       for (const [to, list] of byReceiver(messages)) {
-        const link = links.get(to)?.link;
-        if (link?.connected === true && link.send(encode(list))) continue;
+        const open = links.get(to);
+        const message = list.find(({ type }) => type === 'heartbeat');
+        if (open && message) open.heartbeat = { message, atMs: clock.monotonicMs() };
+        if (open?.link.connected === true && open.link.send(encode(list))) continue;
         options.onDropped(to);
         receiver.unreachable(to);
       }
@@ -114,6 +123,11 @@ interface OpenLink {
   readonly link: PeerLink;
   readonly peer: PeerAddress;
   readonly end: AbortController;
+  /**
+   * The latest heartbeat for the peer. A new connection repeats it, which Raft tolerates, so that a restarted peer does
+   * not wait for the next one to learn who leads.
+   */
+  heartbeat?: { readonly message: Message; readonly atMs: number };
 }
 
 /** Returns the address at which a peer is dialed, which comes from the first of its peer URLs. */

@@ -258,7 +258,7 @@ type PortState = 'open' | 'refused' | 'silent';
  */
 function probePort(address: { readonly host: string; readonly port: number }, signal: AbortSignal): Promise<PortState> {
   return new Promise((resolve) => {
-    const socket = net.connect(address);
+    const socket = limitDialing(net.connect(address));
     const finish = (state: PortState): void => {
       signal.removeEventListener('abort', abort);
       socket.destroy();

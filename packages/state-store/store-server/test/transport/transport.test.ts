@@ -3,7 +3,7 @@ import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import net from 'node:net';
 import t from 'tap';
-import { silentLogger, systemClock, systemRandomness } from '@flotilla/base';
+import { type Clock, silentLogger, systemClock, systemRandomness } from '@flotilla/base';
 import {
   type PortMux,
   type PeerReceiver,
@@ -37,6 +37,7 @@ async function openEnd(options: {
   readonly peerPort: number;
   readonly clusterId?: bigint;
   readonly lastIndex?: number;
+  readonly clock?: Clock;
 }): Promise<End> {
   const { id, peer, port, peerPort, clusterId = 7n, lastIndex = 0 } = options;
   const received: Message[] = [];
@@ -84,7 +85,7 @@ async function openEnd(options: {
   front.serve();
   const transport = startGrpcTransport({
     ...member,
-    clock: systemClock,
+    clock: options.clock ?? systemClock,
     randomness: systemRandomness,
     logger: silentLogger,
     onSent: () => undefined,
@@ -195,6 +196,27 @@ t.test(
     await Promise.all([leader.close(), b.close()]);
   },
 );
+
+t.test('a new connection repeats the latest heartbeat, unless that is old', async (t) => {
+  for (const { ageMs, rounds } of [
+    { ageMs: 100, rounds: [1, 2] },
+    { ageMs: 1000, rounds: [2] },
+  ]) {
+    const [portA = 0, portB = 0] = await reservePorts(2);
+    let nowMs = 0;
+    const clock = { ...systemClock, monotonicMs: () => nowMs };
+    const a = await openEnd({ id: 1n, peer: 2n, port: portA, peerPort: portB, clock });
+    a.transport.send([heartbeat(1n, 2n, 1)]);
+    nowMs = ageMs;
+    const b = await openEnd({ id: 2n, peer: 1n, port: portB, peerPort: portA });
+    await a.until(() => a.transport.connected(2n));
+    a.transport.send([heartbeat(1n, 2n, 2)]);
+    const received = () => b.received.map((message) => message.type === 'heartbeat' && message.round);
+    await b.until(() => received().includes(2));
+    await Promise.all([a.close(), b.close()]);
+    t.strictSame(received(), rounds);
+  }
+});
 
 t.test('the peer transport tells a connecting member that it was removed', async () => {
   const [portA = 0, portB = 0] = await reservePorts(2);
