@@ -12,6 +12,7 @@ import {
   restoreMember,
   snapshotStatus,
 } from '@flotilla/store-server';
+import { textTable } from '../terminal/text-table.ts';
 import { sizeText } from '../terminal/units.ts';
 
 const environment = { env: process.env, envPrefix: 'ETCD_' };
@@ -57,18 +58,23 @@ const snapshotOptionTable = {
   'write-out': {
     kind: 'string',
     default: 'simple',
-    check: (value: string) => (Object.hasOwn(statusForms, value) ? undefined : `"${value}" is neither simple nor json`),
-    help: 'Output format: simple or json',
+    check: (value: string) =>
+      Object.hasOwn(statusForms, value) ? undefined : `"${value}" is not simple, json or table`,
+    help: 'Output format: simple, json or table; also -w',
   },
 } as const satisfies OptionTable;
 
 /** The output formats of `etcdutl snapshot status`. */
 const statusForms: Readonly<Record<string, (status: SnapshotFileStatus) => string>> = {
-  simple: ({ hash, revision, keyCount, sizeBytes }) =>
-    [hash.toString(16), revision, keyCount, sizeText(sizeBytes)].join(', '),
+  simple: (status) => statusCells(status).join(', '),
+  table: (status) => textTable([['HASH', 'REVISION', 'TOTAL KEYS', 'TOTAL SIZE'], statusCells(status)]),
   json: ({ hash, revision, keyCount, sizeBytes }) =>
     JSON.stringify({ hash, revision, totalKey: keyCount, totalSize: sizeBytes }),
 };
+
+function statusCells({ hash, revision, keyCount, sizeBytes }: SnapshotFileStatus): readonly string[] {
+  return [hash.toString(16), String(revision), String(keyCount), sizeText(sizeBytes)];
+}
 
 const convertOptionTable = {
   'to-etcd': { kind: 'string', help: 'New file to write, for `etcdutl snapshot restore`' },
@@ -135,14 +141,19 @@ export function describeSubcommand(name: keyof typeof subcommands): string {
  * text.
  */
 export async function snapshot(argv: readonly string[]): Promise<string> {
-  const [verb, file, ...flags] = argv;
-  if (verb !== 'status' || file === undefined || file.startsWith('-')) {
+  const [verb, ...flags] = argv.map((word) => word.replace(/^-w$/, '--write-out').replace(/^-w=?/, '--write-out='));
+  const fileIndex = flags.findIndex((word, i) => !word.startsWith('-') && flags[i - 1] !== '--write-out');
+  const file = flags[fileIndex];
+  if (verb !== 'status' || file === undefined) {
     throw new OperatingError(
       'INVALID_OPTIONS',
       'name the snapshot: flotilla store snapshot status FILE [--write-out=json]',
     );
   }
-  const { 'write-out': form } = parseOptions(snapshotOptionTable, { argv: flags, ...environment });
+  const { 'write-out': form } = parseOptions(snapshotOptionTable, {
+    argv: flags.toSpliced(fileIndex, 1),
+    ...environment,
+  });
   const status = await snapshotStatus(file);
   return statusForms[form]?.(status) ?? '';
 }

@@ -18,9 +18,8 @@ void t.test(
       await t.rejects(restore(['file-', flag]), { code, message: /go together/ });
     for (const argv of [['save', 'file'], ['status'], ['status', '-w']])
       await t.rejects(snapshot(argv), { code, message: /^name the snapshot: / });
-    await t.rejects(snapshot(['status', 'file', '--write-out=table']), {
-      message: /"table" is neither simple nor json/,
-    });
+    for (const words of ['file --write-out=xml', 'file -w xml', '-w xml file', '-w=xml file', 'file -wxml'])
+      await t.rejects(snapshot(['status', ...words.split(' ')]), { message: /"xml" is not simple, json or table$/ });
     await t.rejects(snapshot(['status', write('file-', 'nonsense')]), { message: /file-/ });
     await t.rejects(restore(['file-', '--data-dir', `${home}/data`, '--bump-revision=1', '--mark-compacted']), {
       message: /file-/,
@@ -34,7 +33,10 @@ void t.test('the help of store restore and store snapshot status describes their
     describeSubcommand('restore'),
     /^flotilla store restore FILE: [^]*ETCD_[^]*--bump-revision[^]*increase the revision[^]*--mark-compacted[^]*requires --bump-revision/,
   );
-  t.match(describeSubcommand('snapshot'), /^flotilla store snapshot status FILE: [^]*--write-out[^]*simple or json/);
+  t.match(
+    describeSubcommand('snapshot'),
+    /^flotilla store snapshot status FILE: [^]*--write-out[^]*simple, json or table/,
+  );
 });
 
 void t.test(
