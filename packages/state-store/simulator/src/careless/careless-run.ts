@@ -95,7 +95,7 @@ export class CarelessRun {
       trace.note('!', 'the operator follows the remedies');
       const problem = await followRemedies(site);
       if (problem !== undefined) invariant.violate(problem);
-      invariant.checkCopies();
+      invariant.recovered();
       for (const host of site.hosts) host.downUntilMs = 0;
     }
   }

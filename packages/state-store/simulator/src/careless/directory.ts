@@ -15,8 +15,8 @@ export class Directory {
   readonly original: Directory;
   /** The number of log writes that the directory has seen. */
   version = 0;
-  /** True if the operator has put this copy in the place of a later version. */
-  isRolledBack = false;
+  /** The directories from which this one descends by copying, each with its version at that time. */
+  sources = new Map<Directory, number>();
   /** The keys of the snapshot that a restore has begun to write here. */
   restoredKeys: readonly string[] = [];
   /** For each peer, the original of the directory from which its votes and acknowledgements have come. */
@@ -38,11 +38,16 @@ export class Directory {
     return this.volume.files.size + this.volume.databases.size === 0;
   }
 
+  /** True if this is a copy, and its source has been written to since. */
+  get isStale(): boolean {
+    return [...this.sources].some(([source, version]) => source.version > version);
+  }
+
   copy(): Directory {
+    if (this.isBlank) return new Directory(this.home);
     const copy = new Directory(this.home, this.original);
     copy.volume.rollBack(this.volume.copy());
-    copy.version = this.version;
-    copy.isRolledBack = this.isRolledBack;
+    copy.sources = new Map(this.sources).set(this, this.version);
     copy.restoredKeys = this.restoredKeys;
     copy.promisers = new Map(this.promisers);
     copy.#state = this.#state;

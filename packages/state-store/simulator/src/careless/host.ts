@@ -105,8 +105,9 @@ export class Host {
       trace.note(this.name, `${how}: ${code} ${message}`);
       printed.add(message);
       const mark = refusals[code];
+      const isExplained = code === 'LOG_DIVERGED' ? invariant.hasStaleMember : driveFailures.explain(code, how);
       if (mark) marks.hit(mark);
-      else if (!driveFailures.explain(code, how)) invariant.violate(`${this.name} ${how}: ${message}`);
+      else if (!isExplained) invariant.violate(`${this.name} ${how}: ${message}`);
       this.kill();
       this.downUntilMs = Math.max(this.downUntilMs, scheduler.nowMs + chance.between(300, 3000));
     };
@@ -155,6 +156,7 @@ export class Host {
       name,
       directory,
       acknowledgements: new Map(),
+      witnessed: new Map(),
       position: () => ({ term: member.raft.term, index: member.raft.status().syncedIndex }),
       keys: () => readKeys(member),
     };

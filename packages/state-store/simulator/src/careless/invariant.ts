@@ -3,8 +3,9 @@
  * members with different histories never serve as one cluster. The checks look at keys and Raft messages, and never at
  * the identities by which the store itself decides.
  *
- * There is one exception. Once a rolled-back directory has voted, acknowledged or led toward a process that had not
- * seen its later state, a violation is excused, and ends the run.
+ * The one exception is a stale directory that takes part before it has met a witness: a process that has received a vote
+ * or an acknowledgement from its later state. Until the remedies are complete, that excuses a lost write or a forked
+ * history, and nothing else.
  */
 import type { Message, NodeId } from '@flotilla/raft';
 import type { Verdict } from '../checks/verdict.ts';
@@ -17,6 +18,8 @@ export interface Participant {
   readonly directory: Directory;
   /** The latest acknowledgement that this process has received from each peer. */
   readonly acknowledgements: Map<NodeId, { readonly term: number; readonly index: number }>;
+  /** The version that each directory had at the latest vote or acknowledgement that this process received from it. */
+  readonly witnessed: Map<Directory, number>;
   position(): { readonly term: number; readonly index: number };
   /** Returns the applied keys, in the order of their revisions. */
   keys(): readonly string[];
@@ -31,17 +34,28 @@ export class Invariant {
   readonly #marks: Marks;
   /** The acknowledged writes, except those whose last copy the operator has destroyed. */
   #owed: string[] = [];
-  #hasUnseenRollback = false;
+  /** The stale directories that have voted, acknowledged or led, and whether their first peer was a witness. */
+  readonly #staleMembers = new Map<Directory, 'seen' | 'unseen'>();
 
   constructor(verdict: Verdict, marks: Marks) {
     this.#verdict = verdict;
     this.#marks = marks;
   }
 
+  /** True if a member may have a reason to stop with `LOG_DIVERGED`. */
+  get hasStaleMember(): boolean {
+    return this.#staleMembers.size > 0;
+  }
+
   violate(text: string): void {
-    if (!this.#hasUnseenRollback) return this.#verdict.violate(text);
-    if (!this.isExcused) this.#marks.hit('violation excused by an unseen rollback');
-    this.isExcused = true;
+    if (!this.isExcused) this.#verdict.violate(text);
+  }
+
+  /** Ends the exception, once all hosts serve as one cluster again. */
+  recovered(): void {
+    this.checkCopies();
+    this.#staleMembers.clear();
+    for (const { sources } of this.directories) sources.clear();
   }
 
   acknowledge(key: string): void {
@@ -53,7 +67,7 @@ export class Invariant {
   checkCopies(): void {
     const held = this.#heldKeys();
     const lost = this.#owed.find((key) => !held.has(key));
-    if (lost !== undefined) this.violate(`the store destroyed the last copy of the acknowledged ${lost}`);
+    if (lost !== undefined) this.#violateUnlessExcused(`the store destroyed the last copy of the acknowledged ${lost}`);
   }
 
   /** Records that the operator has destroyed a directory. */
@@ -73,20 +87,20 @@ export class Invariant {
   checkDelivery(message: Message, { from, to }: { readonly from: Participant; readonly to: Participant }): void {
     const acknowledges = message.type === 'appendResponse' && !message.rejected;
     const isPromise = acknowledges || (message.type === 'voteResponse' && message.granted);
-    if (from.directory.isRolledBack && (isPromise || message.type === 'append' || message.type === 'heartbeat')) {
+    if (from.directory.isStale && (isPromise || message.type === 'append' || message.type === 'heartbeat')) {
       const [seen, now] = [to.acknowledgements.get(message.from), from.position()];
       if (seen && (now.term - seen.term || now.index - seen.index) < 0) {
         this.violate(`${to.name} has seen a later state of the rolled-back ${from.name}, and still listens to it`);
       }
-      if (!this.#hasUnseenRollback) this.#marks.hit('rollback unseen');
-      this.#hasUnseenRollback = true;
+      this.#noteStaleMember(from.directory, to);
     }
     if (!isPromise) return;
+    to.witnessed.set(from.directory, from.directory.version);
     if (acknowledges) {
       to.acknowledgements.set(message.from, message);
       const [ours, theirs] = [to.keys(), from.keys()];
       if (ours.some((key, i) => key !== (theirs[i] ?? key))) {
-        this.violate(`${from.name} follows ${to.name}, although they have different histories`);
+        this.#violateUnlessExcused(`${from.name} follows ${to.name}, although they have different histories`);
       }
     }
     const { original } = from.directory;
@@ -94,6 +108,19 @@ export class Invariant {
       this.violate(`${from.name} has lost its data, and votes or acknowledges to ${to.name} under its old id`);
     }
     to.directory.promisers.set(message.from, original);
+  }
+
+  #noteStaleMember(directory: Directory, { witnessed }: Participant): void {
+    if (this.#staleMembers.has(directory)) return;
+    const isSeen = [...directory.sources].some(([source, version]) => (witnessed.get(source) ?? 0) > version);
+    this.#staleMembers.set(directory, isSeen ? 'seen' : 'unseen');
+    if (!isSeen) this.#marks.hit('rollback unseen');
+  }
+
+  #violateUnlessExcused(text: string): void {
+    if (![...this.#staleMembers.values()].includes('unseen')) return this.violate(text);
+    if (!this.isExcused) this.#marks.hit('violation excused by an unseen rollback');
+    this.isExcused = true;
   }
 
   #heldKeys(): ReadonlySet<string> {

@@ -39,7 +39,6 @@ export const mistakes: Readonly<Record<string, Mishap>> = {
     const { directory } = host;
     const copy = directory.copy();
     await site.wait(site.simulation.chance.magnitude(50, 2000));
-    copy.isRolledBack ||= copy.version < directory.version;
     host.mount(copy);
     site.simulation.invariant.destroy(directory);
   },

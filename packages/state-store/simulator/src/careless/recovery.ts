@@ -1,6 +1,7 @@
 /**
  * The careless operator reads the members' messages at last, and follows them. A member is replaced, or a new cluster
- * forced, only if some message has advised that. Afterwards all hosts must serve as one cluster.
+ * forced, only if some message has advised that, and the latter only if the quorum is really lost. Afterwards all hosts
+ * must serve as one cluster.
  */
 import { type Host, readKeys } from './host.ts';
 import { type Site, findMember } from './site.ts';
@@ -20,10 +21,13 @@ export async function followRemedies(site: Site): Promise<string | undefined> {
     if (backup && host.directory.volume.files.has('/data/restoring')) host.restore(backup);
   }
   await site.until(settleMs, () => hosts.every(({ member, isReady }) => isReady && member?.leadership.known));
+  // A membership change that has timed out for the operator can still take effect.
+  await site.until(settleMs, () => !site.hasOpenCalls);
   let via = await findServing(site);
   // The remedy for a lost quorum includes adding the other members again.
   const hasLostQuorum = !via;
   if (!via) {
+    if (site.hasQuorum) return 'a quorum is running, but does not serve';
     if (!isAdvised(/--force-new-cluster/)) return 'the quorum is lost, and no member says what to do';
     via = await regainQuorum(site);
     if (!via) return 'the remedy for a lost quorum did not help';
@@ -50,10 +54,12 @@ function returnDirectories({ hosts }: Site): void {
 
 async function findServing(site: Site): Promise<Host | undefined> {
   let serving: Host | undefined;
-  await site.until(settleMs / 2, async () => {
+  const isFound = async (): Promise<boolean> => {
     for (const host of site.leaders) if (!serving && (await site.write(host)) !== undefined) serving = host;
     return serving !== undefined;
-  });
+  };
+  await site.until(settleMs / 2, isFound);
+  await site.until(stepMs, async () => (await isFound()) || !site.hasQuorum);
   return serving;
 }
 

@@ -2,6 +2,7 @@
 import { type Member, clusterHandlers } from '@flotilla/store-server';
 import { etcdserverpb, fromUnsignedId } from '@flotilla/wire';
 import { buildCallContext } from '../clients/calls.ts';
+import type { Process } from '../environment/process.ts';
 import { keyOfWrite } from './directory.ts';
 import { type Backup, Host, type Simulation, readKeys } from './host.ts';
 
@@ -16,6 +17,8 @@ export class Site {
   readonly backups: Backup[] = [];
   /** The `--initial-…` flags of a new cluster on all hosts. */
   readonly foundingFlags: Host['flags'];
+  /** The calls that a member has not answered, including those that the caller has given up on. */
+  readonly #openCalls = new Set<{ readonly process: Process }>();
   #writes = 0;
 
   constructor(simulation: Simulation) {
@@ -43,6 +46,24 @@ export class Site {
 
   get leaders(): readonly Host[] {
     return this.hosts.filter(({ isReady, member }) => isReady && member?.leadership.leads === true);
+  }
+
+  get hasOpenCalls(): boolean {
+    return [...this.#openCalls].some(({ process }) => process.isAlive);
+  }
+
+  /** True if, in some history, a majority of the voters that its most advanced member knows is running. */
+  get hasQuorum(): boolean {
+    const running = this.hosts.flatMap(({ name, member }) => {
+      const end = this.simulation.ports.end(name);
+      return end && member?.isAdmitted === true ? { member, id: end.id, history: end.receiver.greeting().history } : [];
+    });
+    running.sort((a, b) => b.member.machine.store.appliedIndex - a.member.machine.store.appliedIndex);
+    return running.some(({ history }) => {
+      const fellows = running.filter((one) => one.history === history);
+      const voters = fellows[0]?.member.raft.status().config.voters ?? [];
+      return 2 * fellows.filter(({ id }) => voters.includes(id)).length > voters.length;
+    });
   }
 
   wait(ms: number): Promise<void> {
@@ -86,6 +107,7 @@ export class Site {
       const id = findMember(member, host);
       const request = new etcdserverpb.MemberRemoveRequest({ ID: fromUnsignedId(id ?? 0n) });
       if (id !== undefined) await this.#cluster(member).MemberRemove?.(request, context);
+      this.simulation.trace.note(via.name, `has removed ${host.name}`);
       return true;
     });
     return isDone === true;
@@ -111,7 +133,14 @@ export class Site {
       const giveUp = (): void => resolve(undefined);
       if (!member || !process || !isReady) return giveUp();
       this.simulation.scheduler.after(callTimeoutMs, giveUp);
-      process.take(() => void act(member).then(resolve, giveUp));
+      const call = { process };
+      this.#openCalls.add(call);
+      process.take(
+        () =>
+          void act(member)
+            .then(resolve, giveUp)
+            .finally(() => this.#openCalls.delete(call)),
+      );
     });
   }
 }
