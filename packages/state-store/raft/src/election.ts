@@ -31,7 +31,7 @@ export function campaign(member: Member): void {
   // This candidate's vote is not durable yet, so its vote requests have not been sent. Starting a new campaign now
   // would only discard the votes that those requests will bring.
   if (member.role === 'candidate' && !member.votes.has(member.id)) return;
-  if (member.limits.preVote) startPreVote(member);
+  if (member.limits.preVote || member.preVoteTerm === member.term) startPreVote(member);
   else startElection(member, { transfer: false });
 }
 
@@ -78,6 +78,17 @@ export function handleVoteRequest(member: Member, message: VoteMessage): void {
   member.vote = from;
   member.electionElapsed = 0;
   member.held.push(response);
+}
+
+/**
+ * Lets a candidate from an earlier term catch up, if this member may have missed that the candidate became a voter. Such
+ * a candidate gets no vote requests from this member, and so would never learn the term. Without pre-vote, this member's
+ * failed campaigns would also keep raising that term, although only the candidate may be able to win.
+ */
+export function waitForUnknownCandidate(member: Member, { from, lastIndex, lastTerm }: VoteMessage): void {
+  if (isVoter(member.config, from) || !member.log.isUpToDate({ index: lastIndex, term: lastTerm })) return;
+  member.preVoteTerm = member.term;
+  member.messages.push({ type: 'voteResponse', from: member.id, to: from, term: member.term, granted: false });
 }
 
 export function handleVoteResponse(member: Member, { type, from, granted, committed }: VoteResponse): void {

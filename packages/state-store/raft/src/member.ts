@@ -95,6 +95,8 @@ export interface Member {
   transferee: NodeId;
   /** True on a follower that was told to campaign (`timeoutNow`), but must first apply a committed conf change. */
   campaignOwed: boolean;
+  /** While the member is in this term, it campaigns with a pre-vote even if `preVote` is off. */
+  preVoteTerm: number | undefined;
 
   /** The reads that arrived since the last ReadIndex round began. They join the next round. */
   waitingReads: PendingRead[];

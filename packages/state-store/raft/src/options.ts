@@ -97,6 +97,7 @@ export function newMember(options: RaftOptions): Member {
     uncommittedBytes: 0,
     transferee: noNode,
     campaignOwed: false,
+    preVoteTerm: undefined,
     waitingReads: [],
     readRounds: [],
     pendingReads: 0,

@@ -2,7 +2,14 @@
  * Processes an incoming message, starting with its term (Raft paper 5.1). The member adopts a higher term, and ignores
  * a message with a lower term, apart from the exceptions that pre-vote, check quorum and request forwarding need.
  */
-import { handleVoteRequest, handleVoteResponse, hearsLeader, mayCampaign, startElection } from './election.ts';
+import {
+  handleVoteRequest,
+  handleVoteResponse,
+  hearsLeader,
+  mayCampaign,
+  startElection,
+  waitForUnknownCandidate,
+} from './election.ts';
 import { noNode } from './entry.ts';
 import { handleAppend, handleHeartbeat, handleSnapshot } from './follower.ts';
 import { invariant } from './invariant.ts';
@@ -113,6 +120,8 @@ function answerEarlierTerm(member: Member, message: Message): void {
   const answer = { from: member.id, to: message.from, term: member.term };
   if (message.type === 'preVote') {
     member.messages.push({ type: 'preVoteResponse', ...answer, granted: false });
+  } else if (message.type === 'vote' && !preVote) {
+    waitForUnknownCandidate(member, message);
   } else if ((preVote || checkQuorum) && isFromLeader(message)) {
     member.messages.push({ type: 'appendResponse', ...answer, index: 0, rejected: true, hintIndex: 0, hintTerm: 0 });
   }

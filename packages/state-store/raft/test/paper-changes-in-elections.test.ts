@@ -177,3 +177,17 @@ t.test(
     t.end();
   },
 );
+
+t.test('without pre-vote, a member lets an unknown candidate with an up-to-date log catch up with its term', (t) => {
+  const react = (request: { from: bigint; lastIndex: number }) => {
+    const raft = solo({ entries: log(1, 1), hardState: { term: 5, vote: 0n, commit: 0 } });
+    raft.step({ ...ballot, ...request, term: 2, lastTerm: 1 });
+    const answers = ofType(settle(raft).sent, 'voteResponse').map(({ term, granted }) => ({ term, granted }));
+    raft.campaign();
+    return { answers, term: raft.term };
+  };
+  t.strictSame(react({ from: 4n, lastIndex: 3 }), { answers: [{ term: 5, granted: false }], term: 5 });
+  t.strictSame(react({ from: 4n, lastIndex: 1 }), { answers: [], term: 6 }, 'the candidate has an older log');
+  t.strictSame(react({ from: 2n, lastIndex: 3 }), { answers: [], term: 6 }, 'the candidate is a known voter');
+  t.end();
+});
