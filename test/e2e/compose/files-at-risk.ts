@@ -33,9 +33,6 @@ export async function testFilesAtRisk(t: Test, cluster: Cluster): Promise<void> 
     "compose run with the user's uid does not change the file owners in the volume of a service that runs as root",
     (t) => testOtherUser(t, cluster),
   );
-  await t.test("the first compose up after an upgrade of Flotilla keeps each container's writable layer", (t) =>
-    testUpgrade(t, cluster),
-  );
   await t.test(
     'compose cp works for a container that has dropped all capabilities, and for a stopped container whose image tag now points to another image',
     (t) => testCopies(t, cluster),
@@ -104,39 +101,6 @@ async function testOtherUser(t: Test, cluster: Cluster): Promise<void> {
   );
   await project.output('down -v');
   t.notMatch(await kubectlOutput(cluster, 'get', 'namespace', 'other-user', '--show-labels'), 'network.flotilla.dev');
-}
-
-/**
- * Simulates an upgrade of Flotilla. It first deploys a compose file that is written to produce the objects that an
- * earlier Flotilla version would have created. It then runs `up` with the real compose file.
- */
-async function testUpgrade(t: Test, cluster: Cluster): Promise<void> {
-  const { project, uid, me } = openWithUser(cluster, 'upgraded');
-  const write = (keys: { limited: string; web: string }): void =>
-    project.write({
-      'compose.yaml': `
-services:
-  limited: {${idle}, ${keys.limited}}
-  web: {${idle}, restart: always, user: "${me}", ${keys.web}}
-  admin: {${idle}, restart: always, volumes: ["v:/v"]}
-volumes: {v: }`,
-    });
-  const kubectl = (...args: string[]) => kubectlOutput(cluster, '-n', 'upgraded', ...args);
-  write({ limited: 'restart: always', web: 'volumes: ["v:/v"]' });
-  await project.output('up --wait');
-  for (const name of ['limited', 'web', 'admin']) await project.output(`exec -T -u 0 ${name} touch /in-layer`);
-  await project.output('exec -T web touch /v/mine');
-  await kubectl('annotate', 'stackservices', '--all', 'compose.flotilla.dev/project-name-');
-  write({
-    limited: 'init: true, deploy: {restart_policy: {condition: any, max_attempts: 2}}',
-    web: 'volumes: ["v:/v", ./out:/out]',
-  });
-  await project.output('up --wait');
-  await until('the limited service is a Job', () => kubectl('get', 'jobs', '-o', 'name'), { includes: 'limited' });
-  for (const name of ['limited', 'web', 'admin'])
-    t.equal(await project.output(`exec -T ${name} stat -c %u /in-layer`), '0\n', name);
-  t.equal(await project.output('exec -T admin stat -c %u /v/mine'), `${uid}\n`);
-  await project.output('down -v');
 }
 
 async function testCopies(t: Test, cluster: Cluster): Promise<void> {

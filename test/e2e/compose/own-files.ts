@@ -95,8 +95,7 @@ services:
 
 /**
  * Tests that existing files stay usable once a service runs with the host user's ids mapped to the same ids in its
- * container. A volume and a bind-mounted directory are first written by containers without that mapping, as in an
- * earlier Flotilla version.
+ * container. A volume and a bind-mounted directory are first written by containers without that mapping.
  */
 export async function testExistingFiles(t: Test, cluster: Cluster): Promise<void> {
   const { project, files, ownerOf, uid, me } = await openOwnFiles(cluster, 'existing');

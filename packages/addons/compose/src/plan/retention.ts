@@ -29,7 +29,7 @@ import type {
   StackServiceSpec,
   StackServiceStatus,
 } from '../stack-service/stack-service.ts';
-import { type Subject, type VolumeRecord, findRestartLimit, isGlobal, isJob } from './subject.ts';
+import { type Subject, type VolumeRecord, isGlobal, isJob } from './subject.ts';
 
 /**
  * The slot (replica ID) under which anonymous volumes are recorded for a global service, which runs one replica per
@@ -197,17 +197,6 @@ export function anonymousClaims({ namespace, name, volumes }: Subject): readonly
     }));
 }
 
-/**
- * Returns true if all replicas of a service store their writable layers under the same key, so that any replica may
- * reuse any layer that is free. That is the case if the service has a restart limit and, in addition, either runs in
- * global mode or has no anonymous volumes. Earlier Flotilla versions ignored the restart limit and ran all replicas of
- * such a service in one workload with one key. The layers that they stored must still be found after an upgrade.
- */
-export function sharesLayerKey(subject: VolumeSubject): boolean {
-  const { spec } = subject;
-  return findRestartLimit(spec) !== undefined && (isGlobal(spec) || anonymousTargets(subject).length === 0);
-}
-
 function layerKey({ containerId }: Retention, slot: string | undefined): string {
   return slot === undefined ? containerId : `${containerId}-${slot}`;
 }
@@ -221,7 +210,7 @@ export function retentionAnnotations(subject: Subject, slot: string | undefined)
   if (!retention) return {};
   return {
     [dockerAnnotations.imageVolumes]: JSON.stringify(imageOnlyTargets(subject)),
-    [dockerAnnotations.keptLayer]: `${subject.name}/${layerKey(retention, sharesLayerKey(subject) ? undefined : slot)}`,
+    [dockerAnnotations.keptLayer]: `${subject.name}/${layerKey(retention, slot)}`,
   };
 }
 
@@ -235,7 +224,7 @@ export function keptLayersAnnotation(subject: Subject, slots: readonly string[] 
   const { spec } = subject;
   const retention = decideRetention(spec);
   if (!retention) return {};
-  const entries = (sharesLayerKey(subject) ? undefined : slots)?.map((slot) => `${layerKey(retention, slot)}=1`) ?? [
+  const entries = slots?.map((slot) => `${layerKey(retention, slot)}=1`) ?? [
     `${retention.containerId}=${isGlobal(spec) ? 1 : (spec.replicas ?? 1)}`,
   ];
   return { [dockerAnnotations.keptLayers]: entries.join() };

@@ -3,7 +3,7 @@
  * that affect the service's objects.
  */
 import { type KubeObject, type NetworkMember, type Node, type StringMap, serviceLabel } from '@flotilla/api';
-import type { RestartPolicy, StackServiceSpec, StackServiceStatus } from '../stack-service/stack-service.ts';
+import type { StackServiceSpec, StackServiceStatus } from '../stack-service/stack-service.ts';
 
 export interface Subject {
   readonly namespace: string | undefined;
@@ -81,16 +81,6 @@ export function canEndForGood(spec: StackServiceSpec): boolean {
  * times. Returns undefined for all other services. The kubelet enforces this limit.
  */
 export function findRestartLimit(spec: StackServiceSpec): number | undefined {
-  const { condition = 'any', maxRestarts } = spec.task.restart ?? {};
-  return !isJob(spec) && condition === 'any' ? maxRestarts || undefined : undefined;
-}
-
-/** Converts Docker's restart `condition` and `max_attempts` to a StackService restart policy. */
-export function buildRestartPolicy(
-  mode: StackServiceSpec['mode'],
-  condition: RestartPolicy['condition'],
-  limit: number | undefined,
-): RestartPolicy {
-  const restartsAfterAnyExit = !isJob({ mode }) && (condition ?? 'any') === 'any';
-  return { condition, ...(restartsAfterAnyExit ? { maxRestarts: limit } : { maxAttempts: limit }) };
+  const { condition = 'any', maxAttempts } = spec.task.restart ?? {};
+  return !isJob(spec) && condition === 'any' ? maxAttempts || undefined : undefined;
 }

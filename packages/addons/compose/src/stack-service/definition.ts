@@ -110,10 +110,9 @@ const task = objectOf<types.Task>(
     restart: objectOf<types.RestartPolicy>({
       condition: oneOf('any', 'on-failure', 'none'),
       maxAttempts: count,
-      maxRestarts: count,
     }),
     networks: { ...listOf(network), maxItems: 20 },
-    networkMode: oneOf('host', 'loopback', 'none', 'service'),
+    networkMode: oneOf('host', 'loopback', 'service'),
     networkService: objectName,
     extraHosts: listOf(objectOf({ name: text, address: text }, 'name', 'address')),
     dns: { ...listOf(text), maxItems: 3 },

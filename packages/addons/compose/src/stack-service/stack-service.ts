@@ -177,12 +177,10 @@ export interface Task {
    * A special network mode, used instead of `networks`:
    * - `host`: the container uses the node's network.
    * - `loopback`: the container has only a loopback interface.
-   * - `none`: the container has an interface on which all traffic is blocked. Earlier versions wrote this value in
-   *   place of `loopback`.
    * - `service`: the container shares the network and name resolution of a replica of `networkService`, and runs on
    *   that replica's node.
    */
-  readonly networkMode?: 'host' | 'loopback' | 'none' | 'service' | undefined;
+  readonly networkMode?: 'host' | 'loopback' | 'service' | undefined;
   /** With `networkMode: service`, the name of the StackService whose network the container shares. */
   readonly networkService?: string | undefined;
   readonly extraHosts?: readonly HostEntry[] | undefined;
@@ -273,21 +271,12 @@ export type Healthcheck = DockerHealthcheck;
 
 export interface RestartPolicy {
   /**
-   * When a replica is restarted. Default: `any`, or `on-failure` for jobs. With `on-failure`, `none` or `maxRestarts`,
+   * When a replica is restarted. Default: `any`, or `on-failure` for jobs. With `on-failure`, `none` or `maxAttempts`,
    * each replica runs as a Kubernetes Job.
    */
   readonly condition?: 'any' | 'on-failure' | 'none' | undefined;
-  /**
-   * The maximum number of times that a failed replica is restarted. Default: no limit.
-   * This field is ignored if the condition is `any` and the service is not a job, because earlier versions stored it
-   * for such services but ran them without a limit.
-   */
+  /** The maximum number of times that a replica is restarted. Default: no limit. */
   readonly maxAttempts?: number | undefined;
-  /**
-   * The maximum number of times that a replica is restarted, if the condition is `any` and the service is not a job.
-   * Default: no limit.
-   */
-  readonly maxRestarts?: number | undefined;
 }
 
 export interface NetworkAttachment {

@@ -4,7 +4,6 @@
  */
 import { posix } from 'node:path';
 import { isRecord } from '@flotilla/base';
-import { buildRestartPolicy } from '../plan/subject.ts';
 import { toObjectName } from '../stack-service/names.ts';
 import type {
   FileMount,
@@ -47,7 +46,7 @@ export function toStackServiceSpec(spec: ServiceSpec, context: SpecContext): Sta
   const mode =
     (Global && 'global') ?? (GlobalJob && 'global-job') ?? (ReplicatedJob && 'replicated-job') ?? 'replicated';
   return {
-    task: taskOf(spec, mode, context),
+    task: taskOf(spec, context),
     mode,
     replicas: Replicated?.Replicas ?? ReplicatedJob?.TotalCompletions,
     maxConcurrent: ReplicatedJob?.MaxConcurrent,
@@ -64,7 +63,7 @@ export function toStackServiceSpec(spec: ServiceSpec, context: SpecContext): Sta
   };
 }
 
-function taskOf(spec: ServiceSpec, mode: StackServiceSpec['mode'], context: SpecContext): Task {
+function taskOf(spec: ServiceSpec, context: SpecContext): Task {
   const {
     ContainerSpec: container,
     Resources: resources,
@@ -82,11 +81,10 @@ function taskOf(spec: ServiceSpec, mode: StackServiceSpec['mode'], context: Spec
     pullSecrets: context.pullSecrets,
     onUnhealthy: 'restart',
     drains: true,
-    restart: buildRestartPolicy(
-      mode,
-      restart?.Condition,
-      restart?.Condition === 'none' ? undefined : restart?.MaxAttempts,
-    ),
+    restart: {
+      condition: restart?.Condition,
+      maxAttempts: restart?.Condition === 'none' ? undefined : restart?.MaxAttempts,
+    },
     ...(isOnHost ? { networkMode: 'host' } : { networks }),
     limits: amountsOf(resources?.Limits),
     reservations: amountsOf(resources?.Reservations),

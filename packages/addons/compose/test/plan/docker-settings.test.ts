@@ -112,9 +112,9 @@ await t.test(
 );
 
 await t.test(
-  'a service with restart condition any and maxRestarts becomes a Job whose pod the kubelet restarts at most that many times',
+  'a service with restart condition any and maxAttempts becomes a Job whose pod the kubelet restarts at most that many times',
   async (t) => {
-    const workloads = buildWorkloads(subject(spec({ restart: { condition: 'any', maxRestarts: 2 } })), steadyPace);
+    const workloads = buildWorkloads(subject(spec({ restart: { condition: 'any', maxAttempts: 2 } })), steadyPace);
     const template = {
       metadata: { annotations: { [dockerAnnotations.maxRestarts]: '2' } },
       spec: { restartPolicy: 'Never' },
@@ -124,7 +124,7 @@ await t.test(
 );
 
 await t.test(
-  'a Compose service that always restarts runs as a Deployment despite maxAttempts, but runs as Jobs if maxRestarts is set',
+  'a Compose service that always restarts runs as a Deployment, but with maxAttempts as Jobs that each have a writable layer',
   async (t) => {
     const describe = (restart: Task['restart']) => {
       const service = subject(spec({ restart, retention }, { replicas: 2 }));
@@ -132,9 +132,14 @@ await t.test(
       const layers = workloads.map((one) => one.spec.template.metadata?.annotations?.[dockerAnnotations.keptLayer]);
       return [workloads[0]?.kind, [...new Set(layers)], keptLayersAnnotation(service, replicaSlots(service))];
     };
+    const keys = [1, 2].map((slot) => `${retention.containerId}-${slot}`);
     const layers = [[`web/${retention.containerId}`], { [dockerAnnotations.keptLayers]: `${retention.containerId}=2` }];
-    t.strictSame(describe({ condition: 'any', maxAttempts: 2 }), ['Deployment', ...layers]);
-    t.strictSame(describe({ condition: 'any', maxRestarts: 2 }), ['Job', ...layers]);
+    t.strictSame(describe({ condition: 'any' }), ['Deployment', ...layers]);
+    t.strictSame(describe({ condition: 'any', maxAttempts: 2 }), [
+      'Job',
+      keys.map((key) => `web/${key}`),
+      { [dockerAnnotations.keptLayers]: keys.map((key) => `${key}=1`).join() },
+    ]);
   },
 );
 

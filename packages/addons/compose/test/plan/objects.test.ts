@@ -98,7 +98,7 @@ await t.test(
     const fromGateway = { from: [{ ipBlock: { cidr: '10.0.0.1/32' } }], ports: [{ port: 3, protocol: 'TCP' }] };
     const cases: readonly (readonly [string, StackServiceSpec, Partial<ClusterFacts>, object])[] = [
       ['without a network, nobody is admitted', spec(), local, {}],
-      ['the network mode none has no traffic', spec({ networkMode: 'none' }), {}, { policyTypes }],
+      ['the network mode loopback has no traffic', spec({ networkMode: 'loopback' }), {}, { policyTypes }],
       [
         'internal networks reach only each other and the DNS',
         spec({ networks: [{ name: 'a', internal: true }] }),

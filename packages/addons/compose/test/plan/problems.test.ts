@@ -88,7 +88,7 @@ await t.test('findSpecProblems returns a specific message for each kind of inval
     [mounted('bind', 'a/'), 'the bind mount at /a needs an absolute source'],
     [mounted('bind'), 'the bind mount at /a needs an absolute source'],
     [spec({}, { ports: [{ ...port, hostIP: 'localhost' }] }), '"localhost" is not an IP address'],
-    [spec({ networkMode: 'none' }, { ports: [port] }), "a service in network mode none can't publish ports"],
+    [spec({ networkMode: 'loopback' }, { ports: [port] }), "a service in network mode loopback can't publish ports"],
     ...['a b', '-a', 'a'.repeat(65)].map(
       (hostname) =>
         [

@@ -323,7 +323,7 @@ await t.test(
       ['a restart', { previousSpec: version(0) }, { policy: { parallelism: 0, order: 'stop-first', delaySeconds: 1 } }],
       ['a recreation', { previousSpec: version(0, 'other') }, {}],
       ['scaling', { previousSpec: version(1) }, {}],
-      ['a service of an earlier version', { previousSpec: v1 }, {}],
+      ['a service without retention', { previousSpec: v1 }, {}],
       ['an update', { update: since('updating') }, { tolerated: 1 }],
       ['a paused update', { update: since('paused') }, { isPaused: true }],
       ['a paused rollback', { update: since('rollback_paused') }, { isPaused: true, policy: {} }],
@@ -398,11 +398,7 @@ await t.test(
         'web-1-NEW',
       ],
       ['a bind mount is not handed on', withSpec(kept(), named({ type: 'bind' })), 'web-1-NEW'],
-      [
-        'nothing is inherited from a service that an earlier version wrote',
-        withSpec(kept(), { previousSpec: v1 }),
-        'web-1-NEW',
-      ],
+      ['nothing is inherited from a service without retention', withSpec(kept(), { previousSpec: v1 }), 'web-1-NEW'],
       [
         'a service without anonymous volumes has no record',
         withSpec(spec({ retention }), { anonymousVolumes }),

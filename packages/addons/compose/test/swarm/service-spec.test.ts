@@ -124,7 +124,7 @@ const cases: readonly (readonly [title: string, ServiceSpec, task: object, field
   [
     'the condition any has a limit of attempts too',
     service({}, { RestartPolicy: { Condition: 'any', MaxAttempts: 2 } }),
-    { restart: { condition: 'any', maxRestarts: 2 } },
+    { restart: { condition: 'any', maxAttempts: 2 } },
   ],
   [
     'the placement is passed on',

@@ -18,9 +18,9 @@ import { contentKey } from '../translation/storage.ts';
 import type { Translation } from '../translation/translate.ts';
 import { isAtRest, releaseFiles } from './file-access.ts';
 import { type ProjectState, type Site, readState } from './project-state.ts';
-import { checkDataOutlivesPods, replacesReplicas, specAfterUp } from './recreation.ts';
+import { replacesReplicas, specAfterUp } from './recreation.ts';
 import { prepareSharedResources } from './shared-resources.ts';
-import { hasProjectRecord, projectRecord } from './stored-project.ts';
+import { projectRecord } from './stored-project.ts';
 import { markBorrowedClaims } from './volumes.ts';
 
 const types: Readonly<Record<External['kind'], ResourceType>> = {
@@ -122,11 +122,7 @@ function createBindSource(directory: string): void {
   }
 }
 
-/**
- * Returns the StackServices that `up` will write, based on the Compose file and the project's current state.
- * @throws OperatingError `COMPOSE_DATA_AT_RISK` if replacing the pods of a service from an earlier Flotilla version
- *   would lose data
- */
+/** Returns the StackServices that `up` will write, based on the Compose file and the project's current state. */
 function nextServices(
   translation: Translation,
   state: ProjectState,
@@ -154,16 +150,9 @@ function nextServices(
       followsDependency:
         renewed.has(task.networkService) || dependencies.some(([other, { restart }]) => restart && replaced.has(other)),
     });
-    if (present && replacesReplicas(spec, present)) {
-      if (!(renewsVolumes && forced.includes(name))) checkDataOutlivesPods(name, present);
-      replaced.add(name);
-    }
+    if (present && replacesReplicas(spec, present)) replaced.add(name);
     if (!present || replaced.has(name)) renewed.add(wanted.metadata.name);
-    // With --no-recreate, a service written by an earlier Flotilla version keeps its old spec. In that case, do not add
-    // the annotations that record the project's name and files, because a later `up` recognizes old specs by their
-    // absence.
-    const staysOld = present !== undefined && !recreates && !forced.includes(name) && !hasProjectRecord(present.object);
-    const annotations = { ...wanted.metadata.annotations, ...(!staysOld && projectRecord(project, name)) };
+    const annotations = { ...wanted.metadata.annotations, ...projectRecord(project, name) };
     services.set(name, { ...wanted, metadata: { ...wanted.metadata, annotations }, spec });
   }
   return services;

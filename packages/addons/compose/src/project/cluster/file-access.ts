@@ -16,7 +16,6 @@ import {
 import { unlessNotFound } from '@flotilla/api-client';
 import { OperatingError, sleep, systemClock } from '@flotilla/base';
 import { buildPodTemplate } from '../../plan/pod-template.ts';
-import { sharesLayerKey } from '../../plan/retention.ts';
 import { isGlobal } from '../../plan/subject.ts';
 import { hasWorkloadPerReplica } from '../../plan/workloads.ts';
 import { slotLabel } from '../../stack-service/names.ts';
@@ -87,7 +86,7 @@ export function buildFilesPod({ object, pods: ended }: ServiceState, index: numb
   const last = ended[index - 1];
   const cluster = { nodes: [], hasManagers: false, hasVirtualIps: false };
   const subject = spec && { namespace: metadata.namespace, name: metadata.name, spec, cluster, volumes: status };
-  const hasLayerPerReplica = subject && hasWorkloadPerReplica(subject) && !sharesLayerKey(subject);
+  const hasLayerPerReplica = subject && hasWorkloadPerReplica(subject);
   const isKnown = subject && !isGlobal(spec) && (hasLayerPerReplica || (spec.replicas ?? 1) === 1);
   if (!isKnown || index > (spec.replicas ?? 1))
     throw new OperatingError(

@@ -5,7 +5,7 @@ import { type StackService, type StackServiceSpec, stackServices } from '../../s
 import { writeService } from './apply.ts';
 import { isAtRest, recordLastImage, releaseFiles } from './file-access.ts';
 import type { FollowedState, ServiceState, Site } from './project-state.ts';
-import { checkDataOutlivesPods, restartedSpec, runningSpec, stoppedSpec } from './recreation.ts';
+import { restartedSpec, runningSpec, stoppedSpec } from './recreation.ts';
 import { withStopTimeout } from './stop-timeout.ts';
 
 export interface EndOptions {
@@ -32,15 +32,12 @@ function writeSpec(
  * Restarts services, or starts them if they are stopped. Their writable layers and volumes are preserved.
  * @param services the services by name, ordered so that each comes after its dependencies
  * @returns the stored StackServices
- * @throws OperatingError `COMPOSE_DATA_AT_RISK` if replacing a service's pods would lose data; nothing has been changed
- *   in that case
  */
 export async function restartServices(
   site: Site,
   services: ReadonlyMap<string, ServiceState>,
   { timeoutSeconds: seconds }: Pick<EndOptions, 'timeoutSeconds'> = {},
 ): Promise<ReadonlyMap<string, StackService>> {
-  for (const [name, service] of services) checkDataOutlivesPods(name, service);
   const stored = new Map<string, StackService>();
   for (const [name, service] of services) {
     if (isAtRest(service)) await releaseFiles(site, service.object);
@@ -58,13 +55,10 @@ export function hasExited({ object: { status }, pods }: ServiceState): boolean {
 /**
  * Stops services, dependents first, and waits until their pods are deleted. A service that has already exited is
  * skipped, and keeps its pods and logs.
- * @throws OperatingError `COMPOSE_DATA_AT_RISK` if deleting a service's pods would lose data; nothing has been changed
- *   in that case
  */
 export async function stopServices(site: Site, names: readonly string[], options: EndOptions): Promise<void> {
   const { followed, onProgress, timeoutSeconds: seconds } = options;
   const running = [...followed.current()].filter(([name, service]) => names.includes(name) && !hasExited(service));
-  for (const [name, service] of running) checkDataOutlivesPods(name, service);
   await dependentsFirst(running, async (name, service) => {
     onProgress(name, 'Stopping');
     const { metadata } = await withStopTimeout(site, { service, seconds }, () =>

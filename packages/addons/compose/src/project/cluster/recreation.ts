@@ -9,13 +9,10 @@
  */
 import { randomBytes } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
-import { dockerAnnotations, isFinished } from '@flotilla/api';
-import { OperatingError } from '@flotilla/base';
-import { isJob } from '../../plan/subject.ts';
+import { dockerAnnotations } from '@flotilla/api';
 import type { StackService, StackServiceSpec, Task } from '../../stack-service/stack-service.ts';
 import { isStuck } from './progress.ts';
 import type { ServiceState } from './project-state.ts';
-import { hasProjectRecord } from './stored-project.ts';
 
 export interface RecreationOptions {
   /**
@@ -70,18 +67,12 @@ function containerSettings({ task, ports }: StackServiceSpec): object {
 
 /**
  * Returns true if the difference between the wanted and the stored settings comes from a change by the user, which
- * recreates the service. The following differences have other causes, and only restart it:
- * - `withKeptIds` adds or removes an annotation for user ID mapping, depending on the other services of the project.
- * - Earlier Flotilla versions stored no flags for tmpfs mounts.
- * - Earlier versions translated many Compose keys differently or not at all. For a spec that they wrote, only a
- *   different image counts as a user's change.
+ * recreates the service. The annotation that `withKeptIds` adds or removes depends on the project's other services, so
+ * it only restarts the service.
  */
 function hasUserChanged(wanted: StackServiceSpec, present: StackService): boolean {
-  const { task } = present.spec;
-  if (task.retention && !hasProjectRecord(present)) return wanted.task.image !== task.image;
   const [next, last] = [wanted, present.spec].map((spec) => ({
     ...containerSettings(spec),
-    mounts: spec.task.mounts?.map((mount) => ({ ...mount, flags: undefined })),
     labels: { ...spec.task.labels, [dockerAnnotations.keepId]: undefined },
   }));
   return !isDeepStrictEqual(next, last);
@@ -119,8 +110,7 @@ export function stoppedSpec(present: ServiceState): StackServiceSpec {
 
 /**
  * Returns a copy of the task whose `retention` lists the nodes of the service's current pods. New pods prefer those
- * nodes, which hold the containers' writable layers. If the task comes from an earlier Flotilla version and has no
- * `retention`, the field is created.
+ * nodes, which hold the containers' writable layers.
  */
 function withLastNodes(task: Task, { pods }: ServiceState): Task {
   const { retention = { containerId: newId(), volumesId: newId() } } = task;
@@ -131,22 +121,4 @@ function withLastNodes(task: Task, { pods }: ServiceState): Task {
 /** Returns true if writing the spec `next` would replace the current replicas of the service. */
 export function replacesReplicas(next: StackServiceSpec, present: ServiceState): boolean {
   return !isDeepStrictEqual(next.task, present.object.spec.task);
-}
-
-/**
- * Checks that replacing a service's pods will not lose data. Earlier Flotilla versions stored anonymous volumes in the
- * pod and the image's VOLUME directories in the container, and no command may delete that data unless the user asks for
- * it.
- * @throws OperatingError `COMPOSE_DATA_AT_RISK` if the service was started by such a version and may have such data
- */
-export function checkDataOutlivesPods(name: string, { object: { spec }, pods }: ServiceState): void {
-  if (spec.task.retention || isJob(spec)) return;
-  const hasAnonymous = spec.task.mounts?.some(({ type, source }) => type === 'volume' && !source) === true;
-  if (!pods.some((pod) => hasAnonymous || !isFinished(pod))) return;
-  throw new OperatingError(
-    'COMPOSE_DATA_AT_RISK',
-    `service ${name} was started by an earlier version of Flotilla, so this command would delete what it has in anonymous volumes and in ` +
-      `its image's VOLUME directories. Named volumes and bind mounts are safe. Copy out what you need with \`compose exec\`, then run ` +
-      `\`compose up --renew-anon-volumes ${name}\` once. From then on that data is kept`,
-  );
 }

@@ -86,7 +86,7 @@ export async function shareVolume(sharing: Sharing, volume: SharedVolume): Promi
   const others = await findOtherClaims(sharing, volume.name);
   const [origin] = others ?? [];
   if (hasOwn) {
-    // Add the volume name annotation if it is missing, because earlier Flotilla versions did not set it.
+    // A claim lacks the annotation if it was created by hand, or before the Compose file shared the volume.
     const annotations = { [volumeNameAnnotation]: volume.name };
     if (own.metadata.annotations?.[volumeNameAnnotation] === undefined)
       await claims.patch(own.metadata, { type: 'application/merge-patch+json', body: { metadata: { annotations } } });

@@ -4,7 +4,7 @@
  */
 import { type Annotation, type KubeObject, type StringMap, pods, serviceLabel } from '@flotilla/api';
 import { type ApiClient, unlessNotFound } from '@flotilla/api-client';
-import { type StackService, stackServices } from '../../stack-service/stack-service.ts';
+import { stackServices } from '../../stack-service/stack-service.ts';
 import type { Project } from '../loader/project.ts';
 import type { Service } from '../loader/schema.ts';
 import { buildDictionary } from '../loader/shapes.ts';
@@ -46,14 +46,6 @@ export function projectRecord({ name, files, services }: Project, service: strin
     [filesAnnotation]: files.join(),
     ...(restartsWith.length > 0 && { [restartsWithAnnotation]: restartsWith.join() }),
   };
-}
-
-/**
- * Returns true if the StackService has the project annotations. They are missing if its spec was translated by an
- * earlier Flotilla version.
- */
-export function hasProjectRecord({ metadata }: StackService): boolean {
-  return metadata.annotations?.[projectAnnotation] !== undefined;
 }
 
 interface StoredProjectOptions {
@@ -100,10 +92,7 @@ export function storedProject(state: ProjectState, { name, environment, mentione
 
 export interface ListedProject {
   readonly name: string;
-  /**
-   * The paths of the project's Compose files. Empty if all its services were started by an earlier Flotilla version,
-   * which did not record them.
-   */
+  /** The paths of the project's Compose files. */
   readonly files: readonly string[];
   readonly state: ProjectState;
 }

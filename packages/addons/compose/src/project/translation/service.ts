@@ -1,6 +1,5 @@
 /** Translates one service of a Compose project into a StackService. */
 import type { Annotation } from '@flotilla/api';
-import { buildRestartPolicy } from '../../plan/subject.ts';
 import { toObjectName } from '../../stack-service/names.ts';
 import {
   type RestartPolicy,
@@ -156,7 +155,7 @@ function restartOf(subject: Subject): RestartPolicy | undefined {
   const { restart_policy: policy, mode = 'replicated' } = deploy;
   if (policy) {
     const condition = choose('deploy.restart_policy.condition', policy.condition, ['any', 'on-failure', 'none']);
-    return unlessAllUndefined(buildRestartPolicy(modeOf(subject), condition, policy.max_attempts || undefined));
+    return unlessAllUndefined({ condition, maxAttempts: policy.max_attempts || undefined });
   }
   if (!restart && (mode !== 'replicated' || deploy.update_config || deploy.rollback_config)) return undefined;
   const [, attempts] = /^on-failure:(\d+)$/.exec(restart ?? '') ?? [];

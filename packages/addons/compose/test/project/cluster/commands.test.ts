@@ -106,17 +106,6 @@ function openProject(t: Test) {
       await api.resource(pods).delete({ namespace, name }, { gracePeriodSeconds: 0 });
       await settle();
     },
-    /**
-     * Makes `web` look like a running service that an earlier Flotilla version started: it has a pod, but no
-     * `retention`.
-     */
-    async forgetRetention(): Promise<void> {
-      const object = await get('web');
-      await api
-        .resource(stackServices)
-        .update({ ...object, spec: { ...object.spec, task: { ...object.spec.task, retention: undefined } } });
-      await this.addPod('web-1', 'web');
-    },
     async follow() {
       const progress: string[] = [];
       const onProgress = (name: string, text: string): void => void progress.push(`${name} ${text}`);
@@ -193,26 +182,6 @@ await t.test('compose up overwrites a StackService field that another client has
   await up(web('scale: 2'));
   t.equal((await get('web')).spec.replicas, 2);
 });
-
-await t.test(
-  'Compose commands refuse to replace or stop pods of an earlier Flotilla version, which would lose data, unless up gets --renew-anon-volumes',
-  async (t) => {
-    const project = openProject(t);
-    const { up, site, runs } = project;
-    const refusal = { code: 'COMPOSE_DATA_AT_RISK' };
-    await up(web());
-    await project.forgetRetention();
-    await up(web());
-    await t.rejects(up(web('user: a')), refusal);
-    await t.rejects(up(web('user: a'), { renewsVolumes: true }), refusal);
-    await t.rejects(up(web(), { forced: ['web'] }), refusal);
-    await t.rejects(restartServices(site, await readState(site)), refusal);
-    await t.rejects(stopServices(site, ['web'], await project.follow()), refusal);
-    t.strictSame(await runs(), { web: 0 });
-    await up(web(), { forced: ['web'], renewsVolumes: true });
-    t.strictSame(await runs(), { web: 1 });
-  },
-);
 
 await t.test(
   'compose up fails unless external volumes exist, and external secrets and configs exist with the key `content`',

@@ -5,7 +5,6 @@ import type { StackServiceSpec, StackServiceStatus, UpdateStatus } from '@flotil
 import type { ServiceState } from '@flotilla/compose/project';
 import {
   type RecreationOptions,
-  checkDataOutlivesPods,
   runningSpec,
   specAfterUp,
   stoppedSpec,
@@ -38,7 +37,6 @@ function outcomeOf({ task }: StackServiceSpec): string {
 
 const plain: RecreationOptions = { recreate: 'changed', renewsVolumes: false, followsDependency: false };
 const running = stateOf(stored);
-const ofEarlierVersion = { ...running, object: { ...running.object, metadata: { name: 'db' } } };
 const withTask = (task: Partial<StackServiceSpec['task']>): StackServiceSpec => ({ task: { ...file.task, ...task } });
 const keepId = { 'flotilla.dev/keep-id': 'true' };
 const update = (state: UpdateStatus['state']): UpdateStatus => ({ state, message: '', startedAt: '' });
@@ -58,10 +56,6 @@ const cases: readonly [string, StackServiceSpec, ServiceState, Partial<Recreatio
     {},
     'recreated',
   ],
-  ['the same file after a Flotilla upgrade', file, ofEarlierVersion, {}, 'unchanged'],
-  ['a key that an earlier Flotilla version ignored', withTask({ init: true }), ofEarlierVersion, {}, 'restarted'],
-  ['another image after a Flotilla upgrade', changed, ofEarlierVersion, {}, 'recreated'],
-  ['--force-recreate after a Flotilla upgrade', file, ofEarlierVersion, { recreate: 'always' }, 'recreated'],
   ['a stopped service', file, stateOf(stopped), {}, 'restarted'],
   ['a stopped service whose definition has changed', changed, stateOf(stopped), {}, 'recreated'],
   ['a service that has exited', file, stateOf(stored, { phase: 'Completed' }), {}, 'restarted'],
@@ -90,20 +84,6 @@ for (const [name, wanted, present, options, outcome] of cases) {
 await t.test('a service that compose up restarts prefers the nodes that store its writable layers', async (t) => {
   t.same(specAfterUp(file, running, { ...plain, followsDependency: true }).task.retention?.nodes, ['n1']);
 });
-
-await t.test(
-  'checkDataOutlivesPods refuses to replace pods that an earlier Flotilla version started, if their data would be lost',
-  async (t) => {
-    const earlier = { task: { ...file.task, forceUpdate: 0 } };
-    const withVolume = { task: { ...earlier.task, mounts: [{ type: 'volume', target: '/data' } as const] } };
-    const refusal = { code: 'COMPOSE_DATA_AT_RISK', message: /up --renew-anon-volumes db/ };
-    t.strictSame(specAfterUp(file, stateOf(earlier), plain), earlier, 'the same file leaves them running');
-    t.throws(() => checkDataOutlivesPods('db', stateOf(earlier)), refusal);
-    t.throws(() => checkDataOutlivesPods('db', stateOf(withVolume, {}, ['Failed'])), refusal);
-    t.doesNotThrow(() => checkDataOutlivesPods('db', stateOf(earlier, {}, ['Succeeded'])));
-    t.doesNotThrow(() => checkDataOutlivesPods('db', running));
-  },
-);
 
 await t.test(
   'specAfterUp increments forceUpdate to restart or recreate a service, and gives a new service random IDs for its container and volume data',
@@ -137,39 +117,5 @@ await t.test(
     const pods = ['n2', undefined, 'n1', 'n2'].map((nodeName) => ({ ...pod({}), spec: { containers: [], nodeName } }));
     t.strictSame(stoppedSpec({ ...running, pods }).task.retention, { ...retention, nodes: ['n1', 'n2'] });
     t.match(stoppedSpec(stateOf(file)).task.retention, { containerId: /^\w{10}$/, volumesId: /^\w{10}$/ });
-  },
-);
-
-await t.test(
-  "checkDataOutlivesPods allows deleting an earlier Flotilla version's pods if they belong to a job, or have exited and have no anonymous volume",
-  async (t) => {
-    const mounts = [
-      { type: 'volume', source: 'data', target: '/a' },
-      { type: 'tmpfs', target: '/b' },
-    ] as const;
-    const anonymous = [...mounts, { type: 'volume', target: '/c' }] as const;
-    const check = (state: ServiceState) => () => checkDataOutlivesPods('db', state);
-    t.doesNotThrow(check(stateOf({ ...file, mode: 'replicated-job' })));
-    t.doesNotThrow(check(stateOf({ task: { ...file.task, mounts } }, {}, ['Failed'])));
-    t.throws(check(stateOf({ task: { ...file.task, mounts: anonymous } }, {}, ['Failed'])), {
-      code: 'COMPOSE_DATA_AT_RISK',
-    });
-    t.throws(check(stateOf(file, {}, ['Failed', 'Running'])), {
-      message: /^service db was started by an earlier version .* Named volumes and bind mounts are safe/,
-    });
-  },
-);
-
-await t.test(
-  'when compose up only adds mount flags to a tmpfs created by an earlier Flotilla version, the container keeps its writable layer and its node',
-  async (t) => {
-    const tmpfs = { type: 'tmpfs', target: '/tmp' } as const;
-    const mounts = [{ ...tmpfs, flags: ['noexec'] }] as const;
-    const { task } = specAfterUp(
-      { task: { ...file.task, mounts } },
-      stateOf({ task: { ...stored.task, mounts: [tmpfs] } }),
-      plain,
-    );
-    t.strictSame([task.mounts, task.retention], [mounts, { ...retention, nodes: ['n1'] }]);
   },
 );

@@ -96,7 +96,7 @@ const taskCases: Readonly<Record<string, readonly TaskCase[]>> = {
       'deploy: {restart_policy: {condition: on-failure, max_attempts: 2}}',
       { restart: { condition: 'on-failure', maxAttempts: 2 } },
     ],
-    ['deploy: {restart_policy: {max_attempts: 2}}', { restart: { maxRestarts: 2 } }],
+    ['deploy: {restart_policy: {max_attempts: 2}}', { restart: { maxAttempts: 2 } }],
     ['deploy: {mode: replicated-job, restart_policy: {max_attempts: 2}}', { restart: { maxAttempts: 2 } }],
     ['deploy: {restart_policy: {condition: any, max_attempts: 0}}', { restart: { condition: 'any' } }],
     ['restart: always, deploy: {restart_policy: {condition: none}}', {}],
