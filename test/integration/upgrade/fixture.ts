@@ -1,7 +1,6 @@
 /**
  * Reads the upgrade fixtures in test/support/fixtures: store data directories, with a JSON file that describes the contents of
- * each one that a member can open. There is one fixture for each on-disk format, and one for each release whose data
- * users may have. Create one with
+ * each one that a member can open. There is one fixture for each release. Create one with
  * `node dist-test/integration/upgrade/make-fixture.js NAME`.
  */
 import { readdirSync } from 'node:fs';
@@ -17,7 +16,7 @@ export const formatVersion = 2;
 const fixtures = fileURLToPath(new URL('../../../test/support/fixtures/', import.meta.url));
 const archiveName = /^data-directory-(.+)\.tar\.gz$/;
 
-/** The names of all existing fixtures, such as `format-1` or `0.1.0`. */
+/** The names of all existing fixtures, such as `0.1.0`. */
 export const fixtureNames: readonly string[] = readdirSync(fixtures)
   .map((file) => archiveName.exec(file)?.[1])
   .filter((name) => name !== undefined);

@@ -10,8 +10,7 @@ import { fromId } from '@flotilla/wire';
 import { type Client, readStoreContents, fixturePath, withMember } from './fixture.ts';
 
 const [, , name] = process.argv;
-if (name === undefined)
-  throw new Error('usage: make-fixture.js NAME, where NAME is a format or a release, such as format-3 or 0.2.0');
+if (name === undefined) throw new Error('usage: make-fixture.js NAME, where NAME is a release, such as 0.2.0');
 const archive = fixturePath(name, 'tar.gz');
 if (existsSync(archive))
   throw new Error(

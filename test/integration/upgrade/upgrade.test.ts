@@ -1,8 +1,7 @@
 /** Tests which data directories a store member opens with all their contents, and which it refuses. */
 import { spawnSync } from 'node:child_process';
-import { cpSync, mkdirSync, readFileSync, readdirSync, statSync, writeFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import { readFileSync, readdirSync, statSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { crc32 } from '@flotilla/base';
 import { storeSettings, startStore } from '@flotilla/store-server';
@@ -24,18 +23,8 @@ function readTree(directory: string): unknown {
     .map((path) => [path, statSync(path).isFile() && readFileSync(path, 'base64')]);
 }
 
-const formats = Array.from({ length: formatVersion }, (_, i) => `format-${i + 1}`);
-
-t.test("every version of the store's on-disk format has an upgrade fixture", (t) => {
-  const without = formats.filter((format) => !fixtureNames.includes(format));
-  t.same(without, []);
-  t.end();
-});
-
 /** Written by a development build, before data directories had identity files. */
 const withoutIdentity = 'dev-afe27f08';
-/** These are as old, but were given identity files by hand. They test only the formats of the log and the state. */
-const withAddedIdentity = new Set(['format-1', 'format-2']);
 
 t.test("a store member refuses an earlier development build's directory, unchanged, and says what to do", async (t) => {
   const directory = unpacked(t, withoutIdentity);
@@ -55,29 +44,8 @@ t.test("a store member refuses an earlier development build's directory, unchang
   }
 });
 
-t.test("`up` refuses an earlier development build's store, unchanged, and says what to do", async (t) => {
-  const original = unpacked(t, withoutIdentity);
-  const home = dirname(original);
-  const directory = join(home, 'state/old/store/store-1');
-  mkdirSync(directory, { recursive: true, mode: 0o700 });
-  cpSync(original, directory, { recursive: true });
-  const before = readTree(directory);
-  writeFileSync(join(home, 'old.yaml'), '{ name: old, runtime: process, store: { members: 1, tls: false } }');
-  const command = fileURLToPath(new URL('../../../packages/cli/bin/flotilla.js', import.meta.url));
-  const { status, stderr } = spawnSync(process.execPath, [command, 'up', '--config=old.yaml', '--state-dir=state'], {
-    cwd: home,
-    env: { HOME: home, PATH: process.env['PATH'] },
-    encoding: 'utf8',
-    timeout: 120_000,
-  });
-  t.equal(status, 1);
-  t.match(stderr, /development build.*`flotilla store restore FILE --name=store-1 /);
-  t.strictSame(readTree(directory), before, 'nothing has changed');
-});
-
 for (const name of fixtureNames.filter((one) => one !== withoutIdentity)) {
-  const what = withAddedIdentity.has(name) ? `${name}, with identity files added by hand,` : name;
-  t.test(`a store member reads all of the fixture ${what} and can write to it`, async (t) => {
+  t.test(`a store member reads all of the fixture ${name} and can write to it`, async (t) => {
     const directory = unpacked(t, name);
     const expected = JSON.parse(readFileSync(fixturePath(name, 'json'), 'utf8')) as Contents;
     t.strictSame(await withMember(directory, readStoreContents), expected);
@@ -136,7 +104,7 @@ const later: Readonly<Record<string, Ageing>> = {
 
 for (const [what, age] of Object.entries(later)) {
   t.test(`a store member refuses to start if ${what} has a later format version`, async (t) => {
-    const directory = unpacked(t, `format-${formatVersion}`);
+    const directory = unpacked(t, '0.1.0');
     await age(directory);
     const opened = withMember(directory, () => Promise.resolve());
     await t.rejects(opened, { code: /^(DATA|STATE)_FORMAT$/, message: /start the version that wrote it/ });

@@ -28,8 +28,6 @@ export interface LoadedState {
   readonly machine: StateMachine;
   readonly ledger: RowLedger;
   readonly head: Head;
-  /** The format version in which the database was stored. */
-  readonly format: number;
 }
 
 interface LoadOptions {
@@ -51,7 +49,7 @@ export async function loadState(
   const formatValue = database.get(formatKey);
   const headValue = database.get(headKey);
   if (!formatValue || !headValue) throw stateDamaged('the database is empty or its head row is missing');
-  const format = checkFormat(openRow(formatKey, formatValue).content, identity);
+  checkFormat(openRow(formatKey, formatValue).content, identity);
   const head = decodeHead(openRow(headKey, headValue).content);
 
   const machine = new StateMachine({ archive: archiveOf(database), valueCacheBytes });
@@ -92,7 +90,7 @@ export async function loadState(
   machine.membership.restore({ members, config });
   if (initialMembership) machine.membership.seed(initialMembership);
   machine.restore({ revision, compactRevision, appliedIndex: index, appliedTerm: term });
-  return { machine, ledger, head, format };
+  return { machine, ledger, head };
 }
 
 /** Returns a PageArchive that reads history pages from the database and verifies their checksums. */

@@ -18,7 +18,6 @@ import {
   encodeFormat,
   encodeHead,
   formatKey,
-  formatVersion,
   headKey,
   openRow,
   rejectedAt,
@@ -266,8 +265,7 @@ async function stateOf(
   try {
     onLocked?.();
     const meter = createSizeMeter(dependencies, () => database.number);
-    const [{ machine, ledger, head, format }] = await Promise.all([loadState(database, dependencies), meter.measure()]);
-    if (format < formatVersion) await database.batch([formatRow(dependencies.identity)], { sync: true });
+    const [{ machine, ledger, head }] = await Promise.all([loadState(database, dependencies), meter.measure()]);
     const onWritten = (durationMs: number): void => {
       dependencies.onWrite(durationMs);
       meter.measureIfOld();

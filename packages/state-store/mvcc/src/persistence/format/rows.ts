@@ -28,12 +28,7 @@ import { type Lease, wholeLease } from '../../mvcc/lease-table.ts';
 import type { Revision } from '../../mvcc/superseded.ts';
 import type { RowMemory } from './row-memory.ts';
 
-/**
- * The current format version of the state database. Format 2 differs from format 1 only in that it may store large
- * values in separate files. A format 1 database is marked as format 2 once it has been loaded successfully, before the
- * first value file is written.
- */
-export const formatVersion = 2;
+const formatVersion = 2;
 const checksumBytes = 4;
 
 export const formatKey = Buffer.from('F');
@@ -233,19 +228,19 @@ export function encodeFormat({ clusterId, memberId }: Identity): Uint8Array {
 }
 
 /**
- * Checks the format row and returns the format version.
+ * Checks the format row.
  * @throws OperatingError `STATE_FORMAT` if the version is unsupported, or `STATE_FOREIGN` if the state belongs to
  *   another cluster or member
  */
-export function checkFormat(content: Uint8Array, expected: Identity): number {
+export function checkFormat(content: Uint8Array, expected: Identity): void {
   const [version = 0] = content;
-  if (version < 1 || version > formatVersion) {
-    const reason = `the applied state has format ${version}, this version supports 1 to ${formatVersion}`;
+  if (version !== formatVersion) {
+    const reason = `the applied state has format ${version}, this version supports ${formatVersion}`;
     throw new OperatingError('STATE_FORMAT', `${reason}: start the version that wrote it`);
   }
   const view = new DataView(content.buffer, content.byteOffset, content.byteLength);
   const found = { clusterId: view.getBigUint64(1), memberId: view.getBigUint64(9) };
-  if (found.clusterId === expected.clusterId && found.memberId === expected.memberId) return version;
+  if (found.clusterId === expected.clusterId && found.memberId === expected.memberId) return;
   const name = ({ clusterId, memberId }: Identity): string =>
     `member ${memberId.toString(16)} of ${clusterId.toString(16)}`;
   throw new OperatingError(
