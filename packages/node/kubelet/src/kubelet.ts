@@ -326,10 +326,10 @@ function directoriesOf(options: KubeletOptions) {
 }
 
 async function openLogs(options: KubeletOptions): Promise<PodLogs> {
-  const { dataDirectory, runtime, logger } = options;
+  const { runtime, logger } = options;
   const { log: directory } = directoriesOf(options).nodeDirectories;
   const pathInPods = runtime.plainProcesses ? directory : usualDirectories.log;
-  const logs = openPodLogs({ directory, pathInPods, formerDirectory: join(dataDirectory, 'logs'), logger });
+  const logs = openPodLogs({ directory, pathInPods, logger });
   await logs.linkAll(runtime.containers);
   return logs;
 }

@@ -252,7 +252,7 @@ function describeImage(store: ImageStore, records: readonly ImageRecord[], held:
     ...(isNumber && { uid: { value: Number(user) } }),
     username: isNumber ? '' : user,
     pinned: held.has(stored.id),
-    isLocal: records.some((record) => isLocalTag(record, records)),
+    isLocal: records.some(isLocalTag),
     ...(stored.config.healthcheck && { healthcheck: stored.config.healthcheck }),
     ...(stored.config.volumes.length > 0 && { volumes: stored.config.volumes }),
   };

@@ -110,7 +110,7 @@ interface FollowerOptions extends MachineAddresses {
 const checkEveryMs = 1_000;
 /**
  * Maximum wait for the address settings. Without a limit, no Service would be served on a node that is not permitted to
- * read the settings, for example because the control plane has not been upgraded yet.
+ * read the settings.
  */
 const syncTimeoutMs = 10_000;
 

@@ -11,7 +11,7 @@ import { everyNode, volumeDirectoryName, volumeNodeLabel } from './local-provisi
 
 /**
  * A JSON object that maps each node name to the directory created on that node. A pod mounts only a recorded directory,
- * and a recorded directory is never created again. Volumes from earlier Flotilla versions lack the annotation.
+ * and a recorded directory is never created again. Without the annotation, the directory counts as created.
  */
 export const directoriesAnnotation = 'flotilla.dev/volume-directories' satisfies Annotation<{
   on: 'PersistentVolume';

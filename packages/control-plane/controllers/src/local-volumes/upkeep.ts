@@ -22,7 +22,6 @@ import {
   pods,
   readHold,
   recordedDirectories,
-  removedVolumesAnnotation,
   sharedVolumeLabel,
   volumeDirectoryName,
   withAnnotations,
@@ -138,23 +137,13 @@ function newRecord({ caches }: ControllerContext, volume: PersistentVolume): Rea
     volumeDirectoryName(volume),
     recordedDirectories(volume),
   ];
-  const entries = (list: readonly Node[]) => list.map(({ metadata }) => [metadata.name, directory] as const);
-  if (!recorded) {
-    if (home !== everyNode) return undefined;
-    // A per-node volume that does not record which nodes have its directory comes from an earlier Flotilla version,
-    // which created the directory on every node. All current nodes that store volumes are therefore recorded, and only
-    // nodes that join later start with an empty directory.
-    const keepers = caches
-      .of(nodes)
-      .list()
-      .filter(({ metadata }) => metadata.annotations?.[removedVolumesAnnotation] !== undefined);
-    return new Map(entries(keepers));
-  }
+  if (!recorded) return undefined;
   const creators = caches
     .of(nodes)
     .find(byCreatedDirectory, directory)
     .filter(({ metadata: { name } }) => (home === everyNode || home === name) && !recorded.has(name));
-  return creators.length === 0 ? undefined : new Map([...recorded, ...entries(creators)]);
+  const added = creators.map(({ metadata }) => [metadata.name, directory] as const);
+  return added.length === 0 ? undefined : new Map([...recorded, ...added]);
 }
 
 /**

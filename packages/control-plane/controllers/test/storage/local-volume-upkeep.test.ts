@@ -6,7 +6,6 @@ import {
   type PersistentVolume,
   createdVolumesAnnotation,
   directoriesAnnotation,
-  everyNode,
   holdAnnotation,
   holdTimeoutMs,
   localProvisioner,
@@ -66,14 +65,6 @@ void t.test(
     t.equal(await annotation(directoriesAnnotation), '{}');
     await reportCreated('n1');
     t.equal(await annotation(directoriesAnnotation), '{"n1":"pv_data"}');
-  },
-);
-
-void t.test(
-  'a local volume from an earlier Flotilla release that spans all nodes gets an annotation that lists its directory on each current node',
-  async (t) => {
-    const { annotation } = await environment(t, everyNode, {});
-    t.same(JSON.parse((await annotation(directoriesAnnotation)) ?? ''), { n1: 'pv_data', n2: 'pv_data' });
   },
 );
 

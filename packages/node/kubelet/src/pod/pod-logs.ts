@@ -8,18 +8,8 @@
  * Another kubelet may have left logs in the same place, so this kubelet treats a pod's logs as its own only if the pod
  * has a directory in its data directory.
  */
-import {
-  existsSync,
-  lstatSync,
-  mkdirSync,
-  readdirSync,
-  readlinkSync,
-  realpathSync,
-  renameSync,
-  rmSync,
-  symlinkSync,
-} from 'node:fs';
-import { dirname, join, relative } from 'node:path';
+import { existsSync, lstatSync, mkdirSync, readdirSync, readlinkSync, rmSync, symlinkSync } from 'node:fs';
+import { join } from 'node:path';
 import { type Logger, errorCodeOf, errorMessageOf, removeOwnTree } from '@flotilla/base';
 import { type RuntimeService, removeLog } from '@flotilla/cri';
 import { type PodIdentity, podLogDirectory, podsDirectoryIn } from './pod-identity.ts';
@@ -49,30 +39,22 @@ export interface PodLogsOptions {
   readonly directory: string;
   /** The path at which pods, such as log collectors, see `directory`. The symlinks point to files below this path. */
   readonly pathInPods: string;
-  /** The directory in which earlier releases kept the pods' logs. */
-  readonly formerDirectory: string;
   readonly logger: Logger;
 }
 
 /** The maximum length of a symlink's name without `.log`. A file name can have at most 255 bytes. */
 const maxStemLength = 251;
-/**
- * Log collectors expect a container ID of this length in a symlink's name. Shorter IDs from earlier releases are padded
- * with zeros.
- */
-const idLength = 64;
 
-export function openPodLogs({ directory, pathInPods, formerDirectory, logger }: PodLogsOptions): PodLogs {
+export function openPodLogs({ directory, pathInPods, logger }: PodLogsOptions): PodLogs {
   const [pods, links] = [join(directory, 'pods'), join(directory, 'containers')];
   mkdirSync(links, { recursive: true, mode: 0o755 });
   mkdirSync(pods, { recursive: true, mode: 0o750 });
-  adoptFormerLogs(formerDirectory, pods);
   removeDanglingLinks(directory);
 
   const fileOf = (root: string, pod: PodIdentity, { name, attempt }: LoggedContainer): string =>
     join(podLogDirectory(root, { metadata: pod }), name, `${attempt}.log`);
   const linkOf = (pod: PodIdentity, { name, id }: LoggedContainer): string => {
-    const stem = `${pod.name}_${pod.namespace}_${name}-${id.padStart(idLength, '0')}`;
+    const stem = `${pod.name}_${pod.namespace}_${name}-${id}`;
     return join(links, `${stem.slice(0, maxStemLength)}.log`);
   };
   const link: PodLogs['link'] = (pod, container) => {
@@ -100,12 +82,11 @@ export function openPodLogs({ directory, pathInPods, formerDirectory, logger }: 
       removeLog(fileOf(pods, pod, container));
     },
     async removePod(pod) {
-      for (const root of [pods, formerDirectory]) await removeOwnTree(podLogDirectory(root, { metadata: pod }));
+      await removeOwnTree(podLogDirectory(pods, { metadata: pod }));
       removeDanglingLinks(directory, `${pod.name}_`.slice(0, maxStemLength));
     },
     async removeOrphans(isOrphan) {
       await removePodLogs(directory, isOrphan);
-      await removePodDirectories(formerDirectory, isOrphan);
     },
   };
 }
@@ -133,21 +114,13 @@ async function removePodLogs(
   isChosen: (uid: string) => boolean,
   remove = removeOwnTree,
 ): Promise<void> {
-  if ((await removePodDirectories(join(directory, 'pods'), isChosen, remove)) > 0) removeDanglingLinks(directory);
-}
-
-/** Removes the log directories of the pods whose UID `isChosen` accepts. Returns the number of removed directories. */
-async function removePodDirectories(
-  root: string,
-  isChosen: (uid: string) => boolean,
-  remove = removeOwnTree,
-): Promise<number> {
+  const root = join(directory, 'pods');
   const chosen = namesIn(root).filter((name) => {
     const [, , uid] = name.split('_');
     return uid !== undefined && isChosen(uid);
   });
   for (const name of chosen) await remove(join(root, name));
-  return chosen.length;
+  if (chosen.length > 0) removeDanglingLinks(directory);
 }
 
 /**
@@ -161,32 +134,6 @@ function removeDanglingLinks(directory: string, prefix = ''): void {
     if (lstatSync(link, { throwIfNoEntry: false })?.isSymbolicLink() !== true) continue;
     const [, pod] = /\/pods\/([^/]+)\/[^/]+\/\d+\.log$/.exec(readlinkSync(link)) ?? [];
     if (pod !== undefined && !existsSync(join(directory, 'pods', pod))) rmSync(link, { force: true });
-  }
-}
-
-/**
- * Migrates the log directories that an earlier release has created. The runtime keeps writing to the old path of a
- * running pod, so both paths must lead to the same directory. The directory is moved, and the old path becomes a
- * symlink. If the paths are on different filesystems, the directory stays and the new path becomes the symlink.
- */
-function adoptFormerLogs(formerDirectory: string, pods: string): void {
-  for (const name of namesIn(formerDirectory)) {
-    const [former, current] = [join(realpathSync(formerDirectory), name), join(realpathSync(pods), name)];
-    if (!lstatSync(former).isDirectory() || lstatSync(current, { throwIfNoEntry: false })) continue;
-    const [target, link] = tryMove(former, current) ? [current, former] : [former, current];
-    // The link is relative, because the state directory of a local cluster can be moved.
-    symlinkSync(relative(dirname(link), target), link);
-  }
-}
-
-/** Renames a file or directory. Returns false if that is impossible because the paths are on different mounts. */
-function tryMove(from: string, to: string): boolean {
-  try {
-    renameSync(from, to);
-    return true;
-  } catch (error) {
-    if (errorCodeOf(error) === 'EXDEV') return false;
-    throw error;
   }
 }
 

@@ -116,7 +116,7 @@ export function createdFromAnnotation(
 }
 
 /**
- * Parses the annotation that records what a container was created from. Returns undefined if an older kubelet has
+ * Parses the annotation that records what a container was created from. Returns undefined if another kubelet has
  * created the container without it.
  */
 function createdFrom(annotations: Readonly<Record<string, string>>): CreatedFrom | undefined {

@@ -46,9 +46,7 @@ export async function measurePodDisk(
   running: readonly ContainerUsage[],
 ): Promise<PodDisk> {
   const { uid } = podIdentityOf(pod);
-  const logsPath = podLogDirectory(logsDirectory, pod);
-  // Resolve the path, which is a symlink if the pod's logs are still in the directory that an earlier release used.
-  const logs = existsSync(logsPath) ? realpathSync(logsPath) : logsPath;
+  const logs = podLogDirectory(logsDirectory, pod);
   const containers = new Map<string, DirectoryUsage>();
   const unlinked = new Map<string, UnlinkedFile>();
   // Exclude CSI and NFS mounts. Memory-backed volumes need no exclusion, because the pod's directory contains only

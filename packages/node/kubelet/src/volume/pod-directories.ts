@@ -53,8 +53,8 @@ export function openPodDirectories({ onDisk, isPassable }: PodDirectoriesOptions
       if (!memory) return undefined;
       const link = volumeOnDisk(uid, name);
       const found = lstatSync(link, { throwIfNoEntry: false });
-      // If the path is a directory instead of a symlink, an older kubelet has created the volume there. Keep using it,
-      // because running containers have it mounted.
+      // If the path is a directory instead of a symlink, the volume was created while there was no /dev/shm. Keep
+      // using it, because running containers have it mounted.
       if (found?.isDirectory() === true) return link;
       const path = join(memory.path(), uid, name);
       if (found && readlinkSync(link) === path) return path;

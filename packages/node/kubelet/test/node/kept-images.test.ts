@@ -110,20 +110,3 @@ void t.test(
     t.same(node.tags(), []);
   },
 );
-
-void t.test(
-  "image GC uses an image's digest reference to tell that the image was pulled, if an earlier release did not record the image's origin",
-  { skip },
-  async (t) => {
-    const node = openStore(t);
-    const [loaded, pulled, pushed] = ['example.com/loaded:1', 'example.com/pulled:1', 'localhost:5001/pushed:1'];
-    for (const name of [loaded, pulled, pushed]) await node.load(name);
-    for (const record of node.library.store.list()) {
-      const digestNames = record.name === loaded ? [] : [record.name.replace(/:1$/, `@${record.manifest}`)];
-      for (const name of [record.name, ...digestNames])
-        await node.library.store.name({ ...record, name, isPulled: undefined });
-    }
-    await node.collect();
-    t.same(node.tags().sort(), [loaded, pushed]);
-  },
-);

@@ -2,55 +2,34 @@
  * Tests the kubelet's pod log directories and their symlinks, and how hostPath volumes are redirected to the node's own
  * directories.
  */
-import { appendFileSync, existsSync, mkdtempSync, readFileSync, readdirSync, rmSync, symlinkSync } from 'node:fs';
+import { existsSync, readFileSync, readdirSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
-import t, { type Test } from 'tap';
+import t from 'tap';
 import { silentLogger } from '@flotilla/base';
 import type { RuntimeService } from '@flotilla/cri';
-import { directoryWith, onLinux } from '@flotilla/runtime/test/support/fixtures';
+import { directoryWith } from '@flotilla/runtime/test/support/fixtures';
 import { openPodLogs } from '../../dist/pod/pod-logs.js';
 import { locateHostPath, usualDirectories } from '../../dist/volume/node-directories.js';
 
 const pod = { namespace: 'shop', name: 'web', uid: 'u1' };
-const open = (directory: string, formerDirectory = join(directory, 'former')) =>
-  openPodLogs({ directory, pathInPods: directory, formerDirectory, logger: silentLogger });
+const open = (directory: string) => openPodLogs({ directory, pathInPods: directory, logger: silentLogger });
 
-async function checkUpgrade(t: Test, directory: string): Promise<void> {
-  const former = directoryWith(t, { 'shop_web_u1/main/0.log': 'before\n' });
+t.test('a restarted kubelet links the logs of existing containers, and removes them with their pod', async (t) => {
+  const directory = directoryWith(t, { 'pods/shop_web_u1/main/0.log': 'text' });
   const runtime = {
     listPodSandbox: () => Promise.resolve({ items: [{ id: 'p1', metadata: pod }] }),
     listContainers: () =>
       Promise.resolve({ containers: [{ id: 'abc', pod_sandbox_id: 'p1', metadata: { name: 'main', attempt: 0 } }] }),
   } as unknown as RuntimeService;
-  open(directory, former);
-  const logs = open(directory, former);
+  const logs = open(directory);
   await logs.linkAll(runtime);
-  appendFileSync(join(former, 'shop_web_u1/main/0.log'), 'after\n');
-  t.equal(
-    readFileSync(join(directory, `containers/web_shop_main-${'0'.repeat(61)}abc.log`), 'utf8'),
-    'before\nafter\n',
-  );
+  t.equal(readFileSync(join(directory, 'containers/web_shop_main-abc.log'), 'utf8'), 'text');
   await logs.removePod(pod);
   t.strictSame(
-    [former, join(directory, 'pods'), join(directory, 'containers')].flatMap((one) => readdirSync(one)),
+    ['pods', 'containers'].flatMap((name) => readdirSync(join(directory, name))),
     [],
   );
-}
-
-t.test(
-  "after a kubelet upgrade, an existing container's log is reachable in both the old and the new log directory",
-  (t) => checkUpgrade(t, directoryWith(t)),
-);
-
-t.test(
-  "after a kubelet upgrade, an existing container's log is reachable in the new log directory even if the old directory is on another file system",
-  onLinux,
-  (t) => {
-    const directory = mkdtempSync('/dev/shm/flotilla-test-');
-    t.teardown(() => rmSync(directory, { recursive: true }));
-    return checkUpgrade(t, directory);
-  },
-);
+});
 
 t.test('a log symlink is removed with its container or pod, and the files of other programs are kept', async (t) => {
   const directory = directoryWith(t, {
@@ -61,7 +40,7 @@ t.test('a log symlink is removed with its container or pod, and the files of oth
   });
   symlinkSync('/missing', join(directory, 'containers/foreign.log'));
   const logs = open(directory);
-  const links = () => readdirSync(join(directory, 'containers')).map((name) => name.replace(/-0+/, '-'));
+  const links = () => readdirSync(join(directory, 'containers'));
   for (const attempt of [0, 1]) logs.link(pod, { id: `c${attempt}`, name: 'main', attempt });
   logs.link({ ...pod, name: 'db', uid: 'u2' }, { id: 'c2', name: 'main', attempt: 0 });
   logs.removeContainer(pod, { id: 'c0', name: 'main', attempt: 0 });
@@ -69,7 +48,7 @@ t.test('a log symlink is removed with its container or pod, and the files of oth
   t.strictSame(links(), ['foreign.log', 'own.log', 'web_shop_main-c1.log']);
   t.strictSame(readdirSync(join(directory, 'pods')), ['notes', 'shop_web_u1']);
   t.notOk(existsSync(join(directory, 'pods/shop_web_u1/main/0.log')));
-  logs.link({ ...pod, name: 'x'.repeat(200) }, { id: 'c3', name: 'main', attempt: 0 });
+  logs.link({ ...pod, name: 'x'.repeat(253) }, { id: 'c3', name: 'main', attempt: 0 });
   t.equal(readdirSync(join(directory, 'containers')).at(-1)?.length, 255, 'a long name is cut');
 });
 

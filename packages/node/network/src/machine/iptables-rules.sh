@@ -26,6 +26,3 @@ accept INPUT "-s $pods" "-m connmark --mark $admitted/$admitted"
 # Service's endpoint may not be a pod.
 accept FORWARD "-s $pods" "-d $pods -m conntrack --ctstate RELATED,ESTABLISHED,DNAT" '-m connmark --mark 0x4000/0x4000'
 accept OUTPUT "-d $pods" "-o $probe"
-
-# Deletes a rule of earlier releases, which let any machine with a route to the pods connect to them.
-case $rules in *"-A FORWARD -d $pods $ending"*) iptables -w -D FORWARD -d $pods $ending ;; esac

@@ -94,12 +94,10 @@ void t.test(
     t.notOk(await lacksAdmission(), 'and does not lack them');
 
     sh(`for chain in INPUT FORWARD OUTPUT; do iptables -P $chain DROP; done
-    iptables -A INPUT -s 192.0.2.1 -p udp --dport 53 -j ACCEPT
-    iptables -A FORWARD -d 10.244.0.0/16 -m comment --comment flotilla-pods -j ACCEPT`);
+    iptables -A INPUT -s 192.0.2.1 -p udp --dport 53 -j ACCEPT`);
     t.ok(await lacksAdmission(), 'with a firewall, status would name the missing rules');
     await network.checkIptables();
     t.notOk(await lacksAdmission(), 'until the kubelet has written them');
-    t.notMatch(sh('iptables -S FORWARD'), '-d 10.244.0.0/16 -m comment', "an earlier release's rule is removed");
     const receives = async (expected: readonly string[], title: string): Promise<void> => {
       const count = received.length + expected.length;
       await until(() => received.length >= count);

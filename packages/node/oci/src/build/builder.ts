@@ -130,7 +130,7 @@ function failure(message: string, cause?: unknown): OperatingError {
 
 /**
  * Paths that are always excluded from the build context, because they contain a cluster's private keys: the user's
- * state directory, and `.flotilla`, where older versions kept the keys inside the project.
+ * state directory, and `.flotilla`, where a development build may have left its state.
  */
 const clusterState = ['**/.flotilla', '**/.local/state/flotilla'];
 

@@ -78,7 +78,7 @@ export async function pullImage(options: PullOptions, request: PullRequest, use?
     // it. Such a tag could not be pulled again, because the local registry serves this same store.
     const known = store.list().filter(({ id }) => id === image.id);
     for (const name of [byDigest, request.name].map(formatImageName)) {
-      const isPulled = !known.some((one) => one.name === name && isLocalTag(one, known));
+      const isPulled = !known.some((one) => one.name === name && isLocalTag(one));
       await store.name({ ...record, name, isPulled });
     }
     return { ...record, name: formatImageName(request.name) };

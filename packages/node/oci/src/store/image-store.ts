@@ -39,7 +39,7 @@ export interface ImageRecord {
   readonly size: number;
   /** When the record was created, in milliseconds since the epoch. */
   readonly createdAtMs: number;
-  /** Whether the name was pulled from a registry. Absent in records written by earlier versions; see `isLocalTag`. */
+  /** Whether the name was pulled from a registry. Default: false. */
   readonly isPulled?: boolean | undefined;
 }
 
@@ -52,11 +52,8 @@ export interface LayerSummary {
    * created.
    */
   readonly canOverlay: boolean;
-  /**
-   * The count and total size of the files right after unpacking, used to detect damage. Absent in layers unpacked by
-   * earlier versions.
-   */
-  readonly fingerprint?: string;
+  /** The count and total size of the files right after unpacking, used to detect damage. */
+  readonly fingerprint: string;
 }
 
 export const layerSummary = 'summary.json';
@@ -253,18 +250,9 @@ function createCollector(directory: string, { list, read, readHolds }: Roots) {
 /**
  * Returns true if a name is a tag that a build, load, tag or push command created on this machine. A pull could not
  * restore such a tag.
- * @param records the records of all names of the same image
  */
-export function isLocalTag(record: ImageRecord, records: readonly ImageRecord[]): boolean {
-  const { name, isPulled, createdAtMs } = record;
-  if (name.includes('@')) return false;
-  if (isPulled !== undefined) return !isPulled;
-  // Records from older versions have no `isPulled`. A pulled tag can still be recognized, because the pull also wrote a
-  // record for `NAME@DIGEST` with the same creation time. A push to the local registry wrote such a record too, so
-  // localhost names still count as local.
-  const digestPrefix = `${name.slice(0, name.lastIndexOf(':'))}@`;
-  const hasDigestName = records.some((one) => one.name.startsWith(digestPrefix) && one.createdAtMs === createdAtMs);
-  return !hasDigestName || /^(localhost|127\.0\.0\.1):/.test(name);
+export function isLocalTag({ name, isPulled = false }: ImageRecord): boolean {
+  return !isPulled && !name.includes('@');
 }
 
 export function blobDigestsOf({ config, layers }: Manifest): readonly string[] {

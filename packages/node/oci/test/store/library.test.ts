@@ -229,22 +229,14 @@ t.test(
   },
 );
 
-t.test(
-  'isLocalTag treats a tag with no recorded origin as local, unless a digest reference to its remote repository was stored at the same time',
-  async (t) => {
-    const record = (name: string, createdAtMs = 1) => ({ name, createdAtMs, id: '', manifest: '', size: 0 });
-    const cases = [
-      ['r.io:5000/a:1', record('r.io:5000/a@sha256:0'), false],
-      ['r.io/a:1', record('r.io/a@sha256:0', 2), true],
-      ['r.io/a:1', record('r.io/ab@sha256:0'), true],
-      ['localhost:5000/a:1', record('localhost:5000/a@sha256:0'), true],
-      ['127.0.0.1:5000/a:1', record('127.0.0.1:5000/a@sha256:0'), true],
-      ['not-localhost:5000/a:1', record('not-localhost:5000/a@sha256:0'), false],
-    ] as const;
-    for (const [name, other, expected] of cases)
-      t.equal(isLocalTag(record(name), [record(name), other]), expected, name);
-  },
-);
+t.test('isLocalTag is true for every tag that is not recorded as pulled', async (t) => {
+  const isLocal = (name: string, isPulled?: boolean) =>
+    isLocalTag({ name, isPulled, createdAtMs: 1, id: '', manifest: '', size: 0 });
+  t.strictSame(
+    [isLocal('a:1'), isLocal('a:1', false), isLocal('a:1', true), isLocal('a@sha256:0', false)],
+    [true, true, false, false],
+  );
+});
 
 t.test(
   "images are stored in the user's data directory, or in the runtime's directory if the former cannot be created",

@@ -101,7 +101,7 @@ function avoidingPorts(ports: Reservations, listServices: () => readonly Service
 
 /**
  * Rejects loopback addresses that a write adds to `externalIPs`, as Kubernetes does. Existing ones are tolerated, so
- * that a Service stored by an earlier version of Flotilla can still be updated.
+ * that a Service stored while the cluster used the process runtime can still be updated.
  * @throws ApiError Invalid if a new external IP is a loopback address.
  */
 function rejectLoopbackExternalIps({ metadata, spec }: Service, old: Service | undefined): void {
