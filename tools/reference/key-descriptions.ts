@@ -32,10 +32,7 @@ export const clusterConfigDescriptions: KeyDescriptions = {
   restart: "Whether a component's process is restarted when it exits.",
   ports:
     'With `fixed`, the config must give every port. With `auto`, a port that is omitted or 0 is allocated at the first start and then reused.',
-  'apiLoadBalancer.port': [
-    'The port of the API address in the kubeconfig. The former name of `apiLoadBalancer`, `frontDoor`, is still accepted.',
-    allocatedPort,
-  ],
+  'apiLoadBalancer.port': ['The port of the API address in the kubeconfig.', allocatedPort],
   'store.tls':
     "Whether the store's peers and clients use mutual TLS. **With `false`, every user of the machine can read and change all of the cluster's data.**",
   'store.members': 'The members of the store. Their number must be odd.',

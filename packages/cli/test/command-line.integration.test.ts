@@ -16,6 +16,7 @@ const command = fileURLToPath(new URL('../bin/flotilla.js', import.meta.url));
 const clusterFunction = `cluster() {
   base=$XDG_STATE_HOME/flotilla/projects/0123456789abcdef
   mkdir -p "$base/$1"/{pki/store,logs}
+  echo 1 >"$base/$1/format"
   echo "{\\"path\\": \\"$(pwd -P)\\"}" >"$base/project.json"
 }`;
 

@@ -4,7 +4,6 @@
  */
 import { readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { until } from '@flotilla/base/test/support/until';
 import type { Test } from 'tap';
 import { busyboxEntries, packTar } from '@flotilla/oci/test/support/image-bench';
 import { reservePort } from '@flotilla/wire/test/support/reserve-ports';

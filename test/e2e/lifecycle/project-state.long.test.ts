@@ -37,7 +37,6 @@ await t.test(
   'a local cluster stays associated with its project, and keeps its state and keys outside the project directory',
   { skip },
   async (t) => {
-    // Put the user's state directory on a different file system than the project, so that moving the state needs a copy.
     const [home, disk] = [mkdtempSync(join(tmpdir(), 'flotilla-project-')), mkdtempSync('/dev/shm/state-home-')];
     const user = unprivilegedUser(flotillaCommand);
     for (const directory of [home, disk]) give(directory, user);
@@ -51,7 +50,7 @@ await t.test(
     };
     /**
      * Runs a SQL query with kubectl. It uses the user's own kubeconfig, into which the cluster's context was merged.
-     * That context must stay valid when the cluster's state moves.
+     * That context must stay valid when the project moves.
      */
     const sql = async (query: string): Promise<string> => {
       await until('PostgreSQL answers', () => sh('', 'kubectl exec db-0 -- pg_isready').then(Boolean, () => false), {
@@ -60,51 +59,20 @@ await t.test(
       return sh('', `kubectl exec db-0 -- psql -Atqc '${query}'`);
     };
     t.teardown(async () => {
-      for (const base of ['$XDG_STATE_HOME/flotilla/projects/*', 'alias'])
-        await sh('', `for base in ${base}; do flotilla destroy --yes --state-dir $base || true; done`);
+      await sh(
+        '',
+        `for base in $XDG_STATE_HOME/flotilla/projects/*; do flotilla destroy --yes --state-dir $base || true; done`,
+      );
       for (const directory of [home, disk]) rmSync(directory, { recursive: true, force: true });
     });
 
     await writePostgresArchive(home);
     writeFileSync(join(home, 'db.json'), JSON.stringify(postgresStatefulSet('db')));
     writeFileSync(join(home, 'compose.yaml'), thief);
-    // With this symlink as `--state-dir`, the cluster's state is created inside the project, where older versions kept
-    // it.
-    await sh(
-      '',
-      'mkdir -p shop/.flotilla; ln -s shop/.flotilla alias; cp compose.yaml shop; flotilla image load postgres.tar',
-    );
-    await sh('shop', 'git init --quiet; flotilla up --state-dir ../alias --detach --apply ../db.json');
-    const context = /Context (\S+)/.exec(await sh('shop', 'flotilla kubeconfig --merge'))?.[1];
+    await sh('', 'mkdir shop; cp compose.yaml shop; flotilla image load postgres.tar');
+    await sh('shop', 'git init --quiet; flotilla up --detach --apply ../db.json');
+    await sh('shop', 'flotilla kubeconfig --merge');
     await sql('create table orders as select 42');
-
-    await t.test(
-      'flotilla up moves the cluster state that an older version kept in the project directory out of the project, and preserves file owners',
-      async (t) => {
-        await t.rejects(
-          sh('shop', 'flotilla up --detach'),
-          /can't be moved out of the project: it is running[^]*up already/,
-        );
-        t.equal(await sh('shop', 'flotilla down'), 'cluster single is down');
-        const asRoot = 'unshare --map-root-user --map-auto';
-        await sh(
-          'shop/.flotilla/single/volumes',
-          `${asRoot} sh -ec 'mkdir closed; echo text >closed/file; chown -R 70:71 closed; chmod 0 closed'`,
-        );
-        t.match(
-          await sh('shop', 'flotilla up --detach'),
-          /Copying cluster single[^]*Comparing[^]*has moved out of the project/,
-        );
-        t.equal(await sql('select * from orders'), '42');
-        t.equal(await sh('', 'kubectl config current-context'), context);
-        const state = await sh('shop', 'dirname $(flotilla kubeconfig --path)');
-        t.match(state, `${disk}/flotilla/`);
-        t.equal(
-          await sh('', `cd ${state}/volumes; ${asRoot} sh -ec 'stat -c "%a %u:%g" closed; cat closed/file'`),
-          '0 70:71\ntext',
-        );
-      },
-    );
 
     await t.test(
       'a cluster leaves only a pointer file in its project, which does not disturb git or the test runner',
@@ -133,7 +101,7 @@ await t.test(
         t.match(await sh('shop/src', 'flotilla get pods'), 'db-0');
         await t.rejects(
           sh('shop', 'flotilla up --name forged --detach'),
-          /no record that you started it here[^]*--adopt[^]*--new/,
+          /no record that you started it here[^]*--new/,
         );
         await sh('shop', 'rm -r .flotilla/forged');
       },

@@ -56,7 +56,7 @@ void t.test(
     await eventually('its pods answer', async () => (await sh('curl -sm 2 $(flotilla url web)')).includes('hello'));
 
     await t.test(
-      "a cluster's systemd unit is updated when its project or state directory moves, and is removed when the cluster is destroyed",
+      "a cluster's systemd unit is updated when its project moves, and is removed when the cluster is destroyed",
       fullSizeOnly,
       async (t) => {
         await sh('flotilla down; mv "$PWD" ../moved-project');
@@ -65,16 +65,6 @@ void t.test(
         t.match(await sh('flotilla down --service'), /its service is removed/);
         await sh('flotilla up --service; flotilla destroy --yes');
         t.equal(await units(), '');
-
-        // With this symlink as `--state-dir`, the cluster's state is created inside the project, where older versions kept
-        // it.
-        await sh('ln -s .flotilla alias; flotilla up --service --name old --state-dir alias; flotilla down');
-        await sh('flotilla up --detach; flotilla down');
-        t.match(
-          await sh('cat ~/.config/systemd/user/flotilla*'),
-          /^ConditionPathExists=\S+\/projects\/\w+\/old$/m,
-          'the service follows a migration',
-        );
       },
     );
   },

@@ -109,7 +109,10 @@ export async function testAssembly(t: Test, { hosts, servers, worker, api }: Mac
   );
 
   await t.test("flotilla init and leave reject a state directory that is a copy of a server's state", async (t) => {
-    await a.host.sh('mkdir -m 700 /var/lib/copy; cd "$1"; cp -a machine.json origin pki /var/lib/copy', stateDirectory);
+    await a.host.sh(
+      'mkdir -m 700 /var/lib/copy; cd "$1"; cp -a format machine.json origin pki /var/lib/copy',
+      stateDirectory,
+    );
     for (const command of ['init', 'leave']) {
       const output = await a.host.run(['flotilla', command, '--state-dir', '/var/lib/copy']);
       t.match(output, { code: 1, stderr: /is a copy of a machine's state/ });

@@ -78,7 +78,7 @@ void t.test(
     }
     t.equal(await tracesOn(host), '');
 
-    await host.sh('mkdir "$1"; echo \'{"format": 999}\' >"$1/machine.json"', stateDirectory);
+    await host.sh('mkdir "$1"; echo 999 >"$1/format"', stateDirectory);
     t.match(await refusal('init', '--foreground'), /was written by a newer Flotilla \(format 999/);
   },
 );

@@ -109,7 +109,6 @@ void t.test(
     const slow = await startSlowPod(api, host);
 
     await t.test('restarting Flotilla reinstalls a missing flotilla-shutdown unit, and stops no pod', async (t) => {
-      // Remove the shutdown unit, to imitate a machine that an older version of Flotilla set up.
       await sh(`rm ${unitFile}; systemctl daemon-reload; systemctl stop flotilla-shutdown; systemctl restart flotilla`);
       await eventually('it serves again', async () => (await sh('flotilla logs slow')) === '');
       t.equal(await sh(`systemd-analyze verify ${unitFile} 2>&1; systemctl is-active flotilla-shutdown`), 'active');

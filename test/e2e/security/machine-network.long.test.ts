@@ -31,10 +31,7 @@ echo 2 > ipv6/conf/default/accept_ra
 ip -6 route add 2001:db8:77::/64 dev eth0
 iptables -P FORWARD DROP; ip6tables -P FORWARD ACCEPT`;
 
-/**
- * A shell script that creates a pod's veth pair as an older release of the sandbox runtime did, without setting any
- * sysctl on it.
- */
+/** A shell script that creates a pod's veth pair without setting any sysctl on it. */
 const sandboxLink = `name=$1 link=$2 address=$3 node=$4 ipv6=$5 router=$6
 ip link add "$link" up type veth peer name eth0 netns "$name"
 ip route add "$address" dev "$link" src "$node"; ip address add "$router" dev "$link" nodad; ip route add "$ipv6" dev "$link"

@@ -100,9 +100,11 @@ export {
   serviceOffsets,
 } from './spec.ts';
 export { forgetApiServer, readApiServers, rememberApiServers, splitHostPort } from './state/api-servers.ts';
+export { checkStateFormat, developmentStore, isDevelopmentState } from './state/format.ts';
 export {
   type ClusterSettings,
   type MachineRecord,
+  type RecordAccess,
   isServer,
   readMachineRecord,
   writeMachineRecord,

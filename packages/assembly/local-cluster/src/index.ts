@@ -20,7 +20,7 @@ export { selectSubordinateFiles } from './project/subordinate-files.ts';
 export { type ClusterLock, describeHolder, findLockHolders, lockCluster } from './state/cluster-lock.ts';
 export { kubeconfigContextName } from './state/context-name.ts';
 export { type LastStart, readLastStart, writeLastStart } from './state/last-start.ts';
-export { type Project, hasState, hasUnfinishedMigration, projectOfCluster } from './state/project-records.ts';
+export { type Project, hasState, projectOfCluster } from './state/project-records.ts';
 export { type LocalCluster, withLocalCluster } from './supervisor/local-cluster.ts';
 export { AlreadyUpError } from './supervisor/prepare.ts';
 export type { Progress } from './supervisor/status-file.ts';

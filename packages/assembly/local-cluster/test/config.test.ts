@@ -9,8 +9,6 @@ import { OperatingError, systemRandomness } from '@flotilla/base';
 import { stateDirectoryAt } from '@flotilla/cluster';
 import t from 'tap';
 import { loadClusterConfig, parseClusterConfig } from '../dist/config/load.js';
-import { drawPorts } from '../dist/config/ports.js';
-import { createSocketLocks } from '../dist/config/socket-locks.js';
 import { claimRanges } from '../dist/config/ranges.js';
 
 const configs = fileURLToPath(new URL('../../../../cluster-configs/', import.meta.url));
@@ -133,18 +131,6 @@ void t.test('parseClusterConfig names every unknown or malformed field in its er
 });
 
 void t.test(
-  'configs and state directories that use frontDoor, the former name of apiLoadBalancer, still work',
-  async (t) => {
-    t.same(parseClusterConfig(`${small}frontDoor: { port: 7 }`, 'test.yaml').apiLoadBalancer, { port: 7 });
-    const drawn = join(t.testdir({ 'drawn.json': '{ "frontDoor.port": 8 }' }), 'drawn.json');
-    const options = { randomness: systemRandomness, portLocks: createSocketLocks() };
-    t.teardown(options.portLocks.releaseAll);
-    const config = await drawPorts(parseClusterConfig(small, 'test.yaml'), drawn, options);
-    t.same(config.apiLoadBalancer, { port: 8 });
-  },
-);
-
-void t.test(
   'parseClusterConfig checks constraints that span several fields, such as duplicate ports and overlapping ranges',
   (t) => {
     const meaning = (replace: string, by: string): readonly string[] => problemsOf(small.replace(replace, by));
@@ -182,17 +168,6 @@ void t.test('examples/web.yaml contains a Deployment and a Service', (t) => {
   t.match(source, /kind: Deployment[^]*kind: Service/);
   t.end();
 });
-
-void t.test(
-  'claimRanges keeps the legacy fixed IP address ranges for an existing cluster that has no recorded ranges',
-  async (t) => {
-    const state = stateDirectoryAt(t.testdir({ store: {} }));
-    const config = parseClusterConfig(small.replace(/^network.*/m, 'runtime: process'), 'cell.yaml');
-    const { ranges, release } = await claimRanges(config, state, systemRandomness);
-    release();
-    t.hasStrict(ranges, { loadBalancers: '127.32.0.0/16', processPods: '127.30.0.0/16', services: '10.96.0.0/12' });
-  },
-);
 
 const hasLoopbackRanges = { skip: process.platform !== 'linux' && 'needs Linux' };
 void t.test(

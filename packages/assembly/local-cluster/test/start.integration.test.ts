@@ -146,18 +146,6 @@ void t.test(
 );
 
 void t.test(
-  'a restarted cluster reuses a saved port that is in the NodePort range, but does not lock that port against other clusters',
-  onOwnMachine(),
-  async (t) => {
-    const { prepare, state } = setUp(t);
-    await prepare();
-    writeFileSync(state.drawn, '{ "apiLoadBalancer.port": 30000 }');
-    t.equal((await prepare()).apiLoadBalancer.port, 30_000);
-    t.ok(await setUp(t).portLocks.take('127.0.0.1', 30_000));
-  },
-);
-
-void t.test(
   'prepareStart refuses to start a cluster with an error that gives the reason and the remedy',
   onOwnMachine(),
   async (t) => {
@@ -214,9 +202,6 @@ void t.test(
       'a/': '',
       'b/': '',
       'c/kept-world.json': '',
-      'single/store/': '',
-      'cell/store/': '',
-      'old/store/': '',
     });
     const claim = async (name: string, text = '', keeps = false) => {
       const { ranges, notices, release } = await claimRanges(
@@ -234,10 +219,6 @@ void t.test(
         ...notices,
       ];
     };
-    t.strictSame(
-      [await claim('single'), await claim('cell'), await claim('old')].flat(),
-      ['.22 .20 .21', '.32 .30 .31', '.12 .10 .11'].map((own) => `${own} 10.244 10.96.0.0/12 10.243.0.0/24`),
-    );
     for (const name of ['b', 'c', 'a'])
       t.strictSame(await claim(name, '', name === 'a'), ['.144 .145 .146 10.244 10.96 10.243.0.0/24']);
     const taken = "is in another running cluster's /16";

@@ -79,10 +79,7 @@ async function checkNodes(t: Test, { state, admin: { api }, processes }: LocalCl
     await describeFailure(add('x', {}, { ...running, config: { nodes: { keepPods: true } } })),
     "INVALID_OPTIONS: the network of kept pods can't grow: start the cluster without `nodes.keepPods`",
   );
-  t.equal(
-    await describeFailure(add('x', {}, { cluster: 'c' } as never)),
-    'NOT_UP: cluster c is still starting, or runs an older version and needs a restart',
-  );
+  t.equal(await describeFailure(add('x', {}, { cluster: 'c' } as never)), 'NOT_UP: cluster c is still starting');
   t.equal(await add(undefined, { labels: { disk: 'ssd' } }), 'node-2');
   t.has(await api.resource(nodes).get({ name: 'node-2' }), { metadata: { labels: { disk: 'ssd' } } });
   t.equal(

@@ -207,9 +207,8 @@ void t.test(
       );
     }
     t.strictSame(readNodeChanges(state), { added: [], stopped: [], removed: [] });
-    writeFileSync(state.removedNodes, 'ab\ncd\n');
-    writeNodeChanges(state, readNodeChanges(state));
-    t.strictSame([readNodeChanges(state).removed, existsSync(state.removedNodes)], [['ab', 'cd'], false]);
+    writeNodeChanges(state, { added: [], stopped: [], removed: ['ab', 'cd'] });
+    t.strictSame(readNodeChanges(state).removed, ['ab', 'cd']);
     local.releaseProject(renamed);
     t.equal(readPointer(renamed.path).type, 'valid');
     rmSync(state.root, { recursive: true });

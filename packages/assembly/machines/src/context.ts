@@ -8,6 +8,7 @@ import {
   readMachineRecord,
   readRunning,
   shellQuote,
+  type RecordAccess,
 } from '@flotilla/cluster';
 
 export interface MachineContext extends CommandContext {
@@ -29,8 +30,8 @@ export function machinePids({ state }: Pick<MachineContext, 'state'>): readonly 
  * @throws OperatingError `NOT_A_MACHINE` if there is no record, `STATE_COPIED` if the state directory is a copy, and
  *   the errors of `readMachineRecord`
  */
-export function requireRecord(state: StateDirectory): MachineRecord {
-  const record = readMachineRecord(state);
+export function requireRecord(state: StateDirectory, access?: RecordAccess): MachineRecord {
+  const record = readMachineRecord(state, access);
   if (record) {
     refuseCopiedState(state);
     return record;

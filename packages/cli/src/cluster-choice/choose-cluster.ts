@@ -16,6 +16,7 @@ import {
   readRunning,
   shippedConfig,
   stateDirectoryAt,
+  checkStateFormat,
 } from '@flotilla/cluster';
 import { kubeconfigContextName, listedClusters, loadClusterConfig, projectOfCluster } from '@flotilla/local-cluster';
 import { ownCommand, pathWord, shellWord, stateFlag } from './hints.ts';
@@ -29,13 +30,27 @@ export interface ClusterChoice {
 }
 
 /**
- * Returns the running local cluster that the flags select, or the only running one if they select none.
+ * Like `chooseRunningToStop`, for every command that uses the cluster.
+ * @throws OperatingError also the errors of `checkStateFormat`
+ */
+export function chooseRunning(choice: ClusterChoice): RunningCluster {
+  return checkRunningFormat(chooseRunningToStop(choice));
+}
+
+function checkRunningFormat(running: RunningCluster): RunningCluster {
+  checkStateFormat(stateDirectoryAt(dirname(running.kubeconfig)));
+  return running;
+}
+
+/**
+ * Returns the running local cluster that the flags select, or the only running one if they select none. Its state
+ * may have any format.
  * @throws OperatingError `NOT_UP` if the cluster is not running
  * @throws OperatingError `AMBIGUOUS_CLUSTER` if several clusters are running and none is selected
  * @throws OperatingError `MACHINE_HIDDEN` if this machine is a server or worker whose state the command cannot see
  * @throws OperatingError `PROJECT_CONFLICT` if it is unclear which clusters belong to the project
  */
-export function chooseRunning(choice: ClusterChoice): RunningCluster {
+export function chooseRunningToStop(choice: ClusterChoice): RunningCluster {
   const name = namedCluster(choice);
   const up = `${ownCommand} up${name === undefined ? '' : flagToStart(name, choice)}${stateFlag(choice.stateDir)}`;
   if (name !== undefined) {
@@ -95,7 +110,7 @@ export function chooseLocalState(choice: ClusterChoice): StateDirectory {
     (one) => name === undefined || clusterName(one) === name,
   );
   if (first !== undefined && second === undefined) return first;
-  const { cluster, kubeconfig } = chooseRunning(choice);
+  const { cluster, kubeconfig } = chooseRunningToStop(choice);
   return findState(choice.stateDir, cluster) ?? stateDirectoryAt(dirname(kubeconfig));
 }
 
@@ -108,8 +123,7 @@ function flagToStart(name: string, { config, stateDir }: ClusterChoice): string 
   if (config === undefined && state && existsSync(state.lastStart)) return ` --name ${name}`;
   if ((config ?? resolveConfigFile(name)) === shippedConfig(name)) return ` --config ${name}`;
   if (config !== undefined) return ` --config ${pathWord(config)}`;
-  // The suggested command has a placeholder for the config file, because a cluster that an older version created has no
-  // record of its config.
+  // A cluster whose first start has failed has no record of its config.
   return state ? ' --config FILE' : ` --name ${name}`;
 }
 
@@ -222,7 +236,8 @@ export function findLocalSchedulerConfig(kubeconfig: string): string | undefined
 export function localClusterOfKubeconfig(choice: KubeconfigChoice): RunningCluster | undefined {
   const named = namedKubeconfig(choice);
   const state = named === undefined ? undefined : stateOfKubeconfig(named);
-  return state && !existsSync(state.machine) ? readRunning(state.running) : undefined;
+  const running = state && !existsSync(state.machine) ? readRunning(state.running) : undefined;
+  return running && checkRunningFormat(running);
 }
 
 /**

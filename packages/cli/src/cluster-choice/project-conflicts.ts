@@ -2,11 +2,12 @@
  * Builds the errors that a command reports when it is unclear which clusters belong to a project. Each error lists the
  * commands that resolve the conflict.
  */
+import { dirname } from 'node:path';
 import { OperatingError } from '@flotilla/base';
 import { type StateDirectory, projectsDirectory } from '@flotilla/cluster';
 import { type ProjectConflict, findProjectClusters, isConflict, pointerFile } from '@flotilla/local-cluster';
-import { ownCommand, pathWord, stateFlag } from './hints.ts';
-import { projectPath } from './project.ts';
+import { ownCommand, pathWord, shellWord, stateFlag } from './hints.ts';
+import { clusterName, projectPath } from './project.ts';
 
 /**
  * Checks whether a command found no cluster because it is unclear which clusters belong to the project directory.
@@ -44,10 +45,17 @@ export function conflictError(
 }
 
 export function unconfirmedError(states: readonly StateDirectory[], stateDir: string): OperatingError {
-  const problem =
-    `${states.map(({ root }) => pathWord(root)).join(', ')} looks like a cluster of an older Flotilla, but there is no record that ` +
-    'you started it here. If a container or a cloned repository has put it there, its author knows its keys.';
-  return offer(problem, { stateDir, adoption: 'trusts it, and moves it out of the project' });
+  return offer(states.map(describeUnconfirmed).join('\n'), { stateDir });
+}
+
+function describeUnconfirmed(state: StateDirectory): string {
+  // With the final `/.`, the flag names the directory itself, and not its project.
+  const flags = `--cluster ${shellWord(clusterName(state))} --state-dir ${pathWord(dirname(state.root))}/.`;
+  return (
+    `${pathWord(state.root)} looks like the state of a development build, which this version can't use. Nothing in it ` +
+    `was changed. The files of its volumes are in ${pathWord(state.volumes)}. There is no record that you started it ` +
+    `here, so \`down\` and \`destroy\` act on it only with \`${flags}\`.`
+  );
 }
 
 function offer(problem: string, { stateDir, adoption }: { readonly stateDir: string; readonly adoption?: string }) {

@@ -10,6 +10,7 @@ import {
   readRunning,
   shellExports,
   stateDirectoryAt,
+  checkStateFormat,
 } from '@flotilla/cluster';
 import { type ClusterChoice, chooseMachine, chooseRunning } from '../cluster-choice/choose-cluster.ts';
 
@@ -57,6 +58,7 @@ export function endpointsText(flags: EndpointsFlags): string {
 }
 
 function readRunningServer(state: StateDirectory): RunningCluster {
+  checkStateFormat(state);
   if (!existsSync(state.kubeconfig))
     throw new OperatingError('NOT_A_SERVER', "a worker has no administrator's certificates: run this on a server");
   const running = readRunning(state.running);

@@ -21,7 +21,7 @@ import {
   type ClusterChoice,
   chooseLocalState,
   chooseMachine,
-  chooseRunning,
+  chooseRunningToStop,
 } from '../cluster-choice/choose-cluster.ts';
 
 /**
@@ -41,9 +41,7 @@ export async function runDown(choice: ClusterChoice, podWait: PodWait): Promise<
       '`down` is for local clusters. `systemctl stop flotilla` stops Flotilla on this machine, and `flotilla leave` removes the machine from its cluster';
     throw new OperatingError('NOT_UP', text);
   }
-  const running = chooseRunning(choice);
-  if (running.config !== undefined && running.honorsGracePeriods !== true)
-    await (await import('@flotilla/local-cluster/older-cluster')).stopOlderCluster(running, podWait);
+  const running = chooseRunningToStop(choice);
   // Connect to the kubelets before signaling the supervisor, which stops the pods, so that this command misses none of
   // the pods' shutdown progress.
   const shutdown = await openPodShutdown(nodeDirectories(stateDirectoryAt(dirname(running.kubeconfig))), podWait);

@@ -6,7 +6,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { delimiter, dirname, join, resolve, sep } from 'node:path';
 import { OperatingError } from '@flotilla/base';
-import { projectMarker, shellQuote, stateDirectoryAt } from '@flotilla/cluster';
+import { projectMarker, shellQuote, stateDirectoryAt, checkStateFormat } from '@flotilla/cluster';
 import { kubeconfigContextName, mergeKubeconfig } from '@flotilla/local-cluster';
 import { pathWord } from '../cluster-choice/hints.ts';
 import { type ClusterChoice, chooseLocalState, machineKubeconfig } from '../cluster-choice/choose-cluster.ts';
@@ -35,6 +35,7 @@ export async function runKubeconfig(flags: KubeconfigFlags, { screen, env }: Pro
     );
   }
   const state = chooseLocalState(flags);
+  checkStateFormat(state);
   const listed = (env['KUBECONFIG'] ?? '').split(delimiter).flatMap((path) => (path === '' ? [] : resolve(path)));
   const file =
     merge === true ? (listed.find((path) => !isGenerated(path)) ?? join(homedir(), '.kube/config')) : resolve(merge);
@@ -49,10 +50,7 @@ export async function runKubeconfig(flags: KubeconfigFlags, { screen, env }: Pro
     say('kubectl reads that file after `unset KUBECONFIG`.');
 }
 
-/**
- * Returns true if the file is in a cluster's state directory, where each start overwrites the kubeconfig. Older
- * versions kept that directory in the project, under `.flotilla`.
- */
+/** Returns true if the file is in `.flotilla`, or in a state directory, where each start overwrites the kubeconfig. */
 function isGenerated(file: string): boolean {
   return file.split(sep).includes(projectMarker) || existsSync(stateDirectoryAt(dirname(file)).storePki);
 }

@@ -5,7 +5,14 @@
 import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { OperatingError } from '@flotilla/base';
-import { type StateDirectory, defaultConfigName, isCopy, shippedConfig, stateDirectory } from '@flotilla/cluster';
+import {
+  type StateDirectory,
+  defaultConfigName,
+  isCopy,
+  shippedConfig,
+  stateDirectory,
+  checkStateFormat,
+} from '@flotilla/cluster';
 import {
   type ClusterConfig,
   type ClusterSize,
@@ -56,6 +63,7 @@ export interface StartRequest {
  * @param base the directory in which a new cluster's state directory is created
  * @throws OperatingError `INVALID_OPTIONS` if a flag is invalid
  * @throws OperatingError `CONFIG_UNREADABLE` or `CONFIG_INVALID` if the config cannot be loaded
+ * @throws OperatingError `STATE_TOO_OLD` or `STATE_TOO_NEW` if the cluster's state has another format
  */
 export function toStartRequest(flags: StartFlags, base: string): StartRequest {
   const given = flags.config === undefined ? undefined : loadClusterConfig(flags.config);
@@ -63,7 +71,7 @@ export function toStartRequest(flags: StartFlags, base: string): StartRequest {
     // Sort copies after originals. A copied state directory, such as a backup, has the same start sequence number as
     // its original, and the original should win.
     .toSorted((a, b) => Number(isCopy(a)) - Number(isCopy(b)))
-    .map((state) => ({ name: clusterName(state), last: readLastStart(state) }))
+    .map((state) => ({ state, name: clusterName(state), last: readLastStart(state) }))
     .toSorted((a, b) => (b.last?.sequence ?? 0) - (a.last?.sequence ?? 0));
   const latest = known.find(({ last }) => last);
   const name = flags.name ?? given?.name ?? latest?.name ?? defaultConfigName;
@@ -74,11 +82,12 @@ export function toStartRequest(flags: StartFlags, base: string): StartRequest {
       `--name takes up to 42 lower case letters, digits and dashes, not "${name}"`,
     );
   }
+  const state = findState(flags.stateDir, name) ?? stateDirectory(name, base);
+  checkStateFormat(state);
+  // A user who names no cluster expects the one that is here, and must not get an empty one in its place.
+  if (!existing && flags.name === undefined && !given) for (const other of known) checkStateFormat(other.state);
   const last = existing?.last;
-  // A cluster that an older version created has no record of its last start, so fall back to the bundled config file
-  // that has the same name as the cluster.
-  const shipped = shippedConfig(existing && existsSync(shippedConfig(name)) ? name : defaultConfigName);
-  const configFile = flags.config ?? last?.config ?? shipped;
+  const configFile = flags.config ?? last?.config ?? shippedConfig(defaultConfigName);
   // Reuse the remembered `--nodes` and `--members` only if the config file is the same. A different config defines the
   // cluster's size itself.
   const size = resolve(configFile) === last?.config ? last : undefined;
@@ -96,7 +105,6 @@ export function toStartRequest(flags: StartFlags, base: string): StartRequest {
   if (flags.registries === undefined) requireRemembered(start.registries, '--registries FILE or --no-registries');
   const config = { ...withFlags(given ?? loadClusterConfig(configFile), start), name };
   const resetsNodes = flags.nodes !== undefined && flags.nodes !== last?.nodes;
-  const state = findState(flags.stateDir, name) ?? stateDirectory(name, base);
   return { state, config, configFile, start, resetsNodes };
 }
 

@@ -6,13 +6,7 @@
 import { appendFileSync, existsSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { OperatingError, endAfter, removeOwnTree, sleep, systemClock } from '@flotilla/base';
-import {
-  type StateDirectory,
-  packageFiles,
-  prepareStateDirectory,
-  projectMarker,
-  readRunning,
-} from '@flotilla/cluster';
+import { type StateDirectory, packageFiles, prepareStateDirectory, readRunning } from '@flotilla/cluster';
 import {
   type ServiceSpec,
   installService,
@@ -44,7 +38,7 @@ export function serviceSpec(state: StateDirectory, env: ProgramContext['env']): 
   return {
     state,
     argv: [process.execPath, packageFiles.command, 'up', '--name', basename(state.root), '--state-dir', base],
-    directory: projectOfCluster(state)?.path ?? (basename(base) === projectMarker ? dirname(base) : process.cwd()),
+    directory: projectOfCluster(state)?.path ?? process.cwd(),
     env: { ...Object.fromEntries(kept), [detachedVariable]: 'service' },
   };
 }

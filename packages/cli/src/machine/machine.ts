@@ -5,7 +5,7 @@
 import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { OperatingError, systemClock } from '@flotilla/base';
-import { defaultMachineState, readRunning, stateDirectoryAt } from '@flotilla/cluster';
+import { defaultMachineState, readRunning, stateDirectoryAt, checkStateFormat } from '@flotilla/cluster';
 import type { MachineContext, MachineFlags, MachineRequest, SetUpOptions, SetUpResult } from '@flotilla/machines';
 import { runMachine } from '@flotilla/machines/supervisor';
 import { askYesOrNo } from '../terminal/ask.ts';
@@ -256,6 +256,7 @@ export async function removeNode(name: string, flags: RemoveFlags, program: Prog
     const kubeconfig = chooseKubeconfig({ ...flags, env: program.env });
     const state = stateOfKubeconfig(kubeconfig);
     const running = readRunning(state.running);
+    if (running) checkStateFormat(state);
     await withClient(kubeconfig, (api) => {
       if (existsSync(state.machine)) return removeMachine(removal, { ...context, state });
       return running ? removeLocalNode({ api, running }, removal, context) : removeWorker(api, removal, context);

@@ -3,18 +3,8 @@
  * start, and launches a background process or a service.
  */
 import { until } from '@flotilla/base/test/support/until';
-import { failure, output, rows, start } from '../support/flotilla.ts';
-import {
-  cpSync,
-  existsSync,
-  mkdirSync,
-  readFileSync,
-  readdirSync,
-  renameSync,
-  rmSync,
-  statSync,
-  symlinkSync,
-} from 'node:fs';
+import { failure, output, start } from '../support/flotilla.ts';
+import { cpSync, existsSync, mkdirSync, readFileSync, readdirSync, renameSync, rmSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { shippedConfig } from '@flotilla/cluster';
 import t from 'tap';
@@ -85,13 +75,7 @@ void t.test(
     t.hasStrict(request({ config: write('own.yaml', readFileSync(single, 'utf8')), members: 3 }), { processes: 'one' });
     t.throws(() => request({ name: 'Big' }), { code: 'INVALID_OPTIONS', message: /^--name takes .* not "Big"$/ });
     addCluster('Big');
-    addCluster('local');
     t.hasStrict(request({ name: 'Big' }), { start: { config: single } }, 'a cluster that exists keeps its name');
-    t.hasStrict(
-      request({ name: 'local' }),
-      { start: { config: local } },
-      'a cluster of an older version has the config of its name',
-    );
   },
 );
 
@@ -246,43 +230,6 @@ void t.test(
 );
 
 void t.test(
-  "flotilla up moves a cluster's state out of the project directory, where older versions stored it, once that cluster is stopped",
-  async (t) => {
-    const old = markUp(addCluster('single', `${home}/a/.flotilla`));
-    mkdirSync(`${home}/state/flotilla/clusters`, { recursive: true });
-    symlinkSync(old.root, `${home}/state/flotilla/clusters/old`);
-    t.match(
-      await output(up('a')),
-      /^Warning: \S+single can't be moved out of the project: it is running .*\. Until then, the project has the cluster's keys\.\n$/,
-    );
-    rmSync(old.running);
-    t.strictSame(rows(await output(up('a'))), [
-      `Cluster single has moved out of the project, to ${baseOfProject('a')}/single.`,
-      `\`flotilla kubeconfig --path --state-dir ${home}/a/.flotilla --name single\` prints its kubeconfig's new path.`,
-    ]);
-    t.equal(existsSync(old.root), false);
-  },
-);
-
-void t.test(
-  'flotilla up requires --adopt to use unrecognized cluster state in the project directory, because an attacker may have planted that state',
-  async (t) => {
-    const planted = markUp(addCluster('old', `${home}/a/.flotilla`));
-    const message = `${planted.root} looks like a cluster of an older Flotilla, but there is no record that you started it here. If a container or a cloned repository has put it there, its author knows its keys.${ways('a', 'trusts it, and moves it out of the project')}`;
-    t.equal(await failure(`status --state-dir ${home}/a/.flotilla`), message);
-    t.equal(await failure(up('a')), message);
-    const unused = `Warning: ${planted.root} is not used, because there is no record of it. If you do not need it, remove it.\n`;
-    t.strictSame([await output(up('a', ' --new')), await output(up('a'))], [unused, unused]);
-    t.match(await failure(`status --state-dir ${home}/a/.flotilla`), /^no cluster is up/);
-    t.match(await failure(up('a', ' --adopt')), /can't be moved out of the project: it is running/);
-    rmSync(planted.running);
-    t.match(await output(up('a', ' --adopt')), /^Cluster old has moved out of the project.*\n.*\n$/);
-    addCluster('old', `${home}/a/.flotilla`);
-    t.match(await failure(up('a', ' --adopt')), 'there is none', 'it never replaces a cluster of the project');
-  },
-);
-
-void t.test(
   'nextSteps suggests commands with the paths and flags that they need to work in another terminal',
   async (t) => {
     const steps = (base: string, options: object) =>
@@ -333,10 +280,7 @@ void t.test(
         { ...kept, FLOTILLA_DETACHED: 'service' },
       ],
     );
-    t.strictSame(
-      [`${home}/old/.flotilla`, `${home}/plain`].map((base) => serviceSpec(addCluster('a', base), {}).directory),
-      [`${home}/old`, project],
-    );
+    t.equal(serviceSpec(addCluster('a', `${home}/plain`), {}).directory, project);
   },
 );
 

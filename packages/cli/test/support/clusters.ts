@@ -66,7 +66,8 @@ export function markUp(
 export function addMachine(role: 'server' | 'worker'): StateDirectory {
   const state = role === 'server' ? addCluster(role, home) : stateDirectory(role, home);
   const record = { role, origin: 'init', isComplete: true, nodeName: 'own', address: '127.0.0.1', tlsSans: [] };
-  write(state.machine, { format: 1, ...record, runtime: { type: 'sandbox' }, settings: {} });
+  prepareStateDirectory(state);
+  write(state.machine, { ...record, runtime: { type: 'sandbox' }, settings: {} });
   return state;
 }
 

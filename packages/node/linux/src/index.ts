@@ -3,7 +3,6 @@
  * namespaces, mounts and atomic files.
  */
 export { readBlockIo } from './block-io.ts';
-export { copyTree, digestTree } from './copy-tree.ts';
 export { type DirectoryOwner, claimDirectory, lockDirectory } from './data-directory.ts';
 export { addUsage, type DirectoryUsage, measureDirectoryUsage, noUsage } from './disk-usage.ts';
 export { readJson, writeJson } from './atomic-file.ts';

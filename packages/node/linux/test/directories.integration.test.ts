@@ -4,7 +4,6 @@
  */
 import { until } from '@flotilla/base/test/support/until';
 import { coverDirectory, hideProgram, onOwnMachine, sh, standIn } from './support/own-machine.ts';
-import { getEventListeners } from 'node:events';
 import {
   existsSync,
   mkdirSync,
@@ -20,8 +19,6 @@ import t, { type Test } from 'tap';
 import {
   addUsage,
   claimDirectory,
-  copyTree,
-  digestTree,
   measureDirectoryUsage,
   identifyProcess,
   isBelow,
@@ -38,7 +35,6 @@ import { parseMounts } from '../dist/machine-mounts.js';
 import { createDirectory, createFiles, describeFailure, idleScript, override, startScript } from './support/bench.ts';
 
 const options = onOwnMachine();
-const { signal } = new AbortController();
 const modeText = (path: string): string => (statSync(path).mode & 0o777).toString(8);
 
 t.test('parseMounts parses mountinfo as proc(5) describes it', async (t) => {
@@ -286,52 +282,3 @@ t.test(
     t.notOk(existsSync('/run/wide'), 'also on macOS');
   },
 );
-
-t.test(
-  'digestTree returns the same digest for a copy, and a different one after a change of mode, content or time',
-  options,
-  async (t) => {
-    createFiles('/run/original', { file: 'text', 'closed/secret': 'x' });
-    sh('cd /run/original; ln -s file link; chmod 000 closed; touch -h -d @1000 * .');
-    await copyTree({ from: '/run/original', to: '/run/copy', signal });
-    const digests = [await digestTree('/run/original', signal)];
-    t.match(digests[0], /^[\da-f]{64}$/);
-    t.equal(await digestTree('/run/copy', signal), digests[0]);
-    for (const change of ['chmod 600 file', 'printf next > closed/secret', 'touch -d @2000 file']) {
-      sh(`cd /run/copy; ${change}`);
-      digests.push(await digestTree('/run/copy', signal));
-    }
-    t.equal(new Set(digests).size, 4);
-    t.strictSame(getEventListeners(signal, 'abort'), []);
-  },
-);
-
-t.test(
-  "copyTree flushes the copy to disk, and reports the first line of a failed program's stderr",
-  options,
-  async (t) => {
-    const copy = (from: string) => describeFailure(copyTree({ from, to: '/run/target', signal }));
-    t.equal(await copy('/run/absent'), "COPY_FAILED: cp: cannot stat '/run/absent': No such file or directory");
-    standIn(t, 'sync', 'printf "\\nsync $*: I/O error\\nmore\\n" >&2; exit 1');
-    t.equal(await copy(createDirectory(t)), 'COPY_FAILED: sync -f /run/target: I/O error');
-    standIn(t, 'cp', 'exit 1');
-    t.equal(await copy('/run/absent'), 'COPY_FAILED: cp was interrupted');
-    standIn(t, 'find', 'echo "find: ./x: Permission denied" >&2');
-    await t.rejects(digestTree('/run/target', signal), {
-      code: 'COPY_FAILED',
-      message: 'find: ./x: Permission denied',
-    });
-  },
-);
-
-t.test('copyTree kills the cp process when its signal is aborted', options, async (t) => {
-  standIn(t, 'cp', ': > /run/copying; exec sleep 1000');
-  const copy = (given: AbortSignal) => copyTree({ from: '/run/a', to: '/run/b', signal: given });
-  await t.rejects(copy(AbortSignal.abort()), { name: 'AbortError' });
-  t.notOk(existsSync('/run/copying'));
-  const stop = new AbortController();
-  const copying = copy(stop.signal);
-  await until(() => existsSync('/run/copying'));
-  stop.abort();
-  await t.rejects(copying, { name: 'AbortError' });
-});

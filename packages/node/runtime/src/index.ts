@@ -10,13 +10,7 @@ export {
 export { checkRunc } from './containerd/runc-version.ts';
 export { findIgnoredFields, findRejectedFields } from './missing-fields.ts';
 export { openProcessRuntime } from './process/process-runtime.ts';
-export { type RecordedContainer, listRecordedContainers } from './sandbox/recorded-containers.ts';
-export {
-  endKeptNamespaces,
-  findKeptNamespaces,
-  hasKeptNamespaces,
-  keepNamespaces,
-} from './namespaces/kept-namespaces.ts';
+export { endKeptNamespaces, findKeptNamespaces, keepNamespaces } from './namespaces/kept-namespaces.ts';
 export { openSandboxRuntime } from './sandbox/sandbox-runtime.ts';
 export { createStepRunner } from './sandbox/step-runner.ts';
 export { endStandaloneSandbox, openStandaloneSandbox } from './sandbox/standalone.ts';

@@ -108,8 +108,6 @@ function kubeletFindings({ node, answer, portProblem }: SurveyedNode): readonly 
       return blocked;
     case 'foreign':
       return [...blocked, unchecked("its kubelet is not Flotilla's", 'watch that node with your own monitoring')];
-    case 'older':
-      return [...blocked, unchecked('it runs an older Flotilla', 'upgrade Flotilla there, and restart it')];
     case 'forbidden':
       return [
         ...blocked,

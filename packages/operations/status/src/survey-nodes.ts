@@ -21,11 +21,8 @@ import { type NodeReport, type ReportRequest, formatReportRequest, isNodeReport 
 
 export type KubeletAnswer =
   | { readonly type: 'report'; readonly report: NodeReport }
-  /**
-   * No report is available. `foreign`: the kubelet is not Flotilla's. `older`: its version has no report endpoint.
-   * `forbidden`: this client may not query it.
-   */
-  | { readonly type: 'foreign' | 'older' | 'forbidden' }
+  /** No report is available. `foreign`: the kubelet is not Flotilla's. `forbidden`: this client may not query it. */
+  | { readonly type: 'foreign' | 'forbidden' }
   | { readonly type: 'failed'; readonly reason: string };
 
 export interface SurveyedNode {
@@ -199,7 +196,7 @@ async function askKubelet(
       signal: AbortSignal.any([signal, late]),
       maxBytes: reportMaxBytes,
     });
-    if (document.type !== 'found') return { type: document.type === 'absent' ? 'older' : 'forbidden' };
+    if (document.type !== 'found') return { type: document.type === 'absent' ? 'foreign' : 'forbidden' };
     return isNodeReport(document.value)
       ? { type: 'report', report: document.value }
       : { type: 'failed', reason: 'its answer is malformed' };

@@ -123,7 +123,6 @@ void t.test('nodeFindings reports each fault once, and attributes it to the node
       'kubelet-unreachable w, not-checked w',
     ],
     ['it is blocked for this server alone', { w: { portProblem: 'timed out' } }, 'kubelet-unreachable w'],
-    ['a kubelet is older', { w: { answer: { type: 'older' } } }, 'not-checked w'],
     ['a kubelet is foreign', { w: { answer: { type: 'foreign' } } }, 'not-checked w'],
     ['a kubelet may not be asked', { w: { answer: { type: 'forbidden' } } }, 'not-checked w'],
     [

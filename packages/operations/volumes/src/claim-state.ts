@@ -126,8 +126,8 @@ export function judgeVolume(volume: PersistentVolume, { nodeName, node, listing 
     const declare = `. If the machine is gone for good, say so with \`flotilla node remove ${nodeName}\``;
     return found('unreachable', `can't be reached: ${listing}${home !== undefined && !isReady(node) ? declare : ''}`);
   }
-  // An existing directory counts as present even if its creation is not recorded on the PersistentVolume. Older
-  // kubelets do not report that, and a restored store may be older than the directory.
+  // An existing directory counts as present even if its creation is not recorded on the PersistentVolume, because
+  // a restored store may be older than the directory.
   if (listing.directories.includes(directory)) return found('present');
   if (!wasCreated) return found('unused');
   const where = `${listing.path}/${directory} is missing${home === undefined ? '' : ` on node ${nodeName}`}`;

@@ -3,14 +3,7 @@
  * kubelet's final result frame has arrived.
  */
 import { createHash } from 'node:crypto';
-import {
-  ApiError,
-  type VolumeAnswers,
-  decodeVolumeFrames,
-  isForbidden,
-  maxPieceBytes,
-  postOver,
-} from '@flotilla/api-client';
+import { type VolumeAnswers, decodeVolumeFrames, isForbidden, maxPieceBytes, postOver } from '@flotilla/api-client';
 import { OperatingError, errorMessageOf } from '@flotilla/base';
 import type { QuietContext } from './context.ts';
 
@@ -32,11 +25,7 @@ interface KubeletCall<Operation> {
   readonly silenceMs?: number;
 }
 
-/** The end of the error message for a node that has not been upgraded yet, and whose kubelet rejects every POST. */
-export const olderNodeReason = 'it runs an older Flotilla, which has no volume operations';
-
 function explainFailure(error: unknown): string {
-  if (error instanceof ApiError && error.status.code === 405) return olderNodeReason;
   return errorMessageOf(error) + (isForbidden(error) ? "; use an administrator's kubeconfig" : '');
 }
 

@@ -14,7 +14,6 @@ import { isForbidden, nameKey } from '@flotilla/api-client';
 import { type ClaimInfo, listClaims } from './claim-list.ts';
 import { judgeVolume, nodesWithData } from './claim-state.ts';
 import type { QuietContext } from './context.ts';
-import { olderNodeReason } from './kubelet-calls.ts';
 
 type ClaimProblem = Pick<ClaimInfo, 'namespace' | 'name' | 'state' | 'problem' | 'heldFor'>;
 
@@ -35,10 +34,6 @@ function claimFindings(claim: ClaimProblem): readonly Finding[] {
     return [{ code: 'claim-held', subject, cause: `claim ${nameKey(claim)} is held for ${heldFor}`, remedy }];
   }
   if (problem === undefined) return [];
-  if (problem.endsWith(olderNodeReason)) {
-    const cause = `did not check claim ${nameKey(claim)}: its node runs an older Flotilla`;
-    return [{ code: 'not-checked', subject, cause, remedy: 'upgrade Flotilla there, and restart it' }];
-  }
   const code = state === 'stranded' || state === 'missing' ? (`claim-${state}` as const) : 'claim-unreachable';
   // Split the problem text at the first sentence that begins with "If". The part before it is the cause, and the rest
   // is the remedy.

@@ -7,15 +7,7 @@ import { lstatSync, readFileSync, readdirSync, symlinkSync, writeFileSync } from
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { gunzipSync, gzipSync } from 'node:zlib';
-import {
-  ApiError,
-  nodes,
-  persistentVolumeClaims,
-  persistentVolumes,
-  pods,
-  readHold,
-  sharedVolumeLabel,
-} from '@flotilla/api';
+import { nodes, persistentVolumeClaims, persistentVolumes, pods, readHold, sharedVolumeLabel } from '@flotilla/api';
 import { apiError, mergePatch, patchStatus, setNodeReady } from '@flotilla/api-client/test/support/objects';
 import { createDirectory, describeFailure, override } from '@flotilla/linux/test/support/bench';
 import t from 'tap';
@@ -381,26 +373,5 @@ void t.test(
       writeFileSync(at('in').archive, Buffer.from(`${magic}0000`, 'hex'));
       t.equal(await describeFailure(importClaim(c.context, data, at('in'))), missing);
     }
-  },
-);
-
-void t.test(
-  'a claim on a node that runs an older Flotilla is reported as not checked, and not as unreachable',
-  async (t) => {
-    const c = await createVolumeCluster('a');
-    const status = {
-      kind: 'Status',
-      apiVersion: 'v1',
-      metadata: {},
-      status: 'Failure',
-      code: 405,
-      reason: 'MethodNotAllowed',
-      message: 'only GET is served',
-    } as const;
-    c.kubelets.before['list'] = () => Promise.reject(new ApiError(status));
-    t.same(await volumeProblems(c.context), [
-      'not-checked: did not check claim default/data: its node runs an older Flotilla | upgrade Flotilla there, and restart it',
-    ]);
-    t.match(await describeFailure(text(readClaim(c.context, data))), 'node a: it runs an older Flotilla');
   },
 );

@@ -85,8 +85,7 @@ export async function ensureClusterCertificates(options: ClusterCertificatesOpti
       purpose: { type: 'authority' },
     };
     const present = readPair(filesOf(id));
-    // Reuse the CA only if it outlives any certificate that it signs now. CAs created by earlier Flotilla versions
-    // expire after ten years.
+    // Reuse the CA only if it outlives any certificate that it signs now.
     if (present && (keepsAuthorities || isUsable(present, spec, { nowMs, forMs: leafLifeMs + renewBeforeMs })))
       return present;
     const pair = await makeCertificate({ ...spec, ...always });

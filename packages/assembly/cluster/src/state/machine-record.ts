@@ -1,13 +1,8 @@
-/**
- * Reads and writes `machine.json`, which records the settings that `init` or `join` chose for a machine. The format
- * version in this file applies to the whole state directory.
- */
+/** Reads and writes `machine.json`, which records the settings that `init` or `join` chose for a machine. */
 import { existsSync, readFileSync } from 'node:fs';
 import { OperatingError, isRecord, errorMessageOf } from '@flotilla/base';
+import { checkStateFormat, isDevelopmentState } from './format.ts';
 import { type StateDirectory, replaceFile } from './state-directory.ts';
-
-/** The format version of the state directory. Increment it when an older Flotilla would misread the directory. */
-const format = 1;
 
 /** The settings that all machines of a cluster share. They never change after `init`. */
 export interface ClusterSettings {
@@ -25,10 +20,7 @@ export interface MachineRecord {
   readonly backupId?: string | undefined;
   /** False until the command that sets the machine up has succeeded. */
   readonly isComplete: boolean;
-  /**
-   * When the command that set the machine up first ran, in milliseconds since the epoch. Absent in records written by
-   * earlier Flotilla versions.
-   */
+  /** When the command that set the machine up first ran, in milliseconds since the epoch. */
   readonly setUpAtMs?: number | undefined;
   readonly nodeName: string;
   readonly address: string;
@@ -50,11 +42,21 @@ export interface MachineRecord {
   readonly initialCluster?: string | undefined;
 }
 
+export interface RecordAccess {
+  /** If true, the record of a development build is read too. Only for stopping and cleaning a machine. Default: false. */
+  readonly forTeardown?: boolean;
+}
+
 /**
  * Reads `machine.json`. Returns undefined if the state directory has no such file.
- * @throws OperatingError `STATE_TOO_NEW` if a newer Flotilla wrote the file, or `STATE_BROKEN` if it is damaged
+ * @throws OperatingError `STATE_BROKEN` if the file is damaged, or an error of `checkStateFormat`
  */
-export function readMachineRecord({ machine: file, root }: StateDirectory): MachineRecord | undefined {
+export function readMachineRecord(
+  state: StateDirectory,
+  { forTeardown = false }: RecordAccess = {},
+): MachineRecord | undefined {
+  if (!(forTeardown && isDevelopmentState(state))) checkStateFormat(state);
+  const file = state.machine;
   if (!existsSync(file)) return undefined;
   const broken = (why: string): OperatingError =>
     new OperatingError('STATE_BROKEN', `${file} is damaged (${why}): repair it, or choose another --state-dir`);
@@ -65,14 +67,8 @@ export function readMachineRecord({ machine: file, root }: StateDirectory): Mach
   } catch (error) {
     throw broken(errorMessageOf(error));
   }
-  if (!isRecord(content) || typeof content['format'] !== 'number') throw broken('it has no format version');
-  const { format: found, ...record } = content;
-  if (found > format) {
-    const text = `${root} was written by a newer Flotilla (format ${found}; this one reads format ${format}): install that version again`;
-    throw new OperatingError('STATE_TOO_NEW', text);
-  }
-  if (!isMachineRecord(record)) throw broken('a field is missing');
-  return record;
+  if (!isRecord(content) || !isMachineRecord(content)) throw broken('a field is missing');
+  return content;
 }
 
 function isMachineRecord(value: object): value is MachineRecord {
@@ -80,7 +76,7 @@ function isMachineRecord(value: object): value is MachineRecord {
 }
 
 export function writeMachineRecord(state: StateDirectory, record: MachineRecord): void {
-  replaceFile(state.machine, `${JSON.stringify({ format, ...record }, undefined, 2)}\n`, { flush: true });
+  replaceFile(state.machine, `${JSON.stringify(record, undefined, 2)}\n`, { flush: true });
 }
 
 export function isServer(state: StateDirectory): boolean {

@@ -47,8 +47,6 @@ export interface RunningCluster {
   readonly ready: boolean;
   /** True once a local cluster has begun to stop. */
   readonly stopping?: boolean;
-  /** True if the supervisor gives each pod its grace period when it stops. Absent in the files of earlier versions. */
-  readonly honorsGracePeriods?: boolean;
   /** One sentence for each problem that currently blocks a component. */
   readonly problems?: readonly string[];
   /** A sentence that describes how pods are isolated on this machine. It is empty until that has been determined. */

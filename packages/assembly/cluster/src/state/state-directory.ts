@@ -3,6 +3,7 @@
  * it is a subdirectory of the user's state directory (`state-home.ts`) or of `--state-dir`. On a machine it is
  * `/var/lib/flotilla/`.
  *
+ *   format               the format version of everything in this directory
  *   kubeconfig           the administrator's credential, mode 0600
  *   etcdctl.env          environment variables with which `etcdctl` connects to the store
  *   pki/                 the CA, a certificate and key for each component, and the keys of ServiceAccount tokens
@@ -30,8 +31,8 @@
  *   up.json              the flags of the last `flotilla up`
  *   registrations.json   the user's kubeconfigs and the user service that refer to this cluster
  *   members.json         the names of a local cluster's store members
- *   nodes.json the nodes that `flotilla node` has added, stopped or removed; `removed-nodes` in older versions
- *   machine.json         a machine's role, name and address, and the format version of this directory
+ *   nodes.json           the nodes that `flotilla node` has added, stopped or removed
+ *   machine.json         a machine's role, name and address
  *   accepted-config/     a copy of the last valid /etc/flotilla/config.yaml, and of the files that it names
  *   addresses.json       the other addresses that a machine has had, none of which may become its node address
  *   api-servers.json     the API servers known to a machine
@@ -42,10 +43,12 @@
 import { existsSync, mkdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { OperatingError, errorCodeOf, errorMessageOf, writeFileAtomically } from '@flotilla/base';
+import { checkStateFormat, developmentStore, stateFormat } from './format.ts';
 import { checkOwnDirectory } from './ownership.ts';
 
 export interface StateDirectory {
   readonly root: string;
+  readonly format: string;
   readonly kubeconfig: string;
   readonly etcdctl: string;
   readonly pki: string;
@@ -75,7 +78,6 @@ export interface StateDirectory {
   readonly registrations: string;
   readonly members: string;
   readonly nodeChanges: string;
-  readonly removedNodes: string;
   readonly logs: string;
   readonly volumes: string;
   readonly sharedImages: string;
@@ -116,6 +118,7 @@ export function stateDirectory(cluster: string, base: string): StateDirectory {
 export function stateDirectoryAt(root: string): StateDirectory {
   return {
     root,
+    format: join(root, 'format'),
     kubeconfig: join(root, 'kubeconfig'),
     etcdctl: join(root, 'etcdctl.env'),
     pki: join(root, 'pki'),
@@ -145,7 +148,6 @@ export function stateDirectoryAt(root: string): StateDirectory {
     registrations: join(root, 'registrations.json'),
     members: join(root, 'members.json'),
     nodeChanges: join(root, 'nodes.json'),
-    removedNodes: join(root, 'removed-nodes'),
     logs: join(root, 'logs'),
     volumes: join(root, 'volumes'),
     sharedImages: join(root, 'shared-images'),
@@ -160,26 +162,32 @@ export function stateDirectoryAt(root: string): StateDirectory {
 /**
  * Returns true if the state directory was created by `flotilla up`. This also works if the user has deleted the logs.
  */
-export function isLocalCluster({ storePki, logs, lastStart, machine }: StateDirectory): boolean {
-  return existsSync(storePki) && (existsSync(logs) || existsSync(lastStart)) && !existsSync(machine);
+export function isLocalCluster(state: StateDirectory): boolean {
+  const { pki, storePki, logs, lastStart, machine } = state;
+  const hasStore = existsSync(storePki) || (existsSync(pki) && existsSync(developmentStore(state)));
+  return hasStore && (existsSync(logs) || existsSync(lastStart)) && !existsSync(machine);
 }
 
 const credentialDirectories = ({ root, pki, storePki }: StateDirectory) => [pki, storePki, join(root, 'kubeconfigs')];
 
-/** Creates the directories that must exist before anything starts. Only the owner may enter them. */
-export function makeStateDirectory(state: StateDirectory): void {
-  for (const directory of [state.root, ...credentialDirectories(state), state.logs]) makeDirectory(directory);
+/** Records the format, and creates the directories that must exist before anything starts. Only the owner may enter them. */
+export function makeStateDirectory(state: StateDirectory, { flush } = { flush: false }): void {
+  makeDirectory(state.root);
+  // The format comes first, so that an interrupted first start is not taken for the state of a development build.
+  if (!existsSync(state.format)) replaceFile(state.format, `${stateFormat}\n`, { flush });
+  for (const directory of [...credentialDirectories(state), state.logs]) makeDirectory(directory);
 }
 
 /**
  * Creates a persistent state directory, or checks that the existing one can be trusted.
- * @throws OperatingError `STATE_UNUSABLE` if it cannot be created, or `STATE_NOT_OURS` if other users own it or can
- *   access it
+ * @throws OperatingError `STATE_UNUSABLE` if it cannot be created, `STATE_NOT_OURS` if other users own it or can
+ *   access it, or an error of `checkStateFormat`
  */
 export function prepareStateDirectory(state: StateDirectory): void {
   const { root } = state;
+  checkStateFormat(state);
   try {
-    makeStateDirectory(state);
+    makeStateDirectory(state, { flush: true });
     // Add a .gitignore, because the directory contains keys and may be inside a Git repository.
     const ignored = join(root, '.gitignore');
     if (!existsSync(ignored)) writeFileSync(ignored, '*\n', { flag: 'wx' });

@@ -33,37 +33,40 @@ const { stateDirectoryAt, stateDirectory, prepareStateDirectory, readRunning, wr
 const modeBits = (path: string): string => (statSync(path).mode & 0o777).toString(8);
 const uid = process.getuid?.() ?? 0;
 
-void t.test('the files in a state directory have the same names as in earlier Flotilla versions', async (t) => {
-  const state = stateDirectory('c', '/b');
-  const paths = [
-    ...Object.values(state).filter((path) => typeof path === 'string'),
-    state.store('m'),
-    state.node('n'),
-    state.log('p'),
-    state.kubeconfigOf('k'),
-  ];
-  t.equal(
-    paths.join(' ').replaceAll('/b/c/', ''),
-    '/b/c kubeconfig etcdctl.env pki pki/store drawn.json ranges.json first-ports.json first-name origin egress.json egress.sock resolv.conf registries.sock registry-port kept-world.json node-copy/node running.json machine.json accepted-config addresses.json api-servers.json generation snapshots restore.json up.json registrations.json members.json nodes.json removed-nodes logs volumes shared-images store/m nodes/n logs/p.log kubeconfigs/k',
-  );
-  t.strictSame(
-    [cluster.projectMarker, cluster.defaultMachineState, cluster.machineRunDirectory],
-    ['.flotilla', '/var/lib/flotilla', '/run/flotilla'],
-  );
-  t.equal(
-    cluster.clusterKeyFiles.join(' '),
-    'datastore.json datastore/ca.crt datastore/client.crt datastore/client.key sa.pub sa.key encryption.json generation store/ca.crt store/ca.key front-proxy-ca.crt front-proxy-ca.key kubelet-ca.crt kubelet-ca.key ca.crt ca.key',
-  );
-  override(t, process.env, 'HOME', '/home/me');
-  for (const [given, home] of [
-    ['/x', '/x'],
-    ['relative', '/home/me/.local/state'],
-    [undefined, '/home/me/.local/state'],
-  ]) {
-    override(t, process.env, 'XDG_STATE_HOME', given);
-    t.equal(cluster.projectsDirectory(), `${home}/flotilla/projects`);
-  }
-});
+void t.test(
+  'the files in a state directory keep their names as long as the format version stays the same',
+  async (t) => {
+    const state = stateDirectory('c', '/b');
+    const paths = [
+      ...Object.values(state).filter((path) => typeof path === 'string'),
+      state.store('m'),
+      state.node('n'),
+      state.log('p'),
+      state.kubeconfigOf('k'),
+    ];
+    t.equal(
+      paths.join(' ').replaceAll('/b/c/', ''),
+      '/b/c format kubeconfig etcdctl.env pki pki/store drawn.json ranges.json first-ports.json first-name origin egress.json egress.sock resolv.conf registries.sock registry-port kept-world.json node-copy/node running.json machine.json accepted-config addresses.json api-servers.json generation snapshots restore.json up.json registrations.json members.json nodes.json logs volumes shared-images store/m nodes/n logs/p.log kubeconfigs/k',
+    );
+    t.strictSame(
+      [cluster.projectMarker, cluster.defaultMachineState, cluster.machineRunDirectory],
+      ['.flotilla', '/var/lib/flotilla', '/run/flotilla'],
+    );
+    t.equal(
+      cluster.clusterKeyFiles.join(' '),
+      'datastore.json datastore/ca.crt datastore/client.crt datastore/client.key sa.pub sa.key encryption.json generation store/ca.crt store/ca.key front-proxy-ca.crt front-proxy-ca.key kubelet-ca.crt kubelet-ca.key ca.crt ca.key',
+    );
+    override(t, process.env, 'HOME', '/home/me');
+    for (const [given, home] of [
+      ['/x', '/x'],
+      ['relative', '/home/me/.local/state'],
+      [undefined, '/home/me/.local/state'],
+    ]) {
+      override(t, process.env, 'XDG_STATE_HOME', given);
+      t.equal(cluster.projectsDirectory(), `${home}/flotilla/projects`);
+    }
+  },
+);
 
 void t.test(
   'prepareStateDirectory creates a private directory that Git ignores, and rejects one that other users can access',
@@ -209,37 +212,31 @@ const machine = {
   settings: { podCidr: 'p', serviceCidr: 's' },
 } as const;
 
-void t.test(
-  'readMachineRecord returns the record that was written, and rejects a damaged file or a newer format',
-  async (t) => {
-    const state = stateDirectoryAt(createDirectory(t));
-    t.notOk(cluster.isServer(state));
-    cluster.writeMachineRecord(state, { ...machine, role: 'worker' });
-    t.notOk(cluster.isServer(state));
-    cluster.writeMachineRecord(state, machine);
-    t.strictSame([cluster.readMachineRecord(state), cluster.isServer(state)], [machine, true]);
-    const damaged = (why: string) =>
-      `STATE_BROKEN: ${state.machine} is damaged (${why}): repair it, or choose another --state-dir`;
-    for (const [content, failure] of [
-      ['', damaged('Unexpected end of JSON input')],
-      ['null', damaged('it has no format version')],
-      ['{}', damaged('it has no format version')],
-      ['{"format":1,"role":"server"}', damaged('a field is missing')],
-      [
-        '{"format":2}',
-        `STATE_TOO_NEW: ${state.root} was written by a newer Flotilla (format 2; this one reads format 1): install that version again`,
-      ],
-    ] as const) {
-      writeFileSync(state.machine, content);
-      t.equal(await describeFailure(() => cluster.readMachineRecord(state)), failure);
-    }
-  },
-);
+void t.test('readMachineRecord returns the record that was written, and rejects a damaged file', async (t) => {
+  const state = stateDirectoryAt(createDirectory(t));
+  cluster.makeStateDirectory(state);
+  t.notOk(cluster.isServer(state));
+  cluster.writeMachineRecord(state, { ...machine, role: 'worker' });
+  t.notOk(cluster.isServer(state));
+  cluster.writeMachineRecord(state, machine);
+  t.strictSame([cluster.readMachineRecord(state), cluster.isServer(state)], [machine, true]);
+  const damaged = (why: string) =>
+    `STATE_BROKEN: ${state.machine} is damaged (${why}): repair it, or choose another --state-dir`;
+  for (const [content, failure] of [
+    ['', damaged('Unexpected end of JSON input')],
+    ['null', damaged('a field is missing')],
+    ['{"role":"server"}', damaged('a field is missing')],
+  ] as const) {
+    writeFileSync(state.machine, content);
+    t.equal(await describeFailure(() => cluster.readMachineRecord(state)), failure);
+  }
+});
 
 void t.test(
   'a machine remembers the 16 most recent API server addresses, and considers itself the only control plane machine until it learns of another API server',
   async (t) => {
     const state = stateDirectoryAt(createDirectory(t));
+    cluster.makeStateDirectory(state);
     const replication = () => createReplication({ 'leader-elect-server-state-dir': state.root });
     t.equal(
       await describeFailure(replication),

@@ -257,6 +257,3 @@ export function controlPlanePorts(config: ClusterConfig): readonly PortUse[] {
     ...metricsPortsOf(config, monitoredComponents(config).ofServers),
   ];
 }
-
-/** The former name of the `apiLoadBalancer` config field. It is still accepted in old configs and state directories. */
-export const formerLoadBalancerField = 'frontDoor';

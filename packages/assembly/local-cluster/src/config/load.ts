@@ -3,10 +3,10 @@
  */
 import { readFileSync } from 'node:fs';
 import { basename, dirname, resolve } from 'node:path';
-import { OperatingError, isRecord, errorMessageOf } from '@flotilla/base';
+import { OperatingError, errorMessageOf } from '@flotilla/base';
 import { type Problem, checkDocument } from '@flotilla/base/schema';
 import { parseConfigDocument } from '@flotilla/cluster/config';
-import { type ClusterConfig, clusterConfigSchema, formerLoadBalancerField } from './cluster-config.ts';
+import { type ClusterConfig, clusterConfigSchema } from './cluster-config.ts';
 import { validateConfig } from './validation.ts';
 
 /**
@@ -31,7 +31,7 @@ export function loadClusterConfig(file: string): ClusterConfig {
  */
 export function parseClusterConfig(source: string, file: string): ClusterConfig {
   const document = parseConfigDocument(source, file);
-  const result = checkDocument(clusterConfigSchema, renameFormerFields(document.value));
+  const result = checkDocument(clusterConfigSchema, document.value);
   const problems: Problem[] = [...result.problems];
   if (problems.length === 0) {
     const { name, images, admissionConfig, schedulerConfig, initialObjects, manifests } = result.value;
@@ -49,10 +49,4 @@ export function parseClusterConfig(source: string, file: string): ClusterConfig 
     if (problems.length === 0) return config;
   }
   throw new OperatingError('CONFIG_INVALID', document.describe(problems).join('\n'));
-}
-
-function renameFormerFields(value: unknown): unknown {
-  if (!isRecord(value) || 'apiLoadBalancer' in value) return value;
-  const { [formerLoadBalancerField]: apiLoadBalancer, ...others } = value;
-  return { ...others, apiLoadBalancer };
 }

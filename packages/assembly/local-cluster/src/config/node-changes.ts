@@ -2,7 +2,6 @@
  * Reads and writes `nodes.json`, which records the nodes that `flotilla node` has added to, stopped in or removed from
  * a local cluster.
  */
-import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { anyList, anyText, openRecord } from '@flotilla/base/schema';
 import type { StateDirectory } from '@flotilla/cluster';
 import { readRecord, writeRecord } from '../state/records.ts';
@@ -25,12 +24,10 @@ export const noNodeChanges: NodeChanges = { added: [], stopped: [], removed: [] 
 /** The signal that makes a running supervisor reread `nodes.json`. */
 export const nodeChangesSignal = 'SIGUSR2';
 
-export function readNodeChanges({ nodeChanges, removedNodes }: StateDirectory): NodeChanges {
-  const removed = existsSync(removedNodes) ? readFileSync(removedNodes, 'utf8').match(/\S+/g) : undefined;
-  return readRecord(nodeChanges, schema) ?? { ...noNodeChanges, removed: removed ?? [] };
+export function readNodeChanges({ nodeChanges }: StateDirectory): NodeChanges {
+  return readRecord(nodeChanges, schema) ?? noNodeChanges;
 }
 
-export function writeNodeChanges({ nodeChanges, removedNodes }: StateDirectory, changes: NodeChanges): void {
+export function writeNodeChanges({ nodeChanges }: StateDirectory, changes: NodeChanges): void {
   writeRecord(nodeChanges, changes);
-  rmSync(removedNodes, { force: true });
 }

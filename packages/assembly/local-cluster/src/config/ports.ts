@@ -10,7 +10,7 @@ import { type Server, createServer } from 'node:net';
 import { type Clock, OperatingError, type Randomness, errorCodeOf, isRecord, sleep } from '@flotilla/base';
 import { pathText } from '@flotilla/base/schema';
 import { type StateDirectory, isCopy, loopback, replaceFile } from '@flotilla/cluster';
-import { type ClusterConfig, type PortUse, formerLoadBalancerField, portUses } from './cluster-config.ts';
+import { type ClusterConfig, type PortUse, portUses } from './cluster-config.ts';
 import type { SocketLocks } from './socket-locks.ts';
 
 /** The range from which ports are chosen. It lies below the NodePort range and the kernel's ephemeral port range. */
@@ -150,8 +150,7 @@ function readPorts(file: string): Map<string, number> {
     throw new OperatingError('STATE_BROKEN', `${file} is damaged: repair it, or choose another --state-dir`, { cause });
   }
   const entries = Object.entries(isRecord(content) ? content : {});
-  const current = (key: string): string => key.replace(formerLoadBalancerField, 'apiLoadBalancer');
-  return new Map(entries.flatMap(([key, port]) => (typeof port === 'number' ? [[current(key), port]] : [])));
+  return new Map(entries.flatMap(([key, port]) => (typeof port === 'number' ? [[key, port]] : [])));
 }
 
 async function reserveRandomPort(taken: ReadonlySet<number>, { randomness, portLocks }: PortOptions): Promise<number> {
@@ -164,9 +163,6 @@ async function reserveRandomPort(taken: ReadonlySet<number>, { randomness, portL
 
 /** Locks a TCP port for this cluster. Resolves to false if another cluster has locked it, or a program listens on it. */
 async function reservePort(port: number, locks: SocketLocks): Promise<boolean> {
-  // An older Flotilla version may have saved a port in the NodePort range. Do not lock such a port: the lock is a UDP
-  // socket bound to it, which would block a Service's UDP node port.
-  if (port >= firstPort + portCount) return isFree(port);
   // Lock the port before testing it. `isFree` briefly listens on the port, which could disturb another cluster that has
   // locked it.
   if (!(await locks.take(loopback, port))) return false;

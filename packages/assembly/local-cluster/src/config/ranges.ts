@@ -32,15 +32,14 @@ export type Ranges = Readonly<Record<RangeName, string>>;
 
 const names = Object.keys(fields) as readonly RangeName[];
 
-const rangesFrom = (octet: number): Ranges => ({
-  processPods: `127.${octet}.0.0/16`,
-  processServices: `127.${octet + 1}.0.0/16`,
-  loadBalancers: `127.${octet + 2}.0.0/16`,
+const usual: Ranges = {
+  processPods: '127.10.0.0/16',
+  processServices: '127.11.0.0/16',
+  loadBalancers: '127.12.0.0/16',
   pods: '10.244.0.0/16',
   services: '10.96.0.0/16',
   nodes: '10.243.0.0/24',
-});
-const usual = rangesFrom(10);
+};
 
 export const isLoopbackRange = (cidr: string): boolean => cidr.startsWith('127.');
 
@@ -80,7 +79,7 @@ export async function claimRanges(
   state: StateDirectory,
   randomness: Randomness,
 ): Promise<ClaimedRanges> {
-  const [configured, kept] = [configuredRanges(config), keptRanges(config, state)];
+  const [configured, kept] = [configuredRanges(config), keptRanges(state)];
   const routes = config.runtime === 'process' ? [] : await routedNetworks();
   const hasKeptPods = config.nodes.keepPods && existsSync(state.keptNamespaces);
   const locks = createSocketLocks();
@@ -133,8 +132,8 @@ export async function claimRanges(
  * Removes the saved loopback ranges from a copied state directory, so that the original cluster keeps them even if it
  * is not running now.
  */
-export function disownRanges(config: ClusterConfig, state: StateDirectory): void {
-  const kept = Object.entries(keptRanges(config, state));
+export function disownRanges(state: StateDirectory): void {
+  const kept = Object.entries(keptRanges(state));
   keepRanges(Object.fromEntries(kept.filter(([, cidr]) => !isLoopbackRange(cidr))), state);
 }
 
@@ -150,14 +149,11 @@ export async function freeNodeRange(): Promise<string> {
   return sandboxCandidates('nodes').find((cidr) => !routes.some((route) => cidrsOverlap(cidr, route))) ?? usual.nodes;
 }
 
-function keptRanges({ name }: ClusterConfig, state: StateDirectory): Partial<Ranges> {
+function keptRanges(state: StateDirectory): Partial<Ranges> {
   const isRanges = (value: unknown): value is Partial<Ranges> =>
     isRecord(value) &&
     Object.values(value).every((cidr) => typeof cidr === 'string' && parseIpv4Range(cidr) !== undefined);
-  if (existsSync(state.ranges)) return readJson(state.ranges, isRanges) ?? {};
-  if (!existsSync(state.store(''))) return {};
-  // This state directory predates `ranges.json`, so return the ranges that the shipped configs used at that time.
-  return { ...rangesFrom(name === 'single' ? 20 : name === 'cell' ? 30 : 10), services: '10.96.0.0/12' };
+  return readJson(state.ranges, isRanges) ?? {};
 }
 
 function networks(first: number, from: number, count: number): readonly string[] {

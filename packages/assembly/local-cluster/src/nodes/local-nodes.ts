@@ -126,10 +126,7 @@ const stateOf = ({ kubeconfig }: RunningCluster): StateDirectory => stateDirecto
 function configOf({ cluster, config }: RunningCluster): ClusterConfig {
   // The cast is safe because the supervisor wrote this config to `running.json`.
   if (config) return config as ClusterConfig;
-  throw new OperatingError(
-    'NOT_UP',
-    `cluster ${cluster} is still starting, or runs an older version and needs a restart`,
-  );
+  throw new OperatingError('NOT_UP', `cluster ${cluster} is still starting`);
 }
 
 function parseNode(node: NewNode): NodeConfig {

@@ -6,7 +6,6 @@ import type { Pointer } from './pointer.ts';
 import type { Project } from '../state/project-records.ts';
 
 export interface KnownProject extends Project {
-  /** Whether the project has a cluster or an unfinished cluster migration. */
   readonly hasState: boolean;
 }
 

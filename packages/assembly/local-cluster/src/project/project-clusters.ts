@@ -9,13 +9,8 @@ import { readPointer } from './pointer.ts';
 
 export interface ProjectClusters {
   readonly match: ProjectMatch;
-  /** The clusters that commands may use, including those in `legacy`. */
+  /** Includes the clusters in `.flotilla`, where development builds kept them, that are on the user's trusted list. */
   readonly clusters: readonly StateDirectory[];
-  /**
-   * The clusters that an older Flotilla version started in the project's `.flotilla` directory, and that also appear in
-   * the user's trusted list of clusters.
-   */
-  readonly legacy: readonly StateDirectory[];
   /**
    * The other directories in `.flotilla` that look like clusters. A container or a cloned repository could forge such a
    * directory, with keys that it knows and a kubeconfig that runs a program. So no file in these directories is read
@@ -40,9 +35,9 @@ export function findProjectClusters(path: string): ProjectClusters {
   const own = match.type === 'own' || match.type === 'renamed' ? clustersIn(match.project.base) : [];
   const marker = join(path, projectMarker);
   const isNameFree = ({ root }: StateDirectory): boolean => !own.some((one) => basename(one.root) === basename(root));
-  const legacy = linkedClusters().filter((state) => dirname(state.root) === marker && isNameFree(state));
-  const unconfirmed = clustersIn(marker).filter(({ root }) => !legacy.some((state) => state.root === root));
-  return { match, clusters: [...own, ...legacy], legacy, unconfirmed };
+  const listed = linkedClusters().filter((state) => dirname(state.root) === marker && isNameFree(state));
+  const unconfirmed = clustersIn(marker).filter(({ root }) => !listed.some((state) => state.root === root));
+  return { match, clusters: [...own, ...listed], unconfirmed };
 }
 
 function clustersIn(base: string): readonly StateDirectory[] {

@@ -4,13 +4,12 @@
  *   $XDG_STATE_HOME/flotilla/
  *     projects/<id>/project.json   the path of the project
  *     projects/<id>/<name>/        the state directory of one of its clusters
- *     projects/<id>/.migration/    exists while clusters of an older version are being moved here
  *     clusters/                    links to the state directories that are located elsewhere
  *
  * These records are trusted, because a container that mounts a project directory cannot write to them.
  */
 import { randomBytes } from 'node:crypto';
-import { existsSync, readdirSync, rmSync, statSync } from 'node:fs';
+import { readdirSync, rmSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { errorCodeOf, removeIfEmpty } from '@flotilla/base';
 import { anyText, openRecord, optional } from '@flotilla/base/schema';
@@ -77,8 +76,7 @@ export function projectOfCluster({ root }: Pick<StateDirectory, 'root'>): Projec
 
 /**
  * Returns the nominal path of a project's cluster, `PROJECT/.flotilla/NAME`. The cluster's context name and its
- * relative paths are derived from it. Older Flotilla versions kept the state at this path, so migrating a cluster
- * changes neither.
+ * relative paths are derived from it.
  */
 export function pathInProject(state: Pick<StateDirectory, 'root'>): string | undefined {
   const project = projectOfCluster(state);
@@ -106,20 +104,14 @@ export function recordProject(path: string, id = randomBytes(8).toString('hex'))
   return { ...record, id, base };
 }
 
-export const migrationDirectory = ({ base }: Project): string => join(base, '.migration');
-
-export function hasUnfinishedMigration(project: Project): boolean {
-  return existsSync(migrationDirectory(project));
-}
-
 const isRecordFile = (name: string): boolean => name.startsWith(recordName);
 
-/** Returns true if the project has any state besides its record, that is, a cluster or an unfinished migration. */
+/** Returns true if the project has any state besides its record, that is, a cluster. */
 export function hasState({ base }: Project): boolean {
   return entriesIn(base).some((name) => !isRecordFile(name));
 }
 
-/** Removes a project's record, unless the project still has a cluster or an unfinished migration. */
+/** Removes a project's record, unless the project still has a cluster. */
 export function forgetEmptyProject(project: Project): void {
   if (hasState(project)) return;
   for (const name of entriesIn(project.base).filter(isRecordFile)) rmSync(join(project.base, name), { force: true });

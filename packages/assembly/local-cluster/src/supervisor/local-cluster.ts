@@ -176,7 +176,7 @@ async function launchCluster(
   let layout: Layout = { config, nodeChanges, runtime: { type: config.runtime === 'process' ? 'process' : 'sandbox' } };
   const currentSpec = (): LocalSpec => localSpec(layout.config, { ...fixed, ...layout });
 
-  const first = { ...runningRecord({ spec: currentSpec(), state, outputs: {} }, configFile), honorsGracePeriods: true };
+  const first = runningRecord({ spec: currentSpec(), state, outputs: {} }, configFile);
   const current = () => ({ config: startConfig, processes: assembly.processes });
   const status = createStatusFile({ file: state.running, first, current, onProgress, ended });
   replaceFile(state.etcdctl, etcdctlEnvironment(first.storeEndpoints, first.storeCredential));
@@ -237,8 +237,6 @@ async function serve(cluster: Launched, whileUp: (cluster: LocalCluster) => Prom
   const waiting = { assembly, clock, signal, waits: options.waits, logs: state.log('*') };
   await untilStarted(['apiserver'], waiting);
   await untilStarted(['store', 'admin', 'api-load-balancer'], waiting);
-  // Record the cluster's original name only after a successful start. A state directory from an older version may have
-  // been renamed, and must still be able to start under its old name.
   if (!existsSync(state.firstName)) replaceFile(state.firstName, options.config.name, { flush: true });
 
   const admin = requireProvided(assembly.shared.admin, "the administrator's client");

@@ -46,7 +46,7 @@ export async function prepareStart(options: Preparation, state: StateDirectory):
   const config = await settlePorts(options.config, state, options);
   if (isCopy(state)) {
     await disownPods(state);
-    disownRanges(config, state);
+    disownRanges(state);
   }
   markAsOriginal(state);
   checkStoreTls(options, state);

@@ -1,6 +1,6 @@
 /**
  * Maintains a list of symlinks to the user's clusters that are stored outside the default state directory. These are
- * the clusters created with `--state-dir` or by older versions.
+ * the clusters created with `--state-dir`.
  */
 import { existsSync, mkdirSync, readdirSync, realpathSync, symlinkSync, unlinkSync } from 'node:fs';
 import { join } from 'node:path';

@@ -4,7 +4,9 @@
  * also tells its server's supervisor when to run the ingress controller.
  */
 import {
+  configMaps,
   endpointSlices,
+  externalIpAllowList,
   ingressClasses,
   ingresses,
   internalAddressOf,
@@ -20,7 +22,6 @@ import { defaultStorageClass, ensureObject } from '@flotilla/cluster/objects';
 import { placeOnly } from '@flotilla/network';
 import { ingressService } from '../requirements.ts';
 import { dnsObjects, ingressLoadBalancer, ingressObjects } from './data-plane-objects.ts';
-import { ensureExternalIpList } from './external-ip-list.ts';
 
 export interface NodeObjectsOptions {
   /** ClusterIP of the Service `kube-dns`. */
@@ -49,7 +50,11 @@ export const nodeObjects: Component<NodeObjectsOptions> = {
 
     const reconcile = async (key: string, signal: AbortSignal) => {
       if (key === 'external IPs') {
-        await ensureExternalIpList(api, logger, signal);
+        await ensureObject(
+          api,
+          { type: configMaps, object: { metadata: externalIpAllowList }, isEditable: true },
+          signal,
+        );
         return { requeueAfterMs: resyncMs };
       }
       const addresses = informers.apiServers

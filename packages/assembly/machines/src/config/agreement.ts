@@ -68,8 +68,8 @@ function summarizeFlags(flags: readonly string[]): string {
 
 /**
  * Returns the values that a Node publishes for the settings that must be the same on all machines. The result is empty
- * for a node that kubeadm set up, or that runs an older Flotilla version. Invalid entries are dropped, because a worker
- * can write anything into its annotation.
+ * for a node that kubeadm set up. Invalid entries are dropped, because a worker can write anything into its
+ * annotation.
  */
 function publishedSettings({ metadata }: Node): SharedSettings {
   try {

@@ -49,8 +49,7 @@ export async function publishAddresses(record: MachineRecord, context: MachineCo
   if (record.origin !== 'init') return;
   const { signal, report } = context;
   if (record.backupId === undefined) {
-    // The server creates the ConfigMap `addressSettings` with defaults that suit an upgraded cluster, so a new cluster
-    // must patch it. The patch fails until the ConfigMap exists, so it is retried.
+    // The patch fails until the server has created the ConfigMap, so it is retried.
     const all = { type: 'application/merge-patch+json', body: { data: { loadBalancers: 'all' } } } as const;
     const patch = ({ api }: ClusterClients) => api.resource(configMaps).patch(addressSettings, all, { signal });
     await waitUntil(context, async () => void (await withClients(context, record, patch)));

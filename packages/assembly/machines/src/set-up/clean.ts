@@ -5,7 +5,13 @@
 import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { errorCodeOf, errorMessageOf, removeIfEmpty, sleep } from '@flotilla/base';
-import { type MachineRecord, type StateDirectory, machineRunDirectory } from '@flotilla/cluster';
+import {
+  type MachineRecord,
+  type StateDirectory,
+  machineRunDirectory,
+  developmentStore,
+  isDevelopmentState,
+} from '@flotilla/cluster';
 import { endPods } from '@flotilla/cluster/kubelet';
 import { csiRecordsIn, removeLogsOfKubelet } from '@flotilla/kubelet';
 import { hasSystemd, removeTree, unmountBelow } from '@flotilla/linux';
@@ -65,11 +71,12 @@ export async function cleanMachine(context: MachineContext, record: MachineRecor
   const forwarding = restoreForwarding();
   if (forwarding !== undefined) report(forwarding);
   for (const directory of [...ownDirectories(state), restoreScratch(state)]) await remove(directory);
+  if (isDevelopmentState(state)) await remove(developmentStore(state));
   await removeImages(context, record);
   if (hasSystemd()) await removeCgroupOfPods(context);
-  // The machine record is removed last, so that an interrupted cleanup can be repeated.
+  // The machine record and the format are removed last, so that an interrupted cleanup can be repeated.
   const files = [kubeconfig, etcdctl, apiServers, generation, origin, running, join(root, '.gitignore'), machine];
-  for (const file of [state.restoreProgress, state.addresses, ...files]) await remove(file);
+  for (const file of [state.restoreProgress, state.addresses, ...files, state.format]) await remove(file);
   if (existsSync(volumes) && readdirSync(volumes).length > 0) report(`the data of the volumes is kept in ${volumes}`);
   for (const directory of [volumes, root, machineRunDirectory]) removeIfEmpty(directory);
 }

@@ -83,7 +83,7 @@ async function askServer(record: MachineRecord, context: MachineContext): Promis
   const remedy = 'run `flotilla status` on a server';
   try {
     const asking = withNodeClient({ ...context, signal }, record, (_, access) => fetchFindings(access, signal));
-    const cause = 'did not check the cluster: its API server runs an older Flotilla';
+    const cause = 'did not check the cluster: its API server does not report its findings to this node';
     return (await unlessAborted(asking, signal)) ?? [{ code: 'not-checked', subject: 'cluster', cause, remedy }];
   } catch (error) {
     if (context.signal.aborted)

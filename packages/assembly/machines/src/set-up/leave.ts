@@ -64,7 +64,7 @@ export async function leaveCluster(
 ): Promise<void> {
   const { state, report } = context;
   throwOnProblems(privilegeProblems());
-  const record = requireRecord(state);
+  const record = requireRecord(state, { forTeardown: true });
   if (!record.isComplete) {
     await stopMachine(context);
     const left = await undoSetUp(context);
@@ -194,7 +194,7 @@ async function withdrawMember(
  */
 export async function undoSetUp(interrupted: MachineContext): Promise<string | undefined> {
   const context = withoutInterruption(interrupted);
-  const record = readMachineRecord(context.state);
+  const record = readMachineRecord(context.state, { forTeardown: true });
   if (!record) return undefined;
   const undone = waitFor(
     { ...context, clock: systemClock },

@@ -60,7 +60,7 @@ export function chooseOwnAddress(history: AddressHistory, situation: Situation):
   const leased = fresh.find((one) => one.isDynamic && !looksFloating(one));
   if (leased || goneForMs < staticWaitMs) return leased;
   // A /32 address usually indicates a floating address, but some clouds assign /32 addresses by DHCP. So accept a DHCP
-  // /32 if the prefix length of the machine's previous address is unknown, as it is right after an upgrade.
+  // /32 if the prefix length of the machine's previous address is unknown.
   return fresh.find((one) => !looksFloating(one) || (one.isDynamic && history.prefixLength === undefined));
 }
 

@@ -88,7 +88,7 @@ export function systemdService(context: MachineContext): MachineService {
  * @throws OperatingError `NOT_A_MACHINE` if the machine is not set up, and the errors of `stopNodePods`
  */
 export async function stopMachinePods(state: StateDirectory, wait: PodWait): Promise<void> {
-  await stopNodePods(state, requireRecord(state).nodeName, wait);
+  await stopNodePods(state, requireRecord(state, { forTeardown: true }).nodeName, wait);
 }
 
 /**

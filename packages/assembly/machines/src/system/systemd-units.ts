@@ -27,7 +27,7 @@ export function hasUnit({ root }: StateDirectory): boolean {
 
 /**
  * Installs and starts `flotilla-shutdown.service`, if `flotilla.service` is installed. The supervisor calls this at
- * every start, so that a machine that was set up by an older version gets the unit when it is upgraded.
+ * every start, so that the unit always runs the installed version.
  * @throws OperatingError `SYSTEMD_FAILED` if a systemctl command fails
  */
 export async function startShutdownUnit(state: StateDirectory, { runtime }: MachineRecord): Promise<void> {

@@ -116,8 +116,7 @@ export function joinObjects(settings: JoinSettings, info: ClusterInfo): readonly
   return [
     ...rights,
     configMap(flotillaConfig, { podCidr, serviceCidr, virtualAddress }),
-    // With these initial address settings, a cluster that was upgraded from an older version behaves as before. For a
-    // new cluster, `flotilla init` changes them.
+    // These settings expose the least, in case the ConfigMap was deleted. `flotilla init` widens them for a new cluster.
     { ...configMap(addressSettings, { loadBalancers: 'cluster', nodePorts: 'cluster' }), isEditable: true },
     configMap(kubeadmConfig, { ClusterConfiguration: clusterConfiguration(settings) }),
     { ...configMap(kubeletConfig, { kubelet: kubeletConfiguration(settings) }), isEditable: true },

@@ -5,7 +5,7 @@
 import { onOwnSystem } from '../support/own-system.ts';
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
-import { existsSync, mkdirSync, readFileSync, readdirSync, statSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, readdirSync, statSync, rmSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { listKeys, startStore } from '@flotilla/backup/test/support/store';
 import { systemClock } from '@flotilla/base';
@@ -476,5 +476,30 @@ t.test(
       await describeFailure(() => requireMember(server.state)),
       "EXTERNAL_DATASTORE: this cluster is stored in an existing etcd: its snapshots and its recovery are up to that etcd's own tools; `flotilla backup` works",
     );
+  },
+);
+
+t.test(
+  "a development build's machine is refused unchanged, and leave removes all but its volumes",
+  onOwnSystem,
+  async (t) => {
+    const files = { 'brain/one/witness': '', 'volumes/pvc-1_shop_db/rows': '42' };
+    const machine = withService(machineWith(t, serverRecord, files));
+    const { root, format, volumes } = machine.state;
+    rmSync(format);
+    const listFiles = () => readdirSync(root, { recursive: true });
+    const before = listFiles();
+    const commands = [
+      () => setUpMachine(init, machine),
+      () => setUpMachine(join, machine),
+      () => requireRecord(machine.state),
+    ];
+    for (const command of commands)
+      t.match(await describeFailure(command), new RegExp(`^STATE_TOO_OLD: .* are in ${volumes}[^]*flotilla leave`));
+    t.strictSame(listFiles(), before);
+    await leaveCluster(machine, { force: true, confirm: () => Promise.resolve(), createPodWait });
+    t.notMatch(machine.said().join(), 'gracefully');
+    t.strictSame(listFiles(), ['volumes', 'volumes/pvc-1_shop_db', 'volumes/pvc-1_shop_db/rows']);
+    t.match(await describeFailure(() => requireRecord(machine.state)), /^NOT_A_MACHINE/);
   },
 );

@@ -84,7 +84,7 @@ export function findKeptNamespaces(file: string, { leavesService }: ServiceOptio
  * @throws OperatingError `NAMESPACES_FAILED` if the processes do not exit in time
  */
 export async function endKeptNamespaces(file: string, clock: Clock): Promise<void> {
-  const record = readAnyRecord(file);
+  const record = readJson(file, isKeptRecord);
   if (record) signalGroup(record.keeper, 'SIGKILL');
   const endMs = clock.monotonicMs() + endTimeoutMs;
   while (record && isRunning(record.namespaces)) {
@@ -97,22 +97,6 @@ export async function endKeptNamespaces(file: string, clock: Clock): Promise<voi
     await sleep(clock, endPollMs);
   }
   rmSync(file, { force: true });
-}
-
-/** Returns true if the namespaces that `file` records still exist, in which case pods may still be running in them. */
-export function hasKeptNamespaces(file: string): boolean {
-  const record = readAnyRecord(file);
-  return record !== undefined && isRunning(record.namespaces);
-}
-
-/**
- * Reads the record file in the current or the old format, in which the field `namespaces` was called `world`. Pods that
- * were recorded in the old format hold leaked file descriptors, so the runtime only kills them and never adopts them.
- */
-function readAnyRecord(file: string): KeptRecord | undefined {
-  const stored = readJson(file, isRecord);
-  const renamed = { namespaces: stored?.['world'], ...stored };
-  return isKeptRecord(renamed) ? renamed : undefined;
 }
 
 /** A type guard for the record file. It checks only the top-level shape, because Flotilla itself wrote the file. */

@@ -82,7 +82,7 @@ export function openMachine({ addresses, hostAddress, sharesPorts = false }: Mac
 }
 
 /** Sends a signal to the processes of a container of the process runtime. */
-export function signalUnsandboxed(leader: ProcessIdentity, signal: NodeJS.Signals | number): void {
+function signalUnsandboxed(leader: ProcessIdentity, signal: NodeJS.Signals | number): void {
   // The main program's process group is signaled separately, because programs such as `timeout` and `tini` start a
   // new process group.
   const [program] = isRunning(leader) ? listDescendants(leader.pid) : [];

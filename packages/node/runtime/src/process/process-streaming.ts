@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { PassThrough, type Readable } from 'node:stream';
 import type { Socket } from 'node:net';
-import { type Clock, OperatingError, type Timer, markHandled } from '@flotilla/base';
+import { type Clock, type Timer, markHandled } from '@flotilla/base';
 import type { ConnectedProgram, StreamingService } from '@flotilla/cri';
 import { listDescendants, sendSignal } from '@flotilla/linux';
 import type { OutputFollower } from '../stdio/log-client.ts';
@@ -49,11 +49,9 @@ async function connectContainer(
   const { tty = false, stdin_once: isOnce = false } = container.record.config;
   const outputs = { stdout: new PassThrough(), stderr: new PassThrough() };
   const over = new AbortController();
-  let hasDropped = false;
   const receive: OutputFollower = (stream, bytes) => {
     const output = outputs[tty ? 'stdout' : stream];
-    if (output.writableLength >= unreadMaxBytes) hasDropped = true;
-    else if (!output.writableEnded) output.write(bytes);
+    if ((lossless || output.writableLength < unreadMaxBytes) && !output.writableEnded) output.write(bytes);
   };
   const awaitCapacity = (): Promise<unknown> => {
     const full = Object.values(outputs).filter((output) => output.writableNeedDrain);
@@ -77,10 +75,6 @@ async function connectContainer(
     // An attach session always ends with code 0. The container's real exit code is reported in the pod's status.
     ended: Promise.race([container.ended, aborted(over.signal)]).then(() => {
       end();
-      // Even with `lossless` set, output can be dropped if the helper process that reads the containers' output was
-      // started by an earlier Flotilla version, which does not wait for a slow reader.
-      if (lossless && hasDropped)
-        throw new OperatingError('EXEC_FAILED', "some output was lost: restart the node's pods to finish its upgrade");
       return 0;
     }),
     leave() {

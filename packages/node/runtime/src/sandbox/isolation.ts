@@ -259,7 +259,7 @@ function isolateContainers(options: IsolationOptions): Omit<Isolation, keyof Pod
 }
 
 /** Sends a signal to the main process of a container in the sandbox. */
-export function signalSandboxed(leader: ProcessIdentity, signal: NodeJS.Signals | number, pod: SandboxRecord): void {
+function signalSandboxed(leader: ProcessIdentity, signal: NodeJS.Signals | number, pod: SandboxRecord): void {
   // As in containerd, only the container's init process gets the signal. When it exits, the kernel kills the
   // container's other processes. The wrapper processes that wait for its exit code exit only after that.
   const first = initOf(leader, pod);

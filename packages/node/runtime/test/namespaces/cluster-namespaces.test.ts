@@ -26,7 +26,6 @@ import {
   enterNetwork,
   findKeptNamespaces,
   toEgressGateway,
-  hasKeptNamespaces,
   joinClusterNamespaces,
   keepNamespaces,
   nodeNetwork,
@@ -245,7 +244,7 @@ t.test(
   whereAllowed,
   async (t) => {
     const file = join(directoryWith(t), 'namespaces.json');
-    t.strictSame([findKeptNamespaces(file), hasKeptNamespaces(file)], [undefined, false]);
+    t.equal(findKeptNamespaces(file), undefined);
     await endKeptNamespaces(file, systemClock);
     const { identity, lifelines } = await keepNamespaces(
       { namespaces: await openNamespaces(t), layout: 'plain' },
@@ -253,20 +252,15 @@ t.test(
     );
     const record = JSON.parse(readFileSync(file, 'utf8')) as { namespaces: object; keeper: object };
     const gone = { ...identity, pid: 2 ** 30 };
-    const { namespaces: _, ...rest } = record;
     const cases = [
-      [{ ...record, hasMachineNetwork: true }, true, true],
-      [{ ...record, keeper: gone }, undefined, true],
-      [{ ...record, namespaces: gone }, undefined, false],
-      [{ namespaces: identity }, undefined, false],
-      [{ ...rest, world: identity }, undefined, true],
+      [{ ...record, hasMachineNetwork: true }, true],
+      [{ ...record, keeper: gone }, undefined],
+      [{ ...record, namespaces: gone }, undefined],
+      [{ namespaces: identity }, undefined],
     ] as const;
-    for (const [content, ...expected] of cases) {
+    for (const [content, expected] of cases) {
       writeFileSync(`${file}.copy`, JSON.stringify(content));
-      t.strictSame(
-        [findKeptNamespaces(`${file}.copy`)?.namespaces.hasMachineNetwork, hasKeptNamespaces(`${file}.copy`)],
-        expected,
-      );
+      t.strictSame(findKeptNamespaces(`${file}.copy`)?.namespaces.hasMachineNetwork, expected);
     }
 
     writeFileSync(`${file}.copy`, JSON.stringify({ ...record, keeper: gone }));

@@ -16,7 +16,7 @@ import type { RunStep } from '@flotilla/oci/build';
 import {
   createStepRunner,
   endStandaloneSandbox,
-  hasKeptNamespaces,
+  findKeptNamespaces,
   missingSysctls,
   openClusterNamespaces,
   openSandboxRuntime,
@@ -185,7 +185,7 @@ t.test(
     const { logger, lines } = recordingLogger();
     const options = { ...optionsIn(directoryWith(t)), logger, hasMachineNetwork: false, endsWhenKilled: false };
     t.teardown(() => endStandaloneSandbox(options.directory, systemClock));
-    const isKept = (): boolean => hasKeptNamespaces(join(options.directory, 'namespaces.json'));
+    const isKept = (): boolean => findKeptNamespaces(join(options.directory, 'namespaces.json')) !== undefined;
     const readyPods = async (node: NodeRuntime) =>
       (await node.containers.listPodSandbox({ filter: { state: 'SANDBOX_READY' } })).items.length;
     const first = await openStandaloneSandbox(options);
