@@ -1,7 +1,6 @@
 /** Turns the inputs of the etcd model into real gRPC calls. */
+import type { EtcdInput, EtcdOutput } from '@flotilla/linearizability';
 import {
-  type EtcdInput,
-  type EtcdOutput,
   deleteOutput,
   deleteRequest,
   putOutput,

@@ -12,7 +12,7 @@ import {
   checkEtcdHistory,
   emptyKeyspace,
   applyEtcdInput,
-} from '@flotilla/simulator';
+} from '@flotilla/linearizability';
 import type { LocalRead, Memory, PastRead, SeenEvent, WatchMemory } from './history.ts';
 
 export type Question = 'linearizable' | 'watches' | 'leases' | 'local reads' | 'past reads';

@@ -1,5 +1,5 @@
 /** The types of the history that the clients record during a chaos round, and that `checker.ts` verifies afterwards. */
-import type { EtcdInput, EtcdOutput, KeyRow, Operation } from '@flotilla/simulator';
+import type { EtcdInput, EtcdOutput, KeyRow, Operation } from '@flotilla/linearizability';
 
 /** One change to one key, as a watcher received it. */
 export interface SeenEvent {

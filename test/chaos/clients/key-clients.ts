@@ -1,12 +1,6 @@
 /** Chaos clients that read and write keys, and record each request and its response. */
-import {
-  type Compare,
-  type EtcdInput,
-  type KeyInterval,
-  type KeyOperation,
-  rangeOutput,
-  rangeRequest,
-} from '@flotilla/simulator';
+import type { Compare, EtcdInput, KeyInterval, KeyOperation } from '@flotilla/linearizability';
+import { rangeOutput, rangeRequest } from '@flotilla/simulator';
 import { RpcError } from '@flotilla/wire';
 import { attempt, callTimeoutMs } from './attempts.ts';
 import { call } from './calls.ts';

@@ -7,7 +7,8 @@ import { readdirSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { type StoreOptionValues, storeSettings, startStore } from '@flotilla/store-server';
 import { connect } from '@flotilla/store-server/test/support/cluster';
-import { type KeyRow, toKeyRow } from '@flotilla/simulator';
+import type { KeyRow } from '@flotilla/linearizability';
+import { toKeyRow } from '@flotilla/simulator';
 import { fromId, toId } from '@flotilla/wire';
 
 /** The current version of the store's on-disk format, which covers all of its files. */

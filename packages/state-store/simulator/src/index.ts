@@ -1,8 +1,4 @@
-/**
- * The public API of the simulator package: a seeded, deterministic simulation of a store cluster, and a linearizability
- * checker.
- */
-export { checkEtcdHistory } from './linearizability/etcd-check.ts';
+/** The public API of the simulator package: a seeded, deterministic simulation of a store cluster. */
 export {
   deleteOutput,
   deleteRequest,
@@ -15,30 +11,6 @@ export {
   txnRequest,
 } from './checks/requests.ts';
 export { leaseName } from './checks/entry-inputs.ts';
-export {
-  type Compare,
-  type EtcdInput,
-  type EtcdOutput,
-  type KeyAnswer,
-  type KeyInterval,
-  type KeyOperation,
-  type KeyRow,
-  type KeyState,
-  type KeyspaceState,
-  type LogFacts,
-  emptyKeyspace,
-  applyEtcdInput,
-  plainEtcdModel,
-  revisionAwareEtcdModel,
-} from './linearizability/etcd-model.ts';
-export { type History, type Model, type Operation, partitionHistory } from './linearizability/history.ts';
-export {
-  type Register,
-  type RegisterInput,
-  type RegisterOutput,
-  registerModel,
-} from './linearizability/register-model.ts';
-export { type SearchOptions, type Verdict, checkLinearizable } from './linearizability/search.ts';
 export { type FarmOptions, runSeeds, seedsFrom } from './farm/farm.ts';
 export { catchingSeeds } from './mutants/catching-seeds.ts';
 export { type Catch, type Hunter, isMutantApplicable, seedsFor, startHunter } from './mutants/hunt.ts';

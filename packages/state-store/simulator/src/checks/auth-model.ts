@@ -5,7 +5,7 @@
  */
 import type { Caller, EntryType } from '@flotilla/mvcc';
 import { authpb, etcdserverpb } from '@flotilla/wire';
-import type { EtcdInput, KeyInterval, KeyspaceState } from '../linearizability/etcd-model.ts';
+import type { EtcdInput, KeyInterval, KeyspaceState } from '@flotilla/linearizability';
 import { textOfBytes } from './entry-inputs.ts';
 
 interface Grant extends KeyInterval {

@@ -1,7 +1,7 @@
 /** Converts Raft log entries into inputs for the simulator's model of etcd. */
 import type { Entry } from '@flotilla/mvcc';
 import { clampInteger, etcdserverpb, toId } from '@flotilla/wire';
-import type { Compare, EtcdInput, KeyOperation } from '../linearizability/etcd-model.ts';
+import type { Compare, EtcdInput, KeyOperation } from '@flotilla/linearizability';
 
 const { CompareTarget, CompareResult } = etcdserverpb.Compare;
 const { AlarmAction } = etcdserverpb.AlarmRequest;

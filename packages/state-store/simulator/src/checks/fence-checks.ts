@@ -2,7 +2,7 @@
  * Checks that locks fence writes. A fenced write succeeds only while the writer's lock key is unchanged, so it must
  * never succeed after a later holder of the lock has written.
  */
-import type { EtcdInput, KeyspaceState } from '../linearizability/etcd-model.ts';
+import type { EtcdInput, KeyspaceState } from '@flotilla/linearizability';
 import type { Verdict } from './verdict.ts';
 
 /** The key prefix under which the workload makes fenced writes. */

@@ -15,7 +15,7 @@ import {
   type KeyspaceState,
   emptyKeyspace,
   applyEtcdInput,
-} from '../linearizability/etcd-model.ts';
+} from '@flotilla/linearizability';
 import { type AuthModel, applyAuthEntry, authOff, mayAccess, mayApply } from './auth-model.ts';
 import type { CommitPace } from './commit-pace.ts';
 import { interpretEntry } from './entry-inputs.ts';

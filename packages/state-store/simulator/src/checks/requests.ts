@@ -1,7 +1,7 @@
 /** Converts the model's inputs to etcd requests, and etcd responses to the model's outputs. */
 import { clampInteger, etcdserverpb, fromId, type mvccpb } from '@flotilla/wire';
+import type { Compare, EtcdOutput, KeyAnswer, KeyOperation, KeyRow } from '@flotilla/linearizability';
 import { leaseName, textOfBytes } from './entry-inputs.ts';
-import type { Compare, EtcdOutput, KeyAnswer, KeyOperation, KeyRow } from '../linearizability/etcd-model.ts';
 
 type Header = etcdserverpb.ResponseHeader.$Properties | null | undefined;
 

@@ -2,11 +2,10 @@
  * The state that all simulated clients of a run share: the machines, the network that reaches them, the ledger (the
  * record of everything committed), and the history of calls.
  */
+import type { EtcdInput, EtcdOutput, Operation } from '@flotilla/linearizability';
 import type { CommitPace } from '../checks/commit-pace.ts';
 import type { Ledger } from '../checks/ledger.ts';
 import type { Verdict } from '../checks/verdict.ts';
-import type { EtcdInput, EtcdOutput } from '../linearizability/etcd-model.ts';
-import type { Operation } from '../linearizability/history.ts';
 import type { Network } from '../network/network.ts';
 import type { Machine } from '../machines/machine.ts';
 import type { Plan } from '../plan/plan.ts';

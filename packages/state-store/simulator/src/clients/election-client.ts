@@ -5,7 +5,7 @@
  * everything committed.
  */
 import { clampInteger, etcdserverpb, fromId, toId, v3electionpb } from '@flotilla/wire';
-import type { KeyState } from '../linearizability/etcd-model.ts';
+import type { KeyState } from '@flotilla/linearizability';
 import { fencePrefix } from '../checks/fence-checks.ts';
 import { textOfBytes } from '../checks/entry-inputs.ts';
 import type { MemberRun } from '../machines/member-run.ts';

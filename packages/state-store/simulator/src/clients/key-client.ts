@@ -4,7 +4,7 @@
  */
 import { type RpcError, etcdserverpb, isRpcError } from '@flotilla/wire';
 import { isRecord, errorMessageOf } from '@flotilla/base';
-import type { Compare, EtcdInput, EtcdOutput, KeyOperation } from '../linearizability/etcd-model.ts';
+import type { Compare, EtcdInput, EtcdOutput, KeyOperation } from '@flotilla/linearizability';
 import type { Machine } from '../machines/machine.ts';
 import type { MemberRun } from '../machines/member-run.ts';
 import type { Chance } from '../environment/chance.ts';

@@ -4,8 +4,8 @@
  */
 import type { Member } from '@flotilla/store-server';
 import { hashState } from '@flotilla/mvcc';
+import type { KeyRow } from '@flotilla/linearizability';
 import { rangeOutput, rangeRequest } from '../checks/requests.ts';
-import type { KeyRow } from '../linearizability/etcd-model.ts';
 import type { RunContext } from './run-context.ts';
 
 type Store = Member['machine']['store'];

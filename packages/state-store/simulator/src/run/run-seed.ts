@@ -7,6 +7,7 @@
  */
 import { seededRandomness } from '@flotilla/base';
 import { type StoreMetrics, createStoreMetrics } from '@flotilla/store-server';
+import { checkEtcdHistory } from '@flotilla/linearizability';
 import { CarelessRun } from '../careless/careless-run.ts';
 import { CommitPace } from '../checks/commit-pace.ts';
 import { DurableLogs } from '../checks/durable-logs.ts';
@@ -30,7 +31,6 @@ import { Chance } from '../environment/chance.ts';
 import { Marks } from '../environment/marks.ts';
 import { Scheduler } from '../environment/scheduler.ts';
 import { Trace } from '../environment/trace.ts';
-import { checkEtcdHistory } from '../linearizability/etcd-check.ts';
 import { Fleet } from '../machines/fleet.ts';
 import { Machine } from '../machines/machine.ts';
 import type { RunContext } from '../machines/run-context.ts';

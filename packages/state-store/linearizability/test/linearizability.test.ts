@@ -17,7 +17,7 @@ import {
   plainEtcdModel,
   registerModel,
   revisionAwareEtcdModel,
-} from '@flotilla/simulator';
+} from '@flotilla/linearizability';
 import t from 'tap';
 import { below, bruteForce, drawHistory } from './support/histories.ts';
 

@@ -1,10 +1,10 @@
-/** Runs the code example in the simulator package's README. */
+/** Runs the code example in the linearizability package's README. */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import t from 'tap';
 
-t.test("the example in the simulator package's README runs and its assertions pass", async (t) => {
+t.test("the example in the linearizability package's README runs and its assertions pass", async (t) => {
   const readme = readFileSync(new URL('../README.md', import.meta.url), 'utf8');
   const [, example] = /```js\n([\s\S]*?)```/.exec(readme) ?? [];
   t.ok(example);

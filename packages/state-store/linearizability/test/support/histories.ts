@@ -3,7 +3,7 @@
  * brute-force reference checker.
  */
 import type { Randomness } from '@flotilla/base';
-import type { History, Model, Operation } from '@flotilla/simulator';
+import type { History, Model, Operation } from '@flotilla/linearizability';
 
 export function below(randomness: Randomness, count: number): number {
   return Math.floor(randomness.next() * count);
