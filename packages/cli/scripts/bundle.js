@@ -214,6 +214,7 @@ const threads = {
   entryPoints: {
     'file-thread': 'packages/state-store/store-server/dist/log/file-thread.js',
     'bcrypt-thread': 'packages/state-store/store-server/dist/auth/bcrypt-thread.js',
+    'member-thread': 'packages/state-store/store-server/dist/embedded/member-thread.js',
     'zstd-thread': 'packages/node/oci/dist/layers/zstd-thread.js',
     'certificate-thread': 'packages/assembly/cluster/dist/pki/certificate-thread.js',
     'renewal-thread': 'packages/control-plane/api-client/dist/renewal/renewal-thread.js',

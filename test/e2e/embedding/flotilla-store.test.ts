@@ -1,9 +1,11 @@
 /** Tests the `flotilla/store` entry point of the packed npm package, which lets a program embed the store. */
-import { execFile } from 'node:child_process';
+import { execFile, spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
+import { reservePorts } from '@flotilla/wire/test/support/reserve-ports';
 import t from 'tap';
 import { runCommand } from '../../support/cluster.ts';
 import { installPackage, repository } from './installed-package.ts';
@@ -39,6 +41,32 @@ t.test('a program that installs the npm package can embed the store by importing
       await t.resolves(runFailoverExample('testing.md'));
     },
   );
+
+  await t.test('three processes that run the production example in docs/embedding.md form a store', async (t) => {
+    const page = await readFile(join(repository, 'docs/embedding.md'), 'utf8');
+    const [, certs = '', example = ''] = /npx (flotilla certs .*)\n```\n\n```js\n([^]*?)```/.exec(page) ?? [];
+    const address = /192\.0\.2\.\d+/g;
+    await run('sh', ['-c', `node_modules/.bin/${certs.replace(address, '127.0.0.1')}`], { cwd: directory });
+    const ports = [...(await reservePorts(3))];
+    const program = example
+      .replace("':2380', ':2379'", "/\\d+$/, '0'")
+      .replace(address, '127.0.0.1')
+      .replaceAll('2380', () => String(ports.pop()));
+    await writeFile(join(directory, 'member.mjs'), program);
+    let logged = '';
+    const members = ['a', 'b', 'c'].map((name) => {
+      const env = { ...process.env, MEMBER: name, BOOTSTRAP: 'true' };
+      const child = spawn(process.execPath, ['member.mjs'], { cwd: directory, env });
+      t.teardown(() => void child.kill('SIGKILL'));
+      child.stderr.on('data', (text) => (logged += String(text)));
+      const exited = once(child, 'exit');
+      return { child, exited, started: Promise.race([once(child.stdout, 'data'), exited]) };
+    });
+    for (const { started } of members) t.match(String(await started), /^serving at https:/, logged);
+    for (const { child } of members) child.kill('SIGTERM');
+    for (const { exited } of members) t.strictSame(await exited, [0, null]);
+    t.notMatch(logged, /Warning:/);
+  });
 
   await t.test('flotilla/store says what to do when it is bundled, or runs on Bun', async (t) => {
     await t.rejects(runProgram(`process.versions.bun = '1'; await import('flotilla/store');`), /Error: .*with Node/);

@@ -26,7 +26,7 @@ import { createGateway } from './gateway/gateway.ts';
 import { Access } from './http/access.ts';
 import { clientRequests } from './http/client-requests.ts';
 import { createRoutes } from './http/routes.ts';
-import { startMember } from './member/member.ts';
+import { type Member, startMember } from './member/member.ts';
 import { createStoreMetrics } from './metrics/metrics.ts';
 import { openPorts } from './ports.ts';
 import { publishMemberAttributes } from './publishing.ts';
@@ -53,6 +53,8 @@ export interface Store extends Running {
    * cluster, is acknowledged. By then it has applied all entries that were committed when it started.
    */
   readonly ready: Promise<void>;
+  /** The member behind the ports. Calls on it bypass authentication. */
+  readonly member: Member;
   status(): StoreStatus;
   /**
    * Stops the member so that clients and peers see a crash: unlike `close`, it does not transfer leadership, and it
@@ -160,6 +162,7 @@ export async function startStore(given: StoreOptions): Promise<Store> {
       clientUrls,
       peerUrls: settings.membership.self.peerUrls,
       ready,
+      member,
       stopped: ending.stopped,
       status: () => readMemberStatus(member),
       close: () => ending.close(),

@@ -25,6 +25,7 @@ import type { StoreSettings } from './config/options.ts';
 import { type Servers, servePeers } from './servers.ts';
 import type { CallerTls } from './tls/caller-tls.ts';
 import { startGrpcTransport } from './transport/grpc-transport.ts';
+import { withPartitions } from './transport/partition.ts';
 import { peerHandlers } from './transport/peer-handlers.ts';
 import type { PeerReceiver } from './transport/transport.ts';
 
@@ -47,6 +48,8 @@ export interface StoreOptions {
    * sockets.
    */
   readonly peerListeners?: readonly Server[];
+  /** Injects partitions: no traffic passes between this member and a peer while this returns true for the peer's id. */
+  readonly isCutOff?: ((peer: bigint) => boolean) | undefined;
 }
 
 export function createSystemEnvironment(
@@ -58,7 +61,7 @@ export function createSystemEnvironment(
     readonly onFailure: (error: Error) => void;
   },
 ): MemberEnvironment {
-  const { settings, logger = silentLogger, openDatabase, openStateDirectory, segmentBytes } = options;
+  const { settings, logger = silentLogger, openDatabase, openStateDirectory, segmentBytes, isCutOff } = options;
   const { clock = systemClock, randomness = systemRandomness, files } = options;
   const { metrics, servers, callerTls, onFailure } = given;
   const { clusterId, self } = settings.membership;
@@ -96,6 +99,7 @@ export function createSystemEnvironment(
   };
   return {
     ...environment,
+    ...(isCutOff && { startTransport: withPartitions((receiver) => environment.startTransport(receiver), isCutOff) }),
     ...(openDatabase && { openDatabase }),
     ...(openStateDirectory && { openStateDirectory }),
     ...(segmentBytes !== undefined && { segmentBytes }),

@@ -97,6 +97,26 @@ t.test(
   },
 );
 
+t.test('a partitioned leader is replaced, sees no new writes, and catches up after heal', async (t) => {
+  const store = await startStore({ members: 3 });
+  t.teardown(() => store.close());
+  const first = await store.leader();
+  const index = store.members.indexOf(first);
+  for (const wrong of [[], store.members, [first, { ...first }]])
+    t.throws(() => store.partition(wrong), { code: 'INVALID_OPTIONS' });
+  store.partition([first]);
+  const second = await store.leader();
+  t.not(second, first);
+  await write(store, store.members.indexOf(second), 'a', '1');
+  await until(() => !first.leads);
+  await withClient(store.endpoints[index], async ({ kv }) => {
+    t.same((await kv.Range({ key: bytes('a'), serializable: true })).kvs, []);
+    await t.rejects(kv.Range({ key: bytes('a') }, { timeoutMs: 100 }), { name: 'RpcError' });
+    store.heal();
+    await until(async () => (await kv.Range({ key: bytes('a'), serializable: true })).kvs.length, { equals: 1 });
+  });
+});
+
 t.test('two embedded stores in one process have separate data, and Symbol.asyncDispose closes a store', async (t) => {
   const [a, b] = await Promise.all([startStore(), startStore()]);
   t.teardown(() => b.close());

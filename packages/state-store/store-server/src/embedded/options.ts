@@ -53,10 +53,17 @@ export interface Store {
   /** The members' addresses in the form that `etcdctl --endpoints` and every etcd client take: `127.0.0.1:PORT`. */
   readonly endpoints: readonly string[];
   /**
-   * Waits until a running member is the leader, and returns that member. Rejects with the code `NO_LEADER` after a
-   * minute, or when the store is closed.
+   * Waits until a running member is the leader, and returns that member. During a partition, only the side with a
+   * majority counts. Rejects with the code `NO_LEADER` after a minute, or when the store is closed.
    */
   leader(): Promise<StoreMember>;
+  /**
+   * Cuts the given members off from the others, until `heal` or the next `partition`. Clients still reach every member.
+   * Throws with the code `INVALID_OPTIONS` unless the list has some, but not all, of this store's members.
+   */
+  partition(members: readonly StoreMember[]): void;
+  /** Ends the partition, if there is one. */
+  heal(): void;
   /** Shuts all members down cleanly. Idempotent; no port, timer, file handle or thread is left. */
   close(): Promise<void>;
   /** Same as `close`, for use with `await using`. */

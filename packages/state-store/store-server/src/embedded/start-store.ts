@@ -3,21 +3,14 @@
  * and talk to each other and to clients over real sockets. Their data is kept in a directory or in memory.
  */
 import { join } from 'node:path';
-import {
-  OperatingError,
-  endAfter,
-  parseOptions,
-  silentLogger,
-  sleep,
-  systemClock,
-  timeoutSignal,
-} from '@flotilla/base';
+import { OperatingError, endAfter, silentLogger, sleep, systemClock, timeoutSignal } from '@flotilla/base';
 import { type StateDirectory, createMemoryDatabases, createMemoryStateDirectory } from '@flotilla/mvcc';
-import { startStore as startMember } from '../store.ts';
+import { startStore as openMember } from '../store.ts';
 import { openDisk } from '../disk.ts';
 import { createMemoryFiles } from '../log/memory-files.ts';
-import { type StoreOptionValues, storeOptionTable, storeSettings } from '../config/options.ts';
+import { type StoreOptionValues, storeSettings } from '../config/options.ts';
 import type { StoreOptions } from '../system-environment.ts';
+import { parseFlags } from './flags.ts';
 import type { Store, StoreMember, StartStoreOptions } from './options.ts';
 import { type PeerPort, closePeerPorts, openPeerPorts } from './peer-ports.ts';
 import { type RestartableMember, restartableMember } from './restartable-member.ts';
@@ -30,29 +23,16 @@ import {
 } from './store-directory.ts';
 
 export type { Store, StoreMember, FlagValue, StartStoreOptions } from './options.ts';
+export type { EmbeddedMember, EmbeddedMemberStatus, MemberTlsFiles, StartMemberOptions } from './member-options.ts';
+export { startMember } from './start-member.ts';
 
 const maxMembers = 7;
 const leaderTimeoutMs = 60_000;
 const leaderPollMs = 10;
 /** Size of a log segment for in-memory members. It can be small, because creating a segment in memory is cheap. */
 const memorySegmentBytes = 4 * 1024 * 1024;
-const ownFlags = new Set<string>([
-  'name',
-  'data-dir',
-  'wal-dir',
-  'listen-client-urls',
-  'advertise-client-urls',
-  'listen-peer-urls',
-  'initial-advertise-peer-urls',
-  'initial-cluster',
-  'initial-cluster-state',
-  'founded-marker',
-  'peer-url-overrides',
-  // This flag is disallowed because it would make each member form its own single-member cluster.
-  'force-new-cluster',
-  // An embedded store does not log.
-  'log-outputs',
-]);
+/** `force-new-cluster` would make each member form a cluster of its own. */
+const reservedFlags = ['listen-client-urls', 'listen-peer-urls', 'force-new-cluster'];
 /**
  * Default Raft timing of an embedded store, in milliseconds. It is shorter than etcd's, because members in one process
  * reach each other within milliseconds.
@@ -88,10 +68,16 @@ export async function startStore(asked: StartStoreOptions = {}): Promise<Store> 
 }
 
 async function startMembers(options: readonly StoreOptions[], directory: StoreDirectory | undefined): Promise<Store> {
+  /** The ids of the members on one side of the partition. Empty if there is no partition. */
+  let side: readonly bigint[] = [];
+  const areApart = (one: bigint, other: bigint): boolean => side.includes(one) !== side.includes(other);
   const started = await Promise.allSettled(
-    onOneDisk(options).map(async (own) => {
-      const first = await startMember(own);
-      return { first, ...restartableMember(first, own) };
+    onOneDisk(options).map(async (given) => {
+      let id = 0n;
+      const own = { ...given, isCutOff: (peer: bigint) => areApart(id, peer) };
+      const first = await openMember(own);
+      id = first.status().memberId;
+      return { id, first, ...restartableMember(first, own) };
     }),
   );
   const members = started.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));
@@ -109,10 +95,19 @@ async function startMembers(options: readonly StoreOptions[], directory: StoreDi
   } catch (error) {
     return await endAfter(error, [close]);
   }
+  const withMajority = () =>
+    members.filter((one) => 2 * members.filter(({ id }) => !areApart(one.id, id)).length > members.length);
   return {
     members: members.map(({ member }) => member),
     endpoints: members.flatMap(({ first }) => first.clientUrls.map((url) => new URL(url).host)),
-    leader: () => untilLeader(members, closed.signal),
+    leader: () => untilLeader(withMajority, closed.signal),
+    partition(chosen) {
+      const ids = members.filter(({ member }) => chosen.includes(member)).map(({ id }) => id);
+      if (ids.length === 0 || ids.length === members.length || ids.length !== new Set(chosen).size)
+        throw new OperatingError('INVALID_OPTIONS', "partition needs some, but not all, of this store's members");
+      side = ids;
+    },
+    heal: () => void (side = []),
     close,
     [Symbol.asyncDispose]: close,
   };
@@ -127,13 +122,7 @@ function flagValues(count: number, flags: NonNullable<StartStoreOptions['flags']
   if (!Number.isSafeInteger(count) || count < 1 || count > maxMembers) {
     problems.push(`members: ${count} is not an integer from 1 to ${maxMembers}`);
   }
-  const argv: string[] = [];
-  for (const [name, value] of Object.entries({ ...nearTiming, ...flags })) {
-    if (ownFlags.has(name)) problems.push(`flags: ${name} is set by startStore`);
-    else argv.push(`--${name}=${Array.isArray(value) ? value.join(',') : String(value)}`);
-  }
-  if (problems.length > 0) throw new OperatingError('INVALID_OPTIONS', problems.join('\n'));
-  return parseOptions(storeOptionTable, { argv, env: {} });
+  return parseFlags({ ...nearTiming, ...flags }, { caller: 'startStore', reserved: reservedFlags, problems });
 }
 
 function memberOptions(given: {
@@ -193,15 +182,16 @@ function inMemory(): Pick<StoreOptions, 'files' | 'openDatabase' | 'openStateDir
   };
 }
 
-async function untilLeader(members: readonly RestartableMember[], closed: AbortSignal): Promise<StoreMember> {
+async function untilLeader(candidates: () => readonly RestartableMember[], closed: AbortSignal): Promise<StoreMember> {
   const signal = AbortSignal.any([closed, timeoutSignal(leaderTimeoutMs)]);
   while (!signal.aborted) {
+    const members = candidates();
     // A deposed leader may still think that it leads an older term, so accept only a leader of the newest term.
     const newestTerm = Math.max(...members.map((one) => one.term()));
     const leader = members.find((one) => one.member.leads && one.term() === newestTerm);
     if (leader) return leader.member;
     await sleep(systemClock, leaderPollMs, signal);
   }
-  const reason = closed.aborted ? 'the store is closed' : 'a majority of the members must be running';
+  const reason = closed.aborted ? 'the store is closed' : 'a majority of the members must be running and connected';
   throw new OperatingError('NO_LEADER', `no member leads: ${reason}`);
 }

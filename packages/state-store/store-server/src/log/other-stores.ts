@@ -24,6 +24,7 @@ const otherStores: readonly OtherStore[] = [
   { owner: 'etcd', places: ['member/wal', 'wal', ''], fileName: /^\w{16}-\w{16}\.wal$/, remedy: importFromEtcd },
   { owner: 'a single member', places: [''], fileName: /^witness$/, remedy: 'Open it with `flotilla store`' },
   { owner: 'an embedded store', places: [''], fileName: /^peer-ports\.json$/, remedy: 'Open it with `startStore`' },
+  { owner: 'an embedded member', places: [''], fileName: /^member-founded$/, remedy: 'Open it with `startMember`' },
   { owner: 'kine', places: [''], fileName: /^state\.db$/, remedy: useAnother },
   { owner: 'Consul, Nomad or Vault', places: ['raft'], fileName: /^(raft\.db|wal)$/, remedy: useAnother },
   { owner: 'ZooKeeper', places: ['version-2'], fileName: /^(log|snapshot)\./, remedy: useAnother },
@@ -41,7 +42,10 @@ export async function rejectOtherStores(
   {
     names,
     expected,
-  }: { readonly names: readonly string[]; readonly expected: 'a single member' | 'an embedded store' },
+  }: {
+    readonly names: readonly string[];
+    readonly expected: 'a single member' | 'an embedded store' | 'an embedded member';
+  },
 ): Promise<void> {
   const listPlace = async (place: string): Promise<readonly string[]> => {
     if (place === '') return names;

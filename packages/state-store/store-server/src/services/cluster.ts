@@ -13,28 +13,16 @@ export function clusterHandlers(
   { clock }: { readonly clock: Pick<Clock, 'wallMs'> },
 ): Handlers<typeof clusterService> {
   const header = createHeaderMaker(member);
-  const { reconfiguration, rules, settings } = member;
+  const { reconfiguration } = member;
   return {
     async MemberAdd(request, context) {
       requireLeader(member, context);
-      const peerUrls = checkedUrls(request.peerURLs);
-      const { isLearner } = request;
-      const rejected = rules.rejectedAdd({ isLearner });
-      if (rejected) throw toRpcError(rejected);
-      const id = addedMemberId(peerUrls, clock.wallMs());
-      const body = encodeMemberAdd({ id, peerUrls, isLearner, maxLearners: settings.maxLearners });
-      const change = { type: isLearner ? 'learner' : 'voter', id } as const;
-      requireAnswer(await reconfiguration.submit({ type: 'memberAdd', body, member: change }));
-      const added = { ID: fromUnsignedId(id), peerURLs: [...peerUrls], isLearner };
+      const added = await addMember(member, request, clock);
       return { header: header(0), member: added, members: listMembers(member) };
     },
     async MemberRemove(request, context) {
       requireLeader(member, context);
-      const id = idOf(request);
-      const rejected = rules.rejectedRemoval(id);
-      if (rejected) throw toRpcError(rejected);
-      const body = etcdserverpb.MemberRemoveRequest.encode({ ID: request.ID }).finish();
-      requireAnswer(await reconfiguration.submit({ type: 'memberRemove', body, member: { type: 'remove', id } }));
+      await removeMember(member, idOf(request));
       return { header: header(0), members: listMembers(member) };
     },
     async MemberUpdate(request, context) {
@@ -50,9 +38,7 @@ export function clusterHandlers(
     },
     async MemberPromote(request, context) {
       requireLeader(member, context);
-      const body = etcdserverpb.MemberPromoteRequest.encode({ ID: request.ID }).finish();
-      const change = { type: 'voter', id: idOf(request) } as const;
-      requireAnswer(await reconfiguration.submit({ type: 'memberPromote', body, member: change }));
+      await promoteMember(member, idOf(request));
       return { header: header(0), members: listMembers(member) };
     },
     async MemberList(request, context) {
@@ -61,6 +47,34 @@ export function clusterHandlers(
       return { header: header(0), members: listMembers(member) };
     },
   };
+}
+
+/** Returns the new member. Like the next two functions, it throws an RpcError if the change is rejected or times out. */
+export async function addMember(
+  { reconfiguration, rules, settings }: Member,
+  { peerURLs, isLearner }: { readonly peerURLs: readonly string[]; readonly isLearner: boolean },
+  clock: Pick<Clock, 'wallMs'>,
+): Promise<etcdserverpb.Member.$Properties> {
+  const peerUrls = checkedUrls(peerURLs);
+  const rejected = rules.rejectedAdd({ isLearner });
+  if (rejected) throw toRpcError(rejected);
+  const id = addedMemberId(peerUrls, clock.wallMs());
+  const body = encodeMemberAdd({ id, peerUrls, isLearner, maxLearners: settings.maxLearners });
+  const change = { type: isLearner ? 'learner' : 'voter', id } as const;
+  requireAnswer(await reconfiguration.submit({ type: 'memberAdd', body, member: change }));
+  return { ID: fromUnsignedId(id), peerURLs: [...peerUrls], isLearner };
+}
+
+export async function removeMember({ reconfiguration, rules }: Member, id: bigint): Promise<void> {
+  const rejected = rules.rejectedRemoval(id);
+  if (rejected) throw toRpcError(rejected);
+  const body = etcdserverpb.MemberRemoveRequest.encode({ ID: fromUnsignedId(id) }).finish();
+  requireAnswer(await reconfiguration.submit({ type: 'memberRemove', body, member: { type: 'remove', id } }));
+}
+
+export async function promoteMember({ reconfiguration }: Member, id: bigint): Promise<void> {
+  const body = etcdserverpb.MemberPromoteRequest.encode({ ID: fromUnsignedId(id) }).finish();
+  requireAnswer(await reconfiguration.submit({ type: 'memberPromote', body, member: { type: 'voter', id } }));
 }
 
 function idOf({ ID }: { readonly ID: Parameters<typeof toId>[0] }): bigint {
