@@ -2,6 +2,7 @@
  * Exports the parts that all types of cluster share: the spec, the planner, the component manager, the state directory
  * and the PKI. README.md lists the package's other entry points.
  */
+export { partitionRequest } from './components/control-plane/store-partition.ts';
 export { type Assembly, type AssemblyOptions, assembleCluster } from './assembly/assemble.ts';
 export { type LaunchContext, launch } from './assembly/launch.ts';
 export { createPlanManager } from './assembly/plan-manager.ts';

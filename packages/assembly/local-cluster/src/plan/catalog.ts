@@ -34,7 +34,9 @@ export const localCatalog: Catalog<LocalSpec> = {
       load: async () => (await import('../components/host-access.ts')).apiLoadBalancer,
       plan: localhost.planApiLoadBalancer,
     }),
-    standard.store,
+    extendEntry(standard.store, ({ spec }) => ({
+      options: spec.supervision.processes === 'one' ? {} : { 'partition-on-signal': true },
+    })),
     extendEntry(standard.apiServer, ({ state }) => ({
       ...afterNamespaces(),
       options: { 'cluster-state-dir': state.root },

@@ -12,6 +12,7 @@ import {
   endAll,
   environmentName,
   parseOptions,
+  systemClock,
 } from '@flotilla/base';
 import {
   type StoreOptionValues,
@@ -24,6 +25,7 @@ import {
 import type { ComponentContext, Daemon } from '../../manager/component.ts';
 import { tuneForStore } from '../v8-flags.ts';
 import { openLogOutputs } from './store-log-outputs.ts';
+import { listenForPartitions, partitionRequest } from './store-partition.ts';
 
 const envPrefix = 'ETCD_';
 
@@ -34,6 +36,11 @@ const table = {
     help: "Configuration file in etcd's YAML format; if set, it replaces all other flags and variables except --allow-plaintext, and must agree with those that restrict access or place data",
   },
   ...storeOptionTable,
+  'partition-on-signal': {
+    kind: 'boolean',
+    default: false,
+    help: `For fault tests: drop all peer traffic for ${partitionRequest.durationMs / 1000} s after each ${partitionRequest.signal}`,
+  },
 } as const satisfies OptionTable;
 
 export const store: Daemon<typeof table> = {
@@ -41,7 +48,7 @@ export const store: Daemon<typeof table> = {
   envPrefix,
   // Scripts parse the first line, which has etcd's format.
   version: `etcd Version: ${serverVersion}\nThis is Flotilla's store, which implements the API of that version.`,
-  async start({ 'config-file': file = '', ...flags }, context) {
+  async start({ 'config-file': file = '', 'partition-on-signal': allowsPartitions, ...flags }, context) {
     const values = file === '' ? flags : await readConfigFile(file, flags);
     const replaced = findReplacedFlags({ flags, values });
     rejectOverrides(file, replaced, values);
@@ -49,8 +56,12 @@ export const store: Daemon<typeof table> = {
     const { logger, close: closeLog } = openLogOutputs(values, context.logger);
     warnAboutUnknownVariables(context.env, logger);
     if (replaced.length > 0) logger.warn('--config-file replaces these flags and their variables', { flags: replaced });
-    const member = await startStore({ settings, logger }).catch((error: unknown) => endAfter(error, [closeLog]));
-    return { ...member, close: () => endAll([() => member.close(), closeLog]) };
+    const partitions = allowsPartitions ? listenForPartitions(systemClock, logger) : undefined;
+    const cleanup = [() => partitions?.close(), closeLog];
+    const member = await startStore({ settings, logger, isCutOff: partitions?.isCutOff }).catch((error: unknown) =>
+      endAfter(error, cleanup),
+    );
+    return { ...member, close: () => endAll([() => member.close(), ...cleanup]) };
   },
   tuneProcess: tuneForStore,
 };
