@@ -53,9 +53,9 @@ export async function runProgram(argv: readonly string[]): Promise<number> {
     process.stderr.write(`flotilla: ${failureText(error)}\n`);
     process.exit(1);
   });
-  // `compose` and `image` get a copy of the environment that still has NODE_TLS_REJECT_UNAUTHORIZED, which is deleted
-  // below, because they pass the user's variables on to services and builds.
-  const env = ['compose', 'image'].includes(argv[2] ?? '') ? { ...process.env } : process.env;
+  // These commands get a copy of the environment that still has NODE_TLS_REJECT_UNAUTHORIZED, which is deleted
+  // below, because they pass the user's variables on to tests, services and builds.
+  const env = ['chaos', 'compose', 'image'].includes(argv[2] ?? '') ? { ...process.env } : process.env;
   // The user may have set this variable for other programs. In this process it would disable verification of the API
   // server's certificate.
   delete process.env['NODE_TLS_REJECT_UNAUTHORIZED'];

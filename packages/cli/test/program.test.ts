@@ -146,7 +146,6 @@ void t.test("flotilla's flags have their documented choices and defaults", async
     'certs --days': '=365',
     'certs --dir': '=certs',
     'chaos --output': 'json',
-    'chaos --rounds': '=1',
     'clusters apply --namespace': '=default',
     'clusters invite --ttl': '=1h',
     'clusters join --admin-role': '=cluster-admin',

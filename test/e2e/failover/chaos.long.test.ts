@@ -87,7 +87,7 @@ await t.test(
   'flotilla chaos without flags kills each leader once, loses no write, and leaves no objects behind',
   async (t) => {
     const objectKeys = async (): Promise<readonly string[]> => {
-      const { kvs } = await etcd.kv.range({ ...prefixRange('/registry/'), keysOnly: true });
+      const { kvs } = await etcd.kv.range({ ...prefixRange('/'), keysOnly: true });
       return kvs.map(({ key }) => Buffer.from(key).toString());
     };
     const before = new Set(await objectKeys());
@@ -163,7 +163,7 @@ await t.test(
     const { code, stdout, stderr } = await (await startChaos('store', '--pause', '--rounds', '2', '-o', 'json')).ended;
     t.equal(code, 0, stderr);
     const report = JSON.parse(stdout) as { readonly timeline: readonly { readonly type: string }[] };
-    t.match(report, { ok: true, fault: 'pause', verification: { ok: true } });
+    t.match(report, { ok: true, faults: ['pause'], verification: { ok: true } });
     const round = ['paused', 'took-over', 'resumed', 'recovered'];
     t.strictSame(
       report.timeline.map(({ type }) => type),
@@ -171,6 +171,36 @@ await t.test(
     );
   },
 );
+
+await t.test(
+  'flotilla chaos partitions the store while a command runs with the variables of flotilla endpoints',
+  async (t) => {
+    const flags = ['--partition', '--seed', '1', '--report', 'chaos.svg', '-o', 'json'];
+    const { code, stdout, stderr } = await (await startChaos(...flags, '--', 'sh', '-c', 'env; exit 3')).ended;
+    t.equal(code, 1);
+    t.match(JSON.parse(stdout), {
+      commandExit: 3,
+      verification: { ok: true },
+      linearizability: { verdict: 'linearizable' },
+      timeline: ['partitioned', 'took-over', 'reconnected', 'recovered'].map((type) => ({ type })),
+    });
+    const exported = (await cluster.flotilla('endpoints')).stdout.replaceAll("'", '').match(/(?<=^export ).*/gm) ?? [];
+    for (const variable of [...exported, `KUBECONFIG=${cluster.kubeconfig}`]) t.match(stderr, variable);
+    t.match(readFileSync(join(cluster.directory, 'chaos.svg'), 'utf8'), /store-\d: partitioned for/);
+  },
+);
+
+await t.test('a partition ends by itself while flotilla chaos is suspended', async (t) => {
+  const run = await startChaos('--partition', '--rounds', '100');
+  t.teardown(async () => {
+    run.child.kill('SIGKILL');
+    await until('the namespace is deleted', async () => !(await hasNamespace()));
+  });
+  await until('another member leads', () => run.output.stdout.includes('took over'));
+  run.child.kill('SIGSTOP');
+  const findLeaders = () => Promise.all(etcd.endpoints.map(async (one) => (await etcd.maintenance.status(one)).leader));
+  await t.resolves(until('all members follow one leader', async () => new Set(await findLeaders()).size === 1));
+});
 
 await t.test('Ctrl-C makes flotilla chaos resume the paused leader and delete its namespace', async (t) => {
   const run = await startChaos('controllers', '--pause', '--rounds', '100');

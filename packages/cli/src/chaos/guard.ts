@@ -1,18 +1,24 @@
 /**
  * The guard of `flotilla chaos` is a separate process that cleans up if the command is killed: it resumes a paused
- * process and deletes the test namespace. The command sends the guard each change that would need undoing, and the
- * guard cleans up when their IPC channel closes.
+ * process, stops the user's command and deletes the test data. `flotilla chaos` sends the guard each change that would
+ * need undoing, and the guard cleans up when their IPC channel closes.
  */
 import { once } from 'node:events';
 import { OperatingError, type Timer, systemClock, timeoutSignal } from '@flotilla/base';
 import { spawn } from '@flotilla/base/child-process';
 import { type KnownProcess, packageFiles, signalProcess } from '@flotilla/cluster';
+import { openStoreClient } from '@flotilla/cluster/observe';
 import { withClient } from '../cluster-choice/with-client.ts';
 import { deleteNamespace } from './namespace.ts';
+import { deleteRegisters } from './register-clients.ts';
+import { signalGroup } from './user-command.ts';
 
 interface Leftovers {
   readonly paused?: (KnownProcess & { readonly limitMs: number }) | undefined;
-  readonly namespace?: { readonly kubeconfig: string; readonly uid: string } | undefined;
+  readonly namespace?:
+    | { readonly kubeconfig: string; readonly uid: string; readonly store: Parameters<typeof openStoreClient>[0] }
+    | undefined;
+  readonly command?: KnownProcess;
 }
 
 export interface Guard {
@@ -57,10 +63,7 @@ export function startGuard(): Guard {
   };
 }
 
-/**
- * Runs the guard process: waits until `flotilla chaos` disconnects, then resumes any paused process and deletes the
- * test namespace. Returns the exit code.
- */
+/** Runs the guard process: waits until `flotilla chaos` disconnects, and cleans up. Returns the exit code. */
 export async function runGuard(): Promise<number> {
   let leftovers: Leftovers = {};
   let limit: Timer | undefined;
@@ -80,11 +83,13 @@ export async function runGuard(): Promise<number> {
   const stopRequested = new Promise((resolve) => process.on('SIGTERM', resolve).on('SIGINT', resolve));
   if (process.connected) await Promise.race([once(process, 'disconnect'), stopRequested]);
   resume();
-  const { namespace } = leftovers;
+  const { namespace, command } = leftovers;
+  if (command) signalGroup(command, 'SIGTERM');
   if (namespace) {
     await withClient(namespace.kubeconfig, (api) =>
       deleteNamespace(api, namespace.uid, timeoutSignal(cleanupTimeoutMs)),
     );
+    await deleteRegisters(openStoreClient(namespace.store).kv, namespace.uid, timeoutSignal(cleanupTimeoutMs));
   }
   return 0;
 }

@@ -1,5 +1,5 @@
 /**
- * Decides which components' leaders `flotilla chaos` may kill or pause, and whether the cluster is healthy enough for
+ * Decides which components' leaders `flotilla chaos` may disrupt, and whether the cluster is healthy enough for
  * the test.
  */
 import { electionProblem } from '@flotilla/api';
@@ -8,8 +8,7 @@ import type { RunningCluster } from '@flotilla/cluster';
 import type { ClusterView } from '@flotilla/cluster/observe';
 import { type LeaderRole, componentKinds, findHeldElection, leaderRoles } from '@flotilla/local-cluster/leaders';
 import { ownCommand } from '../cluster-choice/hints.ts';
-
-export type Fault = 'kill' | 'pause';
+import { type Fault, canInject } from './schedule.ts';
 
 type ClusterShape = Pick<RunningCluster, 'cluster' | 'pid' | 'processes' | 'config'>;
 
@@ -30,17 +29,23 @@ export interface Targets {
 }
 
 /**
- * Chooses the components whose leaders will be killed or paused.
+ * Chooses the components whose leaders get the faults.
  * @param named the components that the user named. If it is empty, all components with enough replicas are chosen.
  * @throws OperatingError `CLUSTER_UNSUITABLE` if the cluster's configuration does not allow the test
  */
-export function chooseTargets(running: ClusterShape, named: readonly LeaderRole[], fault: Fault): Targets {
+export function chooseTargets(running: ClusterShape, named: readonly LeaderRole[], faults: readonly Fault[]): Targets {
   const refusal = (reason: string): OperatingError =>
     new OperatingError('CLUSTER_UNSUITABLE', `cluster ${running.cluster} ${reason}. ${howToStartReplicas}`);
   const replicas = (role: LeaderRole) =>
     running.processes.filter(({ component }) => component === componentKinds[role]);
   const hasStandby = (role: LeaderRole): boolean => replicas(role).length >= minReplicas[role];
-  const targets = named.length > 0 ? named : leaderRoles.filter(hasStandby);
+  const eligible = leaderRoles.filter((role) => faults.some((fault) => canInject(fault, role)));
+  if (named.some((role) => !eligible.includes(role)))
+    throw new OperatingError(
+      'INVALID_OPTIONS',
+      'only the store can be partitioned: add --kill or --pause for the other components',
+    );
+  const targets = named.length > 0 ? named : eligible.filter(hasStandby);
   const single = targets.find((role) => !hasStandby(role));
   if (targets.length === 0) throw refusal('has no replicas, so nothing could take over from a leader');
   if (single)
@@ -49,9 +54,9 @@ export function chooseTargets(running: ClusterShape, named: readonly LeaderRole[
     throw refusal('runs all its components in one process, so none of them can fail alone');
   const absent = leaderRoles.find((role) => replicas(role).length === 0);
   if (absent) throw refusal(`runs without the ${absent}`);
-  if (fault === 'kill' && running.config && 'restart' in running.config && running.config.restart === 'never')
+  if (faults.includes('kill') && running.config && 'restart' in running.config && running.config.restart === 'never')
     throw refusal('has `restart: never`, so a killed process would stay dead; --pause would work');
-  return { targets, skipped: named.length > 0 ? [] : leaderRoles.filter((role) => !hasStandby(role)) };
+  return { targets, skipped: named.length > 0 ? [] : eligible.filter((role) => !hasStandby(role)) };
 }
 
 export interface Health {

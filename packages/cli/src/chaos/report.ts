@@ -1,16 +1,18 @@
 /** Defines the report of `flotilla chaos`, which is printed as JSON or formatted as lines of text. */
 import type { LeaderRole } from '@flotilla/local-cluster/leaders';
-import type { Fault } from './preconditions.ts';
+import type { Linearizability } from './register-clients.ts';
 import type { TimelineEvent } from './rounds.ts';
+import type { Fault } from './schedule.ts';
 import type { Verification, Violations } from './verify.ts';
 
-/** A timeline event with its time. `atMs` is the number of milliseconds since the first fault. */
+/** A timeline event with its time. `atMs` is the number of milliseconds since the run began. */
 export type TimedEvent = TimelineEvent & { readonly atMs: number };
 
 export interface ChaosReport {
   readonly cluster: string;
-  readonly fault: Fault;
-  /** True if every round has finished, the verification has passed, and the namespace is deleted. */
+  readonly faults: readonly Fault[];
+  readonly seed: number | undefined;
+  /** True if the cluster always recovered, the checks and the user's command have passed, and the namespace is deleted. */
   readonly ok: boolean;
   readonly interrupted: boolean;
   /** The components that were left out because they have too few replicas. */
@@ -21,6 +23,9 @@ export interface ChaosReport {
    * test.
    */
   readonly verification: Verification | undefined;
+  readonly linearizability: Linearizability;
+  /** The exit code of the user's command, or the name of the signal that ended it. */
+  readonly commandExit: number | string | undefined;
   /** The messages of all errors other than verification failures, for example that the cluster did not recover. */
   readonly errors: readonly string[];
 }
@@ -33,17 +38,26 @@ function eventText(event: TimelineEvent): string {
   switch (event.type) {
     case 'killed':
     case 'paused':
+    case 'partitioned':
       return `${event.type} the leader, ${event.process} (pid ${event.pid})`;
     case 'took-over':
       return `${event.process} took over after ${event.afterMs} ms`;
     case 'resumed':
-      return `resumed ${event.process}`;
+    case 'reconnected':
+      return `${event.type} ${event.process}`;
     case 'recovered': {
       const { writes, scheduling, controllers } = event.pausesMs;
       const pauses = `writes ${writes} ms, scheduling ${scheduling} ms, controllers ${controllers} ms`;
       return `${event.process} is back\n${' '.repeat(10)}longest pauses: ${pauses}`;
     }
   }
+}
+
+export function linearizabilityLine({ verdict, answeredCalls, clients, evidence }: Linearizability): string {
+  const subject = `The history of ${answeredCalls} calls by ${clients} concurrent store clients`;
+  if (verdict === 'linearizable') return `${subject} is linearizable.`;
+  const problem = verdict === 'violated' ? 'is not linearizable' : 'could not be checked';
+  return `${subject} ${problem}. The calls on the affected key: ${JSON.stringify(evidence)}`;
 }
 
 const violationTitles: readonly (readonly [keyof Violations, string])[] = [

@@ -1,21 +1,24 @@
 /**
- * Runs one round of `flotilla chaos`: kills or pauses a leader, waits until another replica takes over, and waits until
+ * Runs one step of `flotilla chaos`: disrupts a leader, waits until another replica takes over, and waits until
  * the cluster is fully healthy again.
  */
-import { type Clock, OperatingError, errorMessageOf, sleep } from '@flotilla/base';
+import { type Clock, OperatingError, createTaskGroup, errorMessageOf, sleep } from '@flotilla/base';
 import {
   type AdminClients,
   type KnownProcess,
   type RunningCluster,
   childProcess,
   isPaused,
+  partitionRequest,
   signalProcess,
 } from '@flotilla/cluster';
 import { type ElectionReader, nodeView, observeCluster } from '@flotilla/cluster/observe';
 import { type Leader, type LeaderRole, findLeader } from '@flotilla/local-cluster/leaders';
 import { nodes } from '@flotilla/api';
 import type { Guard } from './guard.ts';
-import { type Fault, findDegradations } from './preconditions.ts';
+import { findDegradations } from './preconditions.ts';
+import type { Recording } from './recording.ts';
+import type { Step } from './schedule.ts';
 import type { Pauses, Workload } from './workload.ts';
 
 /** The cluster under test. */
@@ -28,27 +31,33 @@ export interface Subject {
   readonly admin: AdminClients;
   readonly elections: ElectionReader;
   readonly clock: Clock;
-  /** The timeout for each wait of a round, such as the wait for a new leader, in milliseconds. */
+  /** The timeout for each wait of a step, such as the wait for a new leader, in milliseconds. */
   readonly limitMs: number;
 }
 
 export type TimelineEvent = { readonly target: LeaderRole; readonly process: string } & (
-  | { readonly type: 'killed' | 'paused'; readonly pid: number }
+  | { readonly type: 'killed' | 'paused' | 'partitioned'; readonly pid: number }
   | { readonly type: 'took-over'; readonly afterMs: number }
-  | { readonly type: 'resumed' }
+  | { readonly type: 'resumed' | 'reconnected' }
   | { readonly type: 'recovered'; readonly pausesMs: Pauses }
 );
 
-export interface RoundOptions extends Subject {
-  readonly target: LeaderRole;
-  readonly fault: Fault;
+export interface StepOptions extends Subject, Step {
+  readonly recording: Recording;
   readonly workload: Workload;
   readonly guard: Guard;
   readonly onEvent: (event: TimelineEvent) => void;
   readonly signal: AbortSignal;
 }
 
-/** The base timeout for each wait of a round. `waitLimitMs` adds the cluster's leader election TTL to it. */
+const injections = {
+  kill: { signal: 'SIGKILL', event: 'killed' },
+  pause: { signal: 'SIGSTOP', event: 'paused' },
+  partition: { signal: partitionRequest.signal, event: 'partitioned' },
+} as const;
+const partitionRenewalMs = 200;
+
+/** The base timeout for each wait of a step. `waitLimitMs` adds the cluster's leader election TTL to it. */
 const baseLimitMs = 180_000;
 
 export function waitLimitMs({ config = {} }: Pick<RunningCluster, 'config'>): number {
@@ -56,29 +65,38 @@ export function waitLimitMs({ config = {} }: Pick<RunningCluster, 'config'>): nu
 }
 
 /**
- * Kills or pauses the target's leader once, and waits for the failover and the recovery. A paused process is resumed
- * even if the round fails. If the signal is aborted, rejects with the signal's reason.
+ * Injects one fault into the target's leader, and waits for the failover and the recovery. A pause or a partition ends
+ * even if the step fails. If the signal is aborted, rejects with the signal's reason.
  * @throws OperatingError `NO_RECOVERY` if a wait times out
  * @throws OperatingError `NOT_OUR_PROCESS` if the leader is not a running process of this cluster
  * @throws OperatingError `NOT_UP` if the cluster has stopped
  */
-export async function runRound(options: RoundOptions): Promise<void> {
-  const { target, fault, workload, guard, onEvent, clock, signal } = options;
+export async function runStep(options: StepOptions): Promise<void> {
+  const { target, fault, holdMs, workload, guard, onEvent, clock, signal } = options;
   const leader = await untilLeader(options, undefined);
   const victim = findProcess(options, leader.name);
   const about = { target, process: leader.name };
   if (fault === 'pause') await guard.update({ paused: { ...victim, limitMs: 2 * options.limitMs } });
+  const partition = createTaskGroup();
   try {
     signal.throwIfAborted();
     workload.takePauses();
     const faultMs = clock.monotonicMs();
-    if (!signalProcess(victim, fault === 'kill' ? 'SIGKILL' : 'SIGSTOP'))
+    if (!signalProcess(victim, injections[fault].signal))
       throw new OperatingError('NOT_OUR_PROCESS', `${leader.name} has ended by itself`);
-    onEvent({ ...about, type: fault === 'kill' ? 'killed' : 'paused', pid: victim.pid });
+    onEvent({ ...about, type: injections[fault].event, pid: victim.pid });
+    if (fault === 'partition') {
+      partition.run('partition', async (healing) => {
+        await sustainPartition(victim, clock, healing);
+        onEvent({ ...about, type: 'reconnected' });
+      });
+    }
     const successor = await untilLeader(options, leader);
     onEvent({ target, process: successor.name, type: 'took-over', afterMs: Math.round(clock.monotonicMs() - faultMs) });
     await untilWorking(options);
+    if (fault !== 'kill') await sleep(clock, holdMs, signal);
   } finally {
+    await partition.close();
     if (fault === 'pause') {
       if (signalProcess(victim, 'SIGCONT')) onEvent({ ...about, type: 'resumed' });
       await guard.update({ paused: undefined });
@@ -87,6 +105,12 @@ export async function runRound(options: RoundOptions): Promise<void> {
   await untilWhole(options);
   await untilWorking(options);
   onEvent({ ...about, type: 'recovered', pausesMs: workload.takePauses() });
+}
+
+/** Renews a member's partition until `healing` is aborted, and resolves when the last renewal has expired. */
+async function sustainPartition(member: KnownProcess, clock: Clock, healing: AbortSignal): Promise<void> {
+  while (!healing.aborted && signalProcess(member, partitionRequest.signal)) await sleep(clock, partitionRenewalMs);
+  await sleep(clock, partitionRequest.durationMs - partitionRenewalMs);
 }
 
 /**
@@ -104,7 +128,7 @@ function findProcess({ running }: Subject, name: string): KnownProcess {
   );
 }
 
-async function untilLeader(options: RoundOptions, deposed: Leader | undefined): Promise<Leader> {
+async function untilLeader(options: StepOptions, deposed: Leader | undefined): Promise<Leader> {
   const { target, admin, elections, running, signal } = options;
   let leader: Leader | undefined;
   await waitFor({ ...options, pollMs: target === 'store' ? 20 : 100 }, async () => {
@@ -114,6 +138,7 @@ async function untilLeader(options: RoundOptions, deposed: Leader | undefined): 
     return [deposed ? `nobody took over from ${deposed.name}` : `the ${target} has no leader`];
   });
   if (!leader) throw new Error('the wait has ended without a leader');
+  options.recording.addLeader(target, leader);
   return leader;
 }
 
@@ -121,12 +146,12 @@ async function untilLeader(options: RoundOptions, deposed: Leader | undefined): 
  * Waits until each of the workload's probes (writes, scheduling and controllers) has completed an operation that began
  * after this call.
  */
-export function untilWorking(options: Subject & Pick<RoundOptions, 'workload' | 'signal'>): Promise<void> {
+export function untilWorking(options: Subject & Pick<StepOptions, 'workload' | 'signal'>): Promise<void> {
   const sinceMs = options.clock.monotonicMs();
   return waitFor({ ...options, pollMs: 20 }, () => Promise.resolve(options.workload.stalledSince(sinceMs)));
 }
 
-export function untilWhole(options: Subject & Pick<RoundOptions, 'signal'>): Promise<void> {
+export function untilWhole(options: Subject & Pick<StepOptions, 'signal'>): Promise<void> {
   return waitFor({ ...options, pollMs: 250 }, () => checkHealth(options, options.signal));
 }
 

@@ -12,7 +12,7 @@ export interface Write {
 export interface WriteHistory {
   readonly acknowledged: readonly Write[];
   /**
-   * The writes that are in the store at the end of the run. They may include unacknowledged writes whose responses were
+   * The writes that are in the store at the end of the batch. They may include unacknowledged writes whose responses were
    * lost.
    */
   readonly stored: readonly Write[];
@@ -50,6 +50,21 @@ export function verifyHistory({ acknowledged, stored, events }: WriteHistory): V
   };
   const ok = Object.values(violations).every((names: readonly string[]) => names.length === 0);
   return { ok, acknowledgedWrites: acknowledged.length, watchEvents: events.length, ...violations };
+}
+
+/** Combines the results of two batches of writes. */
+export function addVerifications(a: Verification, b: Verification): Verification {
+  const join = (field: keyof Violations): readonly string[] => [...a[field], ...b[field]];
+  return {
+    ok: a.ok && b.ok,
+    acknowledgedWrites: a.acknowledgedWrites + b.acknowledgedWrites,
+    watchEvents: a.watchEvents + b.watchEvents,
+    lostWrites: join('lostWrites'),
+    missingEvents: join('missingEvents'),
+    duplicateEvents: join('duplicateEvents'),
+    reorderedEvents: join('reorderedEvents'),
+    phantomEvents: join('phantomEvents'),
+  };
 }
 
 function writeKey({ name, revision }: Write): string {

@@ -4,14 +4,14 @@
  * container is ever started.
  */
 import { type KubeObject, configMaps, pods, replicaSets } from '@flotilla/api';
-import { type ApiClient, parseResourceVersion } from '@flotilla/api-client';
+import { type ApiClient, parseResourceVersion, unlessNotFound } from '@flotilla/api-client';
 import { type Clock, createTaskGroup, errorMessageOf, sleep } from '@flotilla/base';
 import type { AdminClients } from '@flotilla/cluster';
 import { chaosNamespace as namespace } from './namespace.ts';
 import type { Write, WriteHistory } from './verify.ts';
 
 const probeNames = ['writes', 'scheduling', 'controllers'] as const;
-type ProbeName = (typeof probeNames)[number];
+export type ProbeName = (typeof probeNames)[number];
 
 /** For each probe, the longest time in milliseconds that one operation took, including its retries. */
 export type Pauses = Readonly<Record<ProbeName, number>>;
@@ -24,10 +24,13 @@ export interface Workload {
   stalledSince(atMs: number): readonly string[];
   /** Returns each probe's longest operation time since the previous call, and resets these times. */
   takePauses(): Pauses;
+  unverifiedWrites(): number;
   /**
-   * Stops the workload, reads its writes back from the store, and waits until its watch has delivered them. Returns the
-   * history to verify.
+   * Returns the history from the previous batch up to the last acknowledged write, once the watch has caught up. The
+   * workload forgets these writes and deletes their objects, so that a long run fills neither memory nor the cluster.
    */
+  takeBatch(signal: AbortSignal): Promise<WriteHistory>;
+  /** Stops the probes, and returns the last batch. */
   finish(signal: AbortSignal): Promise<WriteHistory>;
   close(): Promise<void>;
 }
@@ -37,24 +40,43 @@ interface Probe {
   succeededMs: number;
   longestMs: number;
   lastError: string | undefined;
+  readonly onLatency?: (tookMs: number) => void;
+}
+
+const unusedProbe: Probe = { succeededMs: -Infinity, longestMs: 0, lastError: undefined };
+
+/** An object that was verified, or that a failed attempt may have left behind. */
+interface Garbage {
+  readonly kind: 'configMaps' | 'pods' | 'replicaSets';
+  readonly name: string;
 }
 
 /** The time between two operations of a probe. */
 const intervalsMs: Pauses = { writes: 50, scheduling: 200, controllers: 200 };
 const pollMs = 25;
 /**
- * How long to wait at the end of the run for the remaining watch events. Events that have not arrived by then are
+ * How long to wait at the end of a batch for the remaining watch events. Events that have not arrived by then are
  * reported as missing.
  */
 const watchCatchUpMs = 30_000;
 const writePrefix = 'write-';
 
-export function startWorkload({ api, etcd }: AdminClients, clock: Clock): Workload {
+export function startWorkload(
+  { api, etcd }: AdminClients,
+  clock: Clock,
+  onLatency: (probe: ProbeName, tookMs: number) => void,
+): Workload {
   const [probing, watching] = [createTaskGroup(), createTaskGroup()];
   const acknowledged: Write[] = [];
   const events: Write[] = [];
-  const newProbe = (): Probe => ({ succeededMs: -Infinity, longestMs: 0, lastError: undefined });
-  const probes = { writes: newProbe(), scheduling: newProbe(), controllers: newProbe() };
+  let verifiedRevision = 0;
+  const garbage: Garbage[] = [];
+  const timed = (name: ProbeName): Probe => ({ ...unusedProbe, onLatency: (tookMs) => onLatency(name, tookMs) });
+  const probes = { writes: timed('writes'), scheduling: timed('scheduling'), controllers: timed('controllers') };
+  const abandon = (kind: Garbage['kind'], name: string) => (error: unknown) => {
+    garbage.push({ kind, name });
+    throw error;
+  };
   const operations: Readonly<Record<ProbeName, Operation>> = {
     // The write gets no abort signal, because a canceled write could be stored without being acknowledged.
     async writes(number) {
@@ -65,8 +87,10 @@ export function startWorkload({ api, etcd }: AdminClients, clock: Clock): Worklo
       } as const;
       acknowledged.push(toWrite(await api.resource(configMaps).create(object)));
     },
-    scheduling: (number, signal) => schedulePod(api, `pod-${number}`, { clock, signal }),
-    controllers: (number, signal) => reconcileReplicaSet(api, `set-${number}`, { clock, signal }),
+    scheduling: (number, signal) =>
+      schedulePod(api, `pod-${number}`, { clock, signal }).catch(abandon('pods', `pod-${number}`)),
+    controllers: (number, signal) =>
+      reconcileReplicaSet(api, `set-${number}`, { clock, signal }).catch(abandon('replicaSets', `set-${number}`)),
   };
   watching.run('watch', async (signal) => {
     // The probes start after this list, and the watch starts at the list's resourceVersion, so the watch must deliver
@@ -80,7 +104,34 @@ export function startWorkload({ api, etcd }: AdminClients, clock: Clock): Worklo
     await watchWrites(api, { resourceVersion, onEvent: (event) => events.push(event), clock, signal });
   });
   watching.stopped.catch((error: unknown) => (probes.writes.lastError = errorMessageOf(error)));
+  probing.run('garbage', (signal) =>
+    repeat(
+      () => deleteGarbage(api, garbage, { clock, signal }),
+      { ...unusedProbe },
+      { intervalMs: 1000, clock, signal },
+    ),
+  );
+  const takeHistory = async (maxRevision: number, signal: AbortSignal): Promise<WriteHistory> => {
+    const count = acknowledged.length;
+    const read = await readStoredWrites(etcd, signal);
+    // A write that failed in flight may still be committed after the store was read.
+    const endRevision = Math.min(maxRevision, read.revision);
+    const stored = read.stored.filter(({ revision }) => revision > verifiedRevision && revision <= endRevision);
+    const lastRevision = stored.reduce((last, write) => Math.max(last, write.revision), 0);
+    const deadlineMs = clock.monotonicMs() + watchCatchUpMs;
+    while (!events.some((event) => event.revision >= lastRevision) && stored.length > 0) {
+      if (signal.aborted || clock.monotonicMs() > deadlineMs) break;
+      await sleep(clock, pollMs, signal);
+    }
+    // The batch ends at a position and not at a revision, so that it includes an event that has overtaken its own.
+    const delivered = events.splice(0, events.findLastIndex(({ revision }) => revision <= endRevision) + 1);
+    verifiedRevision = endRevision;
+    for (const { name } of stored) garbage.push({ kind: 'configMaps', name });
+    return { acknowledged: acknowledged.splice(0, count), stored, events: delivered };
+  };
   return {
+    unverifiedWrites: () => acknowledged.length,
+    takeBatch: (signal) => takeHistory(acknowledged.at(-1)?.revision ?? verifiedRevision, signal),
     stalledSince: (atMs) =>
       probeNames
         .filter((name) => probes[name].succeededMs < atMs)
@@ -99,16 +150,7 @@ export function startWorkload({ api, etcd }: AdminClients, clock: Clock): Worklo
     },
     async finish(signal) {
       await probing.close();
-      const { stored, revision } = await readStoredWrites(etcd, signal);
-      const lastRevision = stored.reduce((last, write) => Math.max(last, write.revision), 0);
-      const deadlineMs = clock.monotonicMs() + watchCatchUpMs;
-      while (!events.some((event) => event.revision >= lastRevision) && stored.length > 0) {
-        if (signal.aborted || clock.monotonicMs() > deadlineMs) break;
-        await sleep(clock, pollMs, signal);
-      }
-      // Drop events newer than the revision that was read, because a write that failed in flight may still be committed
-      // after the store was read.
-      return { acknowledged, stored, events: events.filter((event) => event.revision <= revision) };
+      return await takeHistory(Infinity, signal);
     },
     async close() {
       await watching.close();
@@ -139,7 +181,9 @@ async function repeat(
     firstAttemptMs ??= attemptMs;
     try {
       await operation(number, signal);
-      probe.longestMs = Math.max(probe.longestMs, clock.monotonicMs() - firstAttemptMs);
+      const tookMs = clock.monotonicMs() - firstAttemptMs;
+      probe.onLatency?.(tookMs);
+      probe.longestMs = Math.max(probe.longestMs, tookMs);
       probe.succeededMs = attemptMs;
       probe.lastError = undefined;
       firstAttemptMs = undefined;
@@ -148,6 +192,20 @@ async function repeat(
       probe.lastError = errorMessageOf(error);
       await sleep(clock, pollMs, signal);
     }
+  }
+}
+
+/** Empties the list faster than the probes fill it, but without a burst that would show in their latencies. */
+async function deleteGarbage(api: ApiClient, garbage: Garbage[], { clock, signal }: Waiting): Promise<void> {
+  const clients = {
+    configMaps: api.resource(configMaps),
+    pods: api.resource(pods),
+    replicaSets: api.resource(replicaSets),
+  };
+  for (let next = garbage[0]; next && !signal.aborted; next = garbage[0]) {
+    await unlessNotFound<unknown>(clients[next.kind].delete({ namespace, name: next.name }, {}, { signal }));
+    garbage.shift();
+    await sleep(clock, intervalsMs.writes / 5, signal);
   }
 }
 
@@ -167,9 +225,9 @@ async function watchWrites(
   let { resourceVersion } = options;
   while (!signal.aborted) {
     try {
-      for await (const { object } of api.resource(configMaps).watch({ namespace, resourceVersion, signal })) {
+      for await (const { type, object } of api.resource(configMaps).watch({ namespace, resourceVersion, signal })) {
         resourceVersion = object.metadata.resourceVersion ?? resourceVersion;
-        if (object.metadata.name?.startsWith(writePrefix) === true) onEvent(toWrite(object));
+        if (type !== 'DELETED' && object.metadata.name?.startsWith(writePrefix) === true) onEvent(toWrite(object));
       }
     } catch (error) {
       // Ignore the error and retry. If the watch can never be resumed, the verification reports the undelivered events
@@ -228,6 +286,7 @@ async function schedulePod(api: ApiClient, name: string, { clock, signal }: Wait
   );
   while (!pod.spec.nodeName) {
     await sleep(clock, pollMs, signal);
+    signal.throwIfAborted();
     pod = await client.get({ namespace, name }, { signal });
   }
   await client.delete({ namespace, name }, { gracePeriodSeconds: 0 }, { signal });
@@ -247,6 +306,7 @@ async function reconcileReplicaSet(api: ApiClient, name: string, { clock, signal
   );
   while (!set.status?.observedGeneration) {
     await sleep(clock, pollMs, signal);
+    signal.throwIfAborted();
     set = await client.get({ namespace, name }, { signal });
   }
   await client.delete({ namespace, name }, {}, { signal });

@@ -32,6 +32,8 @@ interface ServiceAccess {
   readonly key?: string | undefined;
 }
 
+type Variables = Readonly<Record<string, string | undefined>>;
+
 interface Endpoints {
   readonly protoDir: string;
   readonly api: ServiceAccess;
@@ -54,7 +56,14 @@ export function endpointsText(flags: EndpointsFlags): string {
   const machine = chooseMachine(flags);
   const running = machine ? readRunningServer(machine) : chooseRunning(flags);
   const endpoints = describeEndpoints(running, machine ?? stateDirectoryAt(dirname(running.kubeconfig)));
-  return flags.output === 'json' ? `${JSON.stringify(endpoints, undefined, 2)}\n` : formatExports(endpoints);
+  return flags.output === 'json'
+    ? `${JSON.stringify(endpoints, undefined, 2)}\n`
+    : shellExports(toVariables(endpoints));
+}
+
+/** Returns the variables that `flotilla endpoints` prints for a local cluster. Those that it unsets are undefined. */
+export function localEndpointVariables(running: RunningCluster): Variables {
+  return toVariables(describeEndpoints(running, stateDirectoryAt(dirname(running.kubeconfig))));
 }
 
 function readRunningServer(state: StateDirectory): RunningCluster {
@@ -98,7 +107,7 @@ function withoutScheme(url: string): string {
   return url.replace(/^https?:\/\//, '');
 }
 
-function formatExports({ protoDir, api, store }: Endpoints): string {
+function toVariables({ protoDir, api, store }: Endpoints): Variables {
   const serviceVariables = (prefix: string, access: ServiceAccess) => ({
     [`${prefix}_ENDPOINT`]: access.endpoint,
     [`${prefix}_SERVER_NAME`]: access.serverName,
@@ -106,11 +115,10 @@ function formatExports({ protoDir, api, store }: Endpoints): string {
     [`${prefix}_CERT`]: access.cert,
     [`${prefix}_KEY`]: access.key,
   });
-  const variables = {
+  return {
     FLOTILLA_PROTO_DIR: protoDir,
     ...serviceVariables('FLOTILLA_API', api),
     FLOTILLA_STORE_ENDPOINTS: store.endpoints.join(','),
     ...serviceVariables('FLOTILLA_STORE', store),
   };
-  return shellExports(variables);
 }

@@ -111,9 +111,11 @@ const threeMembers = clusterWith({ store: 3, scheduler: 1, controllers: 1 });
 t.test(
   'chooseTargets picks the named components, or by default all components that have enough replicas',
   async (t) => {
-    t.same(chooseTargets(replicated, [], 'kill'), { targets: ['store', 'scheduler', 'controllers'], skipped: [] });
-    t.same(chooseTargets(replicated, ['scheduler'], 'kill'), { targets: ['scheduler'], skipped: [] });
-    t.same(chooseTargets(threeMembers, [], 'kill'), { targets: ['store'], skipped: ['scheduler', 'controllers'] });
+    t.same(chooseTargets(replicated, [], ['kill']), { targets: ['store', 'scheduler', 'controllers'], skipped: [] });
+    t.same(chooseTargets(replicated, ['scheduler'], ['kill']), { targets: ['scheduler'], skipped: [] });
+    t.same(chooseTargets(threeMembers, [], ['partition']), { targets: ['store'], skipped: [] });
+    t.throws(() => chooseTargets(replicated, ['scheduler'], ['partition']), /only the store can be partitioned/);
+    t.same(chooseTargets(threeMembers, [], ['kill']), { targets: ['store'], skipped: ['scheduler', 'controllers'] });
   },
 );
 
@@ -132,12 +134,12 @@ t.test(
     ] as const;
     for (const [cluster, named, reason] of cases) {
       t.throws(
-        () => chooseTargets(cluster, named, 'kill'),
+        () => chooseTargets(cluster, named, ['kill']),
         new RegExp(`${reason}.* up --detach --config local`),
         reason,
       );
     }
-    t.doesNotThrow(() => chooseTargets(neverRestarts, [], 'pause'));
+    t.doesNotThrow(() => chooseTargets(neverRestarts, [], ['pause']));
   },
 );
 

@@ -11,8 +11,11 @@ import { isPaused, processIdentity } from '@flotilla/cluster';
 import t, { type Test } from 'tap';
 import { createFastClock } from '../support/clock.ts';
 import { startProcess } from '../support/clusters.ts';
+import { createMemoryKv } from '../support/register.ts';
 
-const { refuseIfDegraded, runInNamespace } = await import('../../dist/chaos/chaos.js');
+const { Recording } = await import('../../dist/chaos/recording.js');
+const { runInNamespace } = await import('../../dist/chaos/run.js');
+const { refuseIfDegraded } = await import('../../dist/chaos/chaos.js');
 const { claimNamespace, deleteNamespace } = await import('../../dist/chaos/namespace.js');
 
 const merge = (body: object) => ({ type: 'application/merge-patch+json', body }) as const;
@@ -110,7 +113,7 @@ async function createCluster(t: Test) {
     running,
     limitMs: 2_000,
     clock,
-    admin: { api, endpoints: [], etcd: { kv: { range } } },
+    admin: { api, endpoints: [], etcd: { kv: { range, deleteRange: async () => ({}) } } },
     elections: {
       read: async () => [
         election,
@@ -130,7 +133,9 @@ async function createCluster(t: Test) {
         say,
         targets: ['scheduler'],
         skipped: [],
-        fault: 'kill',
+        faults: ['kill'],
+        members: [createMemoryKv()],
+        recording: new Recording(clock),
         rounds: 1,
         signal: interrupt.signal,
         ...more,
@@ -147,10 +152,15 @@ void t.test(
     await cluster.api
       .resource(configMaps)
       .create({ apiVersion: 'v1', kind: 'ConfigMap', metadata: { namespace: chaos.name, name: 'kube-root-ca.crt' } });
-    const { timeline, verification, ...report } = await cluster.run({ rounds: 2, skipped: ['store', 'controllers'] });
+    const { timeline, verification, linearizability, ...report } = await cluster.run({
+      rounds: 2,
+      skipped: ['store', 'controllers'],
+    });
     t.strictSame(report, {
       cluster: 'dev',
-      fault: 'kill',
+      faults: ['kill'],
+      seed: undefined,
+      commandExit: undefined,
       ok: true,
       interrupted: false,
       skipped: ['store', 'controllers'],
@@ -175,14 +185,15 @@ void t.test(
     t.ok(count > 10);
     t.match(cluster.said.slice(0, 5), [
       'Cluster dev: writing, watching and scheduling in namespace flotilla-chaos.',
-      /^Left out for lack of replicas: store, controllers\. `flotilla up --detach --config local` .* chaos --cluster local` tests it\.$/,
-      `  0.00 s  scheduler: killed the leader, scheduler-1 (pid ${first?.pid})`,
-      '  0.30 s  scheduler: scheduler-2 took over after 300 ms',
+      /^Left out for lack of replicas: store, controllers\. `\S+ up --detach --config local` .* chaos --cluster local` tests it\.$/,
+      `  0.08 s  scheduler: killed the leader, scheduler-1 (pid ${first?.pid})`,
+      '  0.38 s  scheduler: scheduler-2 took over after 300 ms',
       /^ {2}0\.\d\d s {2}scheduler: scheduler-1 is back\n {10}longest pauses: writes 0 ms, scheduling 50 ms, controllers 75 ms$/,
     ]);
     t.strictSame(cluster.said.slice(8), [
       `All ${count} acknowledged writes are in the store.`,
       `All ${count} watch events arrived, once and in order.`,
+      `The history of ${linearizability.answeredCalls} calls by 2 concurrent store clients is linearizable.`,
       'The namespace is deleted.',
     ]);
     t.match(cluster.guarded, [{ namespace: { kubeconfig: `${home}/k`, uid: /./ } }, { namespace: undefined }]);
@@ -221,14 +232,14 @@ void t.test(
       t.strictSame(cluster.guarded.at(-1), { paused: { pid, identity: processIdentity(pid), limitMs: 4_000 } });
       while (!isPaused(pid)) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1);
     };
-    t.hasStrict(await cluster.run({ fault: 'pause' }), {
+    t.hasStrict(await cluster.run({ faults: ['pause'] }), {
       ok: false,
       errors: ['after 2 s, nobody took over from scheduler-1'],
       verification: { ok: true },
     });
     t.match(cluster.said.slice(1, 4), [
       'paused the leader, scheduler-1',
-      '  2.10 s  scheduler: resumed scheduler-1',
+      '  2.18 s  scheduler: resumed scheduler-1',
       'Failed: after 2 s',
     ]);
     t.strictSame([isPaused(pid), cluster.guarded[2]], [false, { paused: undefined }]);
@@ -252,7 +263,7 @@ void t.test(
     const { ok, errors, timeline } = await cluster.run();
     const { writes = 0 } = timeline.find((event) => event.type === 'recovered')?.pausesMs ?? {};
     t.strictSame([ok, errors, writes >= 450 && writes <= 525], [false, [], true]);
-    t.equal(cluster.said.at(-2), 'Acknowledged writes that are not in the store: 1 (write-1)');
+    t.equal(cluster.said.at(-3), 'Acknowledged writes that are not in the store: 1 (write-1)');
   },
 );
 
@@ -295,6 +306,53 @@ void t.test(
       verification: undefined,
       errors: ['it is down', 'it is down', 'it is down'],
     });
+  },
+);
+
+void t.test(
+  'a long chaos run verifies and deletes its writes in batches, and stops at the first bad batch',
+  async (t) => {
+    const long = { faults: ['pause'], seed: 1, rounds: Infinity, durationMs: 40_000 };
+    const cluster = await createCluster(t);
+    const { ok, verification } = await cluster.run(long);
+    const writes = verification?.acknowledgedWrites ?? 0;
+    t.strictSame([ok, writes >= 800, verification?.watchEvents], [true, true, writes]);
+    t.ok((await cluster.api.resource(configMaps).list({})).items.length <= writes - 500);
+
+    const lossy = Object.assign(await createCluster(t), { lostWrite: 'write-7' });
+    t.hasStrict(await lossy.run({ ...long, durationMs: undefined }), {
+      ok: false,
+      verification: { lostWrites: ['write-7'] },
+    });
+  },
+);
+
+void t.test('flotilla chaos fails if two members give different answers', async (t) => {
+  const cluster = await createCluster(t);
+  const report = await cluster.run({
+    faults: ['pause'],
+    rounds: Infinity,
+    members: [createMemoryKv(), createMemoryKv()],
+  });
+  t.hasStrict(report, { ok: false, linearizability: { verdict: 'violated' } });
+});
+
+void t.test(
+  "flotilla chaos injects faults until the user's command ends, and fails if that command fails",
+  async (t) => {
+    const options = (...argv: string[]) => ({
+      faults: ['pause'],
+      rounds: Infinity,
+      command: { argv, env: { ...process.env, CODE: '3' }, outputFd: 2 },
+    });
+    const run = async (...argv: string[]) => (await createCluster(t)).run(options(...argv));
+    t.hasStrict(await run('true'), { ok: true, commandExit: 0 });
+    t.match(await run('sh', '-c', 'exit $CODE'), { ok: false, commandExit: 3, errors: [/command ended with code 3/] });
+    const { ok, errors, timeline } = await run('/nonexistent');
+    t.match([ok, errors, timeline.length], [false, [/can't be started/], 0]);
+    const cluster = await createCluster(t);
+    cluster.onFault = () => cluster.interrupt.abort();
+    t.hasStrict(await cluster.run(options('sleep', '600')), { interrupted: true, commandExit: 'SIGTERM' });
   },
 );
 

@@ -115,6 +115,18 @@ void t.test('the node subcommands add, stop, start and remove a node of a local 
   );
 });
 
+void t.test('flotilla chaos checks its arguments first, and leaves the words after -- alone', async (t) => {
+  for (const [args, stderr] of [
+    ['npm test', /'npm' is not a component/],
+    ['--', /a command must follow --/],
+    ['--seed x', /Give a number from 0/],
+    ['--report /nonexistent/a.svg', /--report .*ENOENT/],
+    ['--report a.png', /must end with .svg/],
+    ['scheduler -- store --help -- x', /needs 2 replicas of the scheduler/],
+  ] as const)
+    t.match(await flotilla(`chaos ${args}`), { code: 1, stderr }, args);
+});
+
 void t.test('flotilla chaos refuses a cluster whose control plane components are not replicated', async (t) => {
   t.match(await flotilla('chaos'), { code: 1, stdout: /^$/, stderr: /cluster dev has no replicas/ });
 });
