@@ -18,7 +18,7 @@ import {
   usermodCommand,
 } from '@flotilla/linux';
 import { startEgress } from '@flotilla/network';
-import { bareHostname, effectivePort, proxyFor } from '@flotilla/oci';
+import { bareHostname, effectivePort, proxyFor } from '@flotilla/base/http-proxy';
 import {
   type OwnedNamespaces,
   type SandboxUnavailable,

@@ -13,7 +13,6 @@ export {
   readRegistrySettings,
   type RegistrySettings,
 } from './registry/settings.ts';
-export { bareHostname, effectivePort, proxyFor } from './registry/http-proxy.ts';
 export { dialForPull } from './registry/transport.ts';
 export type { ArchiveSource } from './image-archive.ts';
 export { writeArchive } from './archive-writer.ts';

@@ -29,8 +29,15 @@ import {
   countInterimResponses,
 } from '@flotilla/base';
 import type { Dispatcher } from 'undici';
-import { type Environment, bareHostname, openTunnel, effectivePort, proxyFor, proxyHeaders } from './http-proxy.ts';
-import { machineCas } from './machine-cas.ts';
+import {
+  type Environment,
+  bareHostname,
+  openTunnel,
+  effectivePort,
+  proxyFor,
+  proxyHeaders,
+} from '@flotilla/base/http-proxy';
+import { machineCas } from '@flotilla/base/machine-cas';
 import type { RegistryTls } from './settings.ts';
 
 export interface TransportOptions {

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { rootCertificates } from 'node:tls';
 import t from 'tap';
 import { createDirectory } from '@flotilla/linux/test/support/bench';
-import { machineCas } from '../../dist/registry/machine-cas.js';
+import { machineCas } from '@flotilla/base/machine-cas';
 
 const pem = (text: string): string => `-----BEGIN CERTIFICATE-----\n${text}\n-----END CERTIFICATE-----`;
 

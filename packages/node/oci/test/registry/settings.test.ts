@@ -5,16 +5,9 @@
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { createDirectory, describeFailure, override } from '@flotilla/linux/test/support/bench';
-import {
-  credentialsFor,
-  ownCredentials,
-  parseDockerConfig,
-  parseImageName,
-  proxyFor,
-  readRegistrySettings,
-} from '@flotilla/oci';
+import { credentialsFor, ownCredentials, parseDockerConfig, parseImageName, readRegistrySettings } from '@flotilla/oci';
 import { basicAuthorization, parseChallenges, readBearerToken, tokenRequest } from '../../dist/registry/access.js';
-import { proxyHeaders } from '../../dist/registry/http-proxy.js';
+import { proxyFor, proxyHeaders } from '@flotilla/base/http-proxy';
 
 function writeSettings(t: Test, settings: unknown): string {
   const files = {

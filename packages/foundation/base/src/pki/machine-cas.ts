@@ -5,8 +5,8 @@
 import { readFileSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { rootCertificates } from 'node:tls';
-import { errorCodeOf } from '@flotilla/base';
-import type { Environment } from './http-proxy.ts';
+import { errorCodeOf } from '../errors.ts';
+import type { Environment } from '../net/http-proxy.ts';
 
 const bundles = [
   '/etc/ssl/certs/ca-certificates.crt',

@@ -5,7 +5,9 @@
 import { once } from 'node:events';
 import { type IncomingMessage, request } from 'node:http';
 import { type Socket, isIP } from 'node:net';
-import { OperatingError, ipFamilyOf, ipNumber, isLoopbackAddress, parseIpRange } from '@flotilla/base';
+import { OperatingError } from '../errors.ts';
+import { ipFamilyOf, ipNumber, parseIpRange } from './ip-range.ts';
+import { isLoopbackAddress } from './special-addresses.ts';
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 
