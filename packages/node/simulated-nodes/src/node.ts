@@ -8,6 +8,18 @@ export interface Machine {
   readonly cpu: string;
   readonly memory: string;
   readonly pods: number;
+  /** True if someone else created the Node. It keeps its own resources, and is not created again after its deletion. */
+  readonly isAdopted?: boolean;
+}
+
+const runtimeVersion = 'simulated://0.1.0';
+
+/** Returns true if a Node has kwok's annotation, and was not registered by a simulation. */
+export function isAdoptable({ metadata, status }: Node): boolean {
+  return (
+    metadata.annotations?.['kwok.x-k8s.io/node'] === 'fake' &&
+    status?.nodeInfo?.containerRuntimeVersion !== runtimeVersion
+  );
 }
 
 /**
@@ -63,7 +75,7 @@ export function nodeObject({ name, ordinal, zone, cpu, memory, pods }: Machine, 
       nodeInfo: {
         architecture: 'amd64',
         bootID: '',
-        containerRuntimeVersion: 'simulated://0.1.0',
+        containerRuntimeVersion: runtimeVersion,
         kernelVersion: '',
         kubeProxyVersion: '',
         kubeletVersion: gitVersion,

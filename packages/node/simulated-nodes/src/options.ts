@@ -27,6 +27,11 @@ export const simulatedNodesOptions = {
     default: 'simulated-',
     help: 'Prefix of the node names, which are numbered from 0',
   },
+  adopt: {
+    kind: 'boolean',
+    default: false,
+    help: 'Also simulate Nodes that are created with the annotation kwok.x-k8s.io/node=fake',
+  },
   zones: { kind: 'list', placeholder: 'NAME,…', help: 'Zones to spread the nodes over, round-robin' },
   'node-lease-duration-seconds': {
     kind: 'integer',

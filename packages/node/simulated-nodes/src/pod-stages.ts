@@ -12,6 +12,7 @@
  * If a stage has both `delay` and `jitter-delay`, its delay is chosen at random between the two.
  */
 import {
+  type Container,
   type ContainerStatus,
   type Pod,
   type PodCondition,
@@ -102,19 +103,30 @@ export function statusAfter(
     podIPs: [{ ip: address }],
     startTime: known.startTime ?? now,
     conditions: [...others, ...own],
-    containerStatuses: pod.spec.containers.map(({ name, image = '' }) =>
-      containerStatus(pod, { name, image }, stage, now),
-    ),
+    ...(pod.spec.initContainers && {
+      initContainerStatuses: pod.spec.initContainers.map((container) =>
+        initContainerStatus(pod, container, stage, now),
+      ),
+    }),
+    containerStatuses: pod.spec.containers.map((container) => containerStatus(pod, container, stage, now)),
   };
+}
+
+/** An init container succeeds at once, except that a sidecar runs for as long as its pod. */
+function initContainerStatus(pod: Pod, container: Container, stage: Stage, now: string): ContainerStatus {
+  if (container.restartPolicy === 'Always')
+    return containerStatus(pod, container, stage === 'ready' ? stage : 'complete', now);
+  return { ...containerStatus(pod, container, 'complete', pod.status?.startTime ?? now), ready: true };
 }
 
 function containerStatus(
   pod: Pod,
-  { name, image }: { readonly name: string; readonly image: string },
+  { name, image = '' }: Container,
   stage: Exclude<Stage, 'delete'>,
   now: string,
 ): ContainerStatus {
-  const known = pod.status?.containerStatuses?.find((one) => one.name === name);
+  const hasName = (one: ContainerStatus): boolean => one.name === name;
+  const known = pod.status?.containerStatuses?.find(hasName) ?? pod.status?.initContainerStatuses?.find(hasName);
   const startedAt = known?.state?.running?.startedAt ?? now;
   const common = { name, image, imageID: '', restartCount: known?.restartCount ?? 0 };
   if (stage === 'ready') return { ...common, ready: true, started: true, state: { running: { startedAt } } };

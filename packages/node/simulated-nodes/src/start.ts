@@ -1,8 +1,8 @@
 /**
  * Simulates many nodes in one process. The nodes register themselves and renew their Leases. A pod that is bound to one
  * of them is reported as running if it fits, but no container, port or program exists. All nodes share one watch of
- * pods and one of Nodes. If only one node is simulated, it watches only its own objects, so a kubelet's credential is
- * sufficient.
+ * pods and one of Nodes. If only one node is simulated and none is adopted, it watches only its own objects, so a
+ * kubelet's credential is sufficient.
  */
 import { type Node, type Pod, type PodStatus, isReady, nodes, pods as podKind } from '@flotilla/api';
 import {
@@ -33,7 +33,7 @@ import {
 import { Admissions } from './admissions.ts';
 import { toCachedPod } from './cached-pods.ts';
 import { createLeaseKeeper, spreadFirstRenewals } from './heartbeats.ts';
-import { type Machine, simulatedHostIp, nodeConditions, nodeObject } from './node.ts';
+import { type Machine, isAdoptable, simulatedHostIp, nodeConditions, nodeObject } from './node.ts';
 import { defaults } from './options.ts';
 import { type Stage, statusAfter } from './pod-stages.ts';
 import { createTimetable } from './timetable.ts';
@@ -45,6 +45,8 @@ export interface SimulatedNodesOptions {
   readonly namePrefix?: string;
   /** The number in the first node's name. Default: 0. */
   readonly firstOrdinal?: number;
+  /** Also simulates the Nodes that others create with kwok's annotation. Default: false. */
+  readonly adopts?: boolean;
   readonly zones?: readonly string[];
   readonly leaseDurationSeconds?: number;
   readonly cpu?: string;
@@ -82,7 +84,7 @@ export function startSimulatedNodes(options: SimulatedNodesOptions): SimulatedNo
   const group = createTaskGroup();
   const common = { clock, randomness, logger, transform: withoutManagedFields };
   const selectors =
-    names.length === 1
+    names.length === 1 && !options.adopts
       ? { nodes: `metadata.name=${names[0]}`, pods: `spec.nodeName=${names[0]}` }
       : { nodes: '', pods: 'spec.nodeName!=' };
   const nodeCache = createInformer<Node>(client, nodes, { ...common, fieldSelector: selectors.nodes });
@@ -115,19 +117,19 @@ export function startSimulatedNodes(options: SimulatedNodesOptions): SimulatedNo
     deleted: (pod) => admissions.release(pod),
   });
   podCache.onChange({ added: planned, updated: (_, pod) => planned(pod), deleted: timetable.forget });
-  const registered = new Promise<void>((resolve) => {
-    const unseen = new Set(names);
-    nodeCache.onChange({
-      added({ metadata }) {
-        unseen.delete(metadata.name);
-        if (unseen.size === 0) resolve();
-      },
-      updated: (_, node) => nodeQueue.add(node.metadata.name),
-      deleted: ({ metadata }) => {
-        leaseKeeper.forget(metadata.name);
-        nodeQueue.add(metadata.name);
-      },
-    });
+  const resume = (name: string): void => {
+    paused.delete(name);
+    nodeQueue.add(name);
+    leaseQueue.add(name);
+    for (const pod of podCache.list()) if (pod.spec.nodeName === name) planned(pod);
+  };
+  if (options.adopts) adoptNodes(nodeCache, machines, { ...options, onAdopted: resume });
+  nodeCache.onChange({
+    updated: (_, node) => nodeQueue.add(node.metadata.name),
+    deleted: ({ metadata }) => {
+      leaseKeeper.forget(metadata.name);
+      nodeQueue.add(metadata.name);
+    },
   });
   nodeCache.start(group);
   podCache.start(group);
@@ -154,20 +156,48 @@ export function startSimulatedNodes(options: SimulatedNodesOptions): SimulatedNo
 
   return {
     names,
-    ready: registered,
+    ready: untilRegistered(nodeCache, names),
     stopped: group.stopped,
     pause: (name: string) => void paused.add(name),
-    resume(name: string) {
-      paused.delete(name);
-      nodeQueue.add(name);
-      leaseQueue.add(name);
-      for (const pod of podCache.list()) if (pod.spec.nodeName === name) planned(pod);
-    },
+    resume,
     async close() {
       for (const queue of [nodeQueue, leaseQueue, podQueue]) queue.close();
       await group.close();
     },
   };
+}
+
+function untilRegistered(nodeCache: Informer<Node>, names: readonly string[]): Promise<void> {
+  const unseen = new Set(names);
+  return new Promise((resolve) => {
+    nodeCache.onChange({
+      added({ metadata }) {
+        unseen.delete(metadata.name);
+        if (unseen.size === 0) resolve();
+      },
+    });
+  });
+}
+
+/** Keeps each adoptable Node in `machines`, until it is deleted or loses its annotation. */
+function adoptNodes(
+  nodeCache: Informer<Node>,
+  machines: Map<string, Machine>,
+  options: SimulatedNodesOptions & { readonly onAdopted: (name: string) => void },
+): void {
+  let nextOrdinal = (options.firstOrdinal ?? 0) + options.count;
+  const release = ({ metadata: { name } }: Node): void => {
+    if (machines.get(name)?.isAdopted) machines.delete(name);
+  };
+  const consider = (node: Node): void => {
+    const { name } = node.metadata;
+    if (!isAdoptable(node)) return release(node);
+    if (machines.has(name)) return;
+    for (const machine of machinesOf({ ...options, count: 1, firstOrdinal: nextOrdinal++ }))
+      machines.set(name, { ...machine, name, isAdopted: true });
+    options.onAdopted(name);
+  };
+  nodeCache.onChange({ added: consider, updated: (_, node) => consider(node), deleted: release });
 }
 
 /**
@@ -191,7 +221,13 @@ async function registerNode(
   // The status is rewritten if the Node is not Ready, because another writer, such as a controller that missed
   // heartbeats, may have changed it.
   if (isReady(node)) return;
-  const { status } = nodeObject(machine, clock.wallMs());
+  const { status: simulated } = nodeObject(machine, clock.wallMs());
+  const {
+    capacity = simulated?.capacity,
+    allocatable = capacity,
+    addresses = simulated?.addresses,
+  } = node.status ?? {};
+  const status = machine.isAdopted ? { capacity, allocatable, addresses } : simulated;
   const conditions = nodeConditions(node.status?.conditions ?? [], clock.wallMs());
   await client.resource(nodes).updateStatus({ ...node, status: { ...node.status, ...status, conditions } }, { signal });
 }

@@ -94,7 +94,7 @@ export function planSimulatedNodes(input: PlanInput): readonly Planned<OptionsOf
   return [
     {
       ...apiClient,
-      options: { kubeconfig: componentKubeconfigPath(input, simulator), simulate, 'name-prefix': 'node-' },
+      options: { kubeconfig: componentKubeconfigPath(input, simulator), simulate, adopt: true, 'name-prefix': 'node-' },
     },
   ];
 }

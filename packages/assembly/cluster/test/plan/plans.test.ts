@@ -230,7 +230,7 @@ const whole: readonly (readonly [name: string, change: Partial<ClusterSpec>, opt
   [
     'nodes',
     { machines: [{ ...first, simulatedNodes: 3 }, worker] },
-    { kubeconfig: '/s/kubeconfigs/nodes', simulate: 3, 'name-prefix': 'node-' },
+    { kubeconfig: '/s/kubeconfigs/nodes', simulate: 3, adopt: true, 'name-prefix': 'node-' },
   ],
   ['log-rotation', {}, { directory: '/s/logs', maxBytes: 10_485_760 }],
   [

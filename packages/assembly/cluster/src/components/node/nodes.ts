@@ -21,6 +21,7 @@ export const simulatedNodes: Daemon<typeof table> = {
         startSimulatedNodes({
           client,
           count,
+          adopts: flags.adopt,
           namePrefix: flags['name-prefix'],
           ...(zones && { zones }),
           leaseDurationSeconds: flags['node-lease-duration-seconds'],
