@@ -1,6 +1,6 @@
 /** Loads the server, CA and credentials of a kubeconfig context, and generates single-context kubeconfigs. */
 import { X509Certificate, createPrivateKey } from 'node:crypto';
-import { readFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { OperatingError, errorMessageOf } from '../errors.ts';
 import { isRecord } from '../is-record.ts';
@@ -57,7 +57,8 @@ export function buildKubeconfig(content: KubeconfigContent): object {
 }
 
 /**
- * Reads the server address and credentials of a context (by default, the current one) from a kubeconfig file.
+ * Reads the server address and credentials of a context (by default, the current one) from a kubeconfig file. It
+ * never runs a program: a user with an exec plugin is refused.
  * @throws OperatingError `INVALID_KUBECONFIG` if the file is unreadable or invalid; the message names the file and the
  *   problem
  */
@@ -73,11 +74,55 @@ export function contextNamespace(path: string): Promise<string | undefined> {
   return readFrom(path, (config) => text(contextOf(config), 'namespace'));
 }
 
+/** A cluster or a user, with the directory against which its relative paths are resolved. */
+export interface KubeconfigEntry {
+  readonly fields: Section;
+  readonly directory: string;
+}
+
+export interface KubeconfigContext {
+  readonly cluster: KubeconfigEntry;
+  /** The entry has no fields if the context has no user. */
+  readonly user: KubeconfigEntry;
+}
+
+/**
+ * Merges kubeconfigs as kubectl does, and passes the current context to `interpret`. Missing files are skipped, and the
+ * first file that defines a name or the current context wins.
+ * @throws OperatingError `INVALID_KUBECONFIG`, unless `interpret` throws another OperatingError
+ */
+export async function loadMergedContext<T>(
+  paths: readonly string[],
+  interpret: (context: KubeconfigContext) => Promise<T>,
+): Promise<T> {
+  const read = (path: string) => readFrom(path, (config) => ({ config, directory: resolve(dirname(path)) }));
+  const files = await Promise.all(paths.filter((path) => existsSync(path)).map(read));
+  const find = (entry: EntryType, name: string | undefined): KubeconfigEntry | undefined => {
+    for (const { config, directory } of files) {
+      const fields = findEntry(config, entry, name);
+      if (fields) return { fields, directory };
+    }
+    return undefined;
+  };
+  try {
+    if (files.length === 0) throw new Error('no such file');
+    const [current] = files.flatMap(({ config }) => text(config, 'current-context') ?? []);
+    const { fields } = find('context', current) ?? throwMissing('context', current);
+    const cluster = find('cluster', text(fields, 'cluster')) ?? throwMissing('cluster', text(fields, 'cluster'));
+    return await interpret({ cluster, user: find('user', text(fields, 'user')) ?? { fields: {}, directory: '' } });
+  } catch (cause) {
+    if (cause instanceof OperatingError) throw cause;
+    throw new OperatingError('INVALID_KUBECONFIG', `kubeconfig ${paths.join(', ')}: ${errorMessageOf(cause)}`, {
+      cause,
+    });
+  }
+}
+
 async function readFrom<T>(path: string, read: (config: Section) => T): Promise<T> {
   try {
     // Read synchronously, because the file is small and `followKubeconfig` polls it. An async read would need four
     // thread pool round trips, which costs far more.
-    const config = await parse(readFileSync(path, 'utf8'));
+    const config = (await parse(readFileSync(path, 'utf8'))) ?? {};
     if (!isRecord(config)) throw new Error('not a YAML or JSON object');
     return read(config);
   } catch (cause) {
@@ -125,10 +170,10 @@ export function followKubeconfig(
 
 /** Parses JSON or YAML. The YAML parser is loaded only if needed. */
 async function parse(text: string): Promise<unknown> {
-  if (text.trimStart().startsWith('{')) return JSON.parse(text) as unknown;
+  if (/^\s*\{\s*["}]/.test(text)) return JSON.parse(text) as unknown;
   // Use the default export: `yaml` is a CommonJS library, so it has no named exports in the bundle.
   const { default: yaml } = await import('yaml');
-  return yaml.parse(text) as unknown;
+  return yaml.parse(text, { merge: true, uniqueKeys: false }) as unknown;
 }
 
 interface Selection {
@@ -139,12 +184,12 @@ interface Selection {
 
 function optionsOf(config: Section, { contextName, directory }: Selection): KubeconfigOptions {
   const context = contextOf(config, contextName);
-  const cluster = named(config, { list: 'clusters', entry: 'cluster', name: text(context, 'cluster') });
-  const user = named(config, { list: 'users', entry: 'user', name: text(context, 'user') });
+  const cluster = named(config, 'cluster', text(context, 'cluster'));
+  const user = named(config, 'user', text(context, 'user'));
   for (const unsupported of ['exec', 'auth-provider', 'username']) {
     if (unsupported in user) throw new Error(`"${unsupported}" credentials are not supported`);
   }
-  const pem = (section: Section, field: string) => material(section, field, directory);
+  const pem = (fields: Section, field: string) => readInlineOrFile({ fields, directory }, field);
   const ca = pem(cluster, 'certificate-authority');
   const [cert, key, tokenFile] = ['client-certificate', 'client-key', 'tokenFile'].map((field) => pem(user, field));
   const server = text(cluster, 'server');
@@ -157,7 +202,7 @@ function optionsOf(config: Section, { contextName, directory }: Selection): Kube
 }
 
 function contextOf(config: Section, name = text(config, 'current-context')): Section {
-  return named(config, { list: 'contexts', entry: 'context', name });
+  return named(config, 'context', name);
 }
 
 function text(section: Section, field: string): string | undefined {
@@ -165,31 +210,33 @@ function text(section: Section, field: string): string | undefined {
   return typeof value === 'string' && value !== '' ? value : undefined;
 }
 
-interface NamedEntry {
-  readonly list: string;
-  readonly entry: string;
-  readonly name: string | undefined;
-}
+type EntryType = 'cluster' | 'context' | 'user';
 
 /** Looks up an entry by name, e.g. in `clusters: [{name, cluster}]`. */
-function named(config: Section, { list, entry, name }: NamedEntry): Section {
-  if (name === undefined) throw new Error(`no ${entry} is set`);
-  const rows: unknown = config[list];
-  const row: unknown = Array.isArray(rows)
-    ? rows.find((one: unknown) => isRecord(one) && one['name'] === name)
-    : undefined;
-  const found = isRecord(row) ? row[entry] : undefined;
-  if (!isRecord(found)) throw new Error(`${entry} "${name}" not found`);
-  return found;
+function findEntry(config: Section, entry: EntryType, name: string | undefined): Section | undefined {
+  const rows: unknown = config[`${entry}s`];
+  if (name === undefined || !Array.isArray(rows)) return undefined;
+  const row: unknown = rows.find((one: unknown) => isRecord(one) && one['name'] === name);
+  if (!isRecord(row)) return undefined;
+  const fields = row[entry];
+  return isRecord(fields) ? fields : {};
+}
+
+function named(config: Section, entry: EntryType, name: string | undefined): Section {
+  return findEntry(config, entry, name) ?? throwMissing(entry, name);
+}
+
+function throwMissing(entry: EntryType, name: string | undefined): never {
+  throw new Error(name === undefined ? `no ${entry} is set` : `${entry} "${name}" not found`);
 }
 
 /**
  * Reads a certificate, key or token, either from the base64 value of `<field>-data` or from the file whose path is in
  * `<field>`.
  */
-function material(section: Section, field: string, directory: string): string | undefined {
-  const data = text(section, `${field}-data`);
+export function readInlineOrFile({ fields, directory }: KubeconfigEntry, field: string): string | undefined {
+  const data = text(fields, `${field}-data`);
   if (data !== undefined) return Buffer.from(data, 'base64').toString('utf8');
-  const file = text(section, field);
+  const file = text(fields, field);
   return file === undefined ? undefined : readFileSync(resolve(directory, file), 'utf8');
 }

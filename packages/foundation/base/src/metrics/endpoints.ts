@@ -20,7 +20,9 @@ export interface Endpoint {
 
 export interface EndpointOptions {
   readonly metrics: Metrics;
-  /** Runs the checks for `/readyz`. Default: no checks. */
+  /** Runs the checks for all three health endpoints. Default: no checks. */
+  readonly liveness?: () => readonly CheckResult[];
+  /** Runs the further checks for `/readyz`. Default: no checks. */
   readonly readiness?: () => readonly CheckResult[];
   /** Returns the metrics for `/metrics/resources`. If it is omitted, that endpoint is not served. */
   readonly resources?: () => readonly Metric[];
@@ -29,12 +31,17 @@ export interface EndpointOptions {
 const ping: CheckResult = { name: 'ping', problem: undefined };
 
 /** Creates the health and metrics endpoints, keyed by URL path. */
-export function createEndpoints({ metrics, readiness, resources }: EndpointOptions): ReadonlyMap<string, Endpoint> {
+export function createEndpoints({
+  metrics,
+  liveness,
+  readiness,
+  resources,
+}: EndpointOptions): ReadonlyMap<string, Endpoint> {
   const slis = createHealthMetrics();
   const health = (type: string, checks?: () => readonly CheckResult[]): Endpoint => ({
     isPublic: true,
     respond() {
-      const results = [ping, ...(checks?.() ?? [])];
+      const results = [ping, ...(liveness?.() ?? []), ...(checks?.() ?? [])];
       slis.record(type, results);
       const lines = results.flatMap(({ name, problem }) =>
         problem === undefined ? [] : `[-]${name} failed: ${problem}\n`,
