@@ -13,7 +13,7 @@ export {
   type VersionSchema,
   customResource,
 } from './client/custom-resource.ts';
-export { controllerReference } from '@flotilla/api';
+export { controllerReference, findCondition } from '@flotilla/api';
 export type * from '@flotilla/api/objects';
 export {
   type ApiClient,
@@ -27,6 +27,7 @@ export {
   type Candidate,
   type ChangeHandlers,
   type ChangeOptions,
+  type CredentialPlugin,
   type ElectionService,
   type EventDraft,
   type EventRecorder,
@@ -41,6 +42,7 @@ export {
   type Informer,
   type InformerFactory,
   type InformerOptions,
+  type IssuedCredential,
   type KindInformerOptions,
   type KubeconfigOptions,
   type LeaderElector,
@@ -65,6 +67,7 @@ export {
   type ResourceClient,
   type ResourceRef,
   type ResourceType,
+  type RestOnlyOptions,
   type Selectors,
   type SubresourceClient,
   type Transport,
@@ -103,9 +106,15 @@ export {
   type QueueOptions,
   type ReconcileContext,
   type ReconcilerOptions,
+  type SelectedKind,
   type SetupOptions,
+  type StatusCondition,
+  type TriggerOptions,
   type WatchedKind,
+  conditionsSchema,
   findCredentials,
+  generationChanged,
+  mergeConditions,
   runController,
 } from '@flotilla/api-client/controller';
 export {

@@ -58,6 +58,9 @@ t.test('createApiClient rejects a malformed server URL, and an HTTPS server with
   const make = (server: string) => () => createApiClient({ transport: 'rest', server });
   t.throws(make('127.0.0.1:6443'), { code: 'INVALID_SERVER' });
   t.throws(make('https://127.0.0.1:6443'), /needs a certificate authority/);
-  t.throws(make('https://127.0.0.1:6443/prefix'), { code: 'INVALID_SERVER' });
+  t.throws(
+    () => createApiClient({ transport: 'grpc', server: 'http://127.0.0.1:6443/prefix' }),
+    /does not support a path/,
+  );
   t.end();
 });

@@ -17,12 +17,14 @@ import { restTransport } from '../transport/rest-transport.ts';
 import type {
   BearerToken,
   CallOptions,
+  CredentialPlugin,
   Fence,
   GetOptions,
   ListOptions,
   ObjectList,
   Patch,
   ResourceRef,
+  RestOnlyOptions,
   Transport,
   WatchEvent,
   WatchOptions,
@@ -142,19 +144,24 @@ export interface ApiClientTls {
   readonly serverName?: string | undefined;
 }
 
-export interface ApiClientOptions {
-  /** The protocol to use. `auto` uses gRPC, and falls back to REST if the server turns out to be kube-apiserver. */
+export interface ApiClientOptions extends RestOnlyOptions {
+  /**
+   * The protocol to use. `auto` uses gRPC, and falls back to REST if the server turns out to be kube-apiserver. It also
+   * uses REST for a URL with a path, for a plugin that issues certificates, and with any of the `RestOnlyOptions`.
+   */
   readonly transport: 'auto' | 'grpc' | 'rest';
   /**
    * The gRPC implementation of the `grpc` transport: `@grpc/grpc-js`, or Flotilla's own, which loads faster and uses
    * less CPU. Default: `grpc-js`.
    */
   readonly grpcEngine?: 'grpc-js' | 'builtin' | undefined;
-  /** The URL of the API server, in the form `https://host:port`. */
+  /** The URL of the API server, in the form `https://host:port`. Behind a gateway, it may have a path. */
   readonly server: string;
   readonly tls?: ApiClientTls | undefined;
   /** The bearer token to authenticate with if no client certificate is used. */
   readonly token?: BearerToken | undefined;
+  /** Supplies the token or the client certificate, instead of `token` and `tls`. */
+  readonly credentialPlugin?: CredentialPlugin | undefined;
   /**
    * The name under which this client's writes appear in `managedFields`. It is also the user agent. Default:
    * `flotilla`.
@@ -168,7 +175,8 @@ export interface ApiClientOptions {
 
 /**
  * Creates an API client. The client does not connect until its first call.
- * @throws OperatingError `INVALID_SERVER` if the server's URL is malformed, or is an HTTPS URL and `tls` is missing
+ * @throws OperatingError `INVALID_SERVER` if the server's URL is malformed, or is an HTTPS URL and `tls` is missing,
+ *   or if the transport is `grpc` and the options need REST
  */
 export function createApiClient(options: ApiClientOptions): ApiClient {
   return retryingClient(transportOf(options), options);
@@ -205,7 +213,7 @@ function retryingClient(transport: Transport, { fieldManager = 'flotilla', onCal
 function transportOf(options: ApiClientOptions): Transport {
   const { transport, grpcEngine: engine = 'grpc-js', server, tls, token, fieldManager, timeoutMs = 30_000 } = options;
   const url = URL.canParse(server) ? new URL(server) : undefined;
-  if (!url || (url.protocol !== 'https:' && url.protocol !== 'http:') || url.pathname !== '/') {
+  if (!url || (url.protocol !== 'https:' && url.protocol !== 'http:')) {
     throw new OperatingError('INVALID_SERVER', `the API server's address must be https://host:port, not "${server}"`);
   }
   const secure = url.protocol === 'https:';
@@ -213,17 +221,36 @@ function transportOf(options: ApiClientOptions): Transport {
   if (secure && !tls)
     throw new OperatingError('INVALID_SERVER', `${server} needs a certificate authority to verify it`);
   const openRest = (): Transport =>
-    restTransport({ server, tls: checkedTls, token, userAgent: fieldManager ?? 'flotilla', timeoutMs });
-  switch (transport) {
+    restTransport({ ...options, tls: checkedTls, userAgent: fieldManager ?? 'flotilla', timeoutMs });
+  const restOnly = findRestOnlyFeature(url, options);
+  if (restOnly !== undefined && transport === 'grpc')
+    throw new OperatingError('INVALID_SERVER', `gRPC does not support ${restOnly}: use the transport "auto" or "rest"`);
+  switch (restOnly === undefined ? transport : 'rest') {
     case 'auto':
     case 'grpc': {
       const target = url.port === '' ? `${url.hostname}:${secure ? 443 : 80}` : url.host;
-      const grpc = grpcTransport({ target, engine, tls: checkedTls && channelTls(checkedTls), token, timeoutMs });
+      const { credentialPlugin } = options;
+      const grpc = grpcTransport({
+        target,
+        credentialPlugin,
+        engine,
+        tls: checkedTls && channelTls(checkedTls),
+        token,
+        timeoutMs,
+      });
       return aggregatedTransport(grpc, openRest, { fallsBack: transport === 'auto' });
     }
     case 'rest':
       return openRest();
   }
+}
+
+function findRestOnlyFeature({ pathname }: URL, options: ApiClientOptions): string | undefined {
+  if (pathname !== '/') return "a path in the server's URL";
+  if (options.skipsTlsVerification) return 'skipping TLS verification';
+  if (options.dial) return 'a proxy';
+  if (Object.keys(options.headers ?? {}).length > 0) return 'additional headers';
+  return options.credentialPlugin?.current().cert === undefined ? undefined : 'certificates from a plugin';
 }
 
 function channelTls({ ca, cert, key, serverName }: ApiClientTls) {

@@ -2,6 +2,7 @@
 import { type Logger, OperatingError, errorMessageOf } from '@flotilla/base';
 import { type Metrics, createEndpoints, buildGauge, processMetrics } from '@flotilla/base/metrics';
 import { startMetricsServer } from '../monitoring/metrics-server.ts';
+import type { ReconcileHealth } from './health.ts';
 
 /** The address on which a controller serves `/healthz`, `/livez`, `/readyz` and `/metrics`. */
 export interface EndpointAddress {
@@ -24,6 +25,7 @@ interface EndpointOptions extends EndpointAddress {
   readonly name: string;
   readonly metrics: Metrics;
   readonly state: () => ReplicaState;
+  readonly health: ReconcileHealth;
   readonly logger: Logger;
 }
 
@@ -44,7 +46,8 @@ export async function serveEndpoints(options: EndpointOptions): Promise<{ close(
   const readiness = () => [
     { name: 'informer-sync', problem: state() === 'syncing' ? 'the caches have not synced yet' : undefined },
   ];
-  const endpoints = createEndpoints({ metrics, readiness });
+  const liveness = () => [{ name: 'workers', problem: options.health.problem() }];
+  const endpoints = createEndpoints({ metrics, liveness, readiness });
   try {
     const server = await startMetricsServer({ host, port, endpoints, secure: undefined, logger });
     logger.info('serving health and metrics', { ...(host !== '' && { host }), port: server.port });

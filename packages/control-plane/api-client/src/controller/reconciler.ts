@@ -1,26 +1,33 @@
 /**
  * Implements the most common type of controller, which reconciles each object of one kind whenever that object, or an
  * object that it owns, changes.
+ *
+ * An object's next reconcile starts only when the last one has returned, and the caches have seen its writes. Neither
+ * wait occupies a worker beyond the reconcile's deadline.
  */
-import { type KubeObject, controllerOf, parseApiVersion } from '@flotilla/api';
+import type { KubeObject } from '@flotilla/api';
 import { type Logger, OperatingError } from '@flotilla/base';
-import type { ApiClient, ObjectName, ResourceType } from '../client/client.ts';
-import { keyOf, nameKey } from '../client/keys.ts';
+import type { ApiClient, ResourceType } from '../client/client.ts';
 import type { EventRecorder } from '../event-recorder.ts';
 import type { ReadonlyIndexer } from '../informer/indexer.ts';
-import type { Informer } from '../informer/informer.ts';
-import type { Requeue } from '../work-queue/workers.ts';
+import { type Reconcile, type Requeue, isRequeue } from '../work-queue/workers.ts';
+import { type Deadline, runWithDeadline } from './deadline.ts';
+import { addFinalizer, hasFinalizer, removeFinalizer } from './finalizer.ts';
+import type { ReconcileHealth } from './health.ts';
+import { untilCached } from './own-writes.ts';
+import { type WriteLog, createReconcileClient } from './reconcile-client.ts';
 import type { ControllerSetup } from './term.ts';
+import { type TriggerOptions, findCache, startTriggers } from './triggers.ts';
 
 /** The context that is passed to `reconcile` as its second argument. */
 export interface ReconcileContext {
-  /** The API client for the current leadership term. Its writes fail once another replica has become the leader. */
+  /** The API client for this reconcile. Its writes fail after the deadline, and once the leadership is lost. */
   readonly client: ApiClient;
   /** Records the Events that `kubectl describe` shows. */
   readonly recorder: EventRecorder;
   /** A logger that adds the key of the reconciled object to each log line. */
   readonly logger: Logger;
-  /** A signal that is aborted when this replica loses the leadership or shuts down. */
+  /** A signal that is aborted at the deadline, and when this replica loses the leadership or shuts down. */
   readonly signal: AbortSignal;
   /**
    * Returns the informer cache of the reconciled kind, or of a kind listed in `owns` or `watches`. The cache's keys are
@@ -30,28 +37,13 @@ export interface ReconcileContext {
   readonly cache: <T extends KubeObject>(kind: ResourceType<T>) => ReadonlyIndexer<T>;
 }
 
-/** A kind that the reconciled objects depend on but do not own, such as the Secrets that they refer to. */
-export interface WatchedKind<Watched extends KubeObject, T extends KubeObject> {
-  readonly kind: ResourceType<Watched>;
-  /** Returns the objects to reconcile after `changed` was added, updated or deleted. `cache` holds the controller's own kind. */
-  affected(changed: Watched, cache: ReadonlyIndexer<T>): readonly ObjectName[];
-}
-
-export interface ReconcilerOptions<T extends KubeObject, Watched extends readonly KubeObject[] = []> {
-  /** The kind to reconcile. */
-  readonly kind: ResourceType<T>;
-  /**
-   * The kinds that `reconcile` creates. When an object of such a kind changes, the owner named in its
-   * `controllerReference` is reconciled.
-   */
-  readonly owns?: readonly ResourceType[];
-  /** Other kinds to watch, each with a function that maps a changed object to the objects to reconcile. */
-  readonly watches?: { readonly [I in keyof Watched]: WatchedKind<Watched[I], T> };
-  /** Watches only this namespace. Default: all namespaces. */
-  readonly namespace?: string | undefined;
+export interface ReconcilerOptions<
+  T extends KubeObject,
+  Watched extends readonly KubeObject[] = [],
+> extends TriggerOptions<T, Watched> {
   /**
    * The maximum number of objects that are reconciled concurrently. Two reconciles of the same object never overlap.
-   * Default: 4.
+   * A reconcile that is past its deadline does not count. Default: 4.
    */
   readonly workers?: number | undefined;
   /**
@@ -60,56 +52,97 @@ export interface ReconcilerOptions<T extends KubeObject, Watched extends readonl
    * for an object that no longer exists.
    */
   reconcile(object: T, context: ReconcileContext): Promise<Requeue | undefined | void>;
+  /**
+   * Cleans up for an object that is being deleted, and is called instead of `reconcile`. It must be idempotent. The
+   * `finalizer` is added before an object's first reconcile, and removed when this function returns without a `Requeue`.
+   */
+  finalize?(object: T, context: ReconcileContext): Promise<Requeue | undefined | void>;
 }
 
-/** Returns the key of the object's controlling owner, if that owner is of the given kind. */
-export function ownerKey(object: KubeObject, kind: ResourceType): string | undefined {
-  const owner = controllerOf(object);
-  if (owner?.kind !== kind.kind || parseApiVersion(owner.apiVersion).group !== kind.group) return undefined;
-  return nameKey({ namespace: kind.namespaced ? object.metadata.namespace : undefined, name: owner.name });
+interface Replica {
+  readonly name: string;
+  readonly timeoutMs: number;
+  readonly shutdown: AbortSignal;
+  readonly health: ReconcileHealth | undefined;
 }
 
+/** Without a delay, a reconcile that does no I/O and requeues itself would starve the event loop. */
+const requeueMinMs = 10;
+
+/** @throws OperatingError `INVALID_OPTIONS` */
 export function reconcilerSetup<T extends KubeObject>(
-  options: ReconcilerOptions<T, readonly KubeObject[]> & { readonly name: string },
+  options: ReconcilerOptions<T, readonly KubeObject[]>,
+  { name, timeoutMs, shutdown, health }: Replica,
 ): ControllerSetup {
-  const { name, kind, owns = [], watches = [], namespace, workers = 4 } = options;
+  const { workers = 4, finalizer } = options;
+  if (options.finalize ? !finalizer?.includes('/') : finalizer !== undefined)
+    throw new OperatingError(
+      'INVALID_OPTIONS',
+      'set both "finalize" and a "finalizer" such as example.com/cleanup, or neither',
+    );
+  /** The reconciles that are past their deadline, by key. They can outlive their term. */
+  const overdue = new Map<string, Promise<unknown>>();
+
   return (term) => {
-    const informers = new Map<string, Informer<KubeObject>>();
-    for (const type of [kind, ...owns, ...watches.map((watch) => watch.kind)]) {
-      if (!informers.has(resourceId(type))) informers.set(resourceId(type), term.informer(type, { namespace }));
-    }
-    const cache = <Cached extends KubeObject>(type: ResourceType<Cached>): Informer<Cached> => {
-      const informer = informers.get(resourceId(type));
-      // The cast is safe because the same group, version and plural always denote the same object type.
-      if (informer) return informer as unknown as Informer<Cached>;
-      throw new OperatingError('KIND_NOT_WATCHED', `${type.plural} are not cached: add them to "owns" or "watches"`);
-    };
-
-    const objects = cache(kind);
-    const { client, recorder } = term;
-    const queue = term.queue({
-      name,
-      workers,
-      async reconcile(key, signal) {
-        const object = objects.get(key);
-        const logger = term.logger.child({ key });
-        return object && (await options.reconcile(object, { client, recorder, logger, signal, cache }));
-      },
-    });
-
-    const follow = (type: ResourceType, keysFor: (object: KubeObject) => readonly (string | undefined)[]): void => {
-      const enqueue = (...changed: readonly KubeObject[]): void => {
-        for (const key of new Set(changed.flatMap(keysFor))) if (key !== undefined) queue.add(key);
+    const writeLogs = new Map<string, WriteLog>();
+    const createContext = (key: string, { signal, writeSignal }: Deadline): ReconcileContext => {
+      const writes: WriteLog = [];
+      writeLogs.set(key, writes);
+      const record: EventRecorder['record'] = (...event) => {
+        if (!writeSignal().aborted) term.recorder.record(...event);
       };
-      // On an update, `enqueue` receives both the old and the new object, because the object's owner may have changed.
-      cache(type).onChange({ added: enqueue, updated: enqueue, deleted: (object) => enqueue(object) });
+      return {
+        client: createReconcileClient(term.client, { fieldManager: name, writes, writeSignal }),
+        recorder: { ...term.recorder, record },
+        logger: term.logger.child({ key }),
+        signal,
+        cache: (kind) => findCache(caches, kind),
+      };
     };
-    follow(kind, (object) => [keyOf(object)]);
-    for (const owned of owns) follow(owned, (object) => [ownerKey(object, kind)]);
-    for (const watch of watches) follow(watch.kind, (object) => watch.affected(object, objects).map(nameKey));
+    const reconcile: Reconcile = async (key, termEnded) => {
+      // A reconcile of an earlier term is still running. `holdKey` delays the requeued key until it returns.
+      if (overdue.has(key)) return { requeueAfterMs: 0 };
+      const object = objects.get(key);
+      if (!object) return undefined;
+      const onOverdue = (returned: Promise<unknown>): void =>
+        void overdue.set(
+          key,
+          returned.then(() => overdue.delete(key)),
+        );
+      const work = (deadline: Deadline) => {
+        const run = () => reconcileOrFinalize(options, object, createContext(key, deadline));
+        return health ? health.track(key, run) : run();
+      };
+      const result = await runWithDeadline(work, { timeoutMs, clock: term.clock, termEnded, shutdown, onOverdue });
+      return isRequeue(result) ? { requeueAfterMs: Math.max(requeueMinMs, result.requeueAfterMs) } : result;
+    };
+    const holdKey = async (key: string): Promise<void> => {
+      const writes = writeLogs.get(key) ?? [];
+      writeLogs.delete(key);
+      await overdue.get(key);
+      if (writes.length > 0) await untilCached(writes, caches, { ...term, logger: term.logger.child({ key }) });
+    };
+
+    const queue = term.queue({ name, workers, reconcile, holdKey });
+    const sink = { enqueue: (key: string) => queue.add(key), onFailure: () => health?.countFailure() };
+    const { objects, caches } = startTriggers(term, options, sink);
   };
 }
 
-function resourceId({ group, version, plural }: ResourceType): string {
-  return `${group}/${version}/${plural}`;
+async function reconcileOrFinalize<T extends KubeObject>(
+  options: ReconcilerOptions<T, readonly KubeObject[]>,
+  object: T,
+  context: ReconcileContext,
+): ReturnType<Reconcile> {
+  const { kind, finalizer } = options;
+  if (finalizer === undefined) return await options.reconcile(object, context);
+  const resource = context.client.resource(kind);
+  if (object.metadata.deletionTimestamp === undefined) {
+    const guarded = await addFinalizer(resource, object, finalizer);
+    return guarded && (await options.reconcile(guarded, context));
+  }
+  if (!hasFinalizer(object, finalizer)) return undefined;
+  const result = await options.finalize?.(object, context);
+  if (!isRequeue(result)) await removeFinalizer(resource, object, finalizer);
+  return result;
 }

@@ -5,27 +5,34 @@
  */
 import { randomBytes } from 'node:crypto';
 import { hostname } from 'node:os';
-import { type KubeObject, leases } from '@flotilla/api';
+import type { KubeObject } from '@flotilla/api';
 import { type Clock, OperatingError, type Running, createLogger, createTaskGroup, systemClock } from '@flotilla/base';
 import { Metrics, workQueueMetrics } from '@flotilla/base/metrics';
-import { type ApiClient, createApiClient } from '../client/client.ts';
+import type { ApiClient } from '../client/client.ts';
+import { defaultLeaseNamespace } from '../election/election.ts';
 import { type LeaderElectorOptions, type LeaderTerm, createLeaderElector } from '../election/leader-elector.ts';
 import { type LogSink, loggerOver } from '../log-sink.ts';
-import { clientMetrics } from '../monitoring/client-metrics.ts';
-import { unlessNotFound } from '../transport/errors.ts';
-import { findCredentials } from './credentials.ts';
+import { connectController } from './connect.ts';
 import { type EndpointAddress, type ReplicaState, serveEndpoints } from './endpoints.ts';
+import { createReconcileHealth } from './health.ts';
 import { type ReconcilerOptions, reconcilerSetup } from './reconciler.ts';
 import { type ControllerSetup, runTerm } from './term.ts';
 
 /** The options that every controller has. */
 export interface ControllerOptions extends Pick<LeaderElectorOptions, 'replication' | 'endsTermOnExpiry'> {
   /**
-   * The controller's name, which is also the name of its election, of its Lease in `kube-system`, and of its field
-   * manager. All replicas use the same name, and no other controller in the cluster may use it. It must be a valid
-   * object name, such as `greeter`.
+   * The controller's name, which is also the name of its election, of its Lease, and of its field manager. All replicas
+   * use the same name, and no other controller with the same `leaseNamespace` may use it. It must be a valid object name,
+   * such as `greeter`.
    */
   readonly name: string;
+  /** The namespace of the Lease. All replicas must agree on it. Default: the option `namespace`, or else `kube-system`. */
+  readonly leaseNamespace?: string | undefined;
+  /**
+   * Milliseconds after which a reconcile fails, its signal is aborted, and its client refuses writes. If it is still
+   * running 10 s later, the health checks fail. With `setup`, only the health checks apply. Default: 60,000.
+   */
+  readonly reconcileTimeoutMs?: number | undefined;
   /**
    * The API client to use. A caller that passes a client must also close it. Default: a new client with the credentials
    * from `findCredentials`.
@@ -47,8 +54,8 @@ export interface ControllerOptions extends Pick<LeaderElectorOptions, 'replicati
 }
 
 /**
- * An alternative to the options `kind` and `reconcile`, for a controller that needs several queues, indexes, selectors
- * or timers.
+ * An alternative to the options `kind` and `reconcile`, for a controller that needs several queues, indexes or timers.
+ * Its queues neither enforce a deadline nor wait for the caches to see their writes.
  */
 export interface SetupOptions {
   readonly setup: ControllerSetup;
@@ -68,6 +75,14 @@ const objectName = /^[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?$/;
 export async function runController<T extends KubeObject, Watched extends readonly KubeObject[] = []>(
   options: ControllerOptions & (ReconcilerOptions<T, Watched> | SetupOptions),
 ): Promise<void> {
+  await runReplica<T>(options, options.client ?? connectController);
+}
+
+/** @param source a client that the caller owns, or a function that opens one */
+async function runReplica<T extends KubeObject>(
+  options: ControllerOptions & (ReconcilerOptions<T, readonly KubeObject[]> | SetupOptions),
+  source: ApiClient | typeof connectController,
+): Promise<void> {
   const { name, endpoints = {}, leaseTtlSeconds: ttlSeconds = 15, eventSource = name, clock = systemClock } = options;
   if (!objectName.test(name)) {
     const rule = "lower-case letters, digits, '-' and '.'";
@@ -76,40 +91,46 @@ export async function runController<T extends KubeObject, Watched extends readon
       `the name of a controller must consist of ${rule}, but it is "${name}"`,
     );
   }
+  const { reconcileTimeoutMs: timeoutMs = 60_000 } = options;
+  for (const [option, value] of Object.entries({ reconcileTimeoutMs: timeoutMs, leaseTtlSeconds: ttlSeconds })) {
+    if (typeof value !== 'number' || !(value > 0))
+      throw new OperatingError('INVALID_OPTIONS', `${option} must be a positive number, but it is ${value}`);
+  }
+  const leaseNamespace =
+    options.leaseNamespace || ('namespace' in options && options.namespace) || defaultLeaseNamespace;
   const { identity = `${hostname()}_${process.pid}_${randomBytes(3).toString('hex')}` } = options;
   const logger = loggerOver(options.logger ?? createLogger({ component: name, level: 'info' }));
-  const setup = 'setup' in options ? options.setup : reconcilerSetup(options);
   const metrics = endpoints === false ? undefined : new Metrics();
   const queueMetrics = metrics && workQueueMetrics(metrics);
+  const health = metrics && createReconcileHealth({ name, timeoutMs, metrics, clock });
   const cleanups: (() => void | Promise<void>)[] = [];
   const signal = options.signal ?? terminationSignal(cleanups);
   let state: ReplicaState = 'standby';
 
-  const onStartedLeading = async (leader: LeaderTerm): Promise<void> => {
+  const lead = async (leader: LeaderTerm, setup: ControllerSetup): Promise<void> => {
     state = 'syncing';
     const onSynced = (): void => void (state = 'leading');
     try {
-      await runTerm(leader, { setup, eventSource, clock, logger, queueMetrics, onSynced, shutdown: signal });
+      await runTerm(leader, { setup, eventSource, clock, logger, queueMetrics, health, onSynced, shutdown: signal });
     } finally {
       state = 'standby';
     }
   };
 
   try {
-    const client = options.client ?? (await openClient(name, metrics));
-    if (!options.client) {
-      cleanups.push(() => client.close());
-      // Read the Lease once to fail fast. The elector retries forever, so a replica with a wrong address, credential or
-      // RBAC role would otherwise look like a healthy standby.
-      await unlessNotFound(client.resource(leases).get({ namespace: 'kube-system', name }, { signal }));
-    }
-    if (metrics) {
-      const server = await serveEndpoints({ ...endpoints, name, metrics, state: () => state, logger });
+    const setup =
+      'setup' in options ? options.setup : reconcilerSetup(options, { name, timeoutMs, health, shutdown: signal });
+    const lease = { namespace: leaseNamespace, name };
+    const client = typeof source === 'function' ? await source({ lease, metrics, logger, signal }) : source;
+    if (client !== source) cleanups.push(() => client.close());
+    if (metrics && health) {
+      const server = await serveEndpoints({ ...endpoints, name, metrics, health, state: () => state, logger });
       cleanups.push(() => server.close());
     }
     logger.info('waiting to lead', { election: name, identity });
     const { replication, endsTermOnExpiry } = options;
-    const election = { name, identity, ttlSeconds, replication, endsTermOnExpiry };
+    const onStartedLeading = (leader: LeaderTerm): Promise<void> => lead(leader, setup);
+    const election = { name, leaseNamespace, identity, ttlSeconds, replication, endsTermOnExpiry };
     await createLeaderElector({ ...election, client, onStartedLeading, clock, logger }).run(signal);
   } catch (error) {
     if (!signal.aborted) throw error;
@@ -120,18 +141,17 @@ export async function runController<T extends KubeObject, Watched extends readon
 
 /**
  * Starts a controller as a component of a larger process. The controller installs no signal handlers and serves no
- * health or metrics endpoints, because the process does that.
+ * health or metrics endpoints, because the process does that. It never looks for credentials, so components don't bundle
+ * the code that runs exec plugins.
  */
-export function startController(options: Omit<ControllerOptions, 'signal' | 'endpoints'> & SetupOptions): Running {
+export function startController(
+  options: Omit<ControllerOptions, 'signal' | 'endpoints'> & SetupOptions & { readonly client: ApiClient },
+): Running {
   const group = createTaskGroup();
-  group.run(`controller ${options.name}`, (signal) => runController({ ...options, endpoints: false, signal }));
+  group.run(`controller ${options.name}`, (signal) =>
+    runReplica({ ...options, endpoints: false, signal }, options.client),
+  );
   return { stopped: group.stopped, close: () => group.close() };
-}
-
-async function openClient(name: string, metrics: Metrics | undefined): Promise<ApiClient> {
-  const credentials = await findCredentials();
-  const onCall = metrics && clientMetrics(metrics, credentials.server);
-  return createApiClient({ ...credentials, transport: 'auto', fieldManager: name, onCall });
 }
 
 /**

@@ -22,9 +22,10 @@ import type { LeaderTerm } from '../election/leader-elector.ts';
 import { type EventRecorder, createEventRecorder } from '../event-recorder.ts';
 import { type Informer, type InformerOptions, createInformer, withoutManagedFields } from '../informer/informer.ts';
 import { type WorkQueue, createWorkQueue } from '../work-queue/work-queue.ts';
-import { type Reconcile, runWorkers } from '../work-queue/workers.ts';
+import { type Reconcile, type WorkersOptions, runWorkers } from '../work-queue/workers.ts';
+import type { ReconcileHealth } from './health.ts';
 
-export interface QueueOptions {
+export interface QueueOptions extends Pick<WorkersOptions, 'holdKey'> {
   /** The `name` label of the queue's metrics. */
   readonly name: string;
   /** The maximum number of keys that are reconciled concurrently. */
@@ -72,6 +73,7 @@ export interface TermOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly queueMetrics?: WorkQueueMetrics | undefined;
+  readonly health?: ReconcileHealth | undefined;
   /** Called when all informers have synced, just before the workers start. */
   readonly onSynced?: () => void;
   /**
@@ -89,7 +91,7 @@ const eventFlushTimeoutMs = 2000;
  */
 export async function runTerm(leader: Pick<LeaderTerm, 'client' | 'signal'>, options: TermOptions): Promise<void> {
   const { client } = leader;
-  const { clock, logger, queueMetrics } = options;
+  const { clock, logger, queueMetrics, health } = options;
   const tasks = createTaskGroup();
   const { signal } = tasks;
   setMaxListeners(0, signal);
@@ -112,14 +114,16 @@ export async function runTerm(leader: Pick<LeaderTerm, 'client' | 'signal'>, opt
       informers.push(informer);
       return informer;
     },
-    queue({ name, workers, reconcile, backoff }) {
+    queue({ name, workers, reconcile, backoff, holdKey }) {
       const observer = queueMetrics?.observer(name);
       const queue = createWorkQueue({ clock, ...(backoff && { backoff }), ...(observer && { observer }) });
       cleanups.push(() => queue.close());
       if (queueMetrics) cleanups.push(queueMetrics.watch(name, queue));
       tasks.run(`workers of ${name}`, async () => {
         await workersMayStart;
-        await runWorkers(queue, { workers, reconcile, signal, logger });
+        const tracked: Reconcile = health ? (key, ended) => health.track(key, () => reconcile(key, ended)) : reconcile;
+        const onFailure = (): void => health?.countFailure();
+        await runWorkers(queue, { workers, reconcile: tracked, holdKey, onFailure, signal, logger });
       });
       return queue;
     },

@@ -5,7 +5,7 @@
 import { type Backoff, createBackoff, errorMessageOf, sleep, untilSharedMoment } from '@flotilla/base';
 import type { CampaignResult, ElectionService } from '../transport/election-service.ts';
 import { isForbidden, isLeaderFenced, isUnimplemented, unlessNotFound } from '../transport/errors.ts';
-import { type ElectionOptions, leaseSecondsFor } from './election.ts';
+import { type ElectionOptions, campaignFailureLevel, leaseSecondsFor } from './election.ts';
 import { type Acquisition, type LeaseLock, type Renewal, createLeaseLock } from './lease-object.ts';
 import { type LeaseSession, openLeaseSession } from './lease-session.ts';
 import { createLeaseStretch } from './lease-stretch.ts';
@@ -74,13 +74,12 @@ export function createFencedCandidate(elections: ElectionService, options: Elect
 
   const retrying: FencedCandidate['retrying'] = async (call, signal) => {
     const pauses = createPauses();
-    for (;;) {
+    for (let attempt = 1; ; attempt++) {
       try {
         return await call();
       } catch (error) {
         if (signal.aborted || isUnimplemented(error) || isLeaderFenced(error)) throw error;
-        // A missing permission is logged as a warning, because retrying will not fix it.
-        const level = isForbidden(error) ? 'warn' : 'debug';
+        const level = campaignFailureLevel(error, attempt);
         logger[level]('failed to campaign; retrying', { election: name, reason: errorMessageOf(error) });
         await sleep(clock, pauses.nextMs(), signal);
       }

@@ -2,10 +2,20 @@
  * The interface between the leader elector and an election method. There are two methods: `fenced-election.ts` uses the
  * `flotilla.v1` service, and `plain-election.ts` uses Lease objects on servers that lack that service.
  */
-import { type Clock, type Logger, type Randomness, sleep, untilSharedMoment } from '@flotilla/base';
+import { type Clock, type Logger, type Randomness, errorCodeOf, sleep, untilSharedMoment } from '@flotilla/base';
 import type { ApiClient } from '../client/client.ts';
 import { longLeaseSeconds } from '../renewal/backup-renewal.ts';
+import { isForbidden, isNotFound, isUnauthorized } from '../transport/errors.ts';
 import type { Fence } from '../transport/transport.ts';
+
+export const defaultLeaseNamespace = 'kube-system';
+
+/** Returns the log level for a failed campaign: `warn` if retrying is unlikely to help, and for every 30th attempt. */
+export function campaignFailureLevel(error: unknown, attempt: number): 'warn' | 'debug' {
+  const lacksNamespace = isNotFound(error) && error.status.details?.kind === 'namespaces';
+  const lacksCredential = isUnauthorized(error) || errorCodeOf(error) === 'EXEC_PLUGIN_FAILED';
+  return lacksNamespace || lacksCredential || isForbidden(error) || attempt % 30 === 0 ? 'warn' : 'debug';
+}
 
 /** Tells the elector how a program is replicated. Use it only if each replica keeps its identity across restarts. */
 export interface Replication {
@@ -43,8 +53,9 @@ export async function untilReplicated({ replication, clock }: ElectionOptions, s
 
 export interface ElectionOptions {
   readonly client: ApiClient;
-  /** The name of the election, which is also the name of its Lease object in kube-system. */
+  /** The name of the election, which is also the name of its Lease object. */
   readonly name: string;
+  readonly leaseNamespace: string;
   /** The candidate's name, unique to each process. */
   readonly identity: string;
   /** The lease TTL: how long after a leader's crash another candidate can take over. */

@@ -23,10 +23,11 @@ import {
   systemRandomness,
 } from '@flotilla/base';
 import type { ApiClient } from '../client/client.ts';
-import type { ElectionOptions, Leadership, Replication } from './election.ts';
+import { type ElectionOptions, type Leadership, type Replication, defaultLeaseNamespace } from './election.ts';
 import { isLeaderFenced, isUnimplemented } from '../transport/errors.ts';
 import { type LogSink, loggerOver } from '../log-sink.ts';
 import { fencedElection } from './fenced-election.ts';
+import { namespacedElections } from './namespaced-elections.ts';
 import { plainElection } from './plain-election.ts';
 import type { Fence } from '../transport/transport.ts';
 
@@ -46,8 +47,13 @@ export interface LeaderTerm {
 
 export interface LeaderElectorOptions {
   readonly client: ApiClient;
-  /** The name of the election, which is also the name of its Lease object in kube-system, e.g. `kube-scheduler`. */
+  /** The name of the election, which is also the name of its Lease object, e.g. `kube-scheduler`. */
   readonly name: string;
+  /**
+   * The namespace of the Lease object. Default: `kube-system`. With any other namespace, the fenced election is named
+   * `NAMESPACE_NAME`, and a candidate without permission for it logs a warning and uses only the Lease.
+   */
+  readonly leaseNamespace?: string | undefined;
   /** The candidate's name, unique to each process. */
   readonly identity: string;
   /** The lease's duration: how long after a leader's crash another candidate can take over. */
@@ -92,8 +98,11 @@ type Ending = { readonly reason: string } | { readonly failure: unknown };
 export function createLeaderElector(options: LeaderElectorOptions): LeaderElector {
   const { clock = systemClock, randomness = systemRandomness, client, name, identity } = options;
   const logger = loggerOver(options.logger ?? silentLogger);
-  const electionOptions: ElectionOptions = { ...options, clock, randomness, logger };
-  const { elections } = client.transport;
+  const { leaseNamespace = defaultLeaseNamespace } = options;
+  const electionOptions: ElectionOptions = { ...options, leaseNamespace, clock, randomness, logger };
+  let { elections } = client.transport;
+  if (elections && leaseNamespace !== defaultLeaseNamespace)
+    elections = namespacedElections(elections, leaseNamespace, logger);
   let election = elections ? fencedElection(elections, electionOptions) : plainElection(electionOptions);
   let held: Leadership | undefined;
 

@@ -13,8 +13,6 @@ import type { ApiClient } from '../client/client.ts';
 import { isConflict, isLeaderFenced, isNotFound, unlessNotFound } from '../transport/errors.ts';
 import type { ElectionOptions } from './election.ts';
 
-const namespace = 'kube-system';
-
 export interface Acquisition {
   readonly lease: Lease;
   /** True if the Lease's previous writer was a holder that does not use fencing. */
@@ -53,7 +51,7 @@ export interface LeaseLockOptions extends ElectionOptions {
 }
 
 export function createLeaseLock(options: LeaseLockOptions): LeaseLock {
-  const { name, identity, ttlSeconds, durationSeconds, isFenced, clock, logger } = options;
+  const { name, leaseNamespace: namespace, identity, ttlSeconds, durationSeconds, isFenced, clock, logger } = options;
   const resource = options.client.resource(leases);
   const retryMs = (ttlSeconds * 1000) / 5;
   let observed: { readonly resourceVersion: string | undefined; readonly atMs: number } | undefined;
@@ -138,7 +136,7 @@ function hasFencedHolder({ metadata, spec }: Lease): boolean {
  * changes.
  */
 function heldLease(old: Lease | undefined, options: LeaseLockOptions, nowMs: number): Lease {
-  const { name, identity, durationSeconds, isFenced } = options;
+  const { name, leaseNamespace: namespace, identity, durationSeconds, isFenced } = options;
   const now = microTimestamp(nowMs);
   const metadata = old?.metadata ?? { name, namespace };
   const previous = old?.spec;

@@ -5,8 +5,14 @@
  */
 import { errorMessageOf, sleep, timeoutSignal } from '@flotilla/base';
 import { parseResourceVersion } from '../client/keys.ts';
-import { isForbidden } from '../transport/errors.ts';
-import { type Election, type ElectionOptions, type Leadership, leaseSecondsFor, untilReplicated } from './election.ts';
+import {
+  type Election,
+  type ElectionOptions,
+  type Leadership,
+  campaignFailureLevel,
+  leaseSecondsFor,
+  untilReplicated,
+} from './election.ts';
 import { type Acquisition, type LeaseLock, createLeaseLock } from './lease-object.ts';
 import { awaitBestEffort, revokeTimeoutMs } from './lease-session.ts';
 
@@ -36,17 +42,16 @@ export function plainElection(options: ElectionOptions): Election {
 
   return {
     async win(signal) {
-      logger.warn('the API server does not support fencing; using a plain Lease', { election: name });
+      logger.warn('the API server does not support fencing for this client; using a plain Lease', { election: name });
       const durationSeconds = leaseSecondsFor(options);
       const lock = createLeaseLock({ ...options, durationSeconds: () => durationSeconds, isFenced: false });
-      for (;;) {
+      for (let attempt = 1; ; attempt++) {
         signal.throwIfAborted();
         try {
           const acquired = await lock.acquire(client, signal);
           if (acquired) return leadershipOf(acquired, lock, durationSeconds);
         } catch (error) {
-          // A missing permission is logged as a warning, because retrying will not fix it.
-          const level = isForbidden(error) ? 'warn' : 'debug';
+          const level = campaignFailureLevel(error, attempt);
           if (!signal.aborted)
             logger[level]('failed to acquire the Lease', { election: name, reason: errorMessageOf(error) });
         }

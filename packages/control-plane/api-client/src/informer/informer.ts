@@ -70,6 +70,8 @@ export interface Informer<T extends KubeObject> extends ReadonlyIndexer<T> {
    * collection is idle.
    */
   waitForRevision(revision: number, signal: AbortSignal): Promise<void>;
+  /** Resolves once `condition` holds, which is checked after each event. Rejects if the signal is aborted first. */
+  waitUntil(condition: () => boolean, signal: AbortSignal): Promise<void>;
   /**
    * Registers handlers that are called when the cache changes.
    * @returns a function that unregisters the handlers
@@ -205,6 +207,7 @@ export function createInformer<T extends KubeObject>(
       if (revision < wanted) reflector.catchUp(wanted);
       await until(() => synced && revision >= wanted, signal);
     },
+    waitUntil: until,
     onChange(added) {
       handlers.add(added);
       for (const object of cache.list()) added.added?.(object);

@@ -64,7 +64,12 @@ const pageSize = 500;
 // oxlint-disable-next-line max-lines-per-function -- one list-and-watch loop
 export function createReflector<T extends KubeObject>(options: ReflectorOptions<T>): Reflector {
   const { resource, transform, sink, clock, randomness, logger, namespace, labelSelector, fieldSelector } = options;
-  const scope = { namespace, labelSelector, fieldSelector, hints: { ...options.hints, wantsAllPages: true } };
+  const scope = {
+    namespace,
+    labelSelector,
+    fieldSelector,
+    hints: { ...options.hints, wantsAllPages: true, resumesWatch: true },
+  };
   const backoff = createBackoff({ initialMs: 800, maxMs: 30_000 }, randomness);
   const sinkFailures = new WeakSet<Error>();
   let interruption = new AbortController();
@@ -129,7 +134,7 @@ export function createReflector<T extends KubeObject>(options: ReflectorOptions<
     const startedMs = clock.monotonicMs();
     const limits = { allowWatchBookmarks: true, timeoutSeconds: 300 + Math.floor(300 * randomness.next()) };
     let worked = false;
-    let failure: unknown = new Error('very short watch');
+    let failure: unknown = new Error('the server ended the watch');
     const patienceMs = catchUpMs + Math.floor(catchUpMsPerObject * sink.size());
     const retry = wanted === 0 ? undefined : clock.after(patienceMs, relistIfBehind);
     try {

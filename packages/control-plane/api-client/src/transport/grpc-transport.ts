@@ -15,13 +15,14 @@ import {
   resourcesService,
   largestMessageBytes,
 } from '@flotilla/wire';
-import { OperatingError } from '@flotilla/base';
+import { OperatingError, unlessAborted } from '@flotilla/base';
 import { createCallScope } from './call-scope.ts';
 import { type GrpcCalls, grpcElections } from './election-service.ts';
-import { apiUnimplemented, apiUnreachableError } from './errors.ts';
+import { apiUnimplemented, apiUnreachableError, isUnauthorized } from './errors.ts';
 import { responseToApiError, asItIs, badResponse, parseJson, parseObject } from './json.ts';
 import {
   type BearerToken,
+  type CredentialPlugin,
   type Fence,
   type ListOptions,
   type ObjectList,
@@ -38,6 +39,7 @@ export interface GrpcTransportOptions {
   readonly engine: GrpcEngine;
   readonly tls?: ChannelTls | undefined;
   readonly token?: BearerToken | undefined;
+  readonly credentialPlugin?: CredentialPlugin | undefined;
   /** Timeout of unary calls, in milliseconds. */
   readonly timeoutMs: number;
 }
@@ -55,14 +57,16 @@ const initialEvents = {
 type WireEvent = flotilla.v1.IWatchEvent;
 type WireWrite = flotilla.v1.ICreateRequest & flotilla.v1.IPatchRequest & flotilla.v1.IDeleteRequest;
 
-export function grpcTransport({ target, engine, tls, token, timeoutMs }: GrpcTransportOptions): Transport {
+export function grpcTransport(settings: GrpcTransportOptions): Transport {
+  const { target, engine, tls, credentialPlugin } = settings;
+  const token = credentialPlugin ? () => credentialPlugin.current().token ?? '' : settings.token;
   const channel = openChannel({ target, engine, maxReceiveBytes: largestMessageBytes, ...(tls && { tls }) });
   const resources = connectService(channel, resourcesService);
   const scope = createCallScope();
   const credentials = (): Pick<RpcOptions, 'metadata'> =>
     token === undefined ? {} : { metadata: authorizationHeader(token) };
 
-  const calls = scopedCalls({ target, timeoutMs }, scope, credentials);
+  const calls = scopedCalls(settings, scope, credentials);
   const alone = async (write: Write): Promise<unknown> => {
     const send = resources[methods[write.verb]];
     const { object } = await calls.unary(write.options, true, (rpc) => send(requestOf(write), rpc));
@@ -263,17 +267,23 @@ function errorOf(target: string, error: unknown): Error {
  * `OperatingError` instead of gRPC errors.
  */
 function scopedCalls(
-  { target, timeoutMs }: Pick<GrpcTransportOptions, 'target' | 'timeoutMs'>,
+  { target, timeoutMs, credentialPlugin }: GrpcTransportOptions,
   scope: ReturnType<typeof createCallScope>,
   credentials: () => Pick<RpcOptions, 'metadata'>,
 ): GrpcCalls {
+  const noteFailure = (thrown: unknown): Error => {
+    const error = errorOf(target, thrown);
+    if (isUnauthorized(error)) credentialPlugin?.invalidate();
+    return error;
+  };
   return {
     async unary({ signal }, timed, send) {
       const call = scope.enter({ signal });
       try {
+        if (credentialPlugin) await unlessAborted(credentialPlugin.refresh(), call.signal);
         return await send({ signal: call.signal, ...credentials(), ...(timed && { timeoutMs }) });
       } catch (error) {
-        throw errorOf(target, error);
+        throw noteFailure(error);
       } finally {
         call.leave();
       }
@@ -281,9 +291,10 @@ function scopedCalls(
     async *stream({ signal }, open) {
       const call = scope.enter({ signal });
       try {
+        if (credentialPlugin) await unlessAborted(credentialPlugin.refresh(), call.signal);
         yield* open({ signal: call.signal, ...credentials() });
       } catch (error) {
-        throw errorOf(target, error);
+        throw noteFailure(error);
       } finally {
         call.leave();
       }

@@ -4,9 +4,10 @@
  */
 import * as http from 'node:http';
 import * as https from 'node:https';
-import { type SecureContext, createSecureContext } from 'node:tls';
-import { errorMessageOf, createLineSplitter, readBytes } from '@flotilla/base';
-import { type BearerToken, authorizationHeader } from './transport.ts';
+import type { Socket } from 'node:net';
+import { type ConnectionOptions, type SecureContext, connect as connectTls, createSecureContext } from 'node:tls';
+import { errorMessageOf, createLineSplitter, readBytes, unlessAborted } from '@flotilla/base';
+import { type BearerToken, type CredentialPlugin, type RestOnlyOptions, authorizationHeader } from './transport.ts';
 import { isAborted, apiUnreachableError } from './unreachable.ts';
 
 export interface RestTls {
@@ -16,7 +17,7 @@ export interface RestTls {
   readonly serverName?: string | undefined;
 }
 
-export interface RestConnectionOptions {
+export interface RestConnectionOptions extends RestOnlyOptions {
   /**
    * The URL of the API server, in the form `https://host:port`. For a server behind a proxy the URL may include a path,
    * which is prepended to the path of each request.
@@ -24,6 +25,7 @@ export interface RestConnectionOptions {
   readonly server: string;
   readonly tls?: RestTls | undefined;
   readonly token?: BearerToken | undefined;
+  readonly credentialPlugin?: CredentialPlugin | undefined;
   readonly userAgent: string;
 }
 
@@ -33,6 +35,8 @@ export interface RestRequest {
   readonly path: string;
   readonly body?: { readonly type: string; readonly text: string | Uint8Array } | undefined;
   readonly headers?: Readonly<Record<string, string>> | undefined;
+  /** The request fails if its connection carries no data for this long. Default: no limit. */
+  readonly silenceMaxMs?: number | undefined;
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -48,22 +52,21 @@ export interface RestConnection {
 const maxSockets = 100;
 
 export function openRestConnection(options: RestConnectionOptions): RestConnection {
-  const { server, tls, token, userAgent } = options;
+  const { server, credentialPlugin, userAgent } = options;
+  let { tls, token } = options;
   const url = new URL(server);
   const prefix = url.pathname.replace(/\/$/, '');
   const secure = url.protocol === 'https:';
-  const agentOptions = { keepAlive: true, maxSockets, scheduling: 'lifo' as const };
-  const agent = secure
-    ? new https.Agent({ ...agentOptions, ...(tls?.serverName !== undefined && { servername: tls.serverName }) })
-    : new http.Agent(agentOptions);
-  const headers = { accept: 'application/json', 'user-agent': userAgent };
+  let agent = createAgent(options);
+  let retiredAgent: http.Agent | undefined;
+  const headers = { accept: 'application/json', 'user-agent': userAgent, ...options.headers };
   // The TLS context is created once and reused. If the agent were given the PEM strings instead, it would parse them
   // for every socket, and build its connection pool key from them for every request.
   let secureContext: SecureContext | undefined;
 
   const sendOnce = (request: RestRequest): Promise<http.IncomingMessage> =>
     new Promise((resolve, reject) => {
-      const { method, body, signal } = request;
+      const { method, body, signal, silenceMaxMs } = request;
       const path = prefix + request.path;
       const target = { protocol: url.protocol, hostname: bareHost(url), port: url.port, agent, method, path };
       const bodyHeaders = body && { 'content-type': body.type, 'content-length': Buffer.byteLength(body.text) };
@@ -77,6 +80,12 @@ export function openRestConnection(options: RestConnectionOptions): RestConnecti
           ...bodyHeaders,
         },
         ...(signal && { signal }),
+        ...(silenceMaxMs !== undefined && { timeout: silenceMaxMs }),
+      });
+      call.on('timeout', () => {
+        // Whatever dropped this connection has probably dropped the idle ones too.
+        for (const socket of Object.values(agent.freeSockets).flat()) socket?.destroy();
+        call.destroy(new Error(`the connection was silent for ${silenceMaxMs} ms`));
       });
       let isAnswered = false;
       call.on('response', (response) => {
@@ -94,7 +103,47 @@ export function openRestConnection(options: RestConnectionOptions): RestConnecti
       call.end(body?.text);
     });
 
-  return { server, send: sendOnce, close: () => agent.destroy() };
+  const sendWithPlugin = async (plugin: CredentialPlugin, request: RestRequest): Promise<http.IncomingMessage> => {
+    await unlessAborted(plugin.refresh(), request.signal);
+    const { cert, key, token: issued } = plugin.current();
+    token = issued;
+    if (tls && cert !== tls.cert) {
+      // A connection keeps the certificate of its handshake. The old pool may finish its calls until the next rotation.
+      tls = { ...tls, cert, key };
+      secureContext = undefined;
+      retiredAgent?.destroy();
+      retiredAgent = agent;
+      agent = createAgent(options);
+    }
+    const response = await sendOnce(request);
+    if (response.statusCode === 401) plugin.invalidate();
+    return response;
+  };
+
+  return {
+    server,
+    send: credentialPlugin ? (request) => sendWithPlugin(credentialPlugin, request) : sendOnce,
+    close() {
+      retiredAgent?.destroy();
+      agent.destroy();
+    },
+  };
+}
+
+function createAgent({ server, tls, skipsTlsVerification, dial }: RestConnectionOptions): http.Agent {
+  const secure = new URL(server).protocol === 'https:';
+  const pool = { keepAlive: true, maxSockets, scheduling: 'lifo' as const };
+  const verification = {
+    ...(tls?.serverName !== undefined && { servername: tls.serverName }),
+    ...(skipsTlsVerification === true && { rejectUnauthorized: false }),
+  };
+  const agent = secure ? new https.Agent({ ...pool, ...verification }) : new http.Agent(pool);
+  if (!dial) return agent;
+  const createConnection = (settings: ConnectionOptions, done: (error: unknown, socket?: Socket) => void): void =>
+    void dial()
+      .then((socket) => (secure ? connectTls({ ...settings, socket }) : socket))
+      .then((socket) => done(null, socket), done);
+  return Object.assign(agent, { createConnection });
 }
 
 function contextOf(tls: RestTls): SecureContext {

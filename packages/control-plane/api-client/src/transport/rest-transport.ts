@@ -15,7 +15,7 @@ import {
   readText,
 } from './rest-connection.ts';
 import { restPath, restQuery } from './rest-path.ts';
-import type { ObjectList, ResourceRef, Transport, WatchEvent, WriteOptions } from './transport.ts';
+import type { ObjectList, ResourceRef, Transport, WatchEvent, WatchOptions, WriteOptions } from './transport.ts';
 
 export interface RestTransportOptions extends RestConnectionOptions {
   /** Timeout of calls other than watches, in milliseconds. */
@@ -71,10 +71,11 @@ export function restTransport(options: RestTransportOptions): Transport {
       return { ...list, items: list.items.map(keep) };
     },
     async *watch(ref, { signal, ...query }) {
-      const path = restPath(ref) + restQuery({ ...query, hints: undefined, watch: true });
+      const { timeoutSeconds, silenceMaxMs } = chooseWatchLimits(query, Math.random());
+      const path = restPath(ref) + restQuery({ ...query, timeoutSeconds, hints: undefined, watch: true });
       const open = scope.enter({ signal });
       try {
-        const response = await connection.send({ method: 'GET', path, signal: open.signal });
+        const response = await connection.send({ method: 'GET', path, silenceMaxMs, signal: open.signal });
         const code = response.statusCode ?? 500;
         if (code >= 400) throw responseToApiError(code, jsonOrText(await readText(server, response)));
         for await (const line of readLines(server, response)) yield eventOf(parseJson(line));
@@ -108,6 +109,20 @@ export function restTransport(options: RestTransportOptions): Transport {
       connection.close();
     },
   };
+}
+
+/**
+ * HTTP/1.1 has no pings, and a proxy answers TCP keepalives itself. The only sign of life that a client can request on an
+ * idle watch is therefore its end. A short watch is cheap: it ends with a bookmark, and the next one reuses its socket.
+ * @param random a number in [0, 1), which spreads the watches of many clients
+ */
+export function chooseWatchLimits(
+  { timeoutSeconds: asked, hints }: WatchOptions,
+  random: number,
+): { readonly timeoutSeconds?: number; readonly silenceMaxMs?: number } {
+  const timeoutSeconds = Math.min(asked || Infinity, hints?.resumesWatch ? 30 + Math.floor(6 * random) : Infinity);
+  if (timeoutSeconds === Infinity || timeoutSeconds < 0) return {};
+  return { timeoutSeconds, silenceMaxMs: Math.min((timeoutSeconds + 5) * 1000, 2 ** 31 - 1) };
 }
 
 interface Write {

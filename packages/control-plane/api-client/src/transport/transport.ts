@@ -6,6 +6,7 @@
  * response throws an `OperatingError` with code `API_UNREACHABLE`, and a write may then have been applied or not. A
  * transport does not retry, because only the caller knows which calls are safe to repeat.
  */
+import type { Socket } from 'node:net';
 import type { DeleteOptions, GroupVersionResource, KubeObject } from '@flotilla/api';
 import type { ElectionService } from './election-service.ts';
 
@@ -33,6 +34,32 @@ export function authorizationHeader(token: BearerToken): { readonly authorizatio
   return { authorization: `Bearer ${typeof token === 'string' ? token : token()}` };
 }
 
+/** A bearer token, a client certificate with its key in PEM format, or both. */
+export interface IssuedCredential {
+  readonly token?: string | undefined;
+  readonly cert?: string | undefined;
+  readonly key?: string | undefined;
+}
+
+/** A source of short-lived credentials, such as the exec plugin of a kubeconfig. */
+export interface CredentialPlugin {
+  /** Replaces the credential if it has expired or was invalidated. It is awaited before each call. */
+  refresh(): Promise<void>;
+  current(): IssuedCredential;
+  /** Called when the server responds with 401. */
+  invalidate(): void;
+}
+
+/** The connection settings that the gRPC transport does not support. */
+export interface RestOnlyOptions {
+  /** Accepts any server certificate, so anyone on the network path can steal the credentials. Default: false. */
+  readonly skipsTlsVerification?: boolean | undefined;
+  /** Opens a TCP connection to the server, for example through a proxy. Default: a direct connection. */
+  readonly dial?: (() => Promise<Socket>) | undefined;
+  /** Headers for every request, such as `impersonate-user`. */
+  readonly headers?: Readonly<Record<string, string | string[]>> | undefined;
+}
+
 export interface CallOptions {
   readonly signal?: AbortSignal | undefined;
 }
@@ -50,8 +77,13 @@ export interface Selectors {
   readonly fieldSelector?: string | undefined;
 }
 
-/** Optional hints that make a read cheaper. Only the gRPC transport uses them, and other transports ignore them. */
+/** Optional hints about a read. A transport ignores the ones that it has no use for. */
 export interface ReadHints {
+  /**
+   * Indicates that the caller resumes a watch that ends. The REST transport then limits the watch to about 30 s, in order
+   * to notice a dead connection.
+   */
+  readonly resumesWatch?: boolean | undefined;
   /** Allows the server to omit `managedFields`, because the caller does not read them. */
   readonly omitManagedFields?: boolean | undefined;
   /**
@@ -86,6 +118,10 @@ export interface WatchOptions extends CallOptions, Selectors {
    */
   readonly resourceVersion?: string | undefined;
   readonly allowWatchBookmarks?: boolean | undefined;
+  /**
+   * The server ends the watch after this time. Over REST, a watch that is silent for 5 s longer fails with
+   * `API_UNREACHABLE`. Default: the server chooses, and silence is not limited.
+   */
   readonly timeoutSeconds?: number | undefined;
 }
 

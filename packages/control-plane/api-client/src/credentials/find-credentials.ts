@@ -2,15 +2,13 @@
  * Finds the API server's address and a program's credentials: in the kubeconfig that `$KUBECONFIG` names, or else in
  * the ServiceAccount of the pod that the program runs in.
  */
-import { existsSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { isIPv6 } from 'node:net';
 import { delimiter, join } from 'node:path';
 import { type Clock, OperatingError, errorMessageOf, systemClock } from '@flotilla/base';
-import { loadKubeconfig } from '@flotilla/base/kubeconfig';
-import type { ApiClientOptions } from '../client/client.ts';
-
-/** The client options that give the API server's address and the caller's credentials. */
-export type Credentials = Pick<ApiClientOptions, 'server' | 'tls' | 'token'>;
+import { loadMergedContext } from '@flotilla/base/kubeconfig';
+import { type Credentials, contextCredentials } from './context-credentials.ts';
+import { cacheToken } from './token-cache.ts';
 
 /** Overrides the places where `findCredentials` looks for credentials. */
 export interface CredentialSources {
@@ -25,25 +23,20 @@ export interface CredentialSources {
 }
 
 /**
- * How long a ServiceAccount token is cached before its file is read again. client-go uses the same interval. It is
- * short enough because the kubelet replaces a token minutes before it expires.
- */
-const tokenMaxAgeMs = 60_000;
-
-/**
  * Returns the credentials of the current context in `$KUBECONFIG` or, if that variable is not set, those of the pod's
- * ServiceAccount. If `$KUBECONFIG` lists several files, the first one that exists is used. `~/.kube/config` is never
- * read, so that a controller under development can't reach a cluster by accident.
- * @throws OperatingError `NO_CREDENTIALS` if there are no credentials, or `INVALID_KUBECONFIG` if the kubeconfig cannot
- *   be used
+ * ServiceAccount. Several files are merged as by kubectl. `~/.kube/config` is read only if the variable names it, so that
+ * a controller under development can't reach a cluster by accident.
+ *
+ * This function runs the kubeconfig's exec plugin. Never point it at a kubeconfig that someone else supplied.
+ * @throws OperatingError `NO_CREDENTIALS` if there are no credentials, `INVALID_KUBECONFIG` if the kubeconfig cannot be
+ *   used, or `EXEC_PLUGIN_FAILED`
  */
 export async function findCredentials(sources: CredentialSources = {}): Promise<Credentials> {
   const { env = process.env, clock = systemClock } = sources;
   const directory =
     sources.serviceAccountDirectory ?? `${env['CONTAINER_ROOT'] ?? ''}/var/run/secrets/kubernetes.io/serviceaccount`;
   const files = (env['KUBECONFIG'] ?? '').split(delimiter).filter((file) => file !== '');
-  const kubeconfig = files.find((file) => existsSync(file)) ?? files[0];
-  if (kubeconfig !== undefined) return await loadKubeconfig(kubeconfig);
+  if (files.length > 0) return await loadMergedContext(files, (context) => contextCredentials(context, { env, clock }));
 
   const { KUBERNETES_SERVICE_HOST: host, KUBERNETES_SERVICE_PORT: port } = env;
   if (!host || !port) {
@@ -52,17 +45,8 @@ export async function findCredentials(sources: CredentialSources = {}): Promise<
   }
   return {
     server: `https://${isIPv6(host) ? `[${host}]` : host}:${port}`,
-    token: rereadToken(join(directory, 'token'), clock),
+    token: cacheToken(() => readMountedFile(join(directory, 'token')), clock),
     tls: { ca: readMountedFile(join(directory, 'ca.crt')) },
-  };
-}
-
-function rereadToken(path: string, clock: Clock): () => string {
-  const read = () => ({ text: readMountedFile(path).trim(), atMs: clock.monotonicMs() });
-  let token = read();
-  return () => {
-    if (clock.monotonicMs() - token.atMs >= tokenMaxAgeMs) token = read();
-    return token.text;
   };
 }
 
