@@ -41,6 +41,28 @@ t.test('startCluster starts a working cluster with simulated pods inside the tes
     );
   });
 
+  await t.test("a Node with kwok's annotation is simulated, and its pods have init container statuses", async (t) => {
+    const node = { apiVersion: 'v1', kind: 'Node', status: { capacity: { cpu: '3', memory: '1Gi', pods: '5' } } };
+    const metadata = { name: 'own', labels: { own: 'yes' }, annotations: { 'kwok.x-k8s.io/node': 'fake' } };
+    const initContainers = [
+      { ...container, name: 'first' },
+      { ...container, name: 'sidecar', restartPolicy: 'Always' },
+    ];
+    const namespace = await cluster.namespace();
+    await cluster.client.resource(nodes).create({ ...node, metadata });
+    await namespace.apply(
+      { ...node, metadata: { name: 'plain' } },
+      pod('p', { nodeSelector: metadata.labels, initContainers }),
+    );
+    await namespace.ready('node/own', 'pod/p');
+    await t.rejects(cluster.ready('node/plain', { timeoutMs: 0 }), { code: 'NOT_READY' });
+    t.equal((await cluster.client.resource(nodes).get(metadata)).status?.allocatable?.['cpu'], '3');
+    const { status } = await cluster.client.resource(pods).get({ namespace: namespace.name, name: 'p' });
+    t.match(status?.initContainerStatuses, [{ state: { terminated: { exitCode: 0 } } }, { started: true }]);
+    await namespace.delete();
+    for (const name of ['own', 'plain']) await cluster.client.resource(nodes).delete({ name });
+  });
+
   await t.test(
     'apply() accepts glob patterns, directories and objects, and rejects paths that match no manifest',
     async (t) => {
@@ -72,6 +94,8 @@ t.test('startCluster starts a working cluster with simulated pods inside the tes
       const definition = { kind: 'CustomResourceDefinition', metadata: { name: 'boats.example.com' }, spec };
       // The CustomResourceDefinition is passed last on purpose: apply() must reorder it before the custom resource.
       await cluster.apply(boat, { apiVersion: 'apiextensions.k8s.io/v1', ...definition });
+      await t.rejects(cluster.ready('boat/one', { timeoutMs: 0 }), /no controller has given it/);
+      await cluster.apply({ ...boat, status: { conditions: [{ type: 'Ready', status: 'True' }] } });
       await t.resolves(cluster.ready('boat/one'));
     },
   );

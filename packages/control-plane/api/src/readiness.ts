@@ -13,6 +13,7 @@ export type Readiness =
 
 const ready: Readiness = { state: 'ready' };
 const waiting = (why: string): Readiness => ({ state: 'waiting', why });
+const outdated = waiting('its controller has not seen the last change');
 
 /**
  * The readiness rule of each kind, by kind name. An object of any other kind is ready if its `Ready` or `Available`
@@ -26,20 +27,32 @@ const rules: Readonly<Record<string, (object: JsonObject) => Readiness>> = {
   DaemonSet: daemonSet,
   Job: job,
   Pod: pod,
+  Node: (object) => condition(object, 'Ready'),
   Namespace: (object) => phase(object, 'Active'),
   PersistentVolumeClaim: (object) => phase(object, 'Bound'),
   CustomResourceDefinition: (object) => condition(object, 'Established'),
 };
 
 export function assessReadiness(object: JsonObject): Readiness {
-  const generation = numberOf(part(object, 'metadata')['generation']);
-  const observed = part(object, 'status')['observedGeneration'];
-  if (typeof observed === 'number' && observed < generation)
-    return waiting('its controller has not seen the last change');
+  if (isOutdated(part(object, 'status'), object)) return outdated;
   const rule = rules[stringOrEmpty(object['kind'])];
   if (rule) return rule(object);
   const known = ['Ready', 'Available'].find((type) => conditionOf(object, type));
   return known === undefined ? ready : condition(object, known);
+}
+
+/** Assesses a custom resource, which is ready only if a controller has said so about its current generation. */
+export function assessCustomReadiness(object: JsonObject): Readiness {
+  const found = conditionOf(object, 'Ready') ?? conditionOf(object, 'Available');
+  if (!found) return waiting('no controller has given it a Ready or Available condition');
+  if (isOutdated(found, object) || isOutdated(part(object, 'status'), object)) return outdated;
+  return condition(object, stringOrEmpty(found['type']));
+}
+
+function isOutdated({ observedGeneration }: JsonObject, object: JsonObject): boolean {
+  return (
+    typeof observedGeneration === 'number' && observedGeneration < numberOf(part(object, 'metadata')['generation'])
+  );
 }
 
 interface ReplicaFields {

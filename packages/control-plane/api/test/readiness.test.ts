@@ -1,5 +1,5 @@
 /** Tests `assessReadiness`, which decides whether an object is ready and gives the reason if it is not. */
-import { assessReadiness } from '@flotilla/api';
+import { assessCustomReadiness, assessReadiness } from '@flotilla/api/readiness';
 import t from 'tap';
 
 const deployment = (status: object): Readonly<Record<string, unknown>> => ({
@@ -51,3 +51,18 @@ void t.test(
     t.end();
   },
 );
+
+t.test('a custom resource is ready only with a true condition that is not from an older generation', (t) => {
+  const ready = { type: 'Ready', status: 'True' };
+  for (const [status, state] of [
+    [{}, 'waiting'],
+    [{ phase: 'Pending' }, 'waiting'],
+    [{ conditions: [{ ...ready, status: 'False' }] }, 'waiting'],
+    [{ conditions: [{ ...ready, observedGeneration: 1 }] }, 'waiting'],
+    [{ conditions: [ready], observedGeneration: 1 }, 'waiting'],
+    [{ conditions: [{ ...ready, observedGeneration: 2 }] }, 'ready'],
+    [{ conditions: [{ ...ready, type: 'Available' }] }, 'ready'],
+  ] as const)
+    t.equal(assessCustomReadiness({ metadata: { generation: 2 }, status }).state, state, JSON.stringify(status));
+  t.end();
+});

@@ -45,7 +45,7 @@ export interface Scope {
    * Waits until all the named objects are ready, for example
    * `ready('deployment/web', 'job/load', { timeoutMs: 5000 })`. Rejects with the code `NOT_READY` on timeout, or when
    * one of the objects has failed permanently. The error message names what is not ready, and includes the output of
-   * `report()`.
+   * `report()`. A custom resource needs a true `Ready` or `Available` condition for its current generation.
    */
   ready(...of: readonly (string | ReadyOptions)[]): Promise<void>;
   /**

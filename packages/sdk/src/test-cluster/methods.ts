@@ -1,6 +1,6 @@
 /** Builds the `Cluster` object that `startCluster` returns, with the methods that a test calls. */
 import { randomBytes } from 'node:crypto';
-import { type ApiClientOptions, createApiClient } from '@flotilla/api-client';
+import { type ApiClient, type ApiClientOptions, createApiClient } from '@flotilla/api-client';
 import { OperatingError } from '@flotilla/base';
 import { type KubeConnection, connectionTo, bodyOrThrow } from '@flotilla/cluster/kube';
 import type { Cluster, TestNamespace } from './api.ts';
@@ -30,7 +30,7 @@ export function buildClusterHandle({
   end,
 }: ClusterHost): Cluster {
   const connection = connectionTo(access);
-  const client = createApiClient({ ...access, transport: 'rest', fieldManager: 'flotilla-test' });
+  const client = createTestClient(access);
   let closing: Promise<void> | undefined;
   const closeAll = async (): Promise<void> => {
     client.close();
@@ -51,6 +51,24 @@ export function buildClusterHandle({
     restart: async (name) => void (await failover({ type: 'restart', name })),
     close,
     [Symbol.asyncDispose]: close,
+  };
+}
+
+/**
+ * Creates a client that reads and writes over REST, which works under a test's fake timers, and campaigns over gRPC, so
+ * that its elections are fenced as in production.
+ */
+function createTestClient(access: ClusterHost['access']): ApiClient {
+  const rest = createApiClient({ ...access, transport: 'rest', fieldManager: 'flotilla-test' });
+  const grpc = createApiClient({ ...access, transport: 'grpc' });
+  const { elections } = grpc.transport;
+  return {
+    ...rest,
+    transport: { ...rest.transport, ...(elections && { elections }) },
+    close() {
+      rest.close();
+      grpc.close();
+    },
   };
 }
 

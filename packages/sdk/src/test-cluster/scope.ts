@@ -4,7 +4,7 @@
  */
 import { performance } from 'node:perf_hooks';
 import timers from 'node:timers/promises';
-import { type Readiness, assessReadiness } from '@flotilla/api/readiness';
+import { type Readiness, assessCustomReadiness, assessReadiness } from '@flotilla/api/readiness';
 import { OperatingError, isRecord } from '@flotilla/base';
 import {
   type Fields,
@@ -99,12 +99,14 @@ async function untilReady(
     throw new OperatingError('INVALID_NAME', `"${of}" is not RESOURCE/NAME, such as deployment/web`);
   const resource = findResource(await discoverResources(connection), word);
   const path = resourcePath(resource, { name, namespace });
+  const definition = `/apis/apiextensions.k8s.io/v1/customresourcedefinitions/${resource.plural}.${resource.group}`;
+  const isCustom =
+    resource.group.includes('.') && (await connection.send({ method: 'GET', path: definition })).status !== 404;
+  const assess = isCustom ? assessCustomReadiness : assessReadiness;
   for (;;) {
     const answer = await connection.send({ method: 'GET', path });
     const object = answer.status === 404 ? undefined : bodyOrThrow(answer);
-    const found: Readiness = isRecord(object)
-      ? assessReadiness(object)
-      : { state: 'waiting', why: 'it does not exist' };
+    const found: Readiness = isRecord(object) ? assess(object) : { state: 'waiting', why: 'it does not exist' };
     if (found.state === 'ready') return;
     if (found.state === 'failed' || monotonicMs() >= deadlineMs) {
       const when = found.state === 'failed' ? 'will not be ready' : `is not ready after ${timeoutMs / 1000} s`;
