@@ -19,9 +19,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { until } from '@flotilla/base/test/support/until';
-import { pods, serviceAccounts } from 'flotilla/client';
+import { configMaps, pods, serviceAccounts } from 'flotilla/client';
 import { startCluster } from 'flotilla/cluster';
-import t from 'tap';
+import t, { type Test } from 'tap';
 import { parse } from 'yaml';
 import { runCommand } from '../../support/cluster.ts';
 import { repository } from './installed-package.ts';
@@ -51,6 +51,16 @@ t.test('the example code of the guides works against a cluster', async (t) => {
   const options = { cwd: repository, env: { ...process.env, KUBECONFIG: saved('kubeconfig', cluster.kubeconfig) } };
   const flotilla = async (...args: readonly string[]): Promise<string> =>
     (await promisify(execFile)(process.execPath, ['packages/cli/bin/flotilla.js', ...args], options)).stdout;
+  const compileExample = async (t: Test, name: string): Promise<string> => {
+    const project = join(directory, name);
+    cpSync(join(repository, 'examples', name), project, { recursive: true });
+    mkdirSync(join(project, 'node_modules'));
+    symlinkSync(repository, join(project, 'node_modules/flotilla'));
+    symlinkSync(join(repository, 'node_modules/@types'), join(project, 'node_modules/@types'));
+    saved(`${name}/package.json`, '{ "type": "module" }');
+    t.match(await runCommand(join(repository, 'node_modules/.bin/tsc'), ['-p', project]), { code: 0, stdout: /^$/ });
+    return project;
+  };
   const greet = (spec: object): Promise<string> => {
     const greeting = { apiVersion: 'example.com/v1', kind: 'Greeting', metadata: { name: 'first' }, spec };
     return flotilla('apply', '-f', saved('greeting.json', JSON.stringify(greeting)));
@@ -61,6 +71,35 @@ t.test('the example code of the guides works against a cluster', async (t) => {
     await t.rejects(greet({}), { message: /spec\.to: Required value/ });
     await greet({ to: 'Ada' });
     t.match(await flotilla('get', 'greetings'), /^NAME +TO\nfirst +Ada/);
+    await t.rejects(cluster.ready('greeting/first', { timeoutMs: 0 }), /no controller has given it/);
+  });
+
+  await t.test(
+    'the example operator compiles in strict mode, and passes its test with a fenced election',
+    async (t) => {
+      const cwd = await compileExample(t, 'operator');
+      const { code, stdout, stderr } = await runCommand(process.execPath, ['operator.test.js'], { cwd });
+      t.equal(code, 0, 'the test passes', { stdout, stderr });
+      t.match(stderr, '"leading"');
+      t.notMatch(stderr, 'plain Lease');
+    },
+  );
+
+  await t.test("the README's controller repairs an edited ConfigMap", async (t) => {
+    const namespace = await cluster.namespace();
+    await namespace.apply(join(repository, 'examples/web.yaml'));
+    const controller = spawn(process.execPath, ['examples/image-lister.mjs'], { ...options, stdio: 'ignore' });
+    const ended = once(controller, 'exit');
+    t.teardown(async () => {
+      controller.kill();
+      await ended;
+      await namespace.delete();
+    });
+    await namespace.ready('configmap/web-images');
+    const maps = cluster.client.resource(configMaps);
+    const original = await maps.get({ namespace: namespace.name, name: 'web-images' });
+    await maps.update({ ...original, data: { images: 'edited' } });
+    await until(async () => (await maps.get(original.metadata)).data?.['images'] === original.data?.['images']);
   });
 
   await t.test(
@@ -74,13 +113,7 @@ t.test('the example code of the guides works against a cluster', async (t) => {
         spec,
       }));
       const pods = saved('pods.json', JSON.stringify({ kind: 'List', items }));
-      const project = join(directory, 'plugin');
-      cpSync(join(repository, 'examples/scheduler-plugin'), project, { recursive: true });
-      mkdirSync(join(project, 'node_modules'));
-      symlinkSync(repository, join(project, 'node_modules/flotilla'));
-      symlinkSync(join(repository, 'node_modules/@types'), join(project, 'node_modules/@types'));
-      saved('plugin/package.json', '{ "type": "module" }');
-      t.match(await runCommand(join(repository, 'node_modules/.bin/tsc'), ['-p', project]), { code: 0, stdout: /^$/ });
+      const project = await compileExample(t, 'scheduler-plugin');
       const said = await flotilla('simulate', '--scheduler-config', join(project, 'scheduler.yaml'), '-f', pods);
       t.match(said, /in a rack that is taken[^]*1 of 2 would wait/);
     },
