@@ -109,7 +109,7 @@ async function checkKubeconfigs(t: Test, kubeconfig: string): Promise<void> {
   const issuedCertificate = { clientCertificateData: cert, clientKeyData: key };
   const direct = { server: access.server, 'certificate-authority': 'ca' };
   const owner = { 'client-certificate': 'cert', 'client-key': 'key' };
-  const hidden = { ...direct, server: 'https://api.invalid', 'tls-server-name': 'kubernetes' };
+  const hidden = { ...direct, server: 'https://kubernetes:1' };
   const gateway = (address: string) => ({
     server: `https://${address}`,
     'certificate-authority': 'gateway-ca',
@@ -209,7 +209,7 @@ async function checkKubeconfigs(t: Test, kubeconfig: string): Promise<void> {
   await t.test(
     "a client verifies the server's certificate through a proxy, and without a CA in the kubeconfig",
     async (t) => {
-      const proxied = { ...direct, server: hidden.server, 'proxy-url': `http://${via.plain}` };
+      const proxied = { ...direct, server: 'https://api.invalid', 'proxy-url': `http://${via.plain}` };
       for (const cluster of [proxied, { server: access.server }])
         await t.rejects(readIdentity(await open(t, 'rest', config(cluster, owner))), /certificate/);
     },
