@@ -213,10 +213,11 @@ export async function startCluster(t: Teardown, shape: ClusterShape = {}): Promi
   const running = (): RunningFile =>
     JSON.parse(readFileSync(join(stateDirectory(), 'running.json'), 'utf8')) as RunningFile;
   const isReady = (): boolean => {
-    if (supervisor?.exitCode !== null) throw new Error(`flotilla up ended before the cluster was ready:\n${printed}`);
+    const status = supervisor?.exitCode ?? supervisor?.signalCode;
+    if (status !== null) throw new Error(`flotilla up ended with ${status} before the cluster was ready:\n${printed}`);
     try {
       const { pid, ready } = running();
-      return pid === supervisor.pid && ready;
+      return pid === supervisor?.pid && ready;
     } catch (error) {
       // The cluster is not ready if `running.json` does not exist yet, or was left truncated by a crash.
       if ((error as NodeJS.ErrnoException).code === 'ENOENT' || error instanceof SyntaxError) return false;
