@@ -9,11 +9,8 @@ import { compiledPath, isShort, root } from './suites.ts';
 
 export type Command = readonly [program: string, ...args: string[]];
 
-/**
- * The `tap` command passes its coverage hooks to every descendant through NODE_OPTIONS, including pods and processes of
- * other users, which can't load them. NODE_EXTRA_CA_CERTS makes each start of Node 20 four times as slow.
- */
-const cleanEnvironment = ['env', '-u', 'NODE_OPTIONS', '-u', 'NODE_EXTRA_CA_CERTS'] as const;
+/** NODE_EXTRA_CA_CERTS makes each start of Node 20 four times as slow. */
+const cleanEnvironment = ['env', '-u', 'NODE_EXTRA_CA_CERTS'] as const;
 
 const isolateScript = join(root, 'test/support/runner/isolate.sh');
 let hasIsolated: boolean | undefined;

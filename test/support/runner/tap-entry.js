@@ -9,8 +9,12 @@ import { fileURLToPath } from 'node:url';
 const root = fileURLToPath(new URL('../../../', import.meta.url));
 const file = relative(root, process.argv[2]);
 
+// The `tap` command passes its coverage hooks to every descendant in this variable, including pods and processes of
+// other users, which can't load them.
+delete process.env.NODE_OPTIONS;
+
 function make(target) {
-  const { status } = spawnSync('env', ['-u', 'NODE_OPTIONS', 'make', '-s', target], { cwd: root, stdio: [0, 2, 2] });
+  const { status } = spawnSync('make', ['-s', target], { cwd: root, stdio: [0, 2, 2] });
   if (status !== 0) process.exit(1);
 }
 
