@@ -1,5 +1,5 @@
 /** Tests the settings on which machines must agree, and how the manifest folders of several servers interact. */
-import { rmSync, utimesSync, writeFileSync } from 'node:fs';
+import { renameSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
 import { until } from '@flotilla/base/test/support/until';
 import type { MachineRecord } from '@flotilla/cluster';
 import { configMaps, nodes } from '@flotilla/api';
@@ -102,9 +102,11 @@ t.test(
     };
     const place = { namespace: 'default', name: 'shared' };
     const put = (name: 'a' | 'b', value: string, modifiedSeconds: number): void => {
-      const file = `${folders[name]}/map.json`;
+      // A file that changed in two steps could be applied twice, the second time after the next edit.
+      const file = `${folders[name]}/.draft`;
       writeFileSync(file, JSON.stringify({ apiVersion: 'v1', kind: 'ConfigMap', metadata: place, data: { value } }));
       utimesSync(file, modifiedSeconds, modifiedSeconds);
+      renameSync(file, `${folders[name]}/map.json`);
     };
     const read = () => unlessNotFound(admin.api.resource(configMaps).get(place));
     const untilValue = (value: string) => until(async () => (await read())?.data?.['value'] === value);
