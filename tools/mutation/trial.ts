@@ -51,13 +51,22 @@ async function runWithoutMutant(): Promise<readonly CleanRun[]> {
   return runs.toSorted((a, b) => a.seconds - b.seconds);
 }
 
+/** Returns the first failure of a file with a mutant. A time-out counts only if the machine has not slowed down. */
+async function findFailure(file: string, active: string, cleanSeconds: number): Promise<string | undefined> {
+  const timeoutSeconds = 10 + 4 * cleanSeconds;
+  const { failures, wallSeconds } = await runTests(file, { active, timeoutSeconds });
+  if (wallSeconds < timeoutSeconds) return failures[0];
+  const clean = await runTests(file);
+  return clean.wallSeconds > timeoutSeconds / 2 ? findFailure(file, active, clean.wallSeconds) : failures[0];
+}
+
 /**
  * Runs the test files of `runs` with the mutant `active` switched on. Returns the first file that fails together with
  * its failure, or undefined if the mutant survives.
  */
 async function findKiller(active: string, runs: readonly CleanRun[]): Promise<string | undefined> {
   for (const { file, seconds } of runs) {
-    const [failure] = (await runTests(file, { active, timeoutSeconds: 10 + 4 * seconds })).failures;
+    const failure = await findFailure(file, active, seconds);
     if (failure !== undefined) return `${file}: ${failure}`;
   }
   return undefined;
