@@ -1,5 +1,5 @@
 /** Makes every way of asking for help print the help of the command that was named, or an error if there is no such command. */
-import { type Command, Help } from 'commander';
+import type { Command } from 'commander';
 
 const helpWords = ['help', '--help', '-h'];
 
@@ -57,8 +57,9 @@ Run on several machines:
 
 /** Limits the program's own help to the commands of the first day, unless the user has typed `--all`. */
 export function shortenProgramHelp(program: Command): void {
+  const { formatHelp } = program.createHelp();
   program.configureHelp({
     formatHelp: (command, help) =>
-      command.args.includes('--all') ? Help.prototype.formatHelp.call(help, command, help) : firstDayHelp,
+      command.args.includes('--all') ? formatHelp.call(help, command, help) : firstDayHelp,
   });
 }
