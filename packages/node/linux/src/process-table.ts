@@ -8,7 +8,7 @@ import { toolEnvironment } from './tools.ts';
 
 export interface ProcessIdentity {
   readonly pid: number;
-  /** The start time of the process: clock ticks since boot on Linux, and the text that `ps` prints on other systems. */
+  /** Only digits: clock ticks since boot on Linux, and milliseconds since the epoch on other systems. */
   readonly startTime: string;
   readonly bootId: string;
 }
@@ -302,13 +302,13 @@ export function readProcFile(path: string, maxBytes = procFileMaxBytes): string 
 }
 
 function readPortableStat(pid: number): ProcessStat | undefined {
-  // The start time is compared as text, so it must not depend on the user's time zone or language.
+  // The printed start time must not depend on the user's time zone or language.
   const env = { ...toolEnvironment(), TZ: 'UTC0' };
   const { code, stdout } = runProgramSync(['ps', '-o', 'state=,lstart=', '-p', String(pid)], { env });
   const match = /^\s*(\S)\S*\s+(.+?)\s*$/.exec(stdout);
   const [, state, startTime] = match ?? [];
   if (code !== 0 || state === undefined || startTime === undefined) return undefined;
-  return { state, sessionId: 0, startTime };
+  return { state, sessionId: 0, startTime: String(Date.parse(`${startTime} UTC`)) };
 }
 
 /** Cumulative counters of one network interface of a pod. */
