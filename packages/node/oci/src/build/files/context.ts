@@ -4,6 +4,7 @@ import {
   closeSync,
   constants,
   existsSync,
+  fstatSync,
   lstatSync,
   openSync,
   readFileSync,
@@ -58,6 +59,13 @@ export function openContext(directory: string, rules: IgnoreRules): FileNode {
   return { ...newDirectory(), children: childrenOf('') };
 }
 
+/** Returns false if opening `path` has led elsewhere, because a parent directory was replaced by a symlink. */
+function isOpenedAt(file: number, path: Buffer): boolean {
+  if (process.platform === 'linux') return readlinkSync(`/proc/self/fd/${file}`, 'buffer').equals(path);
+  // Without /proc, only a second look at the path can tell. It misses a symlink that keeps coming and going.
+  return realpathSync(path, 'buffer').equals(path) && lstatSync(path).ino === fstatSync(file).ino;
+}
+
 /**
  * Returns the content of a file on the host. Reading it throws if the bytes differ from an earlier read, because the
  * cache would otherwise store a layer under the key of different content.
@@ -69,9 +77,7 @@ export function fileContent(path: Buffer, size: number): Content {
   function* source(): Generator<Buffer> {
     const file = openSync(path, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK);
     try {
-      // Check which file was really opened, because a parent directory may have been replaced by a symlink.
-      if (process.platform === 'linux' && !readlinkSync(`/proc/self/fd/${file}`, 'buffer').equals(path))
-        throw changed();
+      if (!isOpenedAt(file, path)) throw changed();
       const hash = createHash('sha256');
       for (let left = size; left > 0; left -= chunkBytes) {
         const chunk = Buffer.allocUnsafe(Math.min(left, chunkBytes));
