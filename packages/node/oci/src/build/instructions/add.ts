@@ -1,4 +1,5 @@
 /** Implements what ADD can do beyond COPY: downloading URLs and unpacking archives. */
+import { realpathSync } from 'node:fs';
 import { once } from 'node:events';
 import { join, posix } from 'node:path';
 import { markHandled, errorMessageOf } from '@flotilla/base';
@@ -21,7 +22,7 @@ export async function downloadFile(source: string, checksum: string | undefined,
   if (checksum !== undefined && checksum !== digest)
     throw instructionError(`digest mismatch: the download has ${digest}`);
   const metadata = { mode: 0o600, uid: 0, gid: 0, mtime: Math.floor(build.clock.wallMs() / 1000) };
-  const node: FileNode = { ...metadata, type: tarTypes.file, content: fileContent(Buffer.from(path), size) };
+  const node: FileNode = { ...metadata, type: tarTypes.file, content: fileContent(realpathSync(path, 'buffer'), size) };
   return { name: posix.basename(url.pathname) || '__unnamed__', node };
 }
 
