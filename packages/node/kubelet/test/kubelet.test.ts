@@ -24,7 +24,11 @@ t.test('the kubelet registers its Node and renews its Lease', async (t) => {
   const bench = await openKubelet(t, { nodeLeaseDurationSeconds: 1, labels: { zone: 'a' } });
   await bench.kubelet.registered;
   const node = await bench.client.resource(nodes).get({ name: 'node-1' });
-  t.match(node.metadata.labels, { 'kubernetes.io/hostname': 'node-1', 'kubernetes.io/os': 'linux', zone: 'a' });
+  t.match(node.metadata.labels, {
+    'kubernetes.io/hostname': 'node-1',
+    'kubernetes.io/os': process.platform,
+    zone: 'a',
+  });
   t.match(node.status?.conditions, [{ type: 'MemoryPressure' }, {}, {}, { type: 'Ready', status: 'True' }]);
   t.equal(node.status?.daemonEndpoints?.kubeletEndpoint?.Port, bench.kubelet.port);
   t.equal(node.status?.allocatable?.['pods'], '110');
@@ -343,7 +347,7 @@ t.test('the kubelet refuses a data directory that is in use, or that belongs to 
 
 t.test(
   'the kubelet can delete a pod that has a forged static pod annotation and an emptyDir nested deeper than the maximum path length',
-  needs('GNU coreutils'),
+  needs('Linux', 'GNU coreutils'),
   async (t) => {
     const bench = await openKubelet(t);
     const nest = `cd "$CONTAINER_ROOT/deep"; for i in $(seq 25); do mkdir ${'d'.repeat(200)}; cd -P ${'d'.repeat(200)}; done`;

@@ -4,6 +4,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { until } from '@flotilla/base/test/support/until';
+import { needs } from '@flotilla/base/test/support/machine-abilities';
 import t from 'tap';
 import { type Pod, type PodSpec, events, isFinished, loadModel, nodes, pods } from '@flotilla/api';
 import { findIgnoredFields, findRejectedFields } from '@flotilla/runtime';
@@ -151,6 +152,7 @@ t.test(
 
 t.test(
   'a pod-level memory limit applies to a container without its own limit, and appears in the downward API',
+  needs('Linux'),
   async (t) => {
     const bench = await openKubelet(t);
     const env = [{ name: 'LIMIT', valueFrom: { resourceFieldRef: { resource: 'limits.memory', divisor: '1Mi' } } }];

@@ -119,9 +119,10 @@ t.test(
     });
     const pod = await bench.podUntil('env', ({ status }) => status?.phase === 'Succeeded');
     const ip = pod.status?.podIP;
+    const ownIp = process.platform === 'linux' ? ip : '';
     t.equal(
       await readContainerLog(bench, 'env'),
-      `blue-$(COLOUR)-$(UNKNOWN)|open sesame|node-1|env|${ip}|${ip}|open sesame\n`,
+      `blue-$(COLOUR)-$(UNKNOWN)|open sesame|node-1|env|${ip}|${ownIp}|open sesame\n`,
     );
   },
 );

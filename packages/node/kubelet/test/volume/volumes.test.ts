@@ -302,6 +302,7 @@ t.test('the directories that the kubelet creates for a subPath get the mode of t
 
 t.test(
   'pod volumes are hidden from other users of the machine, and a restarted kubelet removes the volumes of pods deleted during its downtime',
+  needs('Linux'),
   async (t) => {
     const bench = await openKubelet(t, { stopPodsOnClose: false });
     const volumeOf = async (name: string) => {
