@@ -1,6 +1,7 @@
 /** Tests the copying of local volume directories, and the verification of a copy by checksum. */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { needs } from '@flotilla/base/test/support/machine-abilities';
 import t from 'tap';
 import { silentLogger, systemClock } from '@flotilla/base';
 import { temporaryDirectory } from '@flotilla/oci/test/support/image-bench';
@@ -11,7 +12,7 @@ const { signal } = new AbortController();
 
 void t.test(
   "a copy of a volume directory is renamed into place only if its checksum matches the original's",
-  { skip },
+  { skip: skip || needs('GNU tar').skip },
   async (t) => {
     const root = temporaryDirectory(t);
     const files = createVolumeFiles({ root, nodeName: 'a', signal, clock: systemClock, logger: silentLogger });
