@@ -26,8 +26,6 @@ import type { Profile } from './profiles.ts';
 export interface Container extends Commands {
   /** The argv prefix that runs a command in the clone, as the profile's user. */
   readonly enter: readonly string[];
-  /** Copies one of this machine's programs onto the container's PATH. */
-  install(program: string): void;
   /** Makes the whole clone writable for the profile's user, which a build needs. It takes several seconds. */
   ownClone(): Promise<void>;
   close(): Promise<void>;
@@ -93,7 +91,6 @@ export async function openContainer(profile: Profile): Promise<Container> {
     // `commandsIn` signals the first child of its prefix. With this shell that is runc, which forwards the signal.
     ...commandsIn(() => ['sh', '-c', '"$@"; exit', 'sh', ...exec()], process.env),
     enter: exec(),
-    install: (program) => copyFileSync(locate(program), join(files, 'opt/bin', program)),
     async ownClone() {
       await asRoot.sh(
         `find . -path './node_modules/[!.]*' -prune -o -name .git -prune -o -exec chown -h ${owner} {} +`,

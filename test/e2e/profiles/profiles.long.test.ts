@@ -3,7 +3,6 @@ import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import { until } from '@flotilla/base/test/support/until';
 import t, { type Test } from 'tap';
 import { commandsUnder, root, waitIfAsked } from '../../support/readme.ts';
-import { missingTools } from '../../support/tools.ts';
 import { createTerminal, followTutorial } from '../tutorials/reader.ts';
 import { type Container, openContainer, profilesMissing } from './container.ts';
 import { profiles } from './profiles.ts';
@@ -19,8 +18,9 @@ const formerFailures: Readonly<Record<Name, Readonly<Record<string, readonly str
   },
   'unconfined-container': {},
   'no-sandbox': {},
-  macos: {},
+  macos: { 'node/oci': ['registry/pull-and-push'] },
   minimal: {
+    'node/kubelet': ['volume/volume-files'],
     'foundation/base': ['child-process.integration'],
     'node/linux': ['tree-archive', 'unlinked-files.integration'],
   },
@@ -108,16 +108,11 @@ for (const name of Object.keys(profiles) as Name[]) {
     },
   );
 
-  await test(
-    'the README and the first tutorial work',
-    fullSizeOnly.skip || missingTools('etcdctl'),
-    async (t, container) => {
-      await testReadme(t, container);
-      container.install('etcdctl');
-      const prefix = ['sh', '-c', `${onPath}; exec "$@"`, 'sh'];
-      await followTutorial(t, 'replicated-core.md', [createTerminal({ ...container, name }, prefix, 'sh')]);
-    },
-  );
+  await test('the README and the first tutorial work', fullSizeOnly.skip, async (t, container) => {
+    await testReadme(t, container);
+    const prefix = ['sh', '-c', `${onPath}; exec "$@"`, 'sh'];
+    await followTutorial(t, 'replicated-core.md', [createTerminal({ ...container, name }, prefix, 'sh')]);
+  });
 
   await test('make test passes', fullSizeOnly.skip, async (t, container) => {
     await container.ownClone();

@@ -16,7 +16,7 @@ const skipUserWithout = (...tools: readonly string[]) =>
 
 t.test(
   'the tutorial replicated-core.md works as written for a non-root user',
-  { skip: skipUserWithout('etcdctl') },
+  { skip: skipUserWithout() },
   async (t) => {
     const terminal = await openUserTerminal(await openHosts(t));
     await followTutorial(t, 'replicated-core.md', [terminal]);
