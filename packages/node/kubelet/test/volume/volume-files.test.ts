@@ -7,12 +7,11 @@ import { silentLogger, systemClock } from '@flotilla/base';
 import { temporaryDirectory } from '@flotilla/oci/test/support/image-bench';
 import { createVolumeFiles } from '../../dist/volume/volume-files.js';
 
-const skip = process.platform !== 'linux' && 'needs Linux';
 const { signal } = new AbortController();
 
 void t.test(
   "a copy of a volume directory is renamed into place only if its checksum matches the original's",
-  { skip: skip || needs('GNU tar').skip },
+  needs('Linux', 'GNU tar'),
   async (t) => {
     const root = temporaryDirectory(t);
     const files = createVolumeFiles({ root, nodeName: 'a', signal, clock: systemClock, logger: silentLogger });
