@@ -116,7 +116,8 @@ t.test(
   needs('other users'),
   async (t) => {
     const { base, state } = prepared(t);
-    const running = (pid: number): string => JSON.stringify({ cluster: 'mine', pid, identity: processIdentity(pid) });
+    const running = (pid: number): string =>
+      JSON.stringify({ cluster: 'mine', pid, kubeconfig: state.kubeconfig, identity: processIdentity(pid) });
     writeFileSync(state.running, running(process.pid));
     t.equal(chooseRunning({ stateDir: base }).pid, process.pid);
     chownSync(state.running, somebodyElse, somebodyElse);
