@@ -4,6 +4,7 @@
  */
 export function decodeUtf8(bytes: Uint8Array | string | null | undefined): string {
   if (typeof bytes === 'string') return bytes;
+  if (Buffer.isBuffer(bytes)) return bytes.toString();
   // Check the length first, because protobufjs represents an absent bytes field as an empty array, which has no
   // `buffer`.
   return bytes?.length ? Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString() : '';
