@@ -9,6 +9,7 @@ import { type CallOptions, RpcError, StatusCode } from '@flotilla/wire';
 import type { Endpoint, Endpoints } from './endpoints.ts';
 import { mayHaveHappened, toOperatingError, unknownOutcome } from './errors.ts';
 import type { CallLimits } from './kv-shapes.ts';
+import { type Login, isStaleToken } from './login.ts';
 
 export interface UnaryCall<Res> {
   /** Whether the call is safe to retry: true for reads and idempotent writes. */
@@ -27,6 +28,7 @@ export interface Caller {
 
 export interface CallerOptions {
   readonly endpoints: Endpoints;
+  readonly login: Login | undefined;
   readonly clock: Clock;
   readonly randomness: Randomness;
   readonly timeoutMs: number;
@@ -43,25 +45,34 @@ const passing: ReadonlySet<StatusCode> = new Set([
   StatusCode.CANCELLED,
 ]);
 
-const rejectedByLearner = 'etcdserver: rpc not supported for learner';
+/** The transient errors that etcd sends with other statuses. */
+const passingTexts: ReadonlySet<string> = new Set([
+  'etcdserver: rpc not supported for learner',
+  'context deadline exceeded',
+  'raft proposal dropped',
+]);
 
 /** Returns true if the error is transient or specific to the endpoint, so that another endpoint is worth trying. */
 export function isPassing(error: unknown): error is RpcError {
-  return error instanceof RpcError && (passing.has(error.status) || error.message === rejectedByLearner);
+  return error instanceof RpcError && (passing.has(error.status) || passingTexts.has(error.message));
 }
 
 export function createCaller(options: CallerOptions): Caller {
-  const { endpoints, clock, randomness } = options;
+  const { endpoints, login, clock, randomness } = options;
 
-  const attemptOptions = (call: UnaryCall<unknown>, timeoutMs: number): CallOptions => ({
-    timeoutMs: Math.max(1, Math.ceil(timeoutMs)),
-    signal: call.limits?.signal,
-    metadata: call.needsLeader ? leaderRequired : undefined,
-  });
+  const attempt = <Res>(call: UnaryCall<Res>, endpoint: Endpoint, timeoutMs: number): Promise<Res> => {
+    const callOptions = {
+      timeoutMs: Math.max(1, Math.ceil(timeoutMs)),
+      signal: call.limits?.signal,
+      metadata: call.needsLeader ? leaderRequired : undefined,
+    };
+    return login ? attemptLoggedIn(login, call, endpoint, callOptions) : call.attempt(endpoint, callOptions);
+  };
 
   return {
     async call(call) {
-      const { repeatable, limits } = call;
+      const { limits } = call;
+      const repeatable = call.repeatable || limits?.isRepeatable === true;
       const deadlineMs = clock.monotonicMs() + (limits?.timeoutMs ?? options.timeoutMs);
       const leftMs = (): number => deadlineMs - clock.monotonicMs();
       let backoff: Backoff | undefined;
@@ -75,7 +86,7 @@ export function createCaller(options: CallerOptions): Caller {
           // A write gets no per-attempt timeout, because aborting an attempt would leave its outcome unknown.
           const attemptMs =
             repeatable && endpoints.all.length > 1 ? Math.min(leftMs(), options.attemptTimeoutMs) : leftMs();
-          return await call.attempt(endpoint, attemptOptions(call, attemptMs));
+          return await attempt(call, endpoint, attemptMs);
         } catch (error) {
           if (!isPassing(error)) throw verdict(error, repeatable);
           if (limits?.signal?.aborted === true) throw verdict(error, repeatable);
@@ -93,12 +104,28 @@ export function createCaller(options: CallerOptions): Caller {
       throwIfAborted(call.limits?.signal);
       try {
         const timeoutMs = call.limits?.timeoutMs ?? options.timeoutMs;
-        return await call.attempt(endpoints.named(name), attemptOptions(call, timeoutMs));
+        return await attempt(call, endpoints.named(name), timeoutMs);
       } catch (error) {
         throw verdict(error, call.repeatable);
       }
     },
   };
+}
+
+async function attemptLoggedIn<Res>(
+  login: Login,
+  call: UnaryCall<Res>,
+  endpoint: Endpoint,
+  options: CallOptions,
+): Promise<Res> {
+  const authorized = await login.authorize(endpoint, options);
+  try {
+    return await call.attempt(endpoint, authorized);
+  } catch (error) {
+    if (!isStaleToken(error)) throw error;
+    login.discard(endpoint, authorized);
+    return await call.attempt(endpoint, await login.authorize(endpoint, options));
+  }
 }
 
 function throwIfAborted(signal: AbortSignal | undefined): void {

@@ -3,14 +3,16 @@
  * endpoints.
  */
 import { type Clock, type Logger, type Randomness, silentLogger, systemClock, systemRandomness } from '@flotilla/base';
-import type { ChannelTls } from '@flotilla/wire';
+import type { ChannelTls, GrpcEngine } from '@flotilla/wire';
 import { createCaller } from './caller.ts';
+import { probeEndpoints } from './endpoint-probe.ts';
 import { createEndpoints } from './endpoints.ts';
 import { heavyWriter } from './heavy-writer.ts';
 import { createKv } from './kv.ts';
 import type { Kv } from './kv-shapes.ts';
 import { createLease } from './lease.ts';
 import type { Lease } from './lease-shapes.ts';
+import { type Credentials, createLogin } from './login.ts';
 import { createCluster, createMaintenance } from './maintenance.ts';
 import type { Cluster, Maintenance } from './maintenance-shapes.ts';
 import { type EndpointOutage, learnMembers, preferFirst } from './preferred-endpoint.ts';
@@ -22,6 +24,12 @@ export interface EtcdClientOptions {
   readonly endpoints: readonly string[];
   /** The TLS configuration, required for `https://` endpoints. If set, endpoints without a scheme also use TLS. */
   readonly tls?: ChannelTls;
+  /** The user to log in as, for all calls except `maintenance.snapshot`. */
+  readonly login?: Credentials;
+  /** Default: `builtin`. */
+  readonly engine?: GrpcEngine;
+  /** Probes the endpoint in use every second, so that idle watches also leave a member that hangs. Default: false. */
+  readonly probesEndpoints?: boolean;
   /** Timeout of a call including all retries, in milliseconds, unless the call overrides it. Default: 10,000. */
   readonly timeoutMs?: number;
   /** Milliseconds to wait for an endpoint's response before a read is retried on the next. Default: 3,000. */
@@ -73,13 +81,17 @@ export function createEtcdClient(options: EtcdClientOptions): EtcdClient {
   const endpoints = createEndpoints({
     endpoints: options.endpoints,
     tls,
+    engine: options.engine ?? 'builtin',
     pinsCluster: prefersFirst,
     randomness,
     logger,
   });
   const firstEndpointOutage = prefersFirst ? preferFirst(endpoints, clock) : () => undefined;
+  if (options.probesEndpoints === true && endpoints.all.length > 1) void probeEndpoints(endpoints, clock);
+  const login = options.login && createLogin(options.login, clock, endpoints.closed);
   const caller = createCaller({
     endpoints,
+    login,
     clock,
     randomness,
     timeoutMs: options.timeoutMs ?? 10_000,
@@ -92,7 +104,7 @@ export function createEtcdClient(options: EtcdClientOptions): EtcdClient {
     lease: createLease({ caller, endpoints, clock }),
     maintenance: createMaintenance(caller, endpoints),
     cluster,
-    watch: (watchOptions) => openWatch(watchOptions, { endpoints, clock, randomness, logger }),
+    watch: (watchOptions) => openWatch(watchOptions, { endpoints, login, clock, randomness, logger }),
     endpoints: [...options.endpoints],
     firstEndpointOutage,
     close: () => endpoints.close(),

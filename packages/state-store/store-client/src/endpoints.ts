@@ -9,9 +9,11 @@ import {
   type Channel,
   type ChannelTls,
   type ConnectLimits,
+  type GrpcEngine,
   RpcError,
   type ServiceClient,
   StatusCode,
+  authService,
   clusterService,
   connectService,
   hasAnswered,
@@ -32,6 +34,7 @@ export interface Endpoint {
   readonly name: string;
   /** True if the endpoint is connected, so that a call can be sent immediately. */
   readonly isConnected: boolean;
+  readonly auth: ServiceClient<typeof authService>;
   readonly kv: ServiceClient<typeof kvService>;
   readonly lease: ServiceClient<typeof leaseService>;
   readonly watch: ServiceClient<typeof watchService>;
@@ -82,6 +85,7 @@ export interface Endpoints {
 export interface EndpointsOptions {
   readonly endpoints: readonly string[];
   readonly tls: ChannelTls | undefined;
+  readonly engine: GrpcEngine;
   /** If true, `connect` rejects an endpoint whose cluster ID differs from that of the first endpoint that responded. */
   readonly pinsCluster: boolean;
   readonly randomness: Randomness;
@@ -89,22 +93,20 @@ export interface EndpointsOptions {
 }
 
 export function createEndpoints(options: EndpointsOptions): Endpoints {
-  const { logger, randomness } = options;
+  const { engine, logger, randomness } = options;
   const pin = options.pinsCluster ? createClusterPin() : undefined;
   const channels: Channel[] = [];
   const endpoints: Endpoint[] = [];
   const open = (names: readonly string[]): void => {
     for (const { name, target, tls } of parseEndpoints(names, options.tls)) {
-      const channel = openChannel({ target, maxReceiveBytes: largestMessageBytes, ...(tls && { tls }) });
+      const channel = openChannel({ target, engine, maxReceiveBytes: largestMessageBytes, ...(tls && { tls }) });
       channels.push(channel);
       endpoints.push(connectEndpoint(name, channel, pin));
     }
   };
   open(options.endpoints);
-  const closing = new AbortController();
-  // Disable Node's listener leak warning, because any number of concurrent calls may listen to this signal.
-  setMaxListeners(0, closing.signal);
-  let moving = new AbortController();
+  const closing = createSharedController();
+  let moving = createSharedController();
   let inUse = Math.floor(randomness.next() * endpoints.length);
 
   const at = (index: number): Endpoint => {
@@ -117,7 +119,7 @@ export function createEndpoints(options: EndpointsOptions): Endpoints {
     const left = moving;
     inUse = index;
     pin?.recheck();
-    moving = new AbortController();
+    moving = createSharedController();
     left.abort();
   };
 
@@ -153,12 +155,20 @@ export function createEndpoints(options: EndpointsOptions): Endpoints {
   };
 }
 
+/** Creates a controller without Node's listener leak warning, because any number of calls may listen to its signal. */
+function createSharedController(): AbortController {
+  const controller = new AbortController();
+  setMaxListeners(0, controller.signal);
+  return controller;
+}
+
 function connectEndpoint(name: string, channel: Channel, pin: ClusterPin | undefined): Endpoint {
   return {
     name,
     get isConnected() {
       return channel.calls.isReady && pin?.isChecked(channel) !== false;
     },
+    auth: connectService(channel, authService),
     kv: connectService(channel, kvService),
     lease: connectService(channel, leaseService),
     watch: connectService(channel, watchService),

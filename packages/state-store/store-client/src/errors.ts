@@ -34,8 +34,12 @@ const codeOfText: Readonly<Record<string, string>> = {
   'etcdserver: too many requests': 'ETCD_TOO_MANY_REQUESTS',
   'etcdserver: no leader': 'ETCD_NO_LEADER',
   'etcdserver: permission denied': 'ETCD_PERMISSION_DENIED',
+  'etcdserver: authentication failed, invalid user ID or password': 'ETCD_UNAUTHENTICATED',
+  'etcdserver: user name is empty': 'ETCD_UNAUTHENTICATED',
   'etcdserver: corrupt cluster': 'ETCD_CORRUPT',
   'etcdserver: member not found': 'ETCD_MEMBER_NOT_FOUND',
+  'context deadline exceeded': 'ETCD_TIMEOUT',
+  'raft proposal dropped': 'ETCD_UNAVAILABLE',
 };
 
 const codeOfStatus: Partial<Record<StatusCode, string>> = {

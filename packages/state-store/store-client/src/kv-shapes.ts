@@ -13,6 +13,8 @@ export interface CallLimits {
   readonly signal?: AbortSignal;
   /** Timeout of the whole call including retries, in milliseconds. Default: the client's `timeoutMs`. */
   readonly timeoutMs?: number;
+  /** Declares that a write is harmless if it is applied twice or late, so that it is retried like a read. */
+  readonly isRepeatable?: boolean;
 }
 
 /** Identifies the member that produced a response, and its state at the time. */

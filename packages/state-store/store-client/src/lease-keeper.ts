@@ -4,7 +4,7 @@
  * passes without a confirmed renewal, the lease may have expired, and the keeper reports it lost even if no server is
  * reachable.
  */
-import { type Clock, errorCodeOf, sleep } from '@flotilla/base';
+import { type Clock, errorCodeOf, sleep, withAnySignal } from '@flotilla/base';
 import type { CallLimits } from './kv-shapes.ts';
 import type { KeepAliveOptions, LeaseKeeper, LeaseLoss, LeaseRenewal } from './lease-shapes.ts';
 
@@ -27,16 +27,17 @@ export function startLeaseKeeper(parts: LeaseKeeperParts): LeaseKeeper {
   const { id, clock, options, closed, renew } = parts;
   const lost = new AbortController();
   const stopping = new AbortController();
-  const stop = AbortSignal.any([stopping.signal, closed, ...(options.signal ? [options.signal] : [])]);
+  const stops = [stopping.signal, closed, ...(options.signal ? [options.signal] : [])];
 
-  const keep = async (): Promise<LeaseLoss | undefined> => {
+  const keep = async (stop: AbortSignal): Promise<LeaseLoss | undefined> => {
     let ttlMs = options.ttlSeconds === undefined ? undefined : options.ttlSeconds * 1000;
     let confirmedMs = clock.monotonicMs();
+    if (options.delayMs !== undefined) await sleep(clock, options.delayMs, stop);
     while (!stop.aborted) {
       const sentMs = clock.monotonicMs();
       const leftMs = ttlMs === undefined ? firstRenewalMs : confirmedMs + ttlMs - sentMs;
       if (leftMs <= 0) return 'unconfirmed';
-      const ttlSeconds = await renewal(leftMs);
+      const ttlSeconds = await renewal(leftMs, stop);
       if (ttlSeconds === 0) return 'expired';
       if (ttlSeconds === undefined) {
         await sleep(clock, Math.min(retryPauseMs, leftMs), stop);
@@ -46,7 +47,8 @@ export function startLeaseKeeper(parts: LeaseKeeperParts): LeaseKeeper {
       if (ttlMs !== undefined && clock.monotonicMs() >= confirmedMs + ttlMs) return 'unconfirmed';
       confirmedMs = sentMs;
       ttlMs = ttlSeconds * 1000;
-      await sleep(clock, ttlMs / 3, stop);
+      options.onRenewed?.(sentMs);
+      await sleep(clock, Math.max(0, sentMs + ttlMs / 3 - clock.monotonicMs()), stop);
     }
     return undefined;
   };
@@ -55,7 +57,7 @@ export function startLeaseKeeper(parts: LeaseKeeperParts): LeaseKeeper {
    * Renews the lease once. Returns the new TTL in seconds, 0 if the lease does not exist, or undefined if the renewal
    * failed or timed out.
    */
-  const renewal = async (timeoutMs: number): Promise<number | undefined> => {
+  const renewal = async (timeoutMs: number, stop: AbortSignal): Promise<number | undefined> => {
     try {
       return (await renew(id, { signal: stop, timeoutMs })).ttlSeconds;
     } catch (error) {
@@ -64,7 +66,8 @@ export function startLeaseKeeper(parts: LeaseKeeperParts): LeaseKeeper {
     }
   };
 
-  const ended = keep().then((loss) => {
+  const ended = withAnySignal(stops, async (stop) => {
+    const loss = await keep(stop);
     if (loss === undefined || stop.aborted) return undefined;
     lost.abort(loss);
     return loss;

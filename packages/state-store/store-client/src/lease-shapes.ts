@@ -38,6 +38,10 @@ export interface KeepAliveOptions {
    * succeeds.
    */
   readonly ttlSeconds?: number;
+  /** Milliseconds until the first renewal. Default: 0. */
+  readonly delayMs?: number;
+  /** Called after each confirmed renewal, with the monotonic time at which it was sent. */
+  readonly onRenewed?: (sentMs: number) => void;
 }
 
 /** Renews one lease every third of its TTL, through whichever member responds. */

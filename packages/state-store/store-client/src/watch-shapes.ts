@@ -12,6 +12,11 @@ export interface WatchOptions extends KeyRange {
   readonly noPut?: boolean;
   /** Filter out delete events. */
   readonly noDelete?: boolean;
+  /**
+   * After a lost stream, start over at the current revision with another `created` batch instead of resuming. This is
+   * for a consumer that then lists the keys again.
+   */
+  readonly startsOver?: boolean;
   readonly signal?: AbortSignal;
 }
 
@@ -28,8 +33,8 @@ export interface WatchEvent {
 
 /**
  * One item that a watch yields:
- * - `created`: the watch is established. This batch comes first and only once. Without a start revision, the watch
- *   starts after `revision`.
+ * - `created`: the watch is established. This batch comes first, and again only with `startsOver`. Without a start
+ *   revision, the watch starts after `revision`.
  * - `events`: changes in order of revision. A revision is never split over two batches, nor delivered twice.
  * - `progress`: every event up to `revision` has been delivered.
  */

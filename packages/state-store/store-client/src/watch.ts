@@ -18,18 +18,21 @@ import {
   type Randomness,
   createAsyncQueue,
   createBackoff,
+  errorCodeOf,
   sleep,
 } from '@flotilla/base';
-import { RpcError, StatusCode, etcdserverpb, type mvccpb, toSafeInteger } from '@flotilla/wire';
+import { type CallOptions, RpcError, StatusCode, etcdserverpb, type mvccpb, toSafeInteger } from '@flotilla/wire';
 import { isPassing } from './caller.ts';
 import type { Endpoint, Endpoints } from './endpoints.ts';
 import { CompactedError, toOperatingError } from './errors.ts';
 import { toKeyValue, toOptionalKeyValue } from './header.ts';
 import { requireSafeInteger, rangeToWire } from './kv-requests.ts';
+import { type Login, isStaleToken } from './login.ts';
 import type { Watch, WatchBatch, WatchEvent, WatchOptions } from './watch-shapes.ts';
 
 interface WatchParts {
   readonly endpoints: Endpoints;
+  readonly login: Login | undefined;
   readonly clock: Clock;
   readonly randomness: Randomness;
   readonly logger: Logger;
@@ -46,34 +49,44 @@ const requestCapacity = 16;
 const wireFilters = etcdserverpb.WatchCreateRequest.FilterType;
 
 export function openWatch(options: WatchOptions, parts: WatchParts): Watch {
-  const { endpoints, clock, randomness, logger } = parts;
-  const signal = options.signal ? AbortSignal.any([options.signal, endpoints.closed]) : endpoints.closed;
-  const position = { next: requireSafeInteger(options.startRevision ?? 0), created: false };
+  const { endpoints, login, clock, randomness, logger } = parts;
+  const stops = options.signal ? [options.signal, endpoints.closed] : [endpoints.closed];
+  let position = { next: requireSafeInteger(options.startRevision ?? 0), created: false };
   let requests: Requests | undefined;
 
   async function* run(): AsyncGenerator<WatchBatch, void> {
     const backoff = createBackoff({ initialMs: 20, maxMs: 1000 }, randomness);
-    while (!signal.aborted) {
+    let hasFreshToken = false;
+    while (!stops.some(({ aborted }) => aborted)) {
       const endpoint = endpoints.current();
       // Reopen the watch when the client switches endpoints, because the old member may hang or learn of commits late.
-      const stay = AbortSignal.any([signal, endpoints.moved]);
+      const { signal: stay, unlink } = linkSignals([...stops, endpoints.moved]);
+      let call: CallOptions = { signal: stay, metadata: { hasleader: 'true' } };
       requests = createAsyncQueue(requestCapacity);
       requests.push({ create_request: createRequest(options, position.next) });
       try {
         if (endpoints.all.length > 1) await endpoint.connect({ timeoutMs: Infinity, signal: stay });
-        for await (const batch of readStream(endpoint, requests, position, stay)) {
+        if (login) call = await login.authorize(endpoint, call);
+        for await (const batch of readStream(endpoint, requests, position, call)) {
           backoff.reset();
           yield batch;
         }
       } catch (error) {
-        if (stay.aborted) continue;
+        // etcd before 3.5 reports a watch's expired token as a denied permission.
+        const needsLogin: boolean =
+          !hasFreshToken && (isStaleToken(error) || errorCodeOf(error) === 'ETCD_PERMISSION_DENIED');
+        hasFreshToken = needsLogin;
+        if (needsLogin) login?.discard(endpoint, call);
+        if (stay.aborted || (login && needsLogin)) continue;
         if (!isWorthResuming(error)) throw toOperatingError(error);
         endpoints.failed(endpoint, error.message);
         logger.warn('watch stream lost', { endpoint: endpoint.name, reason: error.message, next: position.next });
       } finally {
+        unlink();
         requests.end();
+        if (options.startsOver === true) position = { next: 0, created: false };
       }
-      await sleep(clock, backoff.nextMs(), signal);
+      await sleep(clock, backoff.nextMs(), ...stops);
     }
   }
 
@@ -82,6 +95,17 @@ export function openWatch(options: WatchOptions, parts: WatchParts): Watch {
     requestProgress() {
       requests?.push({ progress_request: {} });
     },
+  };
+}
+
+/** Works like `AbortSignal.any`, but retains no memory in the long-lived sources after `unlink`. */
+function linkSignals(sources: readonly AbortSignal[]): { signal: AbortSignal; unlink: () => void } {
+  const linked = new AbortController();
+  const abort = (): void => linked.abort('canceled');
+  for (const source of sources) source.addEventListener('abort', abort);
+  return {
+    signal: linked.signal,
+    unlink: () => sources.forEach((source) => source.removeEventListener('abort', abort)),
   };
 }
 
@@ -100,9 +124,9 @@ async function* readStream(
   endpoint: Endpoint,
   requests: Requests,
   position: Position,
-  signal: AbortSignal,
+  call: CallOptions,
 ): AsyncGenerator<WatchBatch, void> {
-  const stream = endpoint.watch.Watch(requests, { signal, metadata: { hasleader: 'true' } });
+  const stream = endpoint.watch.Watch(requests, call);
   let fragments: WatchEvent[] = [];
   for await (const response of stream) {
     const revision = toSafeInteger(response.header?.revision);
