@@ -1,0 +1,237 @@
+/** The public types of the store's client. docs/guides/store-client.md shows them in use. */
+
+export interface ConnectOptions {
+  /**
+   * The members, each as `host:port`, `http://host:port` or `https://host:port`. Default: the endpoints and the
+   * certificates in the variables that `flotilla endpoints` prints.
+   */
+  readonly endpoints?: readonly string[];
+  /** Certificates and the key in PEM format, not their paths. */
+  readonly tls?: {
+    readonly ca: string | Uint8Array;
+    readonly cert?: string | Uint8Array;
+    readonly key?: string | Uint8Array;
+    /** The name to expect in the members' certificates. Default: the endpoint's host. */
+    readonly serverName?: string;
+  };
+  readonly login?: { readonly user: string; readonly password: string };
+  /** The time limit of each request, including its retries. Default: 10 s. */
+  readonly timeoutMs?: number;
+}
+
+export interface Cancelable {
+  readonly signal?: AbortSignal;
+}
+
+export interface PutOptions extends Cancelable {
+  /** Deletes the key when this session or lock ends. Default: the key is permanent. */
+  readonly session?: Session;
+}
+
+export interface KeyListOptions extends Cancelable {
+  /** Lists only the keys that start with this. */
+  readonly prefix?: string;
+  /** Lists only the keys from this one on. */
+  readonly from?: string;
+  /** Lists only the keys before this one. */
+  readonly before?: string;
+  /** The number of keys that one request fetches. Default: 500. */
+  readonly pageSize?: number;
+}
+
+export interface KeyWatchOptions extends Cancelable {
+  /** The first revision to deliver. Default: the next one. */
+  readonly fromRevision?: number;
+}
+
+export interface Entry<T> {
+  readonly key: string;
+  readonly value: T;
+  /** The store's revision at the key's last change. */
+  readonly revision: number;
+}
+
+export type Change<T> =
+  | ({ readonly type: 'put' } & Entry<T>)
+  | { readonly type: 'delete'; readonly key: string; readonly value: undefined; readonly revision: number };
+
+/**
+ * The keys under a prefix, with values of type `T`. Keys in arguments and results are relative to that prefix. Reads are
+ * linearizable. A write that fails with `ETCD_UNKNOWN_OUTCOME` may have been applied, or may still be. After any other
+ * {@link StoreError}, it has changed nothing.
+ */
+export interface Keys<T> {
+  /** Returns undefined if the key does not exist. */
+  get(key: string, options?: Cancelable): Promise<T | undefined>;
+  /** Returns the revision of the write. */
+  put(key: string, value: T, options?: PutOptions): Promise<number>;
+  /** Returns true if the key existed. */
+  delete(key: string, options?: Cancelable): Promise<boolean>;
+  /** Returns the number of deleted keys. It refuses to delete the whole store. */
+  deletePrefix(prefix: string, options?: Cancelable): Promise<number>;
+  /**
+   * Yields the entries of one revision in the byte order of their keys, and fetches them page by page.
+   * @throws StoreError `ETCD_COMPACTED` if that revision is compacted before the last page
+   */
+  list(options?: KeyListOptions): AsyncIterable<Entry<T>>;
+  /** Replaces a value atomically, and returns the new one. It is a {@link Keys.transact} on one key. */
+  update(key: string, change: (value: T | undefined) => T | Promise<T>, options?: Cancelable): Promise<T>;
+  /**
+   * Runs `work` on a snapshot, and commits its writes atomically. If a key that it has read has changed, `work` runs
+   * again, so it must have no other effects. If it throws, nothing is written.
+   * @throws StoreError `ETCD_CONFLICT` if the conflicts last for the client's `timeoutMs`
+   */
+  transact<R>(work: (transaction: Transaction<T>) => R | Promise<R>, options?: Cancelable): Promise<R>;
+  /** Resolves when the watch is established, so that it will deliver every later change under `prefix`. */
+  watch(prefix?: string, options?: KeyWatchOptions): Promise<KeyWatch<T>>;
+  /** Resolves when the view has loaded the keys under `prefix`. Aborting the signal closes the view. */
+  view(prefix?: string, options?: Cancelable): Promise<View<T>>;
+  /** Returns the keys under `prefix`, with UTF-8 strings as values. */
+  text(prefix?: string): Keys<string>;
+  /** Returns the keys under `prefix`, with bytes as values. */
+  bytes(prefix?: string): Keys<Uint8Array>;
+  /**
+   * Returns the keys under `prefix`, with JSON values.
+   * @param parse validates each value that is read, and throws if it is invalid. Default: values are trusted.
+   */
+  json<V = unknown>(prefix?: string, parse?: (value: unknown) => V): Keys<V>;
+}
+
+/** One attempt of {@link Keys.transact}. It reads its own writes, which are sent when the attempt returns. */
+export interface Transaction<T> {
+  get(key: string): Promise<T | undefined>;
+  /** Without `session`, a key that the transaction has read stays in the session that it had. */
+  put(key: string, value: T, options?: { readonly session?: Session }): void;
+  delete(key: string): void;
+  /** Returns the same transaction for other keys of the client. If those are fenced, the whole transaction is. */
+  in<V>(keys: Keys<V>): Transaction<V>;
+}
+
+/**
+ * Every change, once and in order, across failovers. The iteration ends when the watch or the client is closed or the
+ * signal is aborted. It throws `ETCD_COMPACTED` if it has fallen behind a compaction.
+ */
+export interface KeyWatch<T> extends AsyncIterable<Change<T>> {
+  /** Leaving the loop also closes the watch. */
+  close(): Promise<void>;
+  [Symbol.asyncDispose](): Promise<void>;
+}
+
+/**
+ * A local copy of a prefix that follows the store. Iterating yields `current` at once, and again after it has changed.
+ * A slow loop skips intermediate states.
+ */
+export interface View<T> extends AsyncIterable<ReadonlyMap<string, T>> {
+  /**
+   * The values as of `revision`, in a map that is updated in place. During an outage it keeps the last known state.
+   * @throws StoreError if the view is closed, or has failed for good, such as with `ETCD_PERMISSION_DENIED`
+   */
+  readonly current: ReadonlyMap<string, T>;
+  /** The keys that are missing from `current` because their values could not be parsed. */
+  readonly invalid: ReadonlyMap<string, StoreError>;
+  readonly revision: number;
+  close(): Promise<void>;
+  [Symbol.asyncDispose](): Promise<void>;
+}
+
+export interface SessionOptions {
+  /** The whole seconds for which the store keeps the session or lock of a client that has vanished. Default: 15. */
+  readonly ttlSeconds?: number;
+  /** Cancels the wait. It has no effect once the session or lock is granted. */
+  readonly signal?: AbortSignal;
+}
+
+/** A lease that the client keeps alive. A session that has ended never comes back. */
+export interface Session {
+  /** The lease's ID in hexadecimal, as `etcdctl` shows it. */
+  readonly leaseId: string;
+  /**
+   * Aborted with a {@link StoreError} on release or loss. Without contact to the store, that happens by this process's
+   * clock, a tenth of the TTL before the lease can expire.
+   */
+  readonly signal: AbortSignal;
+  /** Revokes the lease. It is idempotent and never rejects: a lease that can't be revoked expires. */
+  release(): Promise<void>;
+  [Symbol.asyncDispose](): Promise<void>;
+}
+
+/**
+ * A lock that is held. Every write through it, and through the keys derived from it, is fenced: the store applies the
+ * write only while the lock is held. Otherwise it fails with `ETCD_LOCK_LOST`.
+ */
+export interface Lock extends Session, Keys<string> {
+  /** A fencing token for other systems, greater than that of each earlier holder. */
+  readonly token: number;
+}
+
+export interface Leadership extends Lock {
+  /** Changes the value that observers see, without a new election. */
+  proclaim(value: string, options?: Cancelable): Promise<void>;
+}
+
+export interface Leader {
+  readonly value: string;
+  /** The leader's {@link Lock.token}. */
+  readonly token: number;
+}
+
+export interface StoreClient extends Keys<string> {
+  session(options?: SessionOptions): Promise<Session>;
+  /**
+   * Waits for the lock, in order of arrival and through outages. It is not reentrant. Its keys are under `name/`.
+   * @throws StoreError `ETCD_CANCELLED` if the signal is aborted first
+   */
+  lock(name: string, options?: SessionOptions): Promise<Lock>;
+  /** Returns undefined instead of waiting if the lock is held. */
+  tryLock(name: string, options?: SessionOptions): Promise<Lock | undefined>;
+  /**
+   * Holds the lock while `work` runs.
+   * @throws StoreError `ETCD_LOCK_LOST` if the lock ended before `work` returned. Its earlier writes remain.
+   */
+  withLock<R>(name: string, work: (lock: Lock) => R | Promise<R>, options?: SessionOptions): Promise<R>;
+  /** Waits until this candidate leads. An election is a {@link StoreClient.lock} whose holder publishes `value`. */
+  campaign(name: string, value: string, options?: SessionOptions): Promise<Leadership>;
+  /**
+   * Campaigns, runs `work` and resigns. If the leadership is lost, or `work` fails because of an outage or an unknown
+   * outcome, it waits for `work` to end, resigns and starts over. Any other error of `work` is rethrown.
+   */
+  lead<R>(
+    name: string,
+    value: string,
+    work: (leadership: Leadership) => R | Promise<R>,
+    options?: SessionOptions,
+  ): Promise<R>;
+  /** Returns the leader of an election or the holder of a lock, or undefined if there is none. */
+  leader(name: string, options?: Cancelable): Promise<Leader | undefined>;
+  /** Yields {@link StoreClient.leader} at once and when it changes, until the signal is aborted or the client closed. */
+  observe(name: string, options?: Cancelable): AsyncIterable<Leader | undefined>;
+  /** Releases all sessions and locks, ends all watches and views, and disconnects. Idempotent. */
+  close(): Promise<void>;
+  [Symbol.asyncDispose](): Promise<void>;
+}
+
+/** The codes that a program may want to handle. docs/guides/store-client.md explains them. */
+export type StoreErrorCode =
+  | 'ETCD_UNKNOWN_OUTCOME'
+  | 'ETCD_UNAVAILABLE'
+  | 'ETCD_TIMEOUT'
+  | 'ETCD_NO_LEADER'
+  | 'ETCD_TOO_MANY_REQUESTS'
+  | 'ETCD_LOCK_LOST'
+  | 'ETCD_SESSION_LOST'
+  | 'ETCD_CONFLICT'
+  | 'ETCD_COMPACTED'
+  | 'ETCD_INVALID_VALUE'
+  | 'ETCD_INVALID_ARGUMENT'
+  | 'ETCD_ENDPOINTS'
+  | 'ETCD_UNAUTHENTICATED'
+  | 'ETCD_PERMISSION_DENIED'
+  | 'ETCD_NO_SPACE'
+  | 'ETCD_REQUEST_TOO_LARGE'
+  | 'ETCD_CANCELLED'
+  | 'ETCD_CLOSED';
+
+export interface StoreError extends Error {
+  /** A {@link StoreErrorCode}, or a rarer code that also starts with `ETCD_`. */
+  readonly code: string;
+}

@@ -1,0 +1,26 @@
+/** Creates and classifies the errors of the store's client. */
+import { OperatingError, errorCodeOf } from '@flotilla/base';
+import type { StoreError, StoreErrorCode } from './api.ts';
+
+/** Returns true for an error of the store's client that has one of `codes`, or any code if none is given. */
+export function isStoreError(error: unknown, ...codes: readonly StoreErrorCode[]): error is StoreError {
+  const code = errorCodeOf(error) ?? '';
+  return codes.length === 0 ? code.startsWith('ETCD_') : codes.some((one) => one === code);
+}
+
+export function isOutage(error: unknown): boolean {
+  return isStoreError(error, 'ETCD_UNAVAILABLE', 'ETCD_TIMEOUT', 'ETCD_NO_LEADER', 'ETCD_TOO_MANY_REQUESTS');
+}
+
+export function storeError(code: StoreErrorCode, message: string, cause?: unknown): StoreError {
+  return new OperatingError(code, message, cause === undefined ? undefined : { cause });
+}
+
+/** @throws StoreError `ETCD_INVALID_ARGUMENT` */
+export function checkArgument(isValid: boolean, message: string): asserts isValid {
+  if (!isValid) throw storeError('ETCD_INVALID_ARGUMENT', message);
+}
+
+export function checkPositiveInteger(value: number, name: string): void {
+  checkArgument(Number.isSafeInteger(value) && value > 0, `${name} must be a positive integer, not ${value}`);
+}

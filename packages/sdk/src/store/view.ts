@@ -1,0 +1,80 @@
+/** Implements `Keys.view`. Each update is applied synchronously, so a reader never sees part of a transaction. */
+import type { Cancelable, StoreError, View } from './api.ts';
+import { onAbort, throwIfStopped } from './connection.ts';
+import { isStoreError, storeError } from './errors.ts';
+import { type Update, follow } from './follow.ts';
+import { type Keyspace, absoluteKey, decodeValue, relativeKey } from './keyspace.ts';
+
+export async function openView<T>(space: Keyspace<T>, prefix: string, { signal }: Cancelable): Promise<View<T>> {
+  const stop = new AbortController();
+  const updates = follow(space.connection, { prefix: absoluteKey(space, prefix), signal: stop.signal });
+  const values = new Map<string, T>();
+  const invalid = new Map<string, StoreError>();
+  let revision = 0;
+  let ending: { readonly error: unknown } | undefined;
+  let wake = (): void => undefined;
+  const expectUpdate = (): Promise<void> => new Promise((resolve) => (wake = resolve));
+  /** Resolves with the next update, or when the view has ended. */
+  let updated = expectUpdate();
+
+  function apply(update: Update): void {
+    if (update.isSnapshot) for (const map of [values, invalid]) map.clear();
+    for (const { type, kv } of update.events) {
+      const key = relativeKey(space, kv);
+      for (const map of [values, invalid]) map.delete(key);
+      try {
+        if (type === 'put') values.set(key, decodeValue(space, kv));
+      } catch (error) {
+        if (!isStoreError(error)) throw error;
+        invalid.set(key, error);
+      }
+    }
+    revision = update.revision;
+    wake();
+    updated = expectUpdate();
+  }
+
+  async function run(): Promise<void> {
+    const stopListening = onAbort(signal, () => stop.abort());
+    try {
+      for await (const update of updates) apply(update);
+      ending = { error: storeError('ETCD_CLOSED', 'the view is closed') };
+    } catch (error) {
+      ending = { error };
+    }
+    stopListening();
+    wake();
+  }
+
+  function current(): ReadonlyMap<string, T> {
+    if (ending) throw ending.error;
+    return values;
+  }
+
+  const running = run();
+  await updated;
+  throwIfStopped(space.connection, signal);
+  if (ending) throw ending.error;
+  const close = (): Promise<void> => {
+    stop.abort();
+    return running;
+  };
+  return {
+    get current() {
+      return current();
+    },
+    invalid,
+    get revision() {
+      return revision;
+    },
+    async *[Symbol.asyncIterator]() {
+      while (!isStoreError(ending?.error, 'ETCD_CLOSED')) {
+        const next = updated;
+        yield current();
+        await next;
+      }
+    },
+    close,
+    [Symbol.asyncDispose]: close,
+  };
+}

@@ -1,0 +1,55 @@
+/** Implements `Keys.watch`. */
+import { type WatchBatch, prefixRange } from '@flotilla/store-client';
+import type { Change, KeyWatch, KeyWatchOptions } from './api.ts';
+import { onAbort, throwIfStopped } from './connection.ts';
+import { checkArgument, checkPositiveInteger } from './errors.ts';
+import { type Keyspace, absoluteKey, decodeValue, relativeKey } from './keyspace.ts';
+
+export async function openWatch<T>(
+  space: Keyspace<T>,
+  prefix: string,
+  { fromRevision, signal }: KeyWatchOptions,
+): Promise<KeyWatch<T>> {
+  if (fromRevision !== undefined) checkPositiveInteger(fromRevision, 'fromRevision');
+  const range = prefixRange(absoluteKey(space, prefix));
+  const stop = new AbortController();
+  const watch = space.connection.etcd.watch({ ...range, startRevision: fromRevision ?? 0, signal: stop.signal });
+  const batches: AsyncIterator<WatchBatch, unknown> = watch[Symbol.asyncIterator]();
+  const cancel = async (): Promise<void> => {
+    stop.abort();
+    await batches.return?.();
+  };
+  const stopListening = onAbort(signal, () => void cancel());
+  const close = (): Promise<void> => {
+    stopListening();
+    return cancel();
+  };
+  try {
+    await batches.next();
+    throwIfStopped(space.connection, signal);
+  } catch (error) {
+    await close();
+    throw error;
+  }
+
+  let isIterated = false;
+  async function* changes(): AsyncGenerator<Change<T>, void> {
+    checkArgument(!isIterated, 'a watch can be iterated only once');
+    isIterated = true;
+    try {
+      for await (const batch of { [Symbol.asyncIterator]: () => batches }) {
+        for (const { type, kv } of batch.type === 'events' ? batch.events : []) {
+          if (stop.signal.aborted) return;
+          const key = relativeKey(space, kv);
+          const revision = kv.modRevision;
+          yield type === 'put'
+            ? { type, key, value: decodeValue(space, kv), revision }
+            : { type, key, value: undefined, revision };
+        }
+      }
+    } finally {
+      await close();
+    }
+  }
+  return { [Symbol.asyncIterator]: changes, close, [Symbol.asyncDispose]: close };
+}
