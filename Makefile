@@ -179,4 +179,4 @@ bench: build $(NODE24) $(if $(filter kubernetes,$(NAME)),$(foreach release,$(or 
 	@NODE24=$(NODE24) bench/run.sh $(NAME)
 
 clean: ## remove all build outputs
-	rm -rf reference release coverage $(PACKAGES:=/dist) $(PACKAGES:=/dist-test) $(PACKAGES:=/gen) dist-test dist-tools bench/dist .node node_modules/.installed*
+	rm -rf reference release coverage $(PACKAGES:=/dist) $(PACKAGES:=/dist-test) $(PACKAGES:=/gen) dist-test dist-tools packages/cli/dist-store bench/dist .node node_modules/.installed*

@@ -1,5 +1,5 @@
 /**
- * `make release`: builds the npm package of the present commit twice, compares the two builds, runs the README's examples against the
+ * `make release`: builds the npm packages of the present commit twice, compares the two builds, runs the README's examples against the
  * installed package, and writes the files of a release to `release/`. It publishes nothing. docs/releasing.md describes the procedure.
  *
  *     node dist-tools/release/main.js NODE…     the paths of the Node binaries on which the examples run
@@ -11,7 +11,7 @@ import { tmpdir } from 'node:os';
 import { basename, join, resolve } from 'node:path';
 import { errorMessageOf } from '@flotilla/base';
 import { root } from '#support/runner/suites.js';
-import { packCommit } from './pack-commit.ts';
+import { type Tarballs, packCommit } from './pack-commit.ts';
 import { examplesMissing, runReadmeExamples } from './readme-examples.ts';
 
 const outputOf = (command: string, ...args: readonly string[]): string =>
@@ -19,28 +19,41 @@ const outputOf = (command: string, ...args: readonly string[]): string =>
 const sha256 = (path: string): string => createHash('sha256').update(readFileSync(path)).digest('hex');
 const report = (text: string): void => console.log(`release: ${text}`);
 
-/** Builds the commit in two directories, time zones and locales. @returns one of the tarballs @throws Error if they differ */
-function buildTwice(commit: string, work: string): string {
+/** Builds the commit in two directories, time zones and locales. @returns the tarballs of one build @throws Error if they differ */
+function buildTwice(commit: string, work: string): Tarballs {
   report('building the package in a fresh clone');
   const first = packCommit(commit, join(work, 'first'), { TZ: 'UTC', LC_ALL: 'C' });
   report('building it again in another clone');
   const second = packCommit(commit, join(work, 'second', 'clone'), { TZ: 'Asia/Tokyo', LC_ALL: 'C.UTF-8' });
-  if (sha256(first) === sha256(second)) return first;
+  const differing = (['whole', 'store'] as const).find((name) => sha256(first[name]) !== sha256(second[name]));
+  if (differing === undefined) return first;
   const compare = 'mkdir a b; tar -xzf "$0" -C a; tar -xzf "$1" -C b; diff -rq a b';
-  const { stdout } = spawnSync('sh', ['-ec', compare, first, second], { cwd: work, encoding: 'utf8' });
+  const { stdout } = spawnSync('sh', ['-ec', compare, first[differing], second[differing]], {
+    cwd: work,
+    encoding: 'utf8',
+  });
   throw new Error(`the two builds differ:\n${stdout || 'their files are equal, but their archives are not'}`);
 }
 
-/** Writes the tarball, its bill of materials, its licenses and their checksums to `directory`. */
-function writeRelease(tarball: string, directory: string): void {
+function testStorePackage({ store }: Tarballs, node: string): void {
+  const env = { ...process.env, STORE_TARBALL: store, CI: 'true', TAP_GREP: undefined };
+  const argv = ['dist-test/run.js', 'test/integration/store-client/store-package.test.ts'];
+  execFileSync(node, argv, { cwd: root, env, stdio: 'inherit' });
+}
+
+/** Writes the tarballs, the bill of materials, the licenses and their checksums to `directory`. */
+function writeRelease({ whole: tarball, store }: Tarballs, directory: string): void {
   const fromBundle = (name: string): string =>
     outputOf('tar', '-xzOf', tarball, `package/packages/cli/dist/bundle/${name}`);
   const [packageName, billName] = [basename(tarball), basename(tarball).replace(/\.tgz$/, '.cdx.json')];
   mkdirSync(directory);
   copyFileSync(tarball, join(directory, packageName));
+  copyFileSync(store, join(directory, basename(store)));
   writeFileSync(join(directory, billName), fromBundle('sbom.cdx.json'));
   writeFileSync(join(directory, 'LICENSES.txt'), fromBundle('LICENSES.txt'));
-  const sums = [packageName, billName, 'LICENSES.txt'].map((name) => `${sha256(join(directory, name))}  ${name}\n`);
+  const sums = [packageName, basename(store), billName, 'LICENSES.txt'].map(
+    (name) => `${sha256(join(directory, name))}  ${name}\n`,
+  );
   writeFileSync(join(directory, 'SHA256SUMS'), sums.join(''));
 }
 
@@ -60,13 +73,15 @@ function release(nodes: readonly string[]): void {
   chmodSync(work, 0o755);
   report(`working in ${work}, which is kept if a step fails`);
 
-  const tarball = buildTwice(commit, work);
+  const tarballs = buildTwice(commit, work);
+  const tarball = tarballs.whole;
   report(`both builds have the SHA-256 checksum ${sha256(tarball)}`);
   for (const [index, node] of nodes.entries()) {
     report(`running the README's examples on Node ${versions[index]}`);
     runReadmeExamples({ tarball, node, directory: join(work, `project-${index}`) });
+    testStorePackage(tarballs, node);
   }
-  writeRelease(tarball, target);
+  writeRelease(tarballs, target);
   const tools = `Node ${outputOf('node', '--version').trim()} and npm ${outputOf('npm', '--version').trim()}`;
   const record = [
     `${basename(tarball)} was built twice from commit ${commit}, with ${tools}.`,

@@ -7,7 +7,7 @@
  * import from it (`flotilla/store`, …) is one CommonJS file each, which every module system of Node loads.
  *
  * `--for-up` leaves out what a cluster runs without: the daemons' own scripts, in whose place `start.cjs` runs `program.cjs`, the
- * type declarations, sbom.cdx.json and LICENSES.txt. The Makefile knows a complete bundle by that last file. `--into DIRECTORY` writes the bundle elsewhere.
+ * type declarations, the package `flotilla-store`, sbom.cdx.json and LICENSES.txt. The Makefile knows a complete bundle by that last file. `--into DIRECTORY` writes the bundle elsewhere.
  */
 import { createHash } from 'node:crypto';
 import { copyFileSync, cpSync, mkdirSync, readFileSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
@@ -19,8 +19,14 @@ import { readScript } from '@flotilla/base/child-process';
 import { daemons } from '@flotilla/cluster/daemon';
 import { machineCatalog } from '@flotilla/machines';
 import { build } from 'esbuild';
-import { formatBillOfMaterials, formatLicenses, listBundledLibraries } from './bundled-libraries.js';
+import {
+  descriptionsSource,
+  formatBillOfMaterials,
+  formatLicenses,
+  listBundledLibraries,
+} from './bundled-libraries.js';
 import { typeLibraries, writeEntryTypes } from './entry-types.js';
+import { writeStorePackage } from './store-package.js';
 import { root, workspaces } from './workspaces.js';
 import * as x509 from './x509.js';
 
@@ -246,7 +252,7 @@ const libraries = [
 ].map((entryPoints) => ({ ...script, entryPoints }));
 /** The modules that programs import from the package. */
 const publicEntries = {
-  store: 'packages/state-store/store-server/dist/embedded/start-store',
+  store: 'packages/sdk/dist/store',
   client: 'packages/sdk/dist/client',
   cluster: 'packages/sdk/dist/cluster',
 };
@@ -264,18 +270,18 @@ const throughClient = {
  * Returns the first statements of a public module that starts servers. They explain the two places where it can't work,
  * before loading LevelDB or listening on a port fails with an obscure error.
  */
-const refuseUnsupportedHost = (name) => `
+const refuseUnsupportedHost = (specifier) => `
 if (typeof __dirname === 'undefined' || !require('node:fs').existsSync(__dirname + '/level-binding.cjs'))
-  throw new Error("flotilla/${name} can't be bundled, because it loads files of its package: " +
-    'mark the package as external (for esbuild, --external:flotilla)');
+  throw new Error("${specifier} can't be bundled, because it loads files of its package: " +
+    'mark the package as external (for esbuild, --external:${specifier.split('/')[0]})');
 if (process.versions.bun)
-  throw new Error("flotilla/${name} does not run on Bun, whose servers can't take over a listening socket: " +
+  throw new Error("${specifier} does not run on Bun, whose servers can't take over a listening socket: " +
     'run this program with Node, or connect to a cluster that "flotilla up" has started');
 `;
 const publicFiles = Object.entries(publicEntries).map(([name, path]) => ({
   ...script,
   entryPoints: { [name]: `${path}.js` },
-  banner: { js: `"use strict";${name === 'client' ? '' : refuseUnsupportedHost(name)}${bundleUrl}` },
+  banner: { js: `"use strict";${name === 'client' ? '' : refuseUnsupportedHost(`flotilla/${name}`)}${bundleUrl}` },
   // Keep lines short, because Node prints the whole source line that threw an uncaught error.
   lineLimit: 120,
   plugins: name === 'cluster' ? [throughClient, ...plugins] : plugins,
@@ -334,6 +340,13 @@ const dashboard = {
   logLevel: 'warning',
   metafile: true,
 };
+/** Build options for the shared script of the package `flotilla-store`. */
+const storeScript = {
+  ...script,
+  banner: { js: `"use strict";${refuseUnsupportedHost('flotilla-store')}${bundleUrl}` },
+  lineLimit: 120,
+  plugins: [onlyImports((path) => basename(path) === 'store.js'), ...plugins],
+};
 const built = await Promise.all(
   [
     threads,
@@ -356,7 +369,15 @@ for (const path of ['process/bind-pod-address.cjs', 'process/share-port.cjs', 's
 if (isComplete) {
   writeEntryTypes({ entries: publicEntries, root, directory: `${outdir}.new/types` });
   const metafiles = built.map(({ metafile }) => metafile);
-  const bundled = listBundledLibraries({ metafiles, copiedPaths: Object.values(typeLibraries), root });
+  if (flags.into === undefined) {
+    const entries = { library: publicEntries.store, command: main, threads: threads.entryPoints };
+    await writeStorePackage({ bundle: `${outdir}.new`, metafiles, options: storeScript, entries });
+  }
+  const bundled = listBundledLibraries({
+    metafiles,
+    copiedPaths: [...Object.values(typeLibraries), descriptionsSource],
+    root,
+  });
   writeFileSync(`${outdir}.new/sbom.cdx.json`, formatBillOfMaterials(bundled, root));
   writeFileSync(`${outdir}.new/LICENSES.txt`, formatLicenses(bundled, root));
 }

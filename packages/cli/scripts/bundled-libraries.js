@@ -11,13 +11,19 @@ const levelSources = 'node_modules/classic-level/deps';
  * version.
  */
 const nativeLibraries = [
-  { name: 'leveldb', version: '1.20', license: 'BSD-3-Clause', directory: `${levelSources}/leveldb/leveldb-1.20` },
-  { name: 'snappy', license: 'BSD-3-Clause', directory: `${levelSources}/snappy/snappy` },
-  { name: 'llhttp', license: 'MIT', directory: 'packages/cli/scripts/licenses/llhttp' },
+  {
+    name: 'leveldb',
+    host: 'classic-level',
+    version: '1.20',
+    license: 'BSD-3-Clause',
+    directory: `${levelSources}/leveldb/leveldb-1.20`,
+  },
+  { name: 'snappy', host: 'classic-level', license: 'BSD-3-Clause', directory: `${levelSources}/snappy/snappy` },
+  { name: 'llhttp', host: 'undici', license: 'MIT', directory: 'packages/cli/scripts/licenses/llhttp' },
 ];
 
 /** The descriptions of Kubernetes' fields, which `kubectl explain` shows, are generated from this package. */
-const descriptionsSource = 'node_modules/@kubernetes/client-node/';
+export const descriptionsSource = 'node_modules/@kubernetes/client-node/';
 
 const readJson = (path) => JSON.parse(readFileSync(path, 'utf8'));
 const titleOf = ({ name, version }) => (version === undefined ? name : `${name} ${version}`);
@@ -32,7 +38,7 @@ export function listBundledLibraries({ metafiles, copiedPaths, root }) {
   const bundled = metafiles
     .flatMap(({ outputs }) => Object.values(outputs).flatMap(({ inputs }) => Object.entries(inputs)))
     .flatMap(([path, { bytesInOutput }]) => (bytesInOutput > 0 ? path : []));
-  const directories = [...bundled, ...copiedPaths, descriptionsSource].flatMap(
+  const directories = [...bundled, ...copiedPaths].flatMap(
     (path) => /^(?:[^:]*:)?(.*node_modules[/](?:@[^/]+[/])?[^/]+)[/]/.exec(path)?.[1] ?? [],
   );
   const locked = readJson(`${root}package-lock.json`).packages;
@@ -41,7 +47,8 @@ export function listBundledLibraries({ metafiles, copiedPaths, root }) {
     if (typeof license !== 'string') throw new Error(`${directory} is bundled, but declares no license`);
     return { name, version, license, directory, isFromNpm: true, integrity: locked[directory]?.integrity };
   });
-  const byTitle = new Map([...fromNpm, ...nativeLibraries].map((library) => [titleOf(library), library]));
+  const native = nativeLibraries.filter(({ host }) => fromNpm.some(({ name }) => name === host));
+  const byTitle = new Map([...fromNpm, ...native].map((library) => [titleOf(library), library]));
   return [...byTitle.keys()].sort().map((title) => byTitle.get(title));
 }
 

@@ -34,7 +34,7 @@ const librarySpecifier = new RegExp(`\\bfrom ['"](${Object.keys(typeLibraries).j
  * @param entries maps each public module's name to the path of its compiled file, relative to `root` and without the
  *   extension
  */
-export function writeEntryTypes({ entries, root, directory }) {
+export function writeEntryTypes({ entries, root, directory, libraries = typeLibraries }) {
   const texts = new Map();
   const copied = new Set();
   for (const [name, path] of Object.entries(entries)) {
@@ -47,7 +47,7 @@ export function writeEntryTypes({ entries, root, directory }) {
   // Mark the libraries' declarations as CommonJS, because their imports have no file extensions, which only CommonJS
   // allows.
   write('libraries/package.json', '{ "type": "commonjs" }\n');
-  for (const [name, folder] of Object.entries(typeLibraries)) {
+  for (const [name, folder] of Object.entries(libraries)) {
     for (const file of readdirSync(join(root, folder), { recursive: true }).filter((one) => one.endsWith('.d.ts'))) {
       const place = join('libraries', name, file);
       write(place, withLibraryPaths(readDeclarations(join(folder, file)), place));
