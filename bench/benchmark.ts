@@ -23,6 +23,7 @@ export interface Row {
   readonly side:
     | 'flotilla'
     | 'etcd'
+    | 'etcd3'
     | 'containerd'
     | 'buildah'
     | 'kube-apiserver'

@@ -26,6 +26,7 @@ export const catalog: Readonly<Record<string, () => Promise<{ readonly benchmark
   backup: () => import('./backup.ts'),
   multicluster: () => import('./multicluster.ts'),
   embedded: () => import('./embedded.ts'),
+  'store-client': () => import('./store-client/index.ts'),
   'grpc-engines': () => import('./api/grpc-engines.ts'),
   envtest: () => import('./envtest.ts'),
   'v8-flags': () => import('./v8-flags/index.ts'),
