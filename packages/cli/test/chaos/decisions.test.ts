@@ -2,6 +2,8 @@
  * Tests the verification, the report and the preconditions of `flotilla chaos`. `test/e2e/failover/chaos.long.test.ts`
  * runs the real command.
  */
+// The package's tests share a process, and this file is the first to load the CLI.
+import '../support/home.ts';
 import type { ElectionStatus } from '@flotilla/api';
 import type { ClusterView } from '@flotilla/cluster/observe';
 import t from 'tap';
