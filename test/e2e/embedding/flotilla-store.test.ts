@@ -44,7 +44,7 @@ t.test('a program that installs the npm package can embed the store by importing
 
   await t.test('three processes that run the production example in docs/embedding.md form a store', async (t) => {
     const page = await readFile(join(repository, 'docs/embedding.md'), 'utf8');
-    const [, certs = '', example = ''] = /npx (flotilla certs .*)\n```\n\n```js\n([^]*?)```/.exec(page) ?? [];
+    const [, certs = '', example = ''] = /(flotilla certs .*)\n```\n\n```js\n([^]*?)```/.exec(page) ?? [];
     const address = /192\.0\.2\.\d+/g;
     await run('sh', ['-c', `node_modules/.bin/${certs.replace(address, '127.0.0.1')}`], { cwd: directory });
     const ports = [...(await reservePorts(3))];
