@@ -15,6 +15,8 @@ export const ownProcess: readonly string[] = [
   // When tap removes a `testdir`, it leaves the working directory that the other tests of the CLI depend on.
   'packages/cli/test/compose/lifecycle.test.ts',
   'packages/cli/test/terminal/waits.test.ts',
+  // After `seteuid`, other processes need CAP_SYS_PTRACE to open this one's pipes, and a container's root lacks it.
+  'packages/node/kubelet/test/volume/unreadable-files.test.ts',
   // The module under test replaces `net.Server.prototype.listen`.
   'packages/node/runtime/test/process/bind-pod-address.test.ts',
 ];
