@@ -2,6 +2,8 @@
 import { createManualClock, sleep } from '@flotilla/base';
 import type { EtcdClient, KeepAliveOptions } from '@flotilla/store-client';
 import t from 'tap';
+import type { Connection } from '../dist/store/connection.js';
+import { createRootKeys } from '../dist/store/keys.js';
 import { openSession } from '../dist/store/session.js';
 import { resolveSettings } from '../dist/store/settings.js';
 
@@ -66,4 +68,21 @@ t.test('connect refuses options that would reach the wrong store or drop TLS', (
   t.strictSame(resolveSettings({}, env).endpoints, ['a:1', 'b:2']);
   t.equal(resolveSettings({ endpoints: ['c:3'] }, { FLOTILLA_STORE_CACERT: '/missing' }).tls, undefined);
   t.end();
+});
+
+t.test('put refuses options that would leave a key permanent by mistake', async (t) => {
+  const { clock, session } = await openSlowSession();
+  const write = () => Promise.resolve({ header: { revision: 1 }, succeeded: true });
+  const connection = { etcd: { kv: { put: write, txn: write } }, clock, closed: new AbortController().signal };
+  const keys = createRootKeys(connection as unknown as Connection);
+  const invalid = { code: 'ETCD_INVALID_ARGUMENT', message: /pass \{ session \}/ };
+  const mistakes: readonly object[] = [session, { ttlSeconds: 5 }, { lease: session.leaseId }];
+  for (const options of mistakes) {
+    await t.rejects(keys.put('key', '', options), invalid);
+    await t.rejects(
+      keys.transact((tx) => tx.put('key', '', options)),
+      invalid,
+    );
+  }
+  await t.resolves(keys.put('key', '', { session, signal: session.signal }));
 });

@@ -17,7 +17,7 @@ import {
   toEntry,
 } from './keyspace.ts';
 import { readPages } from './pages.ts';
-import { leaseOf } from './session.ts';
+import { requestedLease } from './session.ts';
 import { transact } from './transaction.ts';
 import { openView } from './view.ts';
 import { openWatch } from './watch.ts';
@@ -45,7 +45,7 @@ function createKeys<T>(space: Keyspace<T>): Keys<T> & { readonly [keyspaceProper
       return kvs[0] && decodeValue(space, kvs[0]);
     },
     async put(key, value, options) {
-      const lease = options?.session ? leaseOf(options.session) : 0n;
+      const lease = requestedLease(options) ?? 0n;
       const put = { type: 'put', key: absoluteKey(space, key), value: space.codec.encode(value), lease } as const;
       const isPlain = fences.length === 0 && lease === 0n;
       const { header } = await (isPlain

@@ -9,7 +9,7 @@ import { type Connection, throwIfStopped } from './connection.ts';
 import { checkArgument, isStoreError, storeError } from './errors.ts';
 import { type Fence, commit } from './fence.ts';
 import { type Keyspace, absoluteKey, decodeValue, keyspaceProperty } from './keyspace.ts';
-import { leaseOf } from './session.ts';
+import { requestedLease } from './session.ts';
 
 export async function transact<T, R>(
   space: Keyspace<T>,
@@ -62,9 +62,10 @@ class Attempt {
         const found = this.#writes.get(key) ?? (await this.#read(key));
         return found && 'value' in found ? decodeValue(space, found) : undefined;
       },
-      put: (key, value, { session } = {}) => {
-        const lease = session && { lease: leaseOf(session) };
-        this.#write({ type: 'put', key: absoluteKey(space, key), value: space.codec.encode(value), ...lease });
+      put: (key, value, options) => {
+        const lease = requestedLease(options);
+        const put = { type: 'put', key: absoluteKey(space, key), value: space.codec.encode(value) } as const;
+        this.#write(lease === undefined ? put : { ...put, lease });
       },
       delete: (key) => this.#write({ type: 'deleteRange', key: absoluteKey(space, key) }),
       in: <V>(keys: object) => this.in((Reflect.get(keys, keyspaceProperty) as () => Keyspace<V>)()),
