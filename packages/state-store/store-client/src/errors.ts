@@ -31,6 +31,7 @@ const codeOfText: Readonly<Record<string, string>> = {
   'etcdserver: too large lease TTL': 'ETCD_LEASE_TTL_TOO_LARGE',
   'etcdserver: mvcc: database space exceeded': 'ETCD_NO_SPACE',
   'etcdserver: request is too large': 'ETCD_REQUEST_TOO_LARGE',
+  'grpc: received message larger than max': 'ETCD_REQUEST_TOO_LARGE',
   'etcdserver: too many requests': 'ETCD_TOO_MANY_REQUESTS',
   'etcdserver: no leader': 'ETCD_NO_LEADER',
   'etcdserver: permission denied': 'ETCD_PERMISSION_DENIED',
@@ -84,7 +85,8 @@ export function mayHaveHappened(error: RpcError): boolean {
 export function toOperatingError(error: unknown): OperatingError {
   if (error instanceof OperatingError) return error;
   if (!(error instanceof RpcError)) return new OperatingError('ETCD_FAILED', errorMessageOf(error), { cause: error });
-  const code = codeOfText[error.message] ?? codeOfStatus[error.status] ?? 'ETCD_FAILED';
+  const textWithoutSizes = error.message.replace(/ \(\d+ vs\. \d+\)$/, '');
+  const code = codeOfText[textWithoutSizes] ?? codeOfStatus[error.status] ?? 'ETCD_FAILED';
   if (code === 'ETCD_COMPACTED') return new CompactedError(0, { cause: error });
   return new OperatingError(code, error.message, { cause: error });
 }
