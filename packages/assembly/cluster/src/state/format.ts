@@ -10,7 +10,7 @@ import { OperatingError } from '@flotilla/base';
 /** Increment this version when the previous release would misread a state directory. */
 export const stateFormat = 1;
 
-type StatePaths = Readonly<Record<'root' | 'format' | 'machine' | 'storePki' | 'volumes', string>>;
+type StatePaths = Readonly<Record<'root' | 'format' | 'machine' | 'pki' | 'storePki' | 'volumes', string>>;
 
 /** Returns the directory in which development builds kept the data of the store. */
 export const developmentStore = ({ root }: StatePaths): string => join(root, 'brain');
@@ -38,13 +38,22 @@ export function checkStateFormat(state: StatePaths): void {
   throw new OperatingError('STATE_BROKEN', text);
 }
 
-function describeDevelopmentState({ root, machine, volumes }: StatePaths): string {
-  const remedy = existsSync(machine)
-    ? 'To keep the cluster, first run `flotilla backup` with that build; this version restores the backup. ' +
-      '`flotilla leave` cleans this machine, and keeps the files of the volumes'
-    : '`up --name OTHER` starts a new cluster beside it. `down` still stops it, and `destroy` deletes it with its volumes';
+function describeDevelopmentState(state: StatePaths): string {
   return (
-    `${root} has no format version, so it is the state of a development build, which this version can't use. ` +
-    `Nothing in it was changed. The files of its volumes are in ${volumes}.\n${remedy}. See docs/upgrading.md`
+    `${state.root} has no format version, so it is the state of a development build, which this version can't use. ` +
+    `Nothing in it was changed. The files of its volumes are in ${state.volumes}.\n${describeRemedy(state)}. See docs/upgrading.md`
   );
+}
+
+function describeRemedy(state: StatePaths): string {
+  if (existsSync(state.machine)) {
+    return (
+      'To keep the cluster, first run `flotilla backup` with that build; this version restores the backup. ' +
+      '`flotilla leave` cleans this machine, and keeps the files of the volumes'
+    );
+  }
+  // `leave` keeps the store's directory if a disk is mounted there.
+  if (!existsSync(state.pki))
+    return `Only its store is in the way: unmount ${developmentStore(state)} if it is a mount point, and move it elsewhere`;
+  return '`up --name OTHER` starts a new cluster beside it. `down` still stops it, and `destroy` deletes it with its volumes';
 }
