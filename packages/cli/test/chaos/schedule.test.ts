@@ -34,5 +34,5 @@ t.test('a seed repeats its schedule, and each round has every fault that fits a 
   t.ok(draw().every(({ holdMs, restMs }) => holdMs + restMs === 0));
   t.strictSame(draw(7), draw(7));
   t.notSame(names(7), names(8));
-  t.strictSame(names(7).slice(5).sort(), round);
+  t.strictSame(names(7).slice(5).sort(), round.toSorted());
 });
