@@ -64,7 +64,10 @@ t.test(
 t.test('members keep their identities despite changed initial flags and a damaged identity file', async (t) => {
   const { m1, m2, m3, start, serve, stopAll } = await openCluster(t);
   await serve([m1, m2]);
-  await serve([m3], { 'initial-cluster-state': 'existing' });
+  const third = await start(m3, { 'initial-cluster-state': 'existing' });
+  await third.ready;
+  // A kill could come before the members' names have been written to its state.
+  await third.close();
   await stopAll();
   await writeFile(join(m2.dataDir, 'identity'), 'damaged');
   await t.rejects(start(m1, { 'data-dir': m3.dataDir }), { code: 'DATA_FOREIGN', message: /belongs to member m3/ });
