@@ -33,7 +33,7 @@ export { CommittedEntryConflict } from './follower.ts';
 export { InvariantFailure } from './invariant.ts';
 export type { InitialState, RaftOptions } from './options.ts';
 export { isVoter, allMemberIds, quorumIndex, voteResult } from './quorum.ts';
-export type { Halves, VoteResult } from './quorum.ts';
+export type { VoterSets, VoteResult } from './quorum.ts';
 export { createRaft } from './raft-member.ts';
 export type { Acceptance, ConfChangeAcceptance, ProgressStatus, Raft, RaftStatus } from './raft.ts';
 export type { ReadState, Ready, Role, SoftState } from './ready.ts';

@@ -206,7 +206,7 @@ export class RaftLog {
    * Records that the outstanding write is durable. If the log was truncated during the write, `#writing` (the last
    * index being written) was lowered too. So entries that replaced the truncated ones are never mistaken for durable.
    */
-  writtenSynced(): void {
+  markWriteDurable(): void {
     this.#synced = this.#writing;
   }
 

@@ -8,7 +8,7 @@ import { Inflights } from './inflights.ts';
 import type { RaftLog } from './log.ts';
 import type { Message } from './message.ts';
 import { Progress } from './progress.ts';
-import { type Halves, allMemberIds, voteResult } from './quorum.ts';
+import { type VoterSets, allMemberIds, voteResult } from './quorum.ts';
 import type { ReadState, Role } from './ready.ts';
 
 /** The options with their defaults filled in. */
@@ -88,7 +88,7 @@ export interface Member {
   /** The leader's replication progress for each member, including itself. Empty on a non-leader. */
   readonly progress: Map<NodeId, Progress>;
   /** The entries of `progress` that belong to voters. Quorums are computed from them. */
-  voterProgress: Halves<Progress>;
+  voterProgress: VoterSets<Progress>;
   /** The total size in bytes of the leader's uncommitted entries. */
   uncommittedBytes: number;
   /** The target of the leadership transfer in progress, or `noNode`. */
@@ -117,7 +117,7 @@ export interface Member {
   readStates: ReadState[];
 }
 
-const noVoters: Halves<Progress> = { voters: [], votersOutgoing: [] };
+const noVoters: VoterSets<Progress> = { voters: [], votersOutgoing: [] };
 
 /**
  * Clears all state of a candidate or leader. A new term also clears the vote and the old term's messages that were

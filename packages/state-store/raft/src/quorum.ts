@@ -13,7 +13,7 @@ export type VoteResult = 'won' | 'lost' | 'pending';
  * A configuration's two sets of voters: the current voters and, in a joint configuration, the outgoing ones. A `Voter`
  * is an id, or the leader's `Progress` of that member.
  */
-export interface Halves<Voter> {
+export interface VoterSets<Voter> {
   readonly voters: readonly Voter[];
   /** The voters from before the change in a joint configuration. Empty otherwise. */
   readonly votersOutgoing: readonly Voter[];
@@ -23,7 +23,7 @@ export interface Halves<Voter> {
  * Returns the highest index that a quorum has reached. `indexOf` returns one voter's index. It must not call this
  * function, which uses a shared buffer.
  */
-export function quorumIndex<Voter>(halves: Halves<Voter>, indexOf: (voter: Voter) => number): number {
+export function quorumIndex<Voter>(halves: VoterSets<Voter>, indexOf: (voter: Voter) => number): number {
   const incoming = majorityIndex(halves.voters, indexOf);
   if (halves.votersOutgoing.length === 0) return incoming;
   return Math.min(incoming, majorityIndex(halves.votersOutgoing, indexOf));
@@ -33,7 +33,7 @@ export function quorumIndex<Voter>(halves: Halves<Voter>, indexOf: (voter: Voter
  * Returns whether an election is won, lost or pending. `voteOf` returns a voter's response, or `undefined` if it has
  * not responded yet.
  */
-export function voteResult(halves: Halves<NodeId>, voteOf: (id: NodeId) => boolean | undefined): VoteResult {
+export function voteResult(halves: VoterSets<NodeId>, voteOf: (id: NodeId) => boolean | undefined): VoteResult {
   const incoming = majorityVote(halves.voters, voteOf);
   const outgoing = majorityVote(halves.votersOutgoing, voteOf);
   if (incoming === outgoing) return incoming;

@@ -198,7 +198,7 @@ class RaftMember implements Raft {
     const { log, installing } = member;
     invariant(ready === this.#outstanding, 'synced what is not being written');
     this.#outstanding = undefined;
-    log.writtenSynced();
+    log.markWriteDurable();
     if (ready.snapshot !== undefined && ready.snapshot === installing) {
       log.appliedTo(installing.index);
       member.installing = undefined;

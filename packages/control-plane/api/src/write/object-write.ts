@@ -107,20 +107,20 @@ export function objectWrite(request: WriteRequest, dependencies: WriteDependenci
   if (!part) throw methodNotAllowed(groupResourceOf(target), operation);
   const { view } = part;
   if (operation !== 'create' || subresource !== '') {
-    const halves = replacement(request, part, desiredBy(request, part, dependencies), dependencies);
-    return writeOf(halves, { drawsName: false, view });
+    const phases = replacement(request, part, desiredBy(request, part, dependencies), dependencies);
+    return writeOf(phases, { drawsName: false, view });
   }
   const { metadata, anonymous } = newObject(request, part, dependencies);
   return writeOf(creation(request, anonymous, dependencies), { drawsName: isNameless(metadata), view });
 }
 
-interface Halves {
+interface WritePhases {
   readonly propose: ObjectWrite['proposeInSteps'];
   readonly settle: ObjectWrite['settleInSteps'];
 }
 
 function writeOf(
-  { propose, settle }: Halves,
+  { propose, settle }: WritePhases,
   { drawsName, view }: Pick<ObjectWrite, 'drawsName' | 'view'>,
 ): ObjectWrite {
   return {
@@ -180,7 +180,7 @@ function creation(
   request: WriteRequest,
   anonymous: () => Steps<KubeObject>,
   { clock, randomness }: WriteDependencies,
-): Halves {
+): WritePhases {
   const { target } = request;
   const { resource } = target.kind;
   const identity = { uid: newUid(randomness), creationTimestamp: timestamp(clock.wallMs()) };
@@ -215,21 +215,21 @@ function replacement(
   part: ServedPart,
   desired: Desired,
   dependencies: WriteDependencies,
-): Halves {
+): WritePhases {
   const { target, operation, subresource } = request;
   const { resource } = target.kind;
   const [storage] = resource.versions;
   const mayCreate =
     subresource === '' && (isApply(request) || (operation === 'update' && resource.strategy.allowCreateOnUpdate));
-  let halves: Halves | undefined;
+  let phases: WritePhases | undefined;
   function* anonymous(): Steps<KubeObject> {
     const sent = yield* desired(undefined);
     yield;
     return yield* anonymousObject(request, withoutVersion(target, sent), dependencies);
   }
-  const created = (): Halves => {
+  const created = (): WritePhases => {
     if (!mayCreate) throw notFound(groupResourceOf(target), target.name);
-    return (halves ??= creation(request, anonymous, dependencies));
+    return (phases ??= creation(request, anonymous, dependencies));
   };
 
   return {

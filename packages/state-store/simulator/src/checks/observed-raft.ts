@@ -190,8 +190,7 @@ export class ObservedRaft implements Raft {
     onMoment('reconfiguration');
   }
 
-  /** True if the member has applied every configuration change in its log. */
-  get knowsNoChange(): boolean {
+  get hasAppliedAllConfChanges(): boolean {
     const { applied } = this.#raft.status();
     return !this.#confChanges.some((index) => index > applied);
   }

@@ -102,7 +102,7 @@ export class DiskLosses {
    */
   #isQuiet(machine: Machine): boolean {
     const { scheduler } = this.#shared;
-    const isClear = (other: Machine): boolean => other.knowsNoChange;
+    const isClear = (other: Machine): boolean => other.hasAppliedAllConfChanges;
     const own = machine.run ? isClear(machine) : true;
     return own && scheduler.nowMs >= this.#quietFromMs && this.#others(machine).every(isClear);
   }

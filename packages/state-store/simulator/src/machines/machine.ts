@@ -125,9 +125,8 @@ export class Machine {
     return this.#wasAdmitted || this.member?.isAdmitted === true;
   }
 
-  /** True if the member is running and has applied every membership change in its log. */
-  get knowsNoChange(): boolean {
-    return this.#run?.raft?.knowsNoChange === true;
+  get hasAppliedAllConfChanges(): boolean {
+    return this.#run?.raft?.hasAppliedAllConfChanges === true;
   }
 
   /** Whether the member belongs to the cluster, even if it has not started yet. */

@@ -40,7 +40,7 @@ const helpless = (message: string, keepNomination = false): PostFilterResult => 
  * Returns true if earlier victims are still terminating on the pod's nominated node. The pod does not preempt more pods
  * until they have been deleted.
  */
-function isBeingHelped(
+function hasTerminatingVictims(
   { pod, nodes, diagnosis, promisedNode }: UnschedulablePod,
   isEnding: (victim: Pod) => boolean,
 ): boolean {
@@ -105,7 +105,7 @@ export function defaultPreemption(
     postFilter(unschedulable) {
       const { pod, nodes, diagnosis } = unschedulable;
       if (pod.spec.preemptionPolicy === 'Never') return helpless('not eligible due to preemptionPolicy=Never.');
-      if (isBeingHelped(unschedulable, isEnding)) {
+      if (hasTerminatingVictims(unschedulable, isEnding)) {
         return helpless('not eligible due to a terminating pod on the nominated node.', true);
       }
       const rows = [...nodes.rows()].filter((row) => diagnosis.rejections[row]?.rejection.resolvable === true);
