@@ -32,7 +32,12 @@ export function createReconcileClient(client: ApiClient, options: ReconcileClien
       writeAlone(transport, { ...write, options: { ...write.options, signal } }),
     );
     if (!dryRun) options.writes.push(recordWrite(write, sending));
-    return await withCallerStack(sending);
+    try {
+      return await withCallerStack(sending);
+    } catch (error) {
+      // The transport reports a canceled call as an unreachable server.
+      throw revoked.aborted && !(error instanceof ApiError) ? revoked.reason : error;
+    }
   };
   return clientOver(
     {
