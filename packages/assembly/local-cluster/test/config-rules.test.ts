@@ -80,7 +80,7 @@ const rules: readonly (readonly [string, string])[] = [
   ],
   [
     'store: { members: 2 }',
-    'store.members must be an odd number of members: 4 members tolerate no more failures than 3',
+    'store.members must be an odd number of members: an even number tolerates no more failures than one member fewer',
   ],
   ['{ dualStack: true, runtime: process }', `dualStack ${needsSandbox}`],
   ['{ network: { hostPorts: [1] }, runtime: process }', `network.hostPorts ${needsSandbox}`],

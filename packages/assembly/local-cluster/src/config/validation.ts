@@ -17,7 +17,10 @@ export function validateConfig(config: ClusterConfig, report: Report): void {
   }
   checkStoreTimings(config.store, report);
   if (config.store.members.length % 2 === 0) {
-    report(['store', 'members'], 'must be an odd number of members: 4 members tolerate no more failures than 3');
+    report(
+      ['store', 'members'],
+      'must be an odd number of members: an even number tolerates no more failures than one member fewer',
+    );
   }
 }
 
