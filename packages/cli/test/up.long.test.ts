@@ -283,13 +283,13 @@ void t.test(
     t.same(processes.map(({ name }) => name).sort(), [
       'apiserver-1',
       'apiserver-2',
-      'store-1',
       'controllers-1',
       'dns-1',
       'dns-2',
       'node-1',
       'node-1-proxy',
       'scheduler-1',
+      'store-1',
     ]);
 
     const pki = place.state('nodes/node-1/pki');
