@@ -139,7 +139,7 @@ export const allowedSkips: readonly AllowedSkips[] = [
         'without a user D-Bus session, flotilla up warns that pods get no cgroups and that logind will kill the cluster',
       ],
       'e2e/lifecycle/user-service.long.test.ts': [
-        "a cluster's systemd unit is updated when its project or state directory moves, and is removed when the cluster is destroyed",
+        "a cluster's systemd unit is updated when its project moves, and is removed when the cluster is destroyed",
       ],
       'e2e/profiles/profiles.long.test.ts': [
         'container',
