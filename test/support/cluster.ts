@@ -214,7 +214,7 @@ export async function startCluster(t: Teardown, shape: ClusterShape = {}): Promi
     JSON.parse(readFileSync(join(stateDirectory(), 'running.json'), 'utf8')) as RunningFile;
   const isReady = (): boolean => {
     const status = supervisor?.exitCode ?? supervisor?.signalCode;
-    if (status !== null) throw new Error(`flotilla up ended with ${status} before the cluster was ready:\n${printed}`);
+    if (status !== null) throw new Error(`flotilla up ended before the cluster was ready (${status}):\n${printed}`);
     try {
       const { pid, ready } = running();
       return pid === supervisor?.pid && ready;
