@@ -53,7 +53,7 @@ t.test(
         const withoutFigures = (text: string): string =>
           text
             .replace(/^Cluster \w+/, '')
-            .replace(/ *\d+/g, 'N')
+            .replace(/ *(\d+|…)/g, 'N')
             .trim();
         const shown = /```text\n(.*?)```/s.exec(readme)?.[1] ?? '';
         t.equal(
