@@ -13,7 +13,10 @@ interface WithConditions<C extends Condition> {
  * Returns the object's condition of the given type, regardless of its status. Returns undefined if the object or the
  * condition is missing.
  */
-export function findCondition<C extends Condition>(object: WithConditions<C> | undefined, type: string): C | undefined {
+export function findCondition<C extends { readonly type?: string | undefined }>(
+  object: { readonly status?: { readonly conditions?: readonly C[] | undefined } | undefined } | undefined,
+  type: string,
+): C | undefined {
   return object?.status?.conditions?.find((condition) => condition.type === type);
 }
 
