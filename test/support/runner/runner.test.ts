@@ -169,7 +169,7 @@ t.test(
       stdout: /"no sandbox" is not in .*: outer > inner\n.*SEED=7.*\n1 passed, 1 failed\n$/,
     });
     t.match(
-      readFileSync(join(root, '.tap/test-results/test/runner/fixtures/skipping.ts.tap'), 'utf8'),
+      readFileSync(join(root, '.tap/test-results/test/support/runner/fixtures/skipping.ts.tap'), 'utf8'),
       'size 200, seed 7',
     );
   },

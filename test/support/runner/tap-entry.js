@@ -19,10 +19,10 @@ function make(target) {
 }
 
 make('testable');
-const { isShort, sizeAndSeed } = await import('../../../dist-test/runner/suites.js');
+const { isShort, sizeAndSeed } = await import('../../../dist-test/support/runner/suites.js');
 if (!isShort(file)) make('build');
-const { commandFor } = await import('../../../dist-test/runner/command.js');
-const { testEnvironment, withStateHome } = await import('../../../dist-test/runner/test-environment.js');
+const { commandFor } = await import('../../../dist-test/support/runner/command.js');
+const { testEnvironment, withStateHome } = await import('../../../dist-test/support/runner/test-environment.js');
 
 const [program, ...args] = commandFor([file]);
 const environment = testEnvironment(sizeAndSeed(undefined, process.env));
