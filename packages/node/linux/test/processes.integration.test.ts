@@ -88,7 +88,8 @@ t.test(
     const url = new URL('../dist/process-table.js?darwin', import.meta.url).href;
     const table = (await import(url)) as typeof import('../dist/process-table.js');
     override(t, process.env, 'TZ', 'EST5');
-    const identity = { pid, startTime: sh(`TZ=UTC0 ps -o lstart= -p ${pid}`), bootId: 'unknown' };
+    const startedAt = sh(`TZ=UTC0 ps -o lstart= -p ${pid}`);
+    const identity = { pid, startTime: String(Date.parse(`${startedAt} UTC`)), bootId: 'unknown' };
     t.strictSame([table.identifyProcess(pid), table.identifyChild(pid)], [identity, identity]);
     t.strictSame(table.findMarked('OWNER', 'node/'), []);
     stdin.end();
