@@ -32,7 +32,9 @@ t.test("the code listings in the guides match their source files, and the guides
   for (const name of readdirSync(guides)) {
     const guide = read(name);
     const shown = [...guide.matchAll(/\]\((\S+)\):\n\n```\w+\n([^]*?)```/g)];
-    t.equal(shown.length, guide.match(/```(js|ts|yaml|json|dockerfile)/g)?.length ?? 0, name);
+    // The listings of the store's client have no source files: test/integration/store-client runs them from the guide.
+    const listings = name === 'store-client.md' ? null : guide.match(/```(js|ts|yaml|json|dockerfile)/g);
+    t.equal(shown.length, listings?.length ?? 0, name);
     for (const [, path = '', code] of shown) t.equal(code, read(path), path);
     for (const [, path = ''] of guide.matchAll(/\]\((?!https:)([^)#]+)/g)) t.ok(existsSync(join(guides, path)), path);
   }
