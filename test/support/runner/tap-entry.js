@@ -9,12 +9,12 @@ import { fileURLToPath } from 'node:url';
 const root = fileURLToPath(new URL('../../../', import.meta.url));
 const file = relative(root, process.argv[2]);
 
-// The `tap` command passes its coverage hooks to every descendant in this variable, including pods and processes of
-// other users, which can't load them.
-delete process.env.NODE_OPTIONS;
+// The `tap` command patches `spawn` to pass its coverage hooks to every descendant in NODE_OPTIONS. The compiler, pods
+// and processes of other users can't load them.
+const run = (command, options) => spawnSync('env', ['-u', 'NODE_OPTIONS', ...command], options);
 
 function make(target) {
-  const { status } = spawnSync('make', ['-s', target], { cwd: root, stdio: [0, 2, 2] });
+  const { status } = run(['make', '-s', target], { cwd: root, stdio: [0, 2, 2] });
   if (status !== 0) process.exit(1);
 }
 
@@ -24,7 +24,6 @@ if (!isShort(file)) make('build');
 const { commandFor } = await import('../../../dist-test/support/runner/command.js');
 const { testEnvironment, withStateHome } = await import('../../../dist-test/support/runner/test-environment.js');
 
-const [program, ...args] = commandFor([file]);
 const environment = testEnvironment(sizeAndSeed(undefined, process.env));
-const { status } = await withStateHome(environment, async (env) => spawnSync(program, args, { env, stdio: 'inherit' }));
+const { status } = await withStateHome(environment, async (env) => run(commandFor([file]), { env, stdio: 'inherit' }));
 process.exitCode = status ?? 1;
