@@ -21,7 +21,11 @@ while true; do sqlite3 -cmd '.timeout 60000' app.db 'insert into rows values (nu
 export async function writeRecipeImages(directory: string): Promise<string> {
   const postgres = await postgresImage();
   const layers = [...postgres.layers, await packTar(programEntries('/usr/bin/sqlite3'))];
-  const config = { Entrypoint: ['/bin/sh', '-c', sqliteWriter], Env: ['PATH=/bin:/usr/bin'] };
+  // Like many images, this one starts as root and then changes its user, so hooks run as root.
+  const config = {
+    Entrypoint: ['/bin/sh', '-c', 'exec su -s /bin/sh postgres -c "$0"', sqliteWriter],
+    Env: ['PATH=/bin:/usr/bin'],
+  };
   const archive = join(directory, 'images.tar');
   await writeImageArchive(archive, [
     { ...postgres, name: 'docker.io/library/postgres:17' },

@@ -73,7 +73,8 @@ async function status(host: Host): Promise<string> {
 }
 
 async function listBackups(host: Host): Promise<readonly { id: string; kind: string; name?: string; run: number }[]> {
-  return JSON.parse(await host.sh('flotilla backup list -o json')) as [];
+  const entries = JSON.parse(await host.sh('flotilla backup list -o json')) as Awaited<ReturnType<typeof listBackups>>;
+  return entries.filter((entry) => 'id' in entry);
 }
 
 /**
@@ -113,7 +114,7 @@ async function testBackups(t: Test): Promise<void> {
   );
   const countPostgres = "psql -Atc 'select count(*) = max(n), count(*) from rows'";
   const countSqlite = "sqlite3 -cmd '.timeout 60000' /data/app.db 'pragma integrity_check; select count(*) from rows'";
-  await inPod(onA, 'app-0', countSqlite);
+  await inPod(onA, 'app-0', `test -s /data/app.db; ${countSqlite}`);
   const takeHookLog = async (): Promise<string> =>
     inPod(onA, 'hooked-0', 'touch /tmp/hooks; xargs </tmp/hooks; rm /tmp/hooks');
 
@@ -281,6 +282,11 @@ async function testBackups(t: Test): Promise<void> {
       );
       const [integrity, rows] = (await inPod(onN, 'app-0', countSqlite)).split('\n');
       t.same([integrity, Number(rows) >= sqliteRows], ['ok', true]);
+      await inPod(onN, 'postgres-0', "psql -c 'insert into rows default values'");
+      await eventually(
+        'the restored SQLite application writes rows',
+        async () => Number((await inPod(onN, 'app-0', countSqlite)).split('\n')[1]) > Number(rows),
+      );
       t.equal(await inPod(onN, 'stopped-0', 'cat /stopped/file /hooked/file | xargs'), 'second first');
       await untilFindings(n);
     },

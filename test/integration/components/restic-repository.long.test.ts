@@ -91,6 +91,18 @@ void t.test(
         },
       );
 
+      await t.test('the check finds a lost file, and the documented repair makes backups restorable', async (t) => {
+        const check = () => backups.checkRepository(restic, { index: 1, count: 30 });
+        await check();
+        await runProgram(['find', join(location, 'data'), '-type', 'f', '-size', '+100k', '-delete']);
+        await backUp(restic, 5);
+        await t.rejects(check(), { code: 'REPOSITORY_DAMAGED' });
+        await restic.run(['rebuild-index']);
+        await backUp(restic, 6);
+        await check();
+        t.ok((await readNewest(restic)).equals(content));
+      });
+
       await t.test('reading a backup from a damaged restic repository fails with RESTIC_FAILED', async (t) => {
         const packs = readdirSync(join(location, 'data'), { recursive: true, encoding: 'utf8' }).map((name) =>
           join(location, 'data', name),
@@ -107,6 +119,7 @@ void t.test(
             path,
           ]);
         await t.rejects(readNewest(restic), { code: 'RESTIC_FAILED' });
+        await t.rejects(backups.checkRepository(restic, { index: 1, count: 1 }), { code: 'REPOSITORY_DAMAGED' });
       });
     });
   },

@@ -42,14 +42,14 @@ async function openCluster(t: Test) {
   await create(api, configMaps, { metadata: statusPlace });
   await changeSettings(session, { access, interval: '1h', keep: 1 });
   const backups = async () =>
-    (await listOwnBackups(session)).map(({ run, subject }) => `${run} ${describeSubject(subject)}`);
+    (await listOwnBackups(session)).backups.map(({ run, subject }) => `${run} ${describeSubject(subject)}`);
   return { session, backups };
 }
 
 t.test('a backup run does not store the snapshot of a lagging store member in the repository', async (t) => {
   const [{ session, backups }, behind] = [await openCluster(t), await startStore(t)];
   const lagging = { ...etcd, endpoints: behind.endpoints, maintenance: behind.maintenance };
-  t.match(await runManualBackup({ ...session, etcd: lagging }), [
+  t.match((await runManualBackup({ ...session, etcd: lagging })).failures, [
     /^the store and the keys: this server's member lags behind/,
   ]);
   t.strictSame(await backups(), []);

@@ -1,7 +1,13 @@
 /** Defines the commands `flotilla backup`, `restore`, `recover`, `snapshot` and `volume restore`, with their flags. */
 import { type Command, Option } from 'commander';
 import type { PassphraseFlags, RecoverFlags, ScheduleFlags } from './backup.ts';
-import type { BackupListFlags, BackupScheduleFlags, RestoreFlags, VolumeRestoreFlags } from './repository-backups.ts';
+import type {
+  BackupListFlags,
+  BackupPolicyFlags,
+  BackupScheduleFlags,
+  RestoreFlags,
+  VolumeRestoreFlags,
+} from './repository-backups.ts';
 import { withMachineState, withSetUp } from '../machine/commands.ts';
 import type { StateFlags } from '../machine/machine.ts';
 import type { ProgramContext } from '../terminal/context.ts';
@@ -35,20 +41,41 @@ function addBackupGroup(program: Command, context: ProgramContext): void {
   withRepository(withMachineState(backup.command('schedule')))
     .description('set up, show or change scheduled restic backups of the store, keys, volumes and shared images')
     .option('--interval <duration>', 'time between backups; with 0, only `backup now` takes backups (initially 24h)')
+    .option('--at <time>', 'time of day of a backup, as HH:MM in UTC, or `any` (initially any)')
     .option('--keep <count>', 'number of backups to keep of the store and of each PersistentVolumeClaim (initially 7)')
+    .option('--keep-weekly <count>', 'also keep the last backup of this many weeks (initially 0)')
+    .option('--keep-monthly <count>', 'also keep the last backup of this many months (initially 0)')
+    .option(
+      '--max-wait <duration>',
+      "total time to wait for one namespace's hooks and pods (initially half the interval, from 1m to 1h)",
+    )
     .addOption(
       new Option(
         '--off',
         "stop taking backups, and remove the repository's location and password from the cluster",
-      ).conflicts([...repositoryFlags, 'interval', 'keep']),
+      ).conflicts([...repositoryFlags, 'interval', 'at', 'keep', 'keepWeekly', 'keepMonthly', 'maxWait']),
     )
     .action(async (flags: BackupScheduleFlags) => (await loadRepository()).schedule(flags, context));
   withMachineState(backup.command('now'))
     .description('back up to the configured repository now; exits with 1 if the backup is incomplete')
     .action(async (flags: StateFlags) => (await loadRepository()).now(flags, context));
+  withMachineState(backup.command('cancel'))
+    .description('cancel the running backup, and let the pods that it has stopped start again')
+    .action(async (flags: StateFlags) => (await loadRepository()).cancel(flags, context));
+  for (const [policy, description] of [
+    ['accept', "stop warning that a PersistentVolumeClaim's backups may be inconsistent or partial"],
+    ['exclude', 'leave a PersistentVolumeClaim out of backups on purpose'],
+  ] as const)
+    withMachineState(backup.command(`${policy} <claim>`))
+      .description(description)
+      .option('-n, --namespace <name>', 'namespace of the PersistentVolumeClaim', 'default')
+      .option('--undo', 'withdraw this choice')
+      .action(async (name: string, flags: BackupPolicyFlags) =>
+        (await loadRepository()).setPolicy({ name, policy }, flags, context),
+      );
   withRepository(withMachineState(backup.command('list')))
     .description(
-      "list this cluster's complete backups; with --repository, list every cluster's backups in it, from any machine",
+      "list this cluster's backups and their outcomes; with --repository, list every cluster's backups in it, from any machine",
     )
     .addOption(new Option('-o, --output <format>', 'print JSON instead of a table').choices(['json']))
     .action(async (flags: BackupListFlags) => (await loadRepository()).list(flags, context));

@@ -3,16 +3,21 @@
  * `restore --repository` and `volume restore`.
  */
 import {
+  type Backup,
+  type Catalog,
   type RepositoryAccess,
   type RepositoryFlags as RequiredFlags,
   describeSubject,
+  oldestFirst,
   readRepositoryAccess,
   redactUrls,
   shortId,
+  warnAbout,
 } from '@flotilla/backup';
 import { OperatingError } from '@flotilla/base';
 import { tuneForBackup } from '@flotilla/cluster';
 import * as maintenance from '@flotilla/machines/maintenance';
+import { type BackupPolicy, changeBackupPolicy } from '@flotilla/volumes';
 import { askYesOrNo } from '../terminal/ask.ts';
 import { textTable } from '../terminal/text-table.ts';
 import { sizeText, timeText } from '../terminal/units.ts';
@@ -32,8 +37,17 @@ type RepositoryFlags = Partial<RequiredFlags>;
 
 export interface BackupScheduleFlags extends StateFlags, RepositoryFlags {
   readonly interval?: string;
+  readonly at?: string;
+  readonly maxWait?: string;
   readonly keep?: string;
+  readonly keepWeekly?: string;
+  readonly keepMonthly?: string;
   readonly off?: boolean;
+}
+
+export interface BackupPolicyFlags extends StateFlags {
+  readonly namespace: string;
+  readonly undo?: boolean;
 }
 
 export interface BackupListFlags extends StateFlags, RepositoryFlags {
@@ -72,22 +86,25 @@ export async function schedule(flags: BackupScheduleFlags, program: ProgramConte
       'Backups are off, and the repository settings are removed from the cluster. Existing backups stay in the repository.\n',
     );
   }
-  const change = {
-    access: readAccess(flags),
-    interval: flags.interval,
-    keep: flags.keep === undefined ? undefined : Number(flags.keep),
-  };
+  const { interval, at, maxWait } = flags;
+  const [keep, keepWeekly, keepMonthly] = [flags.keep, flags.keepWeekly, flags.keepMonthly].map((text) =>
+    text === undefined ? undefined : Number(text.trim() || NaN),
+  );
+  const change = { access: readAccess(flags), interval, at, maxWait, keep, keepWeekly, keepMonthly };
   const settings = await maintenance.changeBackupSchedule(change, context);
   program.screen.write(`${describeSchedule(settings, { isNewAccess: change.access !== undefined })}\n`);
 }
 
 export function describeSchedule(
-  { access, interval, keep, isPaused }: Awaited<ReturnType<typeof maintenance.changeBackupSchedule>>,
+  settings: Awaited<ReturnType<typeof maintenance.changeBackupSchedule>>,
   { isNewAccess }: { readonly isNewAccess: boolean },
 ): string {
-  const when = interval === '0' ? 'only by `flotilla backup now`' : `every ${interval}`;
+  const { access, interval, at, maxWait, keep, keepWeekly, keepMonthly, isPaused } = settings;
+  const when = interval === '0' ? 'only by `flotilla backup now`' : `every ${interval}${at ? ` from ${at} UTC` : ''}`;
+  const kept = [keep, keepWeekly && `${keepWeekly} weekly`, keepMonthly && `${keepMonthly} monthly`].filter(Boolean);
   const lines = [
-    `The cluster is backed up to ${redactUrls(access.location)} ${when}, and keeps the last ${keep}.`,
+    `The cluster is backed up to ${redactUrls(access.location)} ${when}, and keeps the last ${kept.join(' and ')}.`,
+    ...(maxWait === undefined ? [] : [`A backup waits up to ${maxWait} for the hooks and pods of each namespace.`]),
     ...(isPaused
       ? [`Backups are paused since the restore. \`flotilla backup schedule --interval ${interval}\` resumes them.`]
       : []),
@@ -108,10 +125,36 @@ export function describeSchedule(
 
 export async function now(flags: StateFlags, program: ProgramContext): Promise<void> {
   tuneForBackup();
-  const failures = await maintenance.backUpNow(machineContext(flags, program));
+  const { failures, warnings } = await maintenance.backUpNow(machineContext(flags, program));
+  for (const warning of warnings) program.screen.write(`! ${warning}\n`);
   if (failures.length > 0)
     throw new OperatingError('BACKUP_INCOMPLETE', ['the backup is not complete:', ...failures].join('\n  '));
-  program.screen.write('The backup is complete.\n');
+  program.screen.write(
+    warnings.length === 0
+      ? 'The backup is complete.\n'
+      : 'The backup is stored, but do not rely on the copies above.\n',
+  );
+}
+
+export async function cancel(flags: StateFlags, program: ProgramContext): Promise<void> {
+  const wasRunning = await maintenance.cancelBackup(machineContext(flags, program));
+  program.screen.write(wasRunning ? 'The backup is cancelled.\n' : 'No backup is running.\n');
+}
+
+export async function setPolicy(
+  { name, policy }: { readonly name: string; readonly policy: BackupPolicy },
+  flags: BackupPolicyFlags,
+  program: ProgramContext,
+): Promise<void> {
+  const { namespace, undo = false } = flags;
+  const present = await maintenance.withSession(machineContext(flags, program), (session) =>
+    changeBackupPolicy(session, { namespace, name }, { policy, undo }),
+  );
+  const effects = {
+    exclude: 'is excluded from backups, and starts empty after a restore',
+    accept: 'is backed up without warnings about inconsistent or partial copies',
+  };
+  program.screen.write(`Claim ${namespace}/${name} ${present ? effects[present] : 'is backed up as usual'}.\n`);
 }
 
 export async function list(flags: BackupListFlags, program: ProgramContext): Promise<void> {
@@ -120,31 +163,35 @@ export async function list(flags: BackupListFlags, program: ProgramContext): Pro
   program.screen.write(`${formatBackups(backups, flags)}\n`);
 }
 
-export function formatBackups(
-  backups: Awaited<ReturnType<typeof maintenance.listBackups>>,
-  { output }: Pick<BackupListFlags, 'output'>,
-): string {
+function describeCopy({ outcome, caveat, isAccepted }: Backup): string {
+  const word = caveat === 'partial' ? caveat : (outcome ?? '-');
+  return caveat !== undefined && isAccepted === true ? `${word}, accepted` : word;
+}
+
+export function formatBackups({ backups, omissions }: Catalog, { output }: Pick<BackupListFlags, 'output'>): string {
+  const entries = oldestFirst([
+    ...backups.map((copy) => ({ ...copy, copy })),
+    ...omissions.map((omission) => ({ ...omission, copy: undefined })),
+  ]);
   if (output === 'json') {
-    const items = backups.map(({ id, takenMs, clusterId: cluster, run, subject, sizeBytes, isEmpty }) => ({
-      id,
-      time: new Date(takenMs).toISOString(),
-      cluster,
-      run,
-      ...subject,
-      sizeBytes,
-      isEmpty,
-    }));
+    const items = entries.map(({ takenMs, clusterId: cluster, run, subject, outcome, copy }) => {
+      const { id, sizeBytes, isEmpty, caveat, isAccepted } = copy ?? {};
+      const time = new Date(takenMs).toISOString();
+      return { id, time, cluster, run, ...subject, sizeBytes, isEmpty, outcome, caveat, isAccepted };
+    });
     return JSON.stringify(items, undefined, 2);
   }
-  const rows = backups.map((backup) => [
-    shortId(backup),
-    timeText(backup.takenMs),
-    backup.clusterId,
-    backup.isEmpty ? 'empty' : sizeText(backup.sizeBytes),
-    describeSubject(backup.subject),
+  if (entries.length === 0) return 'No backups yet';
+  const rows = entries.map(({ takenMs, clusterId, subject, outcome, copy }) => [
+    copy ? shortId(copy) : '-',
+    timeText(takenMs),
+    clusterId,
+    ...(copy ? [copy.isEmpty ? 'empty' : sizeText(copy.sizeBytes), describeCopy(copy)] : ['-', outcome]),
+    describeSubject(subject),
   ]);
-  const heading = ['ID', 'TAKEN', 'CLUSTER', 'SIZE', 'CONTENT'];
-  return rows.length === 0 ? 'No backups yet' : textTable([heading, ...rows]);
+  const newest = new Map(backups.map((one) => [`${one.clusterId} ${describeSubject(one.subject)}`, one]));
+  const warnings = [...newest.values()].flatMap((one) => warnAbout(one) ?? []).map((text) => `\n! ${text}`);
+  return [textTable([['ID', 'TAKEN', 'CLUSTER', 'SIZE', 'OUTCOME', 'CONTENT'], ...rows]), ...warnings].join('\n');
 }
 
 export async function restore(flags: RestoreFlags, program: ProgramContext): Promise<void> {

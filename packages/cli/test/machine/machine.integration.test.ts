@@ -302,16 +302,31 @@ void t.test(
 
 void t.test('backup list prints the backups as a table or as JSON', async (t) => {
   const common = { id: '0123456789abcdef', takenMs: 0, clusterId: 'c1', run: 3, sizeBytes: 2000 };
-  const backups = [
-    { ...common, subject: { kind: 'cluster' }, isEmpty: false },
-    { ...common, subject: { kind: 'claim', namespace: 'shop', name: 'data' }, isEmpty: true },
-  ] as never;
-  t.equal(formatBackups([], {}), 'No backups yet');
-  t.strictSame(rows(formatBackups(backups, {})), [
-    'ID | TAKEN | CLUSTER | SIZE | CONTENT',
-    '01234567 | 1970-01-01T00:00:00Z | c1 | 2.0 kB | the store and the keys',
-    '01234567 | 1970-01-01T00:00:00Z | c1 | empty | claim shop/data',
+  const claim = (name: string) => ({ ...common, subject: { kind: 'claim', namespace: 'shop', name } });
+  const changed = { outcome: 'changed', caveat: 'files-changed' };
+  const backups = {
+    backups: [
+      { ...common, subject: { kind: 'cluster' }, isEmpty: false },
+      { ...claim('data'), isEmpty: true },
+      { ...claim('db'), ...changed },
+      { ...claim('log'), ...changed, isAccepted: true },
+    ],
+    omissions: [{ ...claim('nfs'), outcome: 'excluded' }],
+  } as never;
+  t.equal(formatBackups({ backups: [], omissions: [], leftovers: [] }, {}), 'No backups yet');
+  const [table = '', ...notes] = formatBackups(backups, {}).split('\n\n');
+  t.strictSame(rows(table), [
+    'ID | TAKEN | CLUSTER | SIZE | OUTCOME | CONTENT',
+    '01234567 | 1970-01-01T00:00:00Z | c1 | 2.0 kB | - | the store and the keys',
+    '01234567 | 1970-01-01T00:00:00Z | c1 | empty | - | claim shop/data',
+    '01234567 | 1970-01-01T00:00:00Z | c1 | 2.0 kB | changed | claim shop/db',
+    '01234567 | 1970-01-01T00:00:00Z | c1 | 2.0 kB | changed, accepted | claim shop/log',
+    '- | 1970-01-01T00:00:00Z | c1 | - | excluded | claim shop/nfs',
   ]);
+  t.match(notes, {
+    length: 1,
+    0: /^! backup 01234567 of claim shop\/db may be inconsistent.*backup accept db -n shop`$/,
+  });
   t.strictSame((JSON.parse(formatBackups(backups, { output: 'json' })) as unknown[])[1], {
     id: common.id,
     time: '1970-01-01T00:00:00.000Z',

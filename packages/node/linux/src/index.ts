@@ -75,6 +75,8 @@ export { connectIfListening, listenPrivately, shortenSocketPath } from './unix-s
 export {
   type Unpacking,
   checksumTree,
+  findUnmatchedName,
+  inspectTree,
   isEmptyArchive,
   measureTree,
   packTree,

@@ -2,17 +2,25 @@
 import { existsSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { OperatingError, errorCodeOf } from '@flotilla/base';
+import { listClaims } from '@flotilla/volumes';
 import { type RepositoryAccess, isDirectory } from './repository/access.ts';
-import { type Backup, filterByCluster } from './repository/catalog.ts';
+import { type Catalog, filterByCluster } from './repository/catalog.ts';
+import { isAccepted } from './repository/caveats.ts';
 import { openRepository, readCatalog } from './repository/repository.ts';
 import { type Restic, withRestic } from './repository/restic.ts';
 import { readClusterId } from './run/run.ts';
 import { type BackupSession, publishReport, requireSettings } from './run/session.ts';
-import { type BackupSettings, encryptSettings, readRecords, recordKeys } from './schedule/records.ts';
+import {
+  type BackupSettings,
+  type ScheduleOptions,
+  encryptSettings,
+  readRecords,
+  recordKeys,
+} from './schedule/records.ts';
 import { checkSchedule, defaultSchedule } from './schedule/timing.ts';
 
-/** A change to the backup schedule. A field that is undefined keeps its current value. */
-export interface ScheduleChange {
+/** A change to the backup schedule. A field that is undefined keeps its current value, and `at: 'any'` unsets. */
+export interface ScheduleChange extends Omit<ScheduleOptions, 'interval' | 'keep'> {
   readonly access: RepositoryAccess | undefined;
   readonly interval: string | undefined;
   readonly keep: number | undefined;
@@ -26,10 +34,16 @@ export interface ScheduleChange {
 export async function changeSettings(session: BackupSession, change: ScheduleChange): Promise<BackupSettings> {
   const records = await readRecords(session.etcd, session);
   const before = records.settings;
-  const { interval = before?.interval ?? defaultSchedule.interval, keep = before?.keep ?? defaultSchedule.keep } =
-    change;
-  checkSchedule({ interval, keep });
-  if ((change.access ?? change.interval ?? change.keep) === undefined) return requireSettings(records);
+  const options: ScheduleOptions = {
+    interval: change.interval ?? before?.interval ?? defaultSchedule.interval,
+    at: change.at === 'any' ? undefined : (change.at ?? before?.at),
+    maxWait: change.maxWait ?? before?.maxWait,
+    keep: change.keep ?? before?.keep ?? defaultSchedule.keep,
+    keepWeekly: change.keepWeekly ?? before?.keepWeekly,
+    keepMonthly: change.keepMonthly ?? before?.keepMonthly,
+  };
+  checkSchedule(options);
+  if (Object.values(change).every((value) => value === undefined)) return requireSettings(records);
   const access = change.access ?? requireSettings(records).access;
   const repositoryId = change.access
     ? await withRestic(access, session, (restic) => openOrCreate(restic, before, session))
@@ -37,7 +51,8 @@ export async function changeSettings(session: BackupSession, change: ScheduleCha
   const isNew = repositoryId !== before?.repositoryId;
   const sinceMs = isNew ? session.clock.wallMs() : before.sinceMs;
   const isPaused = before?.isPaused === true && (change.access ?? change.interval) === undefined;
-  const settings = { access, repositoryId, interval, keep, sinceMs, isPaused };
+  const alignedMs = options.at === before?.at ? before?.alignedMs : session.clock.wallMs();
+  const settings = { access, repositoryId, ...options, alignedMs, sinceMs, isPaused };
   await writeSettings(session, settings, { clearsHistory: isNew });
   return settings;
 }
@@ -103,10 +118,13 @@ async function openOrCreate(
 }
 
 /**
- * Returns this cluster's complete backups, oldest first.
+ * Returns this cluster's catalog, in which `isAccepted` reflects the present policy of each claim.
  * @throws OperatingError `NO_REPOSITORY`
  */
-export async function listOwnBackups(session: BackupSession): Promise<readonly Backup[]> {
+export async function listOwnBackups(session: BackupSession): Promise<Catalog> {
   const { access } = requireSettings(await readRecords(session.etcd, session));
-  return filterByCluster(await withRestic(access, session, readCatalog), readClusterId(session.state)).backups;
+  const catalog = filterByCluster(await withRestic(access, session, readCatalog), readClusterId(session.state));
+  if (catalog.backups.every(({ caveat }) => caveat === undefined)) return catalog;
+  const claims = await listClaims(session);
+  return { ...catalog, backups: catalog.backups.map((one) => ({ ...one, isAccepted: isAccepted(one, claims) })) };
 }

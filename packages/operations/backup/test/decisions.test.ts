@@ -7,11 +7,12 @@ import t from 'tap';
 import { redactSecrets, sshDestination } from '../dist/repository/access.js';
 import { type Backup, type Subject, parseCatalog, receiptTags, streamTags } from '../dist/repository/catalog.js';
 import { chooseClaimBackup, chooseClusterBackups } from '../dist/repository/choice.js';
+import { chooseDataPart } from '../dist/repository/check.js';
 import { planUnlock } from '../dist/repository/locks.js';
 import { planRetention } from '../dist/repository/retention.js';
 import { groupBySharedPods, parseClaimOptions, parseHook } from '../dist/schedule/hooks.js';
 import type { BackupHistory, BackupRun } from '../dist/schedule/records.js';
-import { backupFindings, msUntilDue } from '../dist/schedule/timing.js';
+import { backupFindings, checkSchedule, maxWaitMs, msUntilDue } from '../dist/schedule/timing.js';
 
 const [minute, hour] = [60_000, 3_600_000];
 const claim = (name: string, uid = name): Subject => ({ kind: 'claim', namespace: 'default', name, uid });
@@ -70,14 +71,17 @@ void t.test(
       ['lets that backup go once the volume has grown again', 'a1:900 a3:40 a4:500', 'a1', ''],
     ] as const;
     for (const [title, present, forgotten, spared] of cases) {
-      const plan = planRetention({ backups: backups(present), leftovers: [] }, { keep: 2, run: 9 });
+      const plan = planRetention({ backups: backups(present), omissions: [], leftovers: [] }, { keep: 2, run: 9 });
       t.same(
         [plan.forget, ids(plan.spared)],
         [forgotten.split(' ').flatMap((id) => [id, `receipt-${id}`]), spared],
         title,
       );
     }
-    const { forget } = planRetention({ backups: backups('a1'), leftovers: backups('a2 a3') }, { keep: 1, run: 3 });
+    const { forget } = planRetention(
+      { backups: backups('a1'), omissions: [], leftovers: backups('a2 a3') },
+      { keep: 1, run: 3 },
+    );
     t.same(forget, ['a2'], 'removes what earlier runs left unconfirmed, and lets none of it displace a backup');
   },
 );
@@ -232,3 +236,58 @@ void t.test(
     t.same(sshDestination('sftp://me@[::1]:2222//srv/repo'), ['-p', '2222', '-l', 'me', '::1']);
   },
 );
+
+void t.test('planRetention keeps the last consistent copy, and the last backups of weeks and months', async (t) => {
+  const kept = (all: readonly Backup[], policy: object = {}): string => {
+    const { forget } = planRetention({ backups: all, omissions: [], leftovers: [] }, { keep: 1, run: 99, ...policy });
+    return ids(all.filter(({ id }) => !forget.includes(id)));
+  };
+  for (const outcome of ['consistent', undefined] as const)
+    t.equal(
+      kept(backups('a1 a2 a3 a4').map((one) => ({ ...one, outcome: one.run > 2 ? 'changed' : outcome }))),
+      'a2 a4',
+    );
+  const dated = (names: string, days: string) =>
+    backups(names).map((one, index) => ({ ...one, takenMs: Date.parse(`2026-${days.split(' ')[index]}`) }));
+  // June 7 is a Sunday.
+  const daily = dated('a1 a2 a3 a4 a5 a6 a7', '02-01 02-28 05-20 06-06 06-07 06-08 06-09');
+  t.equal(kept(daily, { keepWeekly: 2 }), 'a5 a7');
+  t.equal(kept(daily, { keepMonthly: 3 }), 'a2 a3 a7');
+  t.equal(kept(dated('s1 a1 s2 a2', '06-07 06-08 06-09 06-09'), { keepWeekly: 2 }), 's1 a1 s2 a2');
+});
+
+void t.test('chooseDataPart finishes a round before it adapts the number of parts to the size', async (t) => {
+  t.strictSame(chooseDataPart(undefined, 0), { index: 1, count: 1 });
+  t.strictSame(chooseDataPart({ index: 1, count: 2 }, 1e12), { index: 2, count: 2 });
+  t.strictSame(chooseDataPart({ index: 2, count: 2 }, 1e12), { index: 1, count: 30 });
+});
+
+void t.test('a schedule with a time of day starts backups at that time', async (t) => {
+  for (const [title, interval, lastHours, nowHours, dueInHours, alignedHours] of [
+    ['the first backup', '48h', undefined, 1, 2, 0],
+    ['after a scheduled backup', '24h', 3, 4, 23, 0],
+    ['after a manual backup', '24h', 15, 15, 12, 0],
+    ['after a missed backup', '24h', 3, 30, 0, 0],
+    ['several times a day', '6h', 3.1, 4, 5, 0],
+    ['every other day', '48h', 3.1, 4, 47, 0],
+    ['after the time was changed', '24h', 1, 12, 15, 12],
+  ] as const) {
+    const settings = { interval, at: '03:00', keep: 1, sinceMs: 0, alignedMs: alignedHours * hour, isPaused: false };
+    const lastRun =
+      lastHours && ({ server: 'a', startedMs: lastHours * hour, state: 'finished', failures: [] } as const);
+    t.equal(
+      msUntilDue({ settings, history: { lastRun } }, { server: 'a', nowMs: nowHours * hour }),
+      dueInHours * hour,
+      title,
+    );
+  }
+  for (const wrong of [{ at: '24:00' }, { at: '03:00', interval: '7h' }, { keepWeekly: -1 }, { maxWait: '0' }])
+    t.throws(() => checkSchedule({ interval: '24h', keep: 1, ...wrong }), { code: 'INVALID_SCHEDULE' });
+});
+
+void t.test('by default, a backup waits for a namespace for half the interval, but at most an hour', async (t) => {
+  t.strictSame(
+    ['0', '24h', '10m', '1m'].map((interval) => maxWaitMs({ interval, keep: 1 }) / minute),
+    [60, 60, 5, 1],
+  );
+});

@@ -144,7 +144,7 @@ t.test(
       const backups = sizes.map((sizeBytes, i) =>
         backup(String(i), i, subject, { sizeBytes: sizeBytes || 1_000, isEmpty: sizeBytes === 0 }),
       );
-      return planRetention({ backups, leftovers: [] }, { keep: 2, run: 9 }).forget.join(' ');
+      return planRetention({ backups, omissions: [], leftovers: [] }, { keep: 2, run: 9 }).forget.join(' ');
     };
     t.strictSame(
       [
@@ -162,7 +162,10 @@ t.test(
       backup('s', 1, store),
     ];
     const leftovers = [8, 9].map((n) => ({ id: `left${n}`, clusterId: 'c', run: n }));
-    t.strictSame(planRetention({ backups, leftovers }, { keep: 1, run: 9 }), { forget: ['left8'], spared: [] });
+    t.strictSame(planRetention({ backups, omissions: [], leftovers }, { keep: 1, run: 9 }), {
+      forget: ['left8'],
+      spared: [],
+    });
   },
 );
 

@@ -216,6 +216,7 @@ t.test(
       t.hasStrict(stored, { clusterId: 'c', run: 1, sizeBytes: 6, addedBytes: 2 });
       t.strictSame(await readCatalog(restic), {
         backups: [],
+        omissions: [],
         leftovers: [{ id: '0000000100000001', clusterId: 'c', run: 1 }],
       });
       await confirmStream(restic, stored, { isEmpty: true });
@@ -227,7 +228,7 @@ t.test(
         sizeBytes: 6,
         isEmpty: true,
       };
-      t.strictSame(await readCatalog(restic), { backups: [backup], leftovers: [] });
+      t.strictSame(await readCatalog(restic), { backups: [backup], omissions: [], leftovers: [] });
       t.equal(await text(readBackup(restic, backup)), '123456');
       t.equal(
         await describeFailure(text(readBackup(restic, { ...backup, sizeBytes: 7 }))),
@@ -249,7 +250,7 @@ t.test(
         await describeFailure(withScript(t, script, (restic) => storeStream(restic, label, () => bytes('123456')))),
         'RESTIC_FAILED: restic has exited without storing the whole stream',
       );
-    t.strictSame(await withScript(t, 'echo null', readCatalog), { backups: [], leftovers: [] });
+    t.strictSame(await withScript(t, 'echo null', readCatalog), { backups: [], omissions: [], leftovers: [] });
     t.equal(
       await describeFailure(withScript(t, undefined, readCatalog, { location: 'rest:https://me:pass@nas/' })),
       'REPOSITORY_MISSING: no repository was found at rest:https://me:***@nas/ (restic: Is there a repository at the following location?)',
@@ -326,3 +327,20 @@ t.test(
     t.hasStrict(await attemptWith(undefined, 999), { outcome: `REPOSITORY_LOCKED: ${reason}`, waitedMs: 31 * minute });
   },
 );
+
+t.test('a restic that makes no progress is stopped, even if it ignores SIGINT', async (t) => {
+  const { env, access } = installRestic(t, 'trap "" INT; exec sleep 1000');
+  const clock = { ...context.clock, after: (_: number, callback: () => void) => context.clock.after(1, callback) };
+  const silent: AsyncIterable<Uint8Array> = new Readable({ read: () => undefined });
+  await withRestic(access, { ...context, env, clock }, async (restic) => {
+    for (const [input, seconds] of [
+      [bytes(''), 0.04],
+      [bytes('x'.repeat(1e7)), 0.04],
+      [silent, 0.2],
+    ] as const)
+      t.equal(
+        await describeFailure(restic.run(['backup'], { input, stallMs: 40 })),
+        `RESTIC_STALLED: restic backup made no progress for ${seconds} s`,
+      );
+  });
+});

@@ -6,24 +6,42 @@ import { writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { Readable } from 'node:stream';
-import { configMaps, persistentVolumeClaims, persistentVolumes, pods, readHold } from '@flotilla/api';
+import {
+  configMaps,
+  persistentVolumeClaims,
+  persistentVolumes,
+  podDisruptionBudgets,
+  pods,
+  readHold,
+} from '@flotilla/api';
 import { type ApiClient, createMemoryServer } from '@flotilla/api-client';
-import { create, createReadyNode, mergePatch, setNodeReady } from '@flotilla/api-client/test/support/objects';
+import {
+  create,
+  createReadyNode,
+  mergePatch,
+  patchStatus,
+  setNodeReady,
+} from '@flotilla/api-client/test/support/objects';
 import { createManualClock } from '@flotilla/base';
 import { makeCertificate } from '@flotilla/base/certificate';
 import { createSteppedClock, hour, noon } from '@flotilla/base/test/support/clocks';
+import { until } from '@flotilla/base/test/support/until';
 import { createDirectory, describeFailure } from '@flotilla/linux/test/support/bench';
+import { changeBackupPolicy, claimBackupFindings, listClaims } from '@flotilla/volumes';
 import t, { type Test } from 'tap';
 import { WebSocketServer } from 'ws';
 import { describeSubject } from '../dist/repository/catalog.js';
+import { warnAbout } from '../dist/repository/caveats.js';
 import { openRepository, readCatalog } from '../dist/repository/repository.js';
 import { withRestic } from '../dist/repository/restic.js';
 import { showProgress } from '../dist/run/copy.js';
 import { withHooks } from '../dist/run/pod-hooks.js';
-import { readClusterId, runManualBackup, runScheduledWork } from '../dist/run/run.js';
+import { cancelRun, readClusterId, runManualBackup, runScheduledWork } from '../dist/run/run.js';
 import type { BackupHost, BackupSession } from '../dist/run/session.js';
+import { createWaitLimit } from '../dist/run/wait-limit.js';
 import { tryLock } from '../dist/schedule/lock.js';
 import { encryptSettings, readRecords } from '../dist/schedule/records.js';
+import { listOwnBackups } from '../dist/settings.js';
 import { createContext, signal } from './support/context.ts';
 import { installRestic } from './support/restic.ts';
 import { listKeys, startStore } from './support/store.ts';
@@ -84,7 +102,7 @@ async function openCluster(t: Test, changes: object = {}) {
     createMemoryServer().client(),
     new Map<string, Buffer>(),
   ];
-  const kubelet: { onRead?: () => Promise<unknown> } = {};
+  const kubelet: { onRead?: () => Promise<unknown>; answer?: () => object | Promise<object> } = {};
   async function* post(path: string, body: Uint8Array): AsyncGenerator<Buffer> {
     const claim = /read\?directory=pvc-([a-z]+)/.exec(path)?.[1];
     if (claim !== undefined) {
@@ -92,7 +110,7 @@ async function openCluster(t: Test, changes: object = {}) {
       events.push(`read ${claim}${hold ? `, held for ${hold.purpose}` : ''}`);
       await kubelet.onRead?.();
     }
-    yield answerVolumeCall(archives, path, body);
+    yield answerVolumeCall(archives, path, body, await kubelet.answer?.());
   }
   const api: ApiClient = { ...client, transport: { ...client.transport, post } };
   const clock = { ...context.clock, wallMs: () => noon };
@@ -116,6 +134,8 @@ async function openCluster(t: Test, changes: object = {}) {
       (await withRestic(access, session, readCatalog)).backups.map(
         ({ run, subject }) => `${run} ${describeSubject(subject)}`,
       ),
+    findings: async () =>
+      (await api.resource(persistentVolumes).list()).items.flatMap(claimBackupFindings).map(({ cause }) => cause),
     published: async () => (await api.resource(configMaps).get(statusPlace)).data ?? {},
     async addData(name: string, annotations = {}): Promise<void> {
       await addClaim(api, name, { node: 'one', annotations });
@@ -145,10 +165,12 @@ function addPod(
   });
 }
 
+const named = (name: string) => ({ namespace: 'default', name });
+const flawless = { failures: [], warnings: [] };
 const freezing = { 'pre/command': 'freeze', 'post/command': 'thaw' };
 
 t.test(
-  'a backup run copies claims between their pre- and post-backup hooks, then backs up the store, and publishes its success',
+  'a backup run backs up the store, then copies claims between their pre- and post-backup hooks, and publishes its success',
   async (t) => {
     const { session, api, archives, addData, backups, published } = await openCluster(t);
     await addData('db', { 'flotilla.dev/backup-directory': 'dump' });
@@ -160,12 +182,13 @@ t.test(
       metadata: { namespace: 'default', name: 'unbound' },
       spec: { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1' } } },
     });
+    await changeBackupPolicy(session, named('nfs'), { policy: 'exclude', undo: false });
     await addPod(api, 'app', freezing, ['db', 'log']);
     await addPod(api, 'pending', freezing, ['rest'], '');
-    t.strictSame(await runManualBackup(session), []);
+    t.strictSame(await runManualBackup(session), flawless);
     t.strictSame(events, ['app: freeze', 'read db', 'read log', 'app: thaw', 'read rest, held for a backup']);
-    t.strictSame(said().slice(0, -2), [
-      "claim default/nfs is left out: its storage is not Flotilla's, and needs its own backups",
+    t.strictSame(said().slice(2, -1), [
+      'claim default/nfs is excluded from backups',
       'running the pre-backup hook of pod default/app',
       'running the post-backup hook of pod default/app',
       'backed up claim default/db: 0.6 MB, of which 0.2 MB are new',
@@ -173,28 +196,24 @@ t.test(
       'backed up claim default/rest: 0.3 MB, of which 0.1 MB are new',
     ]);
     t.strictSame(await backups(), [
+      '1 the store and the keys',
       '1 claim default/db',
       '1 claim default/log',
       '1 claim default/rest',
-      '1 the store and the keys',
     ]);
     const { backups: report = '', lastBackup } = await published();
     t.strictSame(JSON.parse(report), {
       lastSuccessMs: noon,
+      verifiedPart: { index: 1, count: 1 },
       lastRun: { server: 'one', startedMs: noon, state: 'finished', failures: [] },
       schedule: { interval: '1h', keep: 1, sinceMs: noon - hour, isPaused: false },
       podsAwaitingHook: [],
     });
     t.equal(lastBackup, '2026-06-01T12:00:00.000Z');
-    t.match(
-      (await api.resource(persistentVolumeClaims).get({ namespace: 'default', name: 'db' })).metadata.annotations,
-      {
-        'flotilla.dev/last-backup': '2026-06-01T12:00:00',
-      },
-    );
+    t.hasStrict((await listClaims(session))[0], { name: 'db', lastBackupMs: noon });
     t.strictSame(
       await listKeys(etcd),
-      ['history', 'owed-hooks', 'settings'].map((name) => `/flotilla/backups/${name}`),
+      ['history', 'settings'].map((name) => `/flotilla/backups/${name}`),
     );
     t.notMatch(
       Buffer.from((await etcd.kv.range({ key: '/flotilla/backups/settings' })).kvs[0]?.value ?? '').toString(),
@@ -215,26 +234,26 @@ t.test(
     await runManualBackup(session);
     const lines = said();
     t.strictSame(
-      [lines[0], ...lines.slice(3)],
+      [lines[2], ...lines.slice(4)],
       [
         'backed up claim default/db: it is empty',
-        'claim default/db has lost most of its data since backup 00000001, which is therefore kept',
+        'claim default/db has lost most of its data since backup 00000003, which is therefore kept',
         'removing old backups',
       ],
     );
-    t.strictSame(await backups(), ['1 claim default/db', '2 claim default/db', '2 the store and the keys']);
+    t.strictSame(await backups(), ['1 claim default/db', '2 the store and the keys', '2 claim default/db']);
     writeFileSync(`${access.location}/fail-forget`, 'already locked');
-    t.strictSame(await runManualBackup(session), []);
+    t.strictSame(await runManualBackup(session), flawless);
     t.match(said().at(-1), /^old backups stay until the next run, because the repository is locked;/);
     writeFileSync(`${access.location}/fail-forget`, 'read-only');
-    t.strictSame(await runManualBackup(session), ['removing old backups: restic: read-only']);
+    t.strictSame((await runManualBackup(session)).failures, ['removing old backups: restic: read-only']);
   },
 );
 
 t.test(
   'a backup run reports each volume or image that it fails to back up, does not list it as a backup, and continues with the rest',
   async (t) => {
-    const { session, api, kubelet, addData, backups, published } = await openCluster(t);
+    const { session, api, kubelet, addData, backups, findings, published } = await openCluster(t);
     await putRecord('history', { lastSuccessMs: 5 });
     await addData('annotated', { 'flotilla.dev/backup-stop-pods': 'yes' });
     await addData('changing');
@@ -254,14 +273,16 @@ t.test(
       'claim default/annotated was not backed up: the annotation flotilla.dev/backup-stop-pods of claim annotated is neither true nor false',
       'claim default/changing was not backed up: pod newcomer started or ended during the copy, which may therefore be inconsistent',
       'claim default/dumped was not backed up: node one: no such directory',
-      'the shared images: one has no copy of app:1: load it again, or remove it with `flotilla image rm`',
     ];
-    t.strictSame(await runManualBackup(session), failures);
-    t.equal(said()[0], `failed: ${failures[0]}`);
-    t.strictSame(await backups(), ['1 claim default/good', '1 the store and the keys']);
+    const images = 'the shared images: one has no copy of app:1: load it again, or remove it with `flotilla image rm`';
+    t.strictSame((await runManualBackup(session)).failures, [images, ...failures]);
+    t.equal(said()[2], `failed: ${images}`);
+    t.strictSame(await findings(), failures);
+    t.strictSame(await backups(), ['1 the store and the keys', '1 claim default/good']);
     t.strictSame((await records()).history, {
       lastSuccessMs: 5,
-      lastRun: { server: 'one', startedMs: noon, state: 'finished', failures },
+      lastRun: { server: 'one', startedMs: noon, state: 'finished', failures: [images] },
+      verifiedPart: { index: 1, count: 1 },
     });
     t.equal((await published())['lastBackup'], undefined);
   },
@@ -328,9 +349,10 @@ async function runHooks(
     [] as string[],
   ];
   if (!lock) throw new Error('the lock is taken');
+  const waitLimit = createWaitLimit(session.clock, hour, () => undefined);
   const work = async () => events.push(`copy with ${(await records()).owedHooks.length} owed`);
   const outcome = await describeFailure(
-    withHooks({ ...session, lock }, { users, onPostFailure: (text) => failures.push(text) }, work),
+    withHooks({ ...session, lock, waitLimit, onPostFailure: (text) => failures.push(text) }, users, work),
   );
   await lock.release();
   return { outcome, failures, events: events.splice(0), said: said().filter((text) => !text.startsWith('running')) };
@@ -421,4 +443,160 @@ t.test('showProgress reports the progress of a long backup copy every ten second
   for await (const _ of showProgress(chunks, 'copying', { ...context, clock }))
     await clock.advance(pausesMs.shift() ?? 0);
   t.strictSame(said(), ['copying: 0.3 MB so far', 'copying: 0.5 MB so far']);
+});
+
+t.test('a copy whose files changed is marked in the list and in the status, until that is accepted', async (t) => {
+  const { session, kubelet, addData, findings } = await openCluster(t);
+  const copies = async () => (await listOwnBackups(session)).backups.filter(({ subject }) => subject.kind === 'claim');
+  const warnings = async () => [...(await findings()), ...(await copies()).flatMap((one) => warnAbout(one) ?? [])];
+  await addData('db', { 'flotilla.dev/backup-policy': 'accept' });
+  await runManualBackup(session);
+  kubelet.answer = () => ({ changes: 'tar: ./rows: file changed as we read it' });
+  const changed = /claim default\/db may be inconsistent, because files changed/;
+  t.match(await runManualBackup(session), { failures: { length: 0 }, warnings: [changed] });
+  t.strictSame(
+    (await copies()).map(({ outcome }) => outcome),
+    ['consistent', 'changed'],
+  );
+  t.match(await warnings(), [changed, /`flotilla backup accept db -n default`$/]);
+  await changeBackupPolicy(session, named('db'), { policy: 'accept', undo: false });
+  t.strictSame([await warnings(), await runManualBackup(session)], [[], flawless]);
+  await changeBackupPolicy(session, named('db'), { policy: 'accept', undo: true });
+  t.equal((await warnings()).length, 2);
+});
+
+t.test('a claim on foreign storage is recorded as failed until it is excluded', async (t) => {
+  const { session, api, findings } = await openCluster(t);
+  await addClaim(api, 'nfs', { node: 'one', isExternal: true });
+  await runManualBackup(session);
+  t.match(await findings(), [/^claim default\/nfs was not backed up: its storage is not Flotilla's/]);
+  t.match((await listOwnBackups(session)).omissions, [{ subject: named('nfs'), outcome: 'failed' }]);
+  await changeBackupPolicy(session, named('nfs'), { policy: 'exclude', undo: false });
+  t.strictSame([await findings(), await runManualBackup(session)], [[], flawless]);
+  t.match(await listOwnBackups(session), { omissions: [{ run: 2, outcome: 'excluded' }], leftovers: { length: 0 } });
+});
+
+t.test('a backup reports a partial or stale backup directory, and files that a restore would reject', async (t) => {
+  const { session, api, archives, kubelet, addData, findings } = await openCluster(t);
+  await addData('db', { 'flotilla.dev/backup-directory': 'dump' });
+  archives.set(`${directoryName('db')}/dump`, Buffer.from('sql'));
+  const backUp = (answer: object) => {
+    kubelet.answer = () => answer;
+    return runManualBackup(session).then(findings);
+  };
+  await addPod(api, 'app', {}, ['db']);
+  t.match(await backUp({ unmatchedName: 'uploads' }), [/holds only its backup directory/]);
+  t.match(await backUp({ whyNotRestorable: 'of a path' }), [/not backed up: a restore would reject it/]);
+  await addPod(api, 'dumper', { 'pre/command': 'fail', 'pre/on-error': 'Continue' }, ['db']);
+  t.match(await backUp({}), [/the hook that fills its backup directory failed/]);
+});
+
+t.test('a damaged repository fails the run, keeps old backups, and has the same part read again', async (t) => {
+  const { session, access, backups } = await openCluster(t);
+  await putRecord('history', { verifiedPart: { index: 1, count: 5 } });
+  await runManualBackup(session);
+  writeFileSync(`${access.location}/fail-check`, 'pack 12ab: does not exist');
+  await runManualBackup(session);
+  t.match((await records()).history, {
+    verifiedPart: { index: 2 },
+    lastRun: { failures: [/it is damaged.*pack 12ab/] },
+  });
+  t.equal((await backups()).length, 2);
+});
+
+/** Opens a cluster in which a backup is asked to stop the Ready pod `app`, which uses the claims `db` and `log`. */
+async function openStoppingCluster(t: Test, changes: object = {}) {
+  const cluster = await openCluster(t, changes);
+  const { api, kubelet, addData } = cluster;
+  await addData('db', { 'flotilla.dev/backup-stop-pods': 'true' });
+  await addData('log');
+  const { uid } = (await addPod(api, 'app', {}, ['db', 'log'])).metadata;
+  const ownerReferences = [{ apiVersion: 'apps/v1', kind: 'StatefulSet', name: 'app', uid: 'set', controller: true }];
+  await api.resource(pods).patch(named('app'), mergePatch({ metadata: { ownerReferences } }));
+  await patchStatus(api, pods, named('app'), { phase: 'Running', conditions: [{ type: 'Ready', status: 'True' }] });
+  const isRunning = async () =>
+    (await api.resource(pods).list()).items.some(({ metadata }) => !metadata.deletionTimestamp);
+  kubelet.answer = async () => ({ podUids: (await isRunning()) ? [uid] : [] });
+  return { ...cluster, uid, isRunning };
+}
+
+t.test('a backup copies live instead of stopping a pod that uses any terminating claim', async (t) => {
+  for (const name of ['db', 'log']) {
+    const { session, api, backups, findings, isRunning } = await openStoppingCluster(t);
+    const claims = api.resource(persistentVolumeClaims);
+    await claims.patch(named(name), mergePatch({ metadata: { finalizers: ['kubernetes.io/pvc-protection'] } }));
+    await claims.delete(named(name));
+    await runManualBackup(session);
+    t.strictSame([await isRunning(), (await backups()).length], [true, 3]);
+    t.match(await findings(), [`its pods could not be stopped: claim ${name} is being deleted`]);
+  }
+});
+
+t.test('a backup waits for a disruption budget, and copies live if it allows no stop in time', async (t) => {
+  const { session, api, findings, isRunning } = await openStoppingCluster(t);
+  await create(api, podDisruptionBudgets, { metadata: named('trio'), spec: { minAvailable: 2, selector: {} } });
+  const allow = (disruptionsAllowed: number) =>
+    patchStatus(api, podDisruptionBudgets, named('trio'), {
+      observedGeneration: 1,
+      expectedPods: 3,
+      desiredHealthy: 2,
+      disruptionsAllowed,
+    });
+  await allow(0);
+  await runManualBackup(session);
+  t.strictSame([await isRunning(), events.splice(0)], [true, ['read db', 'read log']]);
+  t.match(await findings(), [/the PodDisruptionBudget trio does not allow stopping app$/]);
+  await runManualBackup({ ...session, report: (text) => void (text.startsWith('waiting') && allow(1)) });
+  t.strictSame([await isRunning(), events[0], await findings()], [false, 'read db, held for a backup', []]);
+});
+
+t.test('a backup copies live, and releases the claim, if a pod does not stop within --max-wait', async (t) => {
+  const { session, kubelet, uid, findings, isRunning } = await openStoppingCluster(t, { maxWait: '20s' });
+  kubelet.answer = () => ({ podUids: [uid] });
+  const clock = createManualClock();
+  const run = runManualBackup({ ...session, clock });
+  await until(isRunning, { equals: false });
+  await clock.advance(20_000);
+  await run;
+  t.strictSame(events, ['read db', 'read log']);
+  t.match(await findings(), [/could not be stopped: the namespace has used up the 20 s/]);
+});
+
+t.test("a namespace's endless hooks delay neither the store nor another namespace, and share one limit", async (t) => {
+  const { session, api, archives, addData, backups } = await openCluster(t);
+  for (const name of ['a', 'b']) {
+    await addData(name);
+    await addPod(api, name, { ...freezing, 'pre/command': 'hang', 'pre/timeout': '500h' }, [name]);
+  }
+  await addClaim(api, 'cart', { node: 'one', namespace: 'shop' });
+  archives.set(directoryName('cart'), Buffer.from('items'));
+  const clock = createManualClock();
+  const run = runManualBackup({ ...session, clock });
+  await until(() => events.includes('a: hang'));
+  await clock.advance(5_000);
+  await until(() => said().some((text) => text.startsWith('backed up claim shop/cart')));
+  t.strictSame(await backups(), ['1 the store and the keys', '1 claim shop/cart']);
+  await clock.advance(hour / 2);
+  t.match((await run).failures, [/default\/a .* used up the 1800 s/, /default\/b .* used up the 1800 s/]);
+  t.strictSame(events, ['a: hang', 'read cart', 'a: thaw']);
+});
+
+t.test('cancelling a backup starts its post-backup hooks, but does not wait long for them', async (t) => {
+  const { session, api, addData } = await openCluster(t);
+  await addData('db');
+  await addPod(
+    api,
+    'app',
+    { 'pre/command': 'hang', 'pre/timeout': '500h', 'post/command': 'hang', 'post/timeout': '500h' },
+    ['db'],
+  );
+  t.equal(await cancelRun(session), false);
+  const clock = createManualClock();
+  const run = describeFailure(runManualBackup({ ...session, clock }));
+  await until(() => events.length, { equals: 1 });
+  const cancelling = cancelRun(session);
+  await until(() => events.length, { equals: 2 });
+  await clock.advance(10_000);
+  t.strictSame([await run, await cancelling], ['BACKUP_CANCELLED: the backup was cancelled', true]);
+  t.hasStrict((await records()).history.lastRun, { state: 'finished', failures: ['it was cancelled'] });
 });

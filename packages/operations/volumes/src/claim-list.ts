@@ -3,7 +3,6 @@
  * backups, and the commands that remove a node.
  */
 import {
-  type Annotation,
   type PersistentVolume,
   type PersistentVolumeClaim,
   directoryOnNode,
@@ -13,22 +12,14 @@ import {
   persistentVolumes,
   readHold,
   sharedVolumeLabel,
-  timestamp,
   volumeDirectoryName,
 } from '@flotilla/api';
 import { nameKey } from '@flotilla/api-client';
 import { errorMessageOf } from '@flotilla/base';
+import { type BackupPolicy, readBackupPolicy, readBackupRecords } from './backup-record.ts';
 import { type ClaimState, type Survey, findVolume, keepsVolumes, nodesWithData, surveyNodes } from './claim-state.ts';
 import type { ClaimName, QuietContext } from './context.ts';
 import { askKubelet } from './kubelet-calls.ts';
-
-/** The claim annotation that records the time of the last complete backup, in RFC 3339 format. */
-const lastBackupAnnotation = 'flotilla.dev/last-backup' satisfies Annotation<{
-  on: 'PersistentVolumeClaim';
-  value: 'time';
-  writer: 'tenant';
-  isPublic: false;
-}>;
 
 export interface ClaimInfo extends ClaimName {
   readonly uid: string;
@@ -63,6 +54,7 @@ export interface ClaimInfo extends ClaimName {
    */
   readonly unusedCopies: readonly { readonly node: string; readonly path: string }[];
   readonly lastBackupMs: number | undefined;
+  readonly backupPolicy?: BackupPolicy | undefined;
   /** If a command currently holds (locks) the claim, the purpose of that hold, such as "a backup". */
   readonly heldFor: string | undefined;
 }
@@ -112,7 +104,7 @@ async function describeClaim(
   context: QuietContext,
   { claim, volume, survey, measures }: Describing,
 ): Promise<readonly ClaimInfo[]> {
-  const { namespace = '', name, uid = '', annotations } = claim.metadata;
+  const { namespace = '', name, uid = '' } = claim.metadata;
   const row: ClaimInfo = {
     namespace,
     name,
@@ -124,7 +116,8 @@ async function describeClaim(
     problem: undefined,
     usedBytes: undefined,
     unusedCopies: [],
-    lastBackupMs: Date.parse(annotations?.[lastBackupAnnotation] ?? '') || undefined,
+    lastBackupMs: undefined,
+    backupPolicy: volume && readBackupPolicy(volume),
     heldFor: volume && readHold(volume)?.purpose,
   };
   if (!volume && claim.status?.phase === 'Lost') {
@@ -137,7 +130,8 @@ async function describeClaim(
   const places = nodeOfVolume(volume) === undefined ? [undefined] : nodesWithData(volume, survey.nodes.values());
   const describePlace = async (node: string | undefined): Promise<ClaimInfo> => {
     const { state, problem, directory, node: asked } = await findVolume(survey, volume, node);
-    const found = { ...row, node, state, problem: problem && `claim ${nameKey(row)} ${problem}` };
+    const lastBackupMs = readBackupRecords(volume).find((record) => (record.node ?? node) === node)?.copiedMs;
+    const found = { ...row, node, state, lastBackupMs, problem: problem && `claim ${nameKey(row)} ${problem}` };
     if (!measures) return found;
     const keepers = [...survey.nodes.values()].filter(keepsVolumes).map(({ metadata }) => metadata.name);
     const unusedCopies = await findUnusedCopies(
@@ -176,10 +170,4 @@ async function findUnusedCopies(
       .map((name) => ({ node, path: `${listing.path}/${name}` }));
   };
   return (await Promise.all(nodes.map(onNode))).flat();
-}
-
-/** Records the time of a claim's last complete backup, which `flotilla volume list` shows. */
-export async function recordBackup({ api, signal }: QuietContext, claim: ClaimName, timeMs: number): Promise<void> {
-  const body = { metadata: { annotations: { [lastBackupAnnotation]: timestamp(timeMs) } } };
-  await api.resource(persistentVolumeClaims).patch(claim, { type: 'application/merge-patch+json', body }, { signal });
 }

@@ -8,6 +8,7 @@
  */
 import { randomUUID } from 'node:crypto';
 import {
+  ApiError,
   type PersistentVolume,
   type Pod,
   type VolumeHold,
@@ -19,7 +20,7 @@ import {
   readHold,
   withAnnotations,
 } from '@flotilla/api';
-import { nameKey, unlessNotFound } from '@flotilla/api-client';
+import { evictPod, nameKey, unlessNotFound } from '@flotilla/api-client';
 import { type Check, OperatingError, errorMessageOf, findLastingProblem, sleep, timeoutSignal } from '@flotilla/base';
 import { changeVolume } from './change-volume.ts';
 import { listClaimPods, whyNotReplaceable } from './claim-pods.ts';
@@ -27,6 +28,7 @@ import { getVolume, isDeclaredOff, nodesWithData, surveyNodes } from './claim-st
 import { type ClaimName, type VolumeContext, unusableClaimError } from './context.ts';
 import { askKubelet } from './kubelet-calls.ts';
 import { listLinkedClaims } from './shared-claims.ts';
+import { findStopObstacle } from './stop-obstacles.ts';
 
 const renewalMs = 5_000;
 const pollMs = 250;
@@ -42,7 +44,8 @@ export interface Hold {
   /**
    * Deletes the pods that use the volume, respecting their grace period, and waits until they have stopped.
    * @param node stop only the pods on this node, for a volume that has a directory on every node
-   * @throws OperatingError `VOLUME_UNUSABLE`, before any pod is deleted, if one of the pods would not be recreated
+   * @throws OperatingError `VOLUME_UNUSABLE`, before any pod is deleted, if one of the pods would not be recreated, or
+   *   `POD_PROTECTED` if a disruption budget or a terminating claim needs one of them
    */
   stopPods(node?: string): Promise<void>;
   /**
@@ -228,7 +231,7 @@ interface Stopping {
  * because the API cannot show it: a pod may be about to start, or may still run after a forced deletion.
  */
 async function stopPods(context: VolumeContext, stopping: Stopping): Promise<void> {
-  const { api, clock, signal, report } = context;
+  const { clock, report } = context;
   const { claim } = stopping;
   const nodes = await nodesToAsk(context, stopping);
   const query = { namespace: claim.namespace, claim: claim.name };
@@ -244,12 +247,13 @@ async function stopPods(context: VolumeContext, stopping: Stopping): Promise<voi
     const users = uids.every((uid) => stopped.has(uid)) ? [] : (await listClaimPods(context, claim)).filter(isNew);
     const [refusal] = users.flatMap((pod) => whyNotReplaceable(pod, claim.name) ?? []);
     if (refusal !== undefined) throw unusableClaimError(claim, refusal);
-    for (const { metadata, spec } of users) {
+    const obstacle = await findStopObstacle(context, users);
+    if (obstacle) throw new OperatingError('POD_PROTECTED', obstacle.reason);
+    for (const pod of users) {
+      const { metadata, spec } = pod;
       const graceSeconds = spec.terminationGracePeriodSeconds ?? 30;
       report(`stopping pod ${metadata.name}, which may take ${graceSeconds} s`);
-      await unlessNotFound(
-        api.resource(pods).delete(metadata, { preconditions: { uid: metadata.uid ?? '' } }, { signal }),
-      );
+      await stopPod(context, pod);
       stopped.add(metadata.uid);
       graceEndMs = Math.max(graceEndMs, clock.monotonicMs() + graceSeconds * 1000);
     }
@@ -258,6 +262,20 @@ async function stopPods(context: VolumeContext, stopping: Stopping): Promise<voi
   };
   const problem = await findLastingProblem(context, whatStillRuns, { pollMs, retries: () => false });
   if (problem !== undefined) throw new OperatingError('VOLUME_UNUSABLE', problem);
+}
+
+/** Evicts a Ready pod, so that its disruption budget counts it at once. Any other pod is simply deleted. */
+async function stopPod({ api, signal }: VolumeContext, pod: Pod): Promise<void> {
+  const { namespace, name, uid = '' } = pod.metadata;
+  const deleteOptions = { preconditions: { uid } };
+  if (!isReady(pod)) {
+    await unlessNotFound(api.resource(pods).delete({ namespace, name }, deleteOptions, { signal }));
+    return;
+  }
+  await unlessNotFound(evictPod(api, { namespace, name }, { deleteOptions, signal })).catch((cause: unknown) => {
+    if (!(cause instanceof ApiError)) throw cause;
+    throw new OperatingError('POD_PROTECTED', `pod ${name} could not be evicted: ${cause.message}`, { cause });
+  });
 }
 
 /**

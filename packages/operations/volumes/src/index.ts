@@ -1,11 +1,24 @@
 /** Lists, reads, replaces and moves the data of PersistentVolumeClaims. */
 export { exportClaim, importClaim } from './archive-files.ts';
-export { type ClaimInfo, listClaims, recordBackup } from './claim-list.ts';
+export {
+  type BackupPolicy,
+  type BackupRecord,
+  type Caveat,
+  changeBackupPolicy,
+  claimBackupFindings,
+  explainCaveat,
+  isCaveat,
+  readBackupPolicy,
+  recordBackup,
+  stopPodsAnnotation,
+} from './backup-record.ts';
+export { type ClaimInfo, listClaims } from './claim-list.ts';
 export { listDirectoryPods } from './claim-pods.ts';
 export type { ClaimName, VolumeContext } from './context.ts';
 export { holdClaim } from './hold-claim.ts';
 export { moveClaim } from './move-claim.ts';
 export { readClaim } from './read-claim.ts';
 export { type Replacement, replaceClaim, resetClaim } from './replace-claim.ts';
+export { findStopObstacle } from './stop-obstacles.ts';
 export { type Confirm, claimsOnNode, confirmStranding } from './stranded-claims.ts';
 export { volumeFindings } from './volume-findings.ts';

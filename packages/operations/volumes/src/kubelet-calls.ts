@@ -89,16 +89,16 @@ const trailerBytes = 1024 + 10_240;
  * Downloads a volume directory as a tar archive, and throws unless its checksum matches. The archive's trailer is held
  * back until the checksum is verified, so that a program reading from a pipe cannot mistake a failed download for a
  * complete archive.
- * @param changed called at the end with a description of the files that changed while they were read, if any did
+ * @param inspect called with the kubelet's result before the trailer is yielded
  * @throws OperatingError `VOLUME_TRANSFER_FAILED` if the download fails, or the abort reason if the signal is aborted
  */
 export async function* downloadVolume(
   context: QuietContext,
   { node, directory, subdirectory }: Copy & { readonly subdirectory?: string | undefined },
-  changed: (changes: string) => void,
+  inspect: (result: VolumeAnswers['read']) => void,
 ): AsyncGenerator<Buffer, void> {
   const hash = createHash('sha256');
-  let end = { sha256: '', changes: '' };
+  let end: VolumeAnswers['read'] = { sha256: '', changes: '' };
   const chunks = async function* (): AsyncGenerator<Buffer, void> {
     const query = { directory, ...(subdirectory !== undefined && { subdirectory }) };
     end = yield* stream(context, { node, operation: 'read', query });
@@ -117,7 +117,7 @@ export async function* downloadVolume(
   }
   if (hash.digest('hex') !== end.sha256)
     throw new OperatingError('VOLUME_TRANSFER_FAILED', `the archive from node ${node} did not arrive as it was sent`);
-  if (end.changes !== '') changed(end.changes);
+  inspect(end);
   yield* withheld;
 }
 

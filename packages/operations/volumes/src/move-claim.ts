@@ -83,7 +83,8 @@ async function copyAndSwitch(context: VolumeContext, move: Move): Promise<void> 
     const source = await findSource(hold.context, move, hold.volume);
     await hold.stopPods();
     context.report(`copying claim ${nameKey(claim)} from node ${source.node} to node ${to}`);
-    const refuseChanges = (changes: string): never => {
+    const refuseChanges = ({ changes }: { readonly changes: string }): void => {
+      if (changes === '') return;
       throw unusableClaimError(
         claim,
         `was written to on node ${source.node} during the move, although its pods are stopped:\n${changes}`,

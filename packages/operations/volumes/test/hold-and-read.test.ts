@@ -161,6 +161,19 @@ void t.test(
   },
 );
 
+void t.test('holdClaim stops no pod that keeps a terminating claim alive', async (t) => {
+  const c = await createVolumeCluster('shared');
+  await c.addUser('db', 'a');
+  const claims = c.api.resource(persistentVolumeClaims);
+  await claims.patch(data, mergePatch({ metadata: { finalizers: ['kubernetes.io/pvc-protection'] } }));
+  await claims.delete(data);
+  t.equal(
+    await describeFailure(hold(c)),
+    'POD_PROTECTED: claim data is being deleted, and stopping pod db would release its volume',
+  );
+  t.strictSame([c.reports, readHold(await c.volume())], [[], undefined]);
+});
+
 void t.test('changeVolume retries transient API errors for a minute, and does not retry other errors', async (t) => {
   for (const [error, seconds] of [
     [apiError(500, 'InternalError'), 60],
@@ -195,7 +208,11 @@ void t.test(
     await c.addClaim('thief', { volumeName: 'pv-data' });
     await c.addVolume('unused', 'b', []);
     for (const key of ['a/pv-data_0', 'b/pv-data_1', 'b/pv-each_0']) c.kubelets.disk.set(key, 'x');
-    await recordBackup(c.context, data, 1_700_000_000_000);
+    await recordBackup(
+      c.context,
+      { volume: 'pv-data', nodes: [] },
+      { outcome: 'consistent', copiedMs: 1_700_000_000_000 },
+    );
     await c.annotate(holdKey, other);
     const rows = await listClaims(c.context, { measures: true });
     t.strictSame(c.kubelets.calls.filter((call) => call.startsWith('list')).sort(), ['list on a', 'list on b']);

@@ -2,10 +2,12 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import {
-  type Backup,
+  type Catalog,
   type ClaimRestore,
   type RepositoryAccess,
+  type RunResult,
   type ScheduleChange,
+  cancelRun,
   changeSettings,
   listOwnBackups,
   readCatalog,
@@ -83,12 +85,14 @@ export async function withSession<T>(context: MachineContext, use: (session: Ser
   return await withServerStore(context, (store) => withApiClient({ ...context, ...store, server }, use));
 }
 
-/**
- * Takes a backup into the repository, for `flotilla backup now`.
- * @returns a message for each failure
- */
-export function backUpNow(context: MachineContext): Promise<readonly string[]> {
+/** Takes a backup into the repository, for `flotilla backup now`. */
+export function backUpNow(context: MachineContext): Promise<RunResult> {
   return withSession(context, runManualBackup);
+}
+
+/** Runs `cancelRun` on this server, for `flotilla backup cancel`. */
+export function cancelBackup(context: MachineContext): Promise<boolean> {
+  return withSession(context, cancelRun);
 }
 
 /** Runs `changeSettings` on this server, for `flotilla backup schedule`. */
@@ -98,22 +102,22 @@ export function changeBackupSchedule(change: ScheduleChange, context: MachineCon
 
 /**
  * Removes the backup schedule, the repository's location and its password from the cluster. Existing backups stay in
- * the repository.
+ * the repository, and a running one is cancelled.
  */
 export function removeBackupSchedule(context: MachineContext): Promise<void> {
-  return withSession(context, (session) => writeSettings(session, undefined, { clearsHistory: true }));
+  return withSession(context, async (session) => {
+    await writeSettings(session, undefined, { clearsHistory: true });
+    await cancelRun(session);
+  });
 }
 
 /**
- * Returns the complete backups, oldest first.
+ * Returns the catalog of backups.
  * @param access a repository from which to list the backups of all clusters, which works on any machine. Default: only
  *   this cluster's backups are listed, from its configured repository.
  */
-export async function listBackups(
-  access: RepositoryAccess | undefined,
-  context: MachineContext,
-): Promise<readonly Backup[]> {
-  if (access) return (await withRestic(access, context, readCatalog)).backups;
+export async function listBackups(access: RepositoryAccess | undefined, context: MachineContext): Promise<Catalog> {
+  if (access) return await withRestic(access, context, readCatalog);
   return await withSession(context, listOwnBackups);
 }
 

@@ -7,6 +7,7 @@ export { changeSchedule } from '../snapshots/snapshots.ts';
 export { faultTolerance } from '../membership/voters.ts';
 export {
   backUpNow,
+  cancelBackup,
   changeBackupSchedule,
   listBackups,
   removeBackupSchedule,
@@ -14,6 +15,7 @@ export {
   restoreClaim,
   takeBackup,
   takeSnapshot,
+  withSession,
 } from './backup.ts';
 export { recoverCluster } from './recover.ts';
 export { restoreCluster } from './restore.ts';

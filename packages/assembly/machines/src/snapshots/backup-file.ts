@@ -6,6 +6,7 @@ import { createHash } from 'node:crypto';
 import { createReadStream, existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
+import type { ScheduleOptions } from '@flotilla/backup/schedule';
 import { OperatingError, isRecord, errorMessageOf } from '@flotilla/base';
 import { anyList, anyNumber, anyText, checkDocument, openRecord, optional } from '@flotilla/base/schema';
 import { snapshotStatus } from '@flotilla/store-server';
@@ -32,7 +33,7 @@ export interface BackupManifest {
    */
   readonly datastoreRevision?: number | undefined;
   /** The cluster's backup schedule. Present only in backups that are stored in a restic repository. */
-  readonly schedule?: { readonly interval: string; readonly keep: number } | undefined;
+  readonly schedule?: ScheduleOptions | undefined;
 }
 
 const manifestSchema = openRecord<BackupManifest>({
@@ -44,7 +45,16 @@ const manifestSchema = openRecord<BackupManifest>({
   }),
   tlsSans: anyList(anyText),
   datastoreRevision: optional(anyNumber),
-  schedule: optional(openRecord<NonNullable<BackupManifest['schedule']>>({ interval: anyText, keep: anyNumber })),
+  schedule: optional(
+    openRecord<ScheduleOptions>({
+      interval: anyText,
+      at: optional(anyText),
+      maxWait: optional(anyText),
+      keep: anyNumber,
+      keepWeekly: optional(anyNumber),
+      keepMonthly: optional(anyNumber),
+    }),
+  ),
 });
 
 /** A backup that has been decrypted and verified. */

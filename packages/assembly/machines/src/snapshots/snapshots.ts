@@ -3,7 +3,7 @@ import { rmSync, statfsSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { configMaps } from '@flotilla/api';
 import { type ApiClient, unlessNotFound } from '@flotilla/api-client';
-import { OperatingError, durationMs, writeFileDurably } from '@flotilla/base';
+import { OperatingError, durationMs, limitStalls, systemClock, withAnySignal, writeFileDurably } from '@flotilla/base';
 import { snapshotStatus } from '@flotilla/store-server';
 import type { EtcdClient } from '@flotilla/store-client';
 import { snapshotSchedule } from '../trust/objects.ts';
@@ -20,6 +20,7 @@ const defaultSchedule: Schedule = { interval: '6h', retention: 8 };
 
 /** The disk space that must remain free after a snapshot, so that the store itself does not run out of space. */
 const spareBytes = 64 * 1024 ** 2;
+const stallMs = 10 * 60_000;
 
 export async function readSchedule(api: ApiClient, signal: AbortSignal): Promise<Schedule> {
   const { data = {} } = (await unlessNotFound(api.resource(configMaps).get(snapshotSchedule, { signal }))) ?? {};
@@ -75,7 +76,12 @@ export async function saveSnapshot(etcd: EtcdClient, file: string, signal: Abort
   const { bavail, bsize } = statfsSync(dirname(file));
   if (bavail * bsize < dbSizeInUseBytes + spareBytes)
     throw new OperatingError('NO_SPACE', `the disk is too full for ${file}`);
-  await writeFileDurably(file, etcd.maintenance.snapshot(own, { signal }), { temporary: `${file}.part` });
+  const ended = new AbortController();
+  await withAnySignal([signal, ended.signal], (streaming) => {
+    const chunks = etcd.maintenance.snapshot(own, { signal: streaming })[Symbol.asyncIterator]();
+    const writing = writeFileDurably(file, limitStalls(chunks, systemClock, stallMs), { temporary: `${file}.part` });
+    return writing.finally(() => ended.abort());
+  });
   try {
     const { revision } = await snapshotStatus(file);
     if (revision >= header.revision) return revision;

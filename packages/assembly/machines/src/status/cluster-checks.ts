@@ -2,12 +2,13 @@
  * Contains the health checks for a cluster of machines: the checks common to all clusters, plus checks of the store
  * members, certificates, snapshots and backups.
  */
-import { type Finding, type Node, configMaps, isReady, nodeReport, nodes } from '@flotilla/api';
+import { type Finding, type Node, configMaps, isReady, nodeReport, nodes, persistentVolumes } from '@flotilla/api';
 import { type ApiClient, unlessNotFound } from '@flotilla/api-client';
 import { type BackupReport, backupFindings } from '@flotilla/backup/schedule';
 import { durationMs, errorCodeOf, errorMessageOf } from '@flotilla/base';
 import type { MachineRecord } from '@flotilla/cluster';
 import { type CheckContext, commonChecks, runChecks } from '@flotilla/status';
+import { claimBackupFindings } from '@flotilla/volumes';
 import { readSchedule } from '../snapshots/snapshots.ts';
 import { openStore } from '../clients/clients.ts';
 import type { MemberReport } from '../components/reports.ts';
@@ -46,7 +47,9 @@ export function checkMachines(
       'the snapshots': (signal) => checkSnapshots({ ...context, signal }),
       'the backups': async (signal) => {
         const report = JSON.parse((await readPublished(api, signal))['backups'] ?? 'null') as BackupReport | null;
-        return report ? backupFindings(report, clock.wallMs()) : [];
+        if (!report) return [];
+        const volumes = report.schedule ? (await api.resource(persistentVolumes).list({ signal })).items : [];
+        return [...volumes.flatMap(claimBackupFindings), ...backupFindings(report, clock.wallMs())];
       },
     },
     context,

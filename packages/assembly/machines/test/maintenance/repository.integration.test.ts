@@ -138,11 +138,14 @@ await t.test(
       await addClaim(api, 'lost', { node: 'gone' });
       await addClaim(api, 'nfs', { node: 'one', isExternal: true });
       for (const claim of ['db', 'each']) onOne.set(directoryName(claim), rows);
-      t.match(await backUpNow(one), [/^claim default\/lost was not backed up: .* is stranded/]);
-      const subjects = ['claim default/db', 'claim default/each on one', 'the shared images', 'the store and the keys'];
+      t.match((await backUpNow(one)).failures, [
+        /^claim default\/lost was not backed up: .* is stranded/,
+        /^claim default\/nfs was not backed up/,
+      ]);
+      const subjects = ['the store and the keys', 'the shared images', 'claim default/db', 'claim default/each on one'];
       for (const given of [undefined, access])
         t.strictSame(
-          (await listBackups(given, one)).map(({ subject }) => describeSubject(subject)),
+          (await listBackups(given, one)).backups.map(({ subject }) => describeSubject(subject)),
           subjects,
         );
       await schedule({ keep: 4 });

@@ -22,7 +22,13 @@ export interface VolumeAnswers {
    */
   readonly users: { readonly podUids: readonly string[] };
   /** Sends `directory`, or its `subdirectory`, as a tar archive in data frames. `changes` describes the files that changed while they were read. */
-  readonly read: { readonly sha256: string; readonly changes: string };
+  readonly read: {
+    readonly sha256: string;
+    readonly changes: string;
+    /** A top-level entry of the volume that `subdirectory` lacks, or has with another owner. */
+    readonly unmatchedName?: string;
+    readonly whyNotRestorable?: string;
+  };
   /** Computes a checksum of the files in `directory`. The checksum does not depend on the type of file system. */
   readonly checksum: { readonly sha256: string };
   /**

@@ -14,7 +14,9 @@ import { type Clock, type Logger, OperatingError, type Timer, errorMessageOf, sy
 import {
   type Unpacking,
   checksumTree,
+  findUnmatchedName,
   forgetExchange,
+  inspectTree,
   measureTree,
   packTree,
   removeTree,
@@ -161,6 +163,7 @@ async function sendArchive(
   subdirectory?: string,
 ): Promise<VolumeAnswers['read']> {
   const hash = createHash('sha256');
+  const before = await inspectTree(path, signal, subdirectory);
   let changes = '';
   const chunks = async function* (): AsyncGenerator<Buffer, void> {
     changes = yield* packTree(path, signal, subdirectory);
@@ -169,7 +172,15 @@ async function sendArchive(
     hash.update(chunk);
     await send(chunk);
   }
-  return { sha256: hash.digest('hex'), changes };
+  const after = await inspectTree(path, signal, subdirectory);
+  if (after.fingerprint !== before.fingerprint) changes ||= 'some files changed while others were read';
+  const unmatchedName = subdirectory === undefined ? undefined : await findUnmatchedName(path, signal, subdirectory);
+  return {
+    sha256: hash.digest('hex'),
+    changes,
+    ...(unmatchedName !== undefined && { unmatchedName }),
+    ...(after.hasOverlongPath && { whyNotRestorable: 'it contains a path of more than 4,095 bytes' }),
+  };
 }
 
 interface UploadOptions {

@@ -1,4 +1,5 @@
 /** Tests the copying of local volume directories, and the verification of a copy by checksum. */
+import { execFileSync } from 'node:child_process';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { needs } from '@flotilla/base/test/support/machine-abilities';
@@ -30,3 +31,19 @@ void t.test(
     t.same([...files.list().directories].sort(), ['pv_equal', 'pv_original']);
   },
 );
+
+void t.test('reading a volume reports what would spoil a backup of it', needs('Linux', 'GNU tar'), async (t) => {
+  const root = temporaryDirectory(t);
+  const files = createVolumeFiles({ root, nodeName: 'a', signal, clock: systemClock, logger: silentLogger });
+  const sh = (script: string) => void execFileSync('sh', ['-ec', script], { cwd: join(root, 'pv_db') });
+  const read = (subdirectory?: string) => files.read('pv_db', () => Promise.resolve(), signal, subdirectory);
+  mkdirSync(join(root, 'pv_db'));
+  sh('mkdir dump; touch a a-wal dump/a');
+  t.hasStrict(await read('dump'), { changes: '', unmatchedName: undefined, whyNotRestorable: undefined });
+  writeFileSync(join(root, 'pv_db/large'), 'x'.repeat(1e6));
+  t.hasStrict(await read('dump'), { unmatchedName: 'large' });
+  const { changes } = await files.read('pv_db', async () => writeFileSync(join(root, 'pv_db/a'), 'new'), signal);
+  t.equal(changes, 'some files changed while others were read');
+  sh(`mkdir -p deep${`/${'n'.repeat(250)}`.repeat(17)}`);
+  t.match(await read().finally(() => sh('rm -r deep')), { changes: /^$/, whyNotRestorable: /a path of more than/ });
+});

@@ -37,6 +37,12 @@ const paxFlags =
   '--format=posix --pax-option=exthdr.name=%d/PaxHeaders/%f,delete=atime,delete=ctime --sparse --sparse-version=0.0';
 
 /**
+ * Shell code that enters the subdirectory `$1` of `$0`. It checks the parent after the `cd`, so that a pod cannot swap
+ * the subdirectory for a symlink between the check and its use.
+ */
+const enterSubdirectory = `cd -P "./$1" 2>/dev/null && [ .. -ef "$0" ] || { echo "there is no directory $1 at its top" >&2; exit 2; };`;
+
+/**
  * Yields a directory as an uncompressed tar archive. On Linux, the archive includes extended attributes, ACLs and the
  * holes of sparse files, and an unchanged tree always produces the same bytes.
  * @param subdirectory the name of a directory in `directory` to use as the archive's root. A symlink to another
@@ -64,17 +70,57 @@ export async function checksumTree(directory: string, signal: AbortSignal): Prom
   return hash.digest('hex');
 }
 
+/**
+ * Reads the metadata of a tree, on Linux only. Comparing the `fingerprint` before and after `packTree` reveals changes
+ * that `tar` misses, because it only watches the file that it is reading. `tar` also packs paths that are too long for
+ * it to unpack.
+ */
+export async function inspectTree(
+  directory: string,
+  signal: AbortSignal,
+  subdirectory?: string,
+): Promise<{ readonly fingerprint: string; readonly hasOverlongPath: boolean }> {
+  if (!isLinux) return { fingerprint: '', hasOverlongPath: false };
+  const script = `${subdirectory === undefined ? '' : enterSubdirectory} LC_ALL=C exec find . -exec stat -c '%i %s %z' {} +`;
+  const { stdin, stdout, ended } = startIn(directory, script, signal, subdirectory);
+  stdin.end();
+  const hash = createHash('sha256');
+  for await (const chunk of stdout as AsyncIterable<Buffer>) hash.update(chunk);
+  // A file that vanishes makes `find` fail, but also changes the fingerprint.
+  const { code, messages } = await ended;
+  if (code !== 0 && code !== 1) throw failure(messages);
+  return { fingerprint: hash.digest('hex'), hasOverlongPath: /too long$/m.test(messages) };
+}
+
+/**
+ * Returns the name of a top-level entry of `directory` that `subdirectory` lacks or has with another owner, on Linux
+ * only. SQLite's journals are ignored, because a copy of the database includes their content.
+ */
+export async function findUnmatchedName(
+  directory: string,
+  signal: AbortSignal,
+  subdirectory: string,
+): Promise<string | undefined> {
+  if (!isLinux) return undefined;
+  const script = `for name in * .*; do
+    case $name in . | .. | "$1" | lost+found | *-wal | *-shm | *-journal) continue ;; esac
+    [ -f "./$name" ] || [ -d "./$name" ] || continue
+    [ "$(stat -c %u "./$name")" = "$(stat -c %u "./$1/$name")" ] || { printf %s "$name"; exit; }
+  done`;
+  const { stdin, stdout, ended } = startIn(directory, script, signal, subdirectory);
+  stdin.end();
+  const [name] = await Promise.all([readTail(stdout), ended]);
+  return name || undefined;
+}
+
 async function* pack(
   directory: string,
   flags: string,
   signal: AbortSignal,
   subdirectory?: string,
 ): AsyncGenerator<Buffer, string> {
-  // The script checks the subdirectory's parent after the `cd`, so that a pod cannot swap the subdirectory for a
-  // symlink between the check and its use.
-  const enter = `cd -P "./$1" 2>/dev/null && [ .. -ef "$0" ] || { echo "there is no directory $1 at its top" >&2; exit 2; };`;
   const owners = await prepareOwnerMaps(directory, signal);
-  const script = `${subdirectory === undefined ? '' : enter} exec tar --numeric-owner ${flags} ${owners.flags} -cf - . ${owners.input}`;
+  const script = `${subdirectory === undefined ? '' : enterSubdirectory} exec tar --numeric-owner ${flags} ${owners.flags} -cf - . ${owners.input}`;
   const tar = startIn(directory, script, signal, subdirectory);
   try {
     tar.stdin.end();

@@ -8,8 +8,10 @@
  *
  * restic stores even a truncated stream as a valid snapshot. A snapshot therefore counts as a backup only after a
  * second, tiny snapshot, called its receipt, has confirmed it. docs/decisions/backups-in-restic.md explains why a tag
- * is not used for this.
+ * is not used for this. The receipt also records the copy's outcome. The claims that a run did not copy are listed in
+ * the tags of another tiny snapshot.
  */
+import { type Caveat, isCaveat } from '@flotilla/volumes';
 
 export interface ClaimSubject {
   readonly kind: 'claim';
@@ -42,7 +44,21 @@ export interface Receipt {
   readonly sizeBytes: number;
   /** True if the backed-up volume contained no files. */
   readonly isEmpty: boolean;
+  /** Undefined for the store and the images, and if the receipt does not say. */
+  readonly outcome?: 'consistent' | 'changed' | undefined;
+  readonly caveat?: Caveat | undefined;
+  /** True if the user had accepted the claim's caveats when the copy was taken. */
+  readonly isAccepted?: boolean | undefined;
 }
+
+/** A claim that has data, but of which a run stored no copy. */
+export interface Omitted {
+  readonly subject: ClaimSubject;
+  readonly outcome: 'excluded' | 'failed';
+}
+
+/** `id` is that of the restic snapshot that lists the claim, possibly among others. */
+type Omission = Omitted & Pick<Backup, 'id' | 'clusterId' | 'run' | 'takenMs'>;
 
 export interface Backup extends Receipt {
   /** The ID of the restic snapshot that contains the backup's data. */
@@ -61,6 +77,8 @@ export interface Backup extends Receipt {
 export interface Catalog {
   /** The complete backups in the repository, oldest first. */
   readonly backups: readonly Backup[];
+  /** Oldest first. */
+  readonly omissions: readonly Omission[];
   /**
    * The restic snapshots that are not part of a complete backup. A complete backup has a snapshot with the data and a
    * second snapshot that confirms it. Each snapshot listed here lacks its counterpart.
@@ -96,8 +114,44 @@ export function streamTags(subject: Subject, { run, streamId }: StreamLabel): re
   return formatTags({ run, stream: streamId, ...subject });
 }
 
-export function receiptTags({ sizeBytes, isEmpty }: Receipt, { run, streamId }: StreamLabel): readonly string[] {
-  return formatTags({ run, confirms: streamId, bytes: sizeBytes, empty: isEmpty });
+export function receiptTags(receipt: Receipt, { run, streamId }: StreamLabel): readonly string[] {
+  const { sizeBytes: bytes, isEmpty: empty, outcome, caveat, isAccepted: accepted } = receipt;
+  return formatTags({ run, confirms: streamId, bytes, empty, outcome, caveat, accepted });
+}
+
+function parseReceipt(tags: ReadonlyMap<string, string>): Receipt {
+  const [outcome, caveat] = [tags.get('outcome'), tags.get('caveat')];
+  return {
+    sizeBytes: Number(tags.get('bytes')),
+    isEmpty: tags.get('empty') === 'true',
+    ...((outcome === 'consistent' || outcome === 'changed') && { outcome }),
+    ...(isCaveat(caveat) && { caveat, isAccepted: tags.get('accepted') === 'true' }),
+  };
+}
+
+/** Returns a tag `NAMESPACE/NAME/UID/NODE=OUTCOME` for each claim. */
+export function omissionTags(omitted: readonly Omitted[], run: number): readonly string[] {
+  const claims = omitted.map(
+    ({ subject: { namespace, name, uid, node = '' }, outcome }) => `${namespace}/${name}/${uid}/${node}=${outcome}`,
+  );
+  return [...formatTags({ run, kind: 'omissions' }), ...claims];
+}
+
+function parseOmitted(tags: ReadonlyMap<string, string>): readonly Omitted[] {
+  return [...tags].flatMap(([key, outcome]): readonly Omitted[] => {
+    const [namespace = '', name = '', uid, node] = key.split('/');
+    if (uid === undefined || (outcome !== 'excluded' && outcome !== 'failed')) return [];
+    return [{ subject: { kind: 'claim', namespace, name, uid, node: node || undefined }, outcome }];
+  });
+}
+
+export function oldestFirst<T extends Pick<Backup, 'run' | 'takenMs'>>(entries: readonly T[]): readonly T[] {
+  return entries.toSorted((a, b) => a.run - b.run || a.takenMs - b.takenMs);
+}
+
+/** Returns a key that the successive backups of one subject share. A claim that was recreated is another subject. */
+export function seriesKey(subject: Subject): string {
+  return subject.kind === 'claim' ? `${subject.uid}/${subject.node ?? ''}` : subject.kind;
 }
 
 function parseSubject(tags: ReadonlyMap<string, string>): Subject | undefined {
@@ -121,20 +175,21 @@ export function parseCatalog(snapshots: readonly ResticSnapshot[]): Catalog {
   const backups = own.flatMap(({ tags, ...snapshot }): readonly Backup[] => {
     const [subject, receipt] = [parseSubject(tags), receipts.get(tags.get('stream'))];
     if (!subject || !receipt) return [];
-    const [sizeBytes, isEmpty] = [Number(receipt.tags.get('bytes')), receipt.tags.get('empty') === 'true'];
-    return [{ ...snapshot, subject, receiptId: receipt.id, sizeBytes, isEmpty }];
+    return [{ ...snapshot, subject, receiptId: receipt.id, ...parseReceipt(receipt.tags) }];
   });
+  const omissions = own.flatMap(({ tags, ...snapshot }) => parseOmitted(tags).map((one) => ({ ...snapshot, ...one })));
   const leftovers = own
+    .filter(({ tags }) => tags.get('kind') !== 'omissions')
     .filter(({ tags }) =>
       tags.has('confirms') ? !streams.has(tags.get('confirms') ?? '') : !receipts.has(tags.get('stream')),
     )
     .map(({ id, clusterId, run }) => ({ id, clusterId, run }));
-  return { backups: backups.sort((a, b) => a.run - b.run || a.takenMs - b.takenMs), leftovers };
+  return { backups: oldestFirst(backups), omissions: oldestFirst(omissions), leftovers };
 }
 
-export function filterByCluster({ backups, leftovers }: Catalog, clusterId: string): Catalog {
+export function filterByCluster({ backups, omissions, leftovers }: Catalog, clusterId: string): Catalog {
   const isOwn = (one: { readonly clusterId: string }): boolean => one.clusterId === clusterId;
-  return { backups: backups.filter(isOwn), leftovers: leftovers.filter(isOwn) };
+  return { backups: backups.filter(isOwn), omissions: omissions.filter(isOwn), leftovers: leftovers.filter(isOwn) };
 }
 
 /** Returns the first 8 digits of a backup's ID, which is how restic prints snapshot IDs. */

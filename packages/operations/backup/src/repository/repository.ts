@@ -9,11 +9,13 @@ import { isDirectory, redactUrls } from './access.ts';
 import {
   type Backup,
   type Catalog,
+  type Omitted,
   type Receipt,
   type ResticSnapshot,
   type StreamLabel,
   type Subject,
   fileName,
+  omissionTags,
   ownTag,
   parseCatalog,
   receiptTags,
@@ -86,13 +88,15 @@ function backupArguments(clusterId: string, file: string, tags: readonly string[
  * Stores a tar stream in the repository as a restic snapshot that is not yet marked as a complete backup.
  * @param open returns the stream, which must throw if it is incomplete. It is called again if the repository was
  *   locked.
+ * @param lockWaitMs see `retryWhileLocked`
  */
 export function storeStream(
   restic: Restic,
   { clusterId, run, subject }: RunLabel & { readonly subject: Subject },
   open: () => AsyncIterable<Uint8Array>,
+  lockWaitMs?: number,
 ): Promise<StoredStream> {
-  return retryWhileLocked(restic, async () => {
+  const attempt = async (): Promise<StoredStream> => {
     const label = { clusterId, run, streamId: randomBytes(8).toString('hex') };
     const progress = { sizeBytes: 0, hasEnded: false };
     async function* counted(): AsyncGenerator<Uint8Array> {
@@ -108,7 +112,8 @@ export function storeStream(
     if (!hasEnded || summary.total_bytes_processed !== sizeBytes)
       throw new OperatingError('RESTIC_FAILED', 'restic has exited without storing the whole stream');
     return { ...label, sizeBytes, addedBytes: summary.data_added ?? 0 };
-  });
+  };
+  return retryWhileLocked(restic, attempt, lockWaitMs);
 }
 
 function parseSummary(output: string): { readonly total_bytes_processed?: number; readonly data_added?: number } {
@@ -122,9 +127,20 @@ function parseSummary(output: string): { readonly total_bytes_processed?: number
 export async function confirmStream(
   restic: Restic,
   stored: StoredStream,
-  { isEmpty }: Pick<Receipt, 'isEmpty'>,
+  receipt: Omit<Receipt, 'sizeBytes'>,
 ): Promise<void> {
-  const args = backupArguments(stored.clusterId, 'receipt', receiptTags({ ...stored, isEmpty }, stored));
+  await storeTags(restic, stored, receiptTags({ ...receipt, sizeBytes: stored.sizeBytes }, stored));
+}
+
+export async function recordOmissions(restic: Restic, label: RunLabel, omitted: readonly Omitted[]): Promise<void> {
+  // All tags of a snapshot are passed in one argument, which Linux limits to 128 KiB.
+  const perSnapshot = 200;
+  for (let start = 0; start < omitted.length; start += perSnapshot)
+    await storeTags(restic, label, omissionTags(omitted.slice(start, start + perSnapshot), label.run));
+}
+
+async function storeTags(restic: Restic, { clusterId }: RunLabel, tags: readonly string[]): Promise<void> {
+  const args = backupArguments(clusterId, 'receipt', tags);
   await retryWhileLocked(restic, () => restic.run(args, { input: Readable.from([Buffer.from('complete\n')]) }));
 }
 
@@ -144,5 +160,7 @@ export async function* readBackup(restic: Restic, { id, subject, sizeBytes }: Ba
  * @throws OperatingError `REPOSITORY_LOCKED` immediately, without waiting, if the repository is locked
  */
 export async function forgetSnapshots(restic: Restic, ids: readonly string[]): Promise<void> {
-  if (ids.length > 0) await retryWhileLocked(restic, () => restic.run(['forget', '--prune', '--quiet', ...ids]), 0);
+  // Deleting files transfers no data, and so does not count as progress.
+  const prune = () => restic.run(['forget', '--prune', '--quiet', ...ids], { stallMs: 10 * 60_000 });
+  if (ids.length > 0) await retryWhileLocked(restic, prune, 0);
 }

@@ -9,9 +9,10 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { text } from 'node:stream/consumers';
 import { type Clock, OperatingError, errorCodeOf, removeOwnTree } from '@flotilla/base';
-import { spawn } from '@flotilla/base/child-process';
+import { type ChildProcess, spawn } from '@flotilla/base/child-process';
 import { adjustOomScore, toolEnvironment } from '@flotilla/linux';
 import { type RepositoryAccess, redactSecrets, sshDestination } from './access.ts';
+import { watchForStall } from './progress.ts';
 
 export interface ResticContext {
   readonly clock: Clock;
@@ -29,12 +30,14 @@ export interface ResticOptions {
   readonly input?: AsyncIterable<Uint8Array>;
   /** Aborts this restic call. The context's signal also aborts it. */
   readonly signal?: AbortSignal;
+  /** restic is stopped if it makes no progress for this long. Default: 2 minutes. */
+  readonly stallMs?: number;
 }
 
 /**
  * Runs restic commands against one repository. Both methods throw OperatingError `RESTIC_MISSING`,
- * `REPOSITORY_MISSING`, `REPOSITORY_LOCKED`, `WRONG_PASSWORD` or `RESTIC_FAILED`. They also rethrow an error of the
- * input stream, and the reason of an aborted signal.
+ * `REPOSITORY_MISSING`, `REPOSITORY_LOCKED`, `WRONG_PASSWORD`, `RESTIC_STALLED` or `RESTIC_FAILED`. They also rethrow
+ * an error of the input stream, and the reason of an aborted signal.
  */
 export interface Restic extends ResticContext {
   readonly location: string;
@@ -47,6 +50,8 @@ export interface Restic extends ResticContext {
 /** Milliseconds between SIGINT and SIGKILL when restic is stopped. restic needs this time to remove its lock. */
 const stopGraceMs = 10_000;
 const keptErrorLines = 6;
+/** The input may pause this many times longer than restic, because a kubelet first walks the whole volume. */
+const inputStallFactor = 5;
 
 export async function withRestic<T>(
   access: RepositoryAccess,
@@ -100,11 +105,33 @@ function resticEnvironment(access: RepositoryAccess, env: ResticContext['env']):
   };
 }
 
+/**
+ * Returns a function that stops restic, and a promise that resolves once restic has ended or was sent SIGKILL. Its end
+ * is not awaited then, because a process that hangs in a dead network file system outlives even that signal.
+ */
+function superviseExit(child: ChildProcess, clock: Clock): { stop(): void; closed: Promise<unknown> } {
+  const killed = new AbortController();
+  const closed = Promise.race([once(child, 'close'), once(killed.signal, 'abort')]);
+  const kill = (): void => {
+    child.kill('SIGKILL');
+    for (const pipe of [child.stdin, child.stdout, child.stderr]) pipe?.destroy();
+    child.unref();
+    killed.abort();
+  };
+  const stop = (): void => {
+    if (child.killed) return;
+    child.kill('SIGINT');
+    const timer = clock.after(stopGraceMs, kill);
+    void closed.finally(() => timer.cancel());
+  };
+  return { stop, closed };
+}
+
 async function* streamRestic(
   args: readonly string[],
   options: ResticOptions & { readonly access: RepositoryAccess; readonly context: ResticContext },
 ): AsyncGenerator<Buffer> {
-  const { access, context, input = [] } = options;
+  const { access, context, input = [], stallMs = 120_000 } = options;
   const signal = AbortSignal.any([context.signal, ...(options.signal ? [options.signal] : [])]);
   signal.throwIfAborted();
   const child = spawn('restic', args, { env: resticEnvironment(access, context.env), stdio: 'pipe' });
@@ -113,14 +140,9 @@ async function* streamRestic(
     const advice = 'install version 0.14 or later on every server, for example with `apt install restic`';
     throw new OperatingError('RESTIC_MISSING', `restic is not installed on this machine: ${advice}`, { cause });
   });
-  const closed = once(child, 'close');
+  const { stop, closed } = superviseExit(child, context.clock);
   // restic may need gigabytes, and must not inherit the control plane's protection from the OOM killer.
   if (child.pid !== undefined) adjustOomScore(child.pid, 0);
-  const stop = (): void => {
-    if (child.killed || !child.kill('SIGINT')) return;
-    const timer = context.clock.after(stopGraceMs, () => child.kill('SIGKILL'));
-    void closed.finally(() => timer.cancel());
-  };
   signal.addEventListener('abort', stop);
   if (signal.aborted) stop();
 
@@ -130,31 +152,49 @@ async function* streamRestic(
     if (line.trim() !== '' && errorLines.push(line.trim()) > keptErrorLines) errorLines.shift();
   });
 
-  let inputFailure: { readonly error: unknown } | undefined;
+  let failure: { readonly error: unknown } | undefined;
+  const abandon = (error: unknown): void => {
+    failure ??= { error };
+    stop();
+  };
+  const watch = watchForStall(child.pid ?? 0, {
+    limitMs: stallMs,
+    onStall: (idleMs) =>
+      abandon(new OperatingError('RESTIC_STALLED', `restic ${args[0]} made no progress for ${idleMs / 1000} s`)),
+  });
   // Write errors are ignored: they occur when restic has exited early, and restic's exit status then reports the real
   // cause.
   child.stdin.on('error', () => child.stdin.destroy());
   const feed = async (): Promise<void> => {
+    watch.restart(inputStallFactor);
     for await (const chunk of input) {
+      watch.restart();
       if (await new Promise((resolve) => child.stdin.write(chunk, resolve))) return;
+      watch.restart(inputStallFactor);
     }
+    watch.restart();
     child.stdin.end();
   };
-  feed().catch((error: unknown) => {
-    inputFailure = { error };
-    stop();
-  });
+  feed().catch(abandon);
 
   try {
-    yield* child.stdout as AsyncIterable<Buffer>;
+    for await (const chunk of child.stdout as AsyncIterable<Buffer>) {
+      // A slow consumer is not restic's fault.
+      watch.restart(Infinity);
+      yield chunk;
+      watch.restart();
+    }
     await closed;
+  } catch (error) {
+    failure ??= { error };
   } finally {
+    watch.close();
     signal.removeEventListener('abort', stop);
     stop();
     await closed;
   }
   signal.throwIfAborted();
-  if (inputFailure) throw inputFailure.error;
+  if (failure) throw failure.error;
   if (child.exitCode !== 0)
     throw explainFailure(errorLines.join(' ') || `exit ${child.exitCode ?? child.signalCode}`, access);
 }

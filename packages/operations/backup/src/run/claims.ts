@@ -1,143 +1,134 @@
 /**
- * Backs up PersistentVolumeClaims: runs the backup hooks of their pods, stops the pods if a claim's annotation requests
- * it, and copies the files.
+ * Backs up PersistentVolumeClaims, and records the outcome for each claim that has data: in the repository for listing,
+ * retention and restores, and on its PersistentVolume for `flotilla status`.
  */
-import { type Pod, persistentVolumeClaims } from '@flotilla/api';
-import { OperatingError, errorMessageOf } from '@flotilla/base';
-import { type ClaimInfo, holdClaim, listClaims, listDirectoryPods, readClaim, recordBackup } from '@flotilla/volumes';
-import { type ClaimSubject, describeSubject } from '../repository/catalog.ts';
-import { type ClaimBackupOptions, groupBySharedPods, parseClaimOptions, parseHook } from '../schedule/hooks.ts';
-import { type Copy, type RunContext, confirmCopy, copyToRepository } from './copy.ts';
-import { withHooks } from './pod-hooks.ts';
+import { persistentVolumeClaims } from '@flotilla/api';
+import { allEnded, errorMessageOf } from '@flotilla/base';
+import { type BackupRecord, type ClaimInfo, explainCaveat, recordBackup } from '@flotilla/volumes';
+import { type ClaimSubject, type Omitted, describeSubject } from '../repository/catalog.ts';
+import { recordOmissions } from '../repository/repository.ts';
+import { groupBySharedPods, parseClaimOptions } from '../schedule/hooks.ts';
+import { type GroupContext, type PlannedClaim, copyGroup, listUsers } from './claim-group.ts';
+import { type RunContext, confirmCopy } from './copy.ts';
+import { createWaitLimit } from './wait-limit.ts';
 
-interface PlannedClaim extends ClaimBackupOptions {
-  readonly subject: ClaimSubject;
-  readonly podUids: readonly string[];
+export interface RunLog {
+  /** @param isRecorded true if `flotilla status` learns of the failure from a claim's record */
+  readonly fail: (text: string, options?: { readonly isRecorded: boolean }) => void;
+  readonly warn: (text: string) => void;
 }
 
-type Fail = (text: string) => void;
+interface NamespaceContext extends GroupContext {
+  readonly record: (claim: ClaimInfo, record: BackupRecord) => Promise<void>;
+}
+
+const maxReasonCharacters = 1_000;
 
 export function claimSubject({ namespace, name, uid, node, isPerNode }: ClaimInfo): ClaimSubject {
   return { kind: 'claim', namespace, name, uid, node: isPerNode ? node : undefined };
 }
 
 /**
- * Backs up all claims whose storage Flotilla manages. A failure of one claim does not stop the others.
- * @param fail called with a message for each failure
+ * Backs up one namespace after the other, because each restic process needs much memory. As soon as a namespace makes
+ * the run wait, the next one starts beside it. A failure of one claim does not stop the others.
  */
-export async function backUpClaims(context: RunContext, fail: Fail): Promise<void> {
+export async function backUpClaims(
+  context: RunContext,
+  claims: readonly ClaimInfo[],
+  { log, maxWaitMs }: { readonly log: RunLog; readonly maxWaitMs: number },
+): Promise<void> {
+  const omitted: Omitted[] = [];
+  const record: NamespaceContext['record'] = (claim, result) => {
+    const { outcome } = result;
+    if (outcome === 'excluded' || outcome === 'failed') omitted.push({ subject: claimSubject(claim), outcome });
+    return publishRecord(context, { claim, claims, log }, result);
+  };
+  const started: Promise<void>[] = [];
+  for (const namespace of new Set(claims.map((claim) => claim.namespace))) {
+    if (context.signal.aborted) break;
+    await new Promise<void>((startNext) => {
+      const waitLimit = createWaitLimit(context.clock, maxWaitMs, startNext);
+      const own = claims.filter((claim) => claim.namespace === namespace);
+      const work = backUpNamespace({ ...context, waitLimit, record, onPostFailure: log.fail }, own);
+      started.push(work);
+      work.then(startNext, () => startNext());
+    });
+  }
+  await allEnded(started);
+  await recordOmissions(context.restic, context, omitted);
+}
+
+async function publishRecord(
+  context: RunContext,
+  { claim, claims, log }: { readonly claim: ClaimInfo; readonly claims: readonly ClaimInfo[]; readonly log: RunLog },
+  record: BackupRecord,
+): Promise<void> {
+  const [{ volume, backupPolicy }, subject] = [claim, claimSubject(claim)];
+  const [title, reason] = [describeSubject(subject), record.reason?.slice(0, maxReasonCharacters)];
+  if (record.outcome === 'excluded') context.report(`${title} is excluded from backups`);
+  if (record.outcome === 'failed')
+    log.fail(`${title} was not backed up: ${reason}`, { isRecorded: volume !== undefined });
+  if (record.caveat !== undefined && backupPolicy !== 'accept') {
+    const { cause, remedy } = explainCaveat(record.caveat, claim);
+    log.warn(`the backup of ${title} ${cause}${reason === undefined ? '' : ` (${reason})`}: ${remedy}`);
+  }
+  if (volume === undefined) return;
+  const nodes = claims.filter(({ uid }) => uid === claim.uid).map((one) => claimSubject(one).node);
+  await recordBackup(context, { volume, nodes }, { ...record, reason, node: subject.node }).catch((error: unknown) =>
+    log.fail(`the outcome for ${title} (${record.outcome}) could not be recorded: ${errorMessageOf(error)}`),
+  );
+}
+
+const failed = (error: unknown): BackupRecord => ({ outcome: 'failed', reason: errorMessageOf(error) });
+
+/** Returns the record of a claim that is not going to be copied. */
+function judgeOmission({ namespace, name, backupPolicy, state, problem }: ClaimInfo): BackupRecord | undefined {
+  if (backupPolicy === 'exclude') return { outcome: 'excluded' };
+  if (state === 'present') return undefined;
+  const external = `its storage is not Flotilla's; back it up in another way, and run \`flotilla backup exclude ${name} -n ${namespace}\``;
+  return { outcome: 'failed', reason: problem ?? external };
+}
+
+async function backUpNamespace(context: NamespaceContext, claims: readonly ClaimInfo[]): Promise<void> {
   const planned: PlannedClaim[] = [];
-  for (const claim of await listClaims(context)) {
-    const title = describeSubject(claimSubject(claim));
+  for (const claim of claims.filter(({ state }) => state !== 'unused')) {
+    const [title, omission] = [describeSubject(claimSubject(claim)), judgeOmission(claim)];
     if (claim.isLink)
       context.report(`${title} is a link to another project's claim, and is backed up as part of that claim`);
-    else if (claim.state === 'external')
-      context.report(`${title} is left out: its storage is not Flotilla's, and needs its own backups`);
-    if (claim.state === 'external' || claim.state === 'unused') continue;
-    if (claim.state !== 'present') fail(`${title} was not backed up: ${claim.problem ?? `it is ${claim.state}`}`);
+    else if (omission) await context.record(claim, omission);
     else
       await planClaim(context, claim).then(
         (one) => planned.push(one),
-        (error: unknown) => fail(`${title} was not backed up: ${errorMessageOf(error)}`),
+        (error: unknown) => context.record(claim, failed(error)),
       );
   }
-  for (const group of groupBySharedPods(planned)) await backUpGroup(context, group, fail);
+  for (const group of groupBySharedPods(planned)) await backUpGroup(context, group);
 }
 
 async function planClaim(context: RunContext, claim: ClaimInfo): Promise<PlannedClaim> {
   const { api, signal } = context;
   const subject = claimSubject(claim);
   const options = parseClaimOptions(await api.resource(persistentVolumeClaims).get(claim, { signal }));
-  return { ...options, subject, podUids: [...(await listUsers(context, [subject])).keys()] };
+  return { ...options, claim, subject, podUids: [...(await listUsers(context, [subject])).keys()] };
 }
 
-/** Returns the pods that may be writing to the claims, by UID. */
-async function listUsers(context: RunContext, subjects: readonly ClaimSubject[]): Promise<ReadonlyMap<string, Pod>> {
-  const users = new Map<string, Pod>();
-  for (const subject of subjects) {
-    for (const pod of await listDirectoryPods(context, subject)) {
-      const { nodeName } = pod.spec;
-      if (nodeName && (subject.node ?? nodeName) === nodeName) users.set(pod.metadata.uid ?? '', pod);
-    }
-  }
-  return users;
-}
-
-/**
- * Backs up a group of PersistentVolumeClaims that are used by the same pods. The copies are confirmed (marked as
- * complete backups in the repository) only at the end, so that stopped or frozen pods do not wait for that step. A copy
- * is confirmed only if the pods' backup hooks were in effect, or the pods stayed stopped, the whole time.
- */
-async function backUpGroup(context: RunContext, group: readonly PlannedClaim[], fail: Fail): Promise<void> {
-  const failClaim = (subject: ClaimSubject, error: unknown): void =>
-    fail(`${describeSubject(subject)} was not backed up: ${errorMessageOf(error)}`);
-  const takenMs = context.clock.wallMs();
-  const outcomes = await copyGroup(context, group, fail).catch((error: unknown) =>
-    group.map(({ subject }) => ({ subject, error })),
+/** The copies are confirmed only at the end, so that stopped or frozen pods do not wait for that step. */
+async function backUpGroup(context: NamespaceContext, group: readonly PlannedClaim[]): Promise<void> {
+  const copiedMs = context.clock.wallMs();
+  const results = await copyGroup(context, group).catch((error: unknown) =>
+    group.map(({ claim }) => ({ claim, error })),
   );
-  for (const outcome of outcomes) {
-    const { subject } = outcome;
-    try {
-      if ('error' in outcome) throw outcome.error;
-      await confirmCopy(context, outcome.copy);
-    } catch (error) {
-      failClaim(subject, error);
+  for (const result of results) {
+    if ('error' in result) {
+      await context.record(result.claim, failed(result.error));
       continue;
     }
-    await recordBackup(context, subject, takenMs).catch((error: unknown) =>
-      context.report(`\`flotilla volume list\` will not show this backup: ${errorMessageOf(error)}`),
+    const { claim, copy, caveat, reason } = result;
+    const outcome = caveat === undefined || caveat === 'partial' ? 'consistent' : 'changed';
+    const confirming = confirmCopy(context, { ...copy, outcome, caveat, isAccepted: claim.backupPolicy === 'accept' });
+    await context.record(
+      claim,
+      await confirming.then((): BackupRecord => ({ outcome, caveat, reason, copiedMs }), failed),
     );
   }
-}
-
-type Outcome = { readonly subject: ClaimSubject } & ({ readonly copy: Copy } | { readonly error: unknown });
-
-async function copyGroup(context: RunContext, group: readonly PlannedClaim[], fail: Fail): Promise<readonly Outcome[]> {
-  const subjects = group.map(({ subject }) => subject);
-  const users = await listUsers(context, subjects);
-  const stopping = group.filter(({ stopsPods }) => stopsPods).map(({ subject }) => subject);
-  const copyAll = async (held: RunContext): Promise<readonly Outcome[]> => {
-    const outcomes: Outcome[] = [];
-    for (const { subject, directory } of group) {
-      // A claim may name a `directory` that its pod's pre-backup hook fills. If no pod uses the claim, no hook has run.
-      // The whole volume is copied instead, which is safe because nothing writes to it.
-      const options = { node: subject.node, subdirectory: users.size > 0 ? directory : undefined };
-      const copying = copyToRepository(held, subject, (signal) => readClaim({ ...held, signal }, subject, options));
-      outcomes.push(
-        await copying.then(
-          (copy) => ({ subject, copy }),
-          (error: unknown) => ({ subject, error }),
-        ),
-      );
-    }
-    return outcomes;
-  };
-  return await withHooks(context, { users: [...users.values()], onPostFailure: fail }, async () => {
-    const outcomes = await holdAll(context, stopping, copyAll);
-    if (stopping.length === 0) checkSameHookedPods(users, await listUsers(context, subjects));
-    return outcomes;
-  });
-}
-
-function holdAll<T>(
-  context: RunContext,
-  [first, ...rest]: readonly ClaimSubject[],
-  use: (held: RunContext) => Promise<T>,
-): Promise<T> {
-  if (!first) return use(context);
-  return holdClaim(context, first, 'a backup', ({ signal }) => holdAll({ ...context, signal }, rest, use));
-}
-
-/**
- * Throws if a pod with a pre-backup hook started or ended during the copy, because its hook then did not cover the
- * whole copy.
- */
-function checkSameHookedPods(before: ReadonlyMap<string, Pod>, after: ReadonlyMap<string, Pod>): void {
-  const [, changed] =
-    [...before, ...after].find(([uid, pod]) => before.has(uid) !== after.has(uid) && parseHook(pod, 'pre')) ?? [];
-  if (changed)
-    throw new OperatingError(
-      'POD_CHANGED',
-      `pod ${changed.metadata.name} started or ended during the copy, which may therefore be inconsistent`,
-    );
 }

@@ -1,6 +1,6 @@
 /** Copies one tar stream into the repository during a backup run, and reports the progress. */
 import { isEmptyArchive } from '@flotilla/linux';
-import { type Subject, describeSubject } from '../repository/catalog.ts';
+import { type Receipt, type Subject, describeSubject } from '../repository/catalog.ts';
 import { type RunLabel, type StoredStream, confirmStream, storeStream } from '../repository/repository.ts';
 import type { Restic } from '../repository/restic.ts';
 import type { BackupLock } from '../schedule/lock.ts';
@@ -10,11 +10,12 @@ import type { BackupSession, ServerContext } from './session.ts';
 export interface RunContext extends BackupSession, RunLabel {
   readonly lock: BackupLock;
   readonly restic: Restic;
+  /** Shortens the time that a copy waits for a locked repository. */
+  readonly lockWaitMs?: number | undefined;
 }
 
-export interface Copy extends StoredStream {
+export interface Copy extends StoredStream, Receipt {
   readonly subject: Subject;
-  readonly isEmpty: boolean;
 }
 
 const progressMs = 10_000;
@@ -35,7 +36,7 @@ export async function copyToRepository(
   subject: Subject,
   open: (signal: AbortSignal) => AsyncIterable<Uint8Array>,
 ): Promise<Copy> {
-  const { restic, clusterId, run } = context;
+  const { restic, clusterId, run, lockWaitMs } = context;
   const ended = new AbortController();
   const signal = AbortSignal.any([context.signal, ended.signal]);
   let head = Buffer.alloc(0);
@@ -48,7 +49,12 @@ export async function copyToRepository(
   }
   try {
     const title = `backing up ${describeSubject(subject)}`;
-    const stored = await storeStream(restic, { clusterId, run, subject }, () => showProgress(source(), title, context));
+    const stored = await storeStream(
+      restic,
+      { clusterId, run, subject },
+      () => showProgress(source(), title, context),
+      lockWaitMs,
+    );
     return { ...stored, subject, isEmpty: isEmptyArchive(head) };
   } finally {
     ended.abort();

@@ -1,24 +1,28 @@
 /**
- * Performs a backup run. While holding the backup lock, it backs up the claims, the shared images and the store, and
- * then removes expired backups. If one step fails, the failure is recorded and the remaining steps still run.
+ * Performs a backup run. While holding the backup lock, it backs up the store, the shared images and the claims,
+ * checks the repository, and removes expired backups. If one step fails, the remaining steps still run.
  */
 import { X509Certificate, createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { OperatingError, errorCodeOf, errorMessageOf, sleep } from '@flotilla/base';
-import { type Catalog, describeSubject, filterByCluster, shortId } from '../repository/catalog.ts';
+import { listClaims } from '@flotilla/volumes';
+import { type Catalog, describeSubject, filterByCluster, seriesKey, shortId } from '../repository/catalog.ts';
+import { type DataPart, checkRepository, chooseDataPart } from '../repository/check.ts';
 import { forgetSnapshots, openRepository, readCatalog } from '../repository/repository.ts';
 import { type Restic, withRestic } from '../repository/restic.ts';
 import { planRetention } from '../repository/retention.ts';
-import { type BackupLock, lockLost, tryLock } from '../schedule/lock.ts';
+import { type BackupLock, lockLost, requestCancellation, tryLock } from '../schedule/lock.ts';
 import {
   type BackupHistory,
   type BackupRecords,
   type BackupSettings,
   type KeyDirectory,
   readRecords,
+  recordKeys,
 } from '../schedule/records.ts';
-import { backUpClaims } from './claims.ts';
+import { maxWaitMs } from '../schedule/timing.ts';
+import { type RunLog, backUpClaims } from './claims.ts';
 import { type RunContext, confirmCopy, copyToRepository } from './copy.ts';
 import { backUpImages } from './images.ts';
 import { runOwedHooks } from './pod-hooks.ts';
@@ -26,7 +30,18 @@ import { type BackupSession, publishReport, requireSettings } from './session.ts
 
 type LockedSession = BackupSession & { readonly lock: BackupLock };
 
+export interface RunResult {
+  readonly failures: readonly string[];
+  /** A message for each stored copy with a caveat that the user has not accepted. */
+  readonly warnings: readonly string[];
+}
+
 const lockPollMs = 1_000;
+
+/** Tenants' hooks can cause any number of failures, but the history must fit into a ConfigMap. */
+function abridge(failures: readonly string[]): readonly string[] {
+  return failures.filter((_, index) => index < 25 || index >= failures.length - 25).map((text) => text.slice(0, 2_000));
+}
 
 /**
  * Returns the ID that identifies the cluster in a backup repository. The ID is derived from the CA's public key, so a
@@ -40,10 +55,10 @@ export function readClusterId({ pki }: KeyDirectory): string {
 
 /**
  * Takes a backup for `flotilla backup now`, after waiting for any backup that is already in progress.
- * @returns a message for each failure
- * @throws OperatingError `NO_REPOSITORY`, `BACKUPS_PAUSED`, `BACKUP_LOCK_LOST`, and the errors of `openRepository`
+ * @throws OperatingError `NO_REPOSITORY`, `BACKUPS_PAUSED`, `BACKUP_CANCELLED`, `BACKUP_LOCK_LOST`, and the errors of
+ *   `openRepository`
  */
-export async function runManualBackup(session: BackupSession): Promise<readonly string[]> {
+export async function runManualBackup(session: BackupSession): Promise<RunResult> {
   const { etcd, server, clock, signal, report } = session;
   const records = await readRecords(etcd, session);
   const { isPaused, interval } = requireSettings(records);
@@ -58,6 +73,18 @@ export async function runManualBackup(session: BackupSession): Promise<readonly 
 }
 
 /**
+ * Cancels the running backup on whichever server takes it, and waits until it has ended.
+ * @returns false if no backup was running
+ */
+export async function cancelRun({ etcd, clock, signal, report }: BackupSession): Promise<boolean> {
+  if (!(await requestCancellation(etcd, signal))) return false;
+  report('waiting for the running backup to release its claims and run its post-backup hooks');
+  while ((await etcd.kv.range({ key: recordKeys.cancel }, { signal })).kvs.length > 0)
+    await sleep(clock, lockPollMs, signal);
+  return true;
+}
+
+/**
  * Cleans up after an interrupted backup run, and takes a backup if one is still due. Does nothing if another process
  * holds the backup lock.
  */
@@ -67,7 +94,9 @@ export async function runScheduledWork(
 ): Promise<void> {
   const lock = await tryLock(session.etcd, session.server, session.signal);
   if (!lock) return;
-  await whileLocked(session, lock, async (locked, records) => (isDue(records) ? await runBackup(locked, records) : []));
+  await whileLocked(session, lock, async (locked, records) =>
+    isDue(records) ? await runBackup(locked, records) : undefined,
+  );
 }
 
 /**
@@ -79,7 +108,8 @@ async function whileLocked<T>(
   lock: BackupLock,
   work: (session: LockedSession, records: BackupRecords) => Promise<T>,
 ): Promise<T> {
-  const locked = { ...session, lock, signal: AbortSignal.any([session.signal, lock.lost]) };
+  const locked = { ...session, lock, signal: AbortSignal.any([session.signal, lock.lost, lock.cancelled]) };
+  const startedMs = session.clock.wallMs();
   try {
     const { history } = await readRecords(session.etcd, locked);
     const hookFailures = await runOwedHooks(locked);
@@ -90,13 +120,18 @@ async function whileLocked<T>(
       const lastRun = {
         ...history.lastRun,
         state: isCutOff ? 'interrupted' : state,
-        failures: [...(isCutOff ? [] : failures), ...added],
+        failures: abridge([...(isCutOff ? [] : failures), ...added]),
       } as const;
-      if (added.length > 0) await lock.write('history', { ...history, lastRun });
+      if (added.length > 0) await lock.writeHistory({ ...history, lastRun });
     }
     return await work(locked, await readRecords(session.etcd, locked));
   } catch (error) {
-    throw lock.lost.aborted ? lockLost() : error;
+    if (lock.lost.aborted) throw lockLost();
+    if (!lock.cancelled.aborted) throw error;
+    // The run counts as finished, because an interrupted one would be repeated within minutes.
+    const lastRun = { server: session.server, startedMs, state: 'finished', failures: ['it was cancelled'] } as const;
+    await lock.writeHistory({ ...(await readRecords(session.etcd, session)).history, lastRun });
+    throw lock.cancelled.reason;
   } finally {
     await publishReport(session);
     await lock
@@ -107,28 +142,44 @@ async function whileLocked<T>(
   }
 }
 
-async function runBackup(session: LockedSession, records: BackupRecords): Promise<readonly string[]> {
+async function runBackup(session: LockedSession, records: BackupRecords): Promise<RunResult> {
   const { lock, server, clock, state } = session;
   const [settings, { history }] = [requireSettings(records), records];
   return await withRestic(settings.access, session, async (restic) => {
     const clusterId = readClusterId(state);
     const catalog = filterByCluster(await openOwnRepository(restic, settings, { session, history }), clusterId);
-    const run = [...catalog.backups, ...catalog.leftovers].reduce((last, one) => Math.max(last, one.run), 0) + 1;
+    const run =
+      [...catalog.backups, ...catalog.omissions, ...catalog.leftovers].reduce(
+        (last, one) => Math.max(last, one.run),
+        0,
+      ) + 1;
     const started = { server, startedMs: clock.wallMs() };
-    const { lastSuccessMs } = history;
+    const { lastSuccessMs, verifiedPart } = history;
     // The previous run's failures are carried over, so that `flotilla status` shows them until the new run has
     // finished.
-    await lock.write('history', {
+    await lock.writeHistory({
       lastSuccessMs,
+      verifiedPart,
       lastRun: { ...started, state: 'running', failures: history.lastRun?.failures ?? [] },
     });
     await publishReport(session);
-    const failures = await storeEverything({ ...session, restic, clusterId, run }, settings);
-    await lock.write('history', {
+    const [failures, unrecorded, warnings]: [string[], string[], string[]] = [[], [], []];
+    const log: RunLog = {
+      fail(text, options) {
+        session.signal.throwIfAborted();
+        session.report(`failed: ${text}`);
+        failures.push(text);
+        if (options?.isRecorded !== true) unrecorded.push(text);
+      },
+      warn: (text) => void warnings.push(text),
+    };
+    const verified = await runSteps({ ...session, restic, clusterId, run }, settings, { log, verifiedPart });
+    await lock.writeHistory({
       lastSuccessMs: failures.length === 0 ? started.startedMs : lastSuccessMs,
-      lastRun: { ...started, state: 'finished', failures },
+      verifiedPart: verified ?? verifiedPart,
+      lastRun: { ...started, state: 'finished', failures: abridge(unrecorded) },
     });
-    return failures;
+    return { failures, warnings };
   });
 }
 
@@ -151,7 +202,7 @@ async function openOwnRepository(
   } catch (error) {
     session.signal.throwIfAborted();
     const failure = { atMs: session.clock.wallMs(), reason: errorMessageOf(error) };
-    await session.lock.write('history', {
+    await session.lock.writeHistory({
       ...history,
       unableServers: { ...history.unableServers, [session.server]: failure },
     });
@@ -160,36 +211,58 @@ async function openOwnRepository(
 }
 
 /**
- * Backs up the claims, the images and the store, and removes expired backups. The store is backed up after the claims'
- * files, so that its snapshot contains the PersistentVolumeClaim object for every volume that was backed up.
- * @returns a message for each failure
+ * The store comes first, so that it never waits for a tenant. The claims are listed even earlier, so that the store's
+ * snapshot contains every claim that is copied.
+ * @returns the part of the repository that was read back, unless the check failed
  */
-async function storeEverything(context: RunContext, settings: BackupSettings): Promise<readonly string[]> {
-  const failures: string[] = [];
-  const fail = (text: string): void => {
-    context.signal.throwIfAborted();
-    context.report(`failed: ${text}`);
-    failures.push(text);
-  };
-  const steps = [
-    ['the claims', () => backUpClaims(context, fail)],
-    [describeSubject({ kind: 'images' }), () => backUpImages(context)],
-    [describeSubject({ kind: 'cluster' }), () => backUpStore(context, settings)],
-    ['removing old backups', () => applyRetention(context, settings)],
-  ] as const;
-  for (const [title, step] of steps) await step().catch((error: unknown) => fail(`${title}: ${errorMessageOf(error)}`));
-  return failures;
+async function runSteps(
+  context: RunContext,
+  settings: BackupSettings,
+  { log, verifiedPart }: { readonly log: RunLog; readonly verifiedPart: DataPart | undefined },
+): Promise<DataPart | undefined> {
+  const attempt = <T>(title: string, step: Promise<T>): Promise<T | undefined> =>
+    step.catch((error: unknown) => {
+      log.fail(`${title}: ${errorMessageOf(error)}`);
+      return undefined;
+    });
+  const claims = (await attempt('the claims', listClaims(context))) ?? [];
+  await attempt(describeSubject({ kind: 'cluster' }), backUpStore(context, settings));
+  await attempt(describeSubject({ kind: 'images' }), backUpImages(context));
+  await attempt('the claims', backUpClaims(context, claims, { log, maxWaitMs: maxWaitMs(settings) }));
+  const checked = await attempt('checking the repository', checkNextPart(context, verifiedPart));
+  // In a damaged repository, an expired backup may be the only intact one.
+  if (checked) await attempt('removing old backups', applyRetention(context, checked.catalog, settings));
+  return checked?.part;
 }
 
-function backUpStore(context: RunContext, { interval, keep }: BackupSettings): Promise<void> {
-  const details = { takenAt: new Date(context.clock.wallMs()).toISOString(), schedule: { interval, keep } };
+async function checkNextPart(
+  { restic, clusterId, report }: RunContext,
+  verifiedPart: DataPart | undefined,
+): Promise<{ readonly part: DataPart; readonly catalog: Catalog }> {
+  const catalog = await readCatalog(restic);
+  const newest = new Map(catalog.backups.map(({ subject, sizeBytes }) => [seriesKey(subject), sizeBytes]));
+  const totalBytes = [...newest.values()].reduce((sum, bytes) => sum + bytes, 0);
+  const part = chooseDataPart(verifiedPart, totalBytes);
+  report(`checking the repository, and reading back part ${part.index} of ${part.count}`);
+  await checkRepository(restic, part);
+  return { part, catalog: filterByCluster(catalog, clusterId) };
+}
+
+function backUpStore(context: RunContext, settings: BackupSettings): Promise<void> {
+  const { interval, at, maxWait, keep, keepWeekly, keepMonthly } = settings;
+  const schedule = { interval, at, maxWait, keep, keepWeekly, keepMonthly };
+  const details = { takenAt: new Date(context.clock.wallMs()).toISOString(), schedule };
   return context.host.withClusterArchive(context, details, async (open) => {
     await confirmCopy(context, await copyToRepository(context, { kind: 'cluster' }, open));
   });
 }
 
-async function applyRetention({ restic, clusterId, run, report }: RunContext, { keep }: BackupSettings): Promise<void> {
-  const { forget, spared } = planRetention(filterByCluster(await readCatalog(restic), clusterId), { keep, run });
+async function applyRetention(
+  { restic, run, report }: RunContext,
+  catalog: Catalog,
+  settings: BackupSettings,
+): Promise<void> {
+  const { forget, spared } = planRetention(catalog, { ...settings, run });
   for (const backup of spared)
     report(
       `${describeSubject(backup.subject)} has lost most of its data since backup ${shortId(backup)}, which is therefore kept`,

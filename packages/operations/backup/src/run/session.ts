@@ -6,7 +6,13 @@ import type { ApiClient, ApiClientOptions } from '@flotilla/api-client';
 import { OperatingError, errorMessageOf, timeoutSignal } from '@flotilla/base';
 import { type EtcdClient } from '@flotilla/store-client';
 import type { ResticContext } from '../repository/restic.ts';
-import { type BackupRecords, type BackupSettings, type KeyDirectory, readRecords } from '../schedule/records.ts';
+import {
+  type BackupRecords,
+  type BackupSettings,
+  type KeyDirectory,
+  type ScheduleOptions,
+  readRecords,
+} from '../schedule/records.ts';
 import type { BackupReport } from '../schedule/timing.ts';
 
 export interface ServerContext extends ResticContext {
@@ -27,7 +33,7 @@ export interface BackupHost {
    */
   withClusterArchive(
     session: BackupSession,
-    details: { readonly takenAt: string; readonly schedule: Pick<BackupSettings, 'interval' | 'keep'> },
+    details: { readonly takenAt: string; readonly schedule: ScheduleOptions },
     use: (open: () => AsyncIterable<Uint8Array>) => Promise<void>,
   ): Promise<void>;
   /** Saves a value for `flotilla status`: a `BackupReport` as JSON, or the RFC 3339 time of the last complete backup. */
@@ -67,6 +73,8 @@ export async function publishReport({ api, etcd, host, state, report }: BackupSe
       ...history,
       schedule: settings && {
         interval: settings.interval,
+        at: settings.at,
+        alignedMs: settings.alignedMs,
         keep: settings.keep,
         sinceMs: settings.sinceMs,
         isPaused: settings.isPaused,

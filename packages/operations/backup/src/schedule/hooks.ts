@@ -4,6 +4,7 @@
  */
 import type { Annotation, PersistentVolumeClaim, Pod } from '@flotilla/api';
 import { OperatingError, durationMs } from '@flotilla/base';
+import { stopPodsAnnotation } from '@flotilla/volumes';
 
 export interface PodHook {
   readonly phase: 'pre' | 'post';
@@ -23,13 +24,6 @@ export interface ClaimBackupOptions {
   readonly directory: string | undefined;
 }
 
-/** If `true`, a backup stops the pods that use the claim while it copies the files. Default: `false`. */
-const stopAnnotation = 'flotilla.dev/backup-stop-pods' satisfies Annotation<{
-  on: 'PersistentVolumeClaim';
-  value: 'boolean';
-  writer: 'tenant';
-  isPublic: true;
-}>;
 /**
  * Names a directory at the top of the volume, such as one into which a hook dumps a database. While a pod uses the
  * claim, a backup contains only that directory, and a restore turns its contents into the whole volume.
@@ -92,9 +86,10 @@ function parseCommand(text: string): readonly string[] | undefined {
  * @throws OperatingError `INVALID_ANNOTATION` if a value is invalid
  */
 export function parseClaimOptions({ metadata }: PersistentVolumeClaim): ClaimBackupOptions {
-  const { [stopAnnotation]: stop = 'false', [directoryAnnotation]: directory } = metadata.annotations ?? {};
+  const { [stopPodsAnnotation]: stop = 'false', [directoryAnnotation]: directory } = metadata.annotations ?? {};
   const owner = `claim ${metadata.name}`;
-  if (stop !== 'true' && stop !== 'false') throw invalidAnnotation(owner, stopAnnotation, 'is neither true nor false');
+  if (stop !== 'true' && stop !== 'false')
+    throw invalidAnnotation(owner, stopPodsAnnotation, 'is neither true nor false');
   if (directory !== undefined && /^\.{0,2}$|\//.test(directory))
     throw invalidAnnotation(owner, directoryAnnotation, 'is not the name of a directory at the top of the volume');
   return { stopsPods: stop === 'true', directory };

@@ -9,6 +9,8 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type EtcdClient, prefixRange } from '@flotilla/store-client';
 import type { RepositoryAccess } from '../repository/access.ts';
+import type { DataPart } from '../repository/check.ts';
+import type { RetentionPolicy } from '../repository/retention.ts';
 import type { PodHook } from './hooks.ts';
 
 export interface KeyDirectory {
@@ -16,14 +18,22 @@ export interface KeyDirectory {
   readonly pki: string;
 }
 
-export interface BackupSchedule {
+/** The part of the schedule that the user chooses. */
+export interface ScheduleOptions extends RetentionPolicy {
   /**
    * The time between scheduled backups, as a Go duration. `0` disables scheduled backups, so that only
    * `flotilla backup now` takes them.
    */
   readonly interval: string;
-  /** The number of backups to keep. It applies separately to the store, the images and each claim. */
-  readonly keep: number;
+  /** The time of day to which backups are aligned, as `HH:MM` in UTC. */
+  readonly at?: string | undefined;
+  /** The total time that a run waits for one namespace, as a Go duration. Default: see `maxWaitMs`. */
+  readonly maxWait?: string | undefined;
+}
+
+export interface BackupSchedule extends ScheduleOptions {
+  /** When `at` was last set. Earlier occurrences of that time of day don't count as missed. */
+  readonly alignedMs?: number | undefined;
   /** When the cluster began to use this repository, in milliseconds since the epoch. */
   readonly sinceMs: number;
   /**
@@ -46,7 +56,7 @@ export interface BackupRun {
   readonly server: string;
   readonly startedMs: number;
   readonly state: 'running' | 'finished' | 'interrupted';
-  /** A message for each failure during the backup run. */
+  /** A message for each failure that is not in a claim's record. */
   readonly failures: readonly string[];
 }
 
@@ -54,6 +64,8 @@ export interface BackupHistory {
   readonly lastRun?: BackupRun | undefined;
   /** The start time of the last backup run that had no failures, in milliseconds since the epoch. */
   readonly lastSuccessMs?: number | undefined;
+  /** The last part of the repository that was read back without errors. */
+  readonly verifiedPart?: DataPart | undefined;
   /** The servers that have failed to open the repository since the last backup run, keyed by server name. */
   readonly unableServers?: Readonly<Record<string, { readonly atMs: number; readonly reason: string }>> | undefined;
 }
@@ -76,7 +88,9 @@ export const allRecords = prefixRange(prefix);
 export const recordKeys = {
   settings: `${prefix}settings`,
   history: `${prefix}history`,
-  owedHooks: `${prefix}owed-hooks`,
+  /** The prefix of one key for each pod. */
+  owedHooks: `${prefix}owed-hooks/`,
+  cancel: `${prefix}cancel`,
   lock: `${prefix}lock`,
 } as const;
 
@@ -91,7 +105,9 @@ export async function readRecords(
     revision: header.revision,
     settings: encrypted && decryptSettings(encrypted, state),
     history: JSON.parse(values.get(recordKeys.history)?.toString() ?? '{}') as BackupHistory,
-    owedHooks: JSON.parse(values.get(recordKeys.owedHooks)?.toString() ?? '[]') as readonly PodHook[],
+    owedHooks: [...values]
+      .filter(([key]) => key.startsWith(recordKeys.owedHooks))
+      .map(([, value]) => JSON.parse(value.toString()) as PodHook),
     lockHolder: values.get(recordKeys.lock)?.toString(),
   };
 }

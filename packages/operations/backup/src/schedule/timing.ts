@@ -1,7 +1,7 @@
 /** Decides when a backup is due, and which problems `flotilla status` reports about scheduled backups. */
 import type { Finding } from '@flotilla/api';
 import { OperatingError, durationMs } from '@flotilla/base';
-import type { BackupHistory, BackupRecords, BackupSchedule } from './records.ts';
+import type { BackupHistory, BackupRecords, BackupSchedule, ScheduleOptions } from './records.ts';
 
 /** The backup report that servers publish for `flotilla status`. Every node can read it. */
 export interface BackupReport extends BackupHistory {
@@ -13,19 +13,40 @@ export interface BackupReport extends BackupHistory {
 export const defaultSchedule = { interval: '24h', keep: 7 } as const;
 
 const minuteMs = 60_000;
+const dayMs = 86_400_000;
 /** The delay before a retry, after a backup was interrupted or could not open the repository. */
 const retryMs = 10 * minuteMs;
 
-/**
- * Validates the interval and the retention count of a backup schedule.
- * @throws OperatingError `INVALID_SCHEDULE` if either is invalid
- */
-export function checkSchedule({ interval, keep }: Pick<BackupSchedule, 'interval' | 'keep'>): void {
+/** @throws OperatingError `INVALID_SCHEDULE` if an option is invalid */
+export function checkSchedule({ interval, at, maxWait, keep, keepWeekly = 0, keepMonthly = 0 }: ScheduleOptions): void {
+  const invalid = (text: string): OperatingError => new OperatingError('INVALID_SCHEDULE', text);
   const intervalMs = durationMs(interval);
   if (intervalMs === undefined || (intervalMs !== 0 && intervalMs < minuteMs))
-    throw new OperatingError('INVALID_SCHEDULE', `--interval "${interval}" is neither 0 nor a duration of 1m or more`);
-  if (!Number.isSafeInteger(keep) || keep < 1)
-    throw new OperatingError('INVALID_SCHEDULE', '--keep must be a whole number of 1 or more');
+    throw invalid(`--interval "${interval}" is neither 0 nor a duration of 1m or more`);
+  if (!Number.isSafeInteger(keep) || keep < 1) throw invalid('--keep must be a whole number of 1 or more');
+  if ([keepWeekly, keepMonthly].some((count) => !Number.isSafeInteger(count) || count < 0))
+    throw invalid('--keep-weekly and --keep-monthly must be whole numbers of 0 or more');
+  if (maxWait !== undefined && (durationMs(maxWait) ?? 0) < 1_000)
+    throw invalid(`--max-wait "${maxWait}" is not a duration of 1s or more`);
+  if (at === undefined) return;
+  if (!/^([01]\d|2[0-3]):[0-5]\d$/.test(at)) throw invalid(`--at "${at}" is neither a time such as 03:30 nor "any"`);
+  if (intervalMs % dayMs !== 0 && dayMs % intervalMs !== 0)
+    throw invalid(`with --at ${at}, the interval must be a divisor or a multiple of 24h; "--at any" lifts that`);
+}
+
+/** By default, a run waits for a namespace for half the interval, so that the next run can start on time. */
+export function maxWaitMs({ interval, maxWait = '' }: ScheduleOptions): number {
+  const intervalMs = durationMs(interval) || Infinity;
+  return durationMs(maxWait) ?? Math.min(60 * minuteMs, Math.max(minuteMs, intervalMs / 2));
+}
+
+/** Returns when the backup after one that started at `lastMs` is due. The interval must not be 0. */
+function nextDueMs({ interval, at, sinceMs, alignedMs = sinceMs }: BackupSchedule, lastMs: number | undefined): number {
+  const intervalMs = durationMs(interval) ?? 0;
+  if (at === undefined) return (lastMs ?? sinceMs) + intervalMs;
+  const [offsetMs, periodMs] = [Date.parse(`1970-01-01T${at}Z`), Math.min(intervalMs, dayMs)];
+  const afterMs = Math.max(alignedMs, lastMs === undefined ? sinceMs : lastMs + intervalMs - periodMs);
+  return offsetMs + (Math.floor((afterMs - offsetMs) / periodMs) + 1) * periodMs;
 }
 
 export interface Observation {
@@ -50,8 +71,15 @@ export function msUntilDue(
   // backups until then.
   const elapsedSince = (thenMs: number): number => (thenMs > nowMs + retryMs ? Infinity : nowMs - thenMs);
   const { lastRun, unableServers = {} } = history;
-  const pauseMs = lastRun && lastRun.state !== 'finished' ? Math.min(retryMs, intervalMs) : intervalMs;
-  const dueInMs = pauseMs - (sinceLastRunMs ?? elapsedSince(lastRun?.startedMs ?? settings.sinceMs));
+  const lastMs = lastRun?.startedMs ?? settings.sinceMs;
+  const schedule = elapsedSince(settings.alignedMs ?? 0) === Infinity ? { ...settings, alignedMs: 0 } : settings;
+  const pauseMs =
+    lastRun && lastRun.state !== 'finished'
+      ? Math.min(retryMs, intervalMs)
+      : nextDueMs(schedule, lastRun?.startedMs) - lastMs;
+  const elapsedMs = sinceLastRunMs ?? elapsedSince(lastMs);
+  // A backup that started just before its time of day would be followed by a second one, so the wall clock must agree.
+  const dueInMs = pauseMs - (settings.at === undefined ? elapsedMs : Math.min(elapsedMs, elapsedSince(lastMs)));
   const retryInMs = Math.min(retryMs, intervalMs) - elapsedSince(unableServers[server]?.atMs ?? -Infinity);
   return Math.max(0, dueInMs, retryInMs);
 }
@@ -79,11 +107,11 @@ export function backupFindings(report: BackupReport, nowMs: number): readonly Fi
     ),
   );
   if (!schedule) return hooks;
-  const { interval, isPaused, sinceMs } = schedule;
+  const { interval, isPaused } = schedule;
   const time = (ms: number): string => new Date(ms).toISOString().replace(/\.\d+/, '');
   const intervalMs = isPaused ? 0 : (durationMs(interval) ?? 0);
   const graceMs = lastRun?.state === 'running' ? intervalMs : Math.min(intervalMs, 60 * minuteMs);
-  const isOverdue = intervalMs > 0 && nowMs - (lastSuccessMs ?? sinceMs) > intervalMs + graceMs;
+  const isOverdue = intervalMs > 0 && nowMs > nextDueMs(schedule, lastSuccessMs) + graceMs;
   const last =
     lastSuccessMs === undefined
       ? 'no backup has completed yet'

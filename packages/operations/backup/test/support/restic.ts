@@ -18,6 +18,7 @@ if [ "$1" = init ]; then mkdir -p "$r/data"; echo 0 > "$r/count"; echo "{\\"id\\
 [ -f "$r/fail-$1" ] && { cat "$r/fail-$1" >&2; exit 1; }
 case "$*" in
 'cat config'*) cat "$r/config" ;;
+'check --quiet --read-data-subset='*) ;;
 'list locks --no-lock --no-cache') ;;
 'snapshots --json --no-lock --tag flotilla --no-cache')
   separator=; printf '['

@@ -16,6 +16,8 @@ import { create, mergePatch } from '@flotilla/api-client/test/support/objects';
 
 interface ClaimFacts {
   readonly node: string;
+  /** Default: `default`. */
+  readonly namespace?: string;
   readonly isPerNode?: boolean;
   readonly isExternal?: boolean;
   readonly annotations?: Record<string, string>;
@@ -23,12 +25,12 @@ interface ClaimFacts {
 
 export const directoryName = (claim: string): string => `pvc-${claim}_default_${claim}`;
 
-/** Creates a PersistentVolumeClaim in the namespace `default`, and a PersistentVolume that is bound to it. */
+/** Creates a PersistentVolumeClaim, and a PersistentVolume that is bound to it. */
 export async function addClaim(api: ApiClient, name: string, facts: ClaimFacts): Promise<void> {
-  const { node, isPerNode = false, isExternal = false, annotations = {} } = facts;
+  const { node, namespace = 'default', isPerNode = false, isExternal = false, annotations = {} } = facts;
   const [volumeName, accessModes, size] = [`pvc-${name}`, ['ReadWriteOnce'], { storage: '1Gi' }];
   const { metadata } = await create(api, persistentVolumeClaims, {
-    metadata: { namespace: 'default', name, annotations },
+    metadata: { namespace, name, annotations },
     spec: { volumeName, accessModes, resources: { requests: size } },
   });
   const { labels, nodeAffinity } = placeOnNode(isPerNode ? everyNode : node);
@@ -36,7 +38,7 @@ export async function addClaim(api: ApiClient, name: string, facts: ClaimFacts):
     'pv.kubernetes.io/provisioned-by': isExternal ? 'example.com/nfs' : localProvisioner,
     [directoriesAnnotation]: JSON.stringify({ [node]: directoryName(name) }),
   };
-  const claimRef = { namespace: 'default', name, uid: metadata.uid };
+  const claimRef = { namespace, name, uid: metadata.uid };
   const local = { path: `/run/flotilla/volumes/${directoryName(name)}` };
   await create(api, persistentVolumes, {
     metadata: { name: volumeName, labels, annotations: records },
@@ -49,12 +51,19 @@ export async function addClaim(api: ApiClient, name: string, facts: ClaimFacts):
 /**
  * Handles one volume request as a kubelet would.
  * @param archives maps each volume directory (or `directory/subdirectory`) to its content as an archive
+ * @param extra fields that override those of the result
  * @returns the encoded frames of the response
  */
-export function answerVolumeCall(archives: Map<string, Buffer>, path: string, body: Uint8Array): Buffer {
+export function answerVolumeCall(
+  archives: Map<string, Buffer>,
+  path: string,
+  body: Uint8Array,
+  extra: object = {},
+): Buffer {
   const { pathname, searchParams } = new URL(path, 'https://kubelet');
   const directory = [searchParams.get('directory'), searchParams.get('subdirectory')].filter(Boolean).join('/');
-  const result = (value: object) => encodeVolumeFrame({ type: 'result', content: Buffer.from(JSON.stringify(value)) });
+  const result = (value: object) =>
+    encodeVolumeFrame({ type: 'result', content: Buffer.from(JSON.stringify({ ...value, ...extra })) });
   const operation = pathname.split('/').at(-1);
   if (operation === 'write') archives.set(directory, Buffer.from(body));
   if (operation === 'remove') archives.delete(directory);

@@ -1,0 +1,45 @@
+/**
+ * Notices that a restic process has hung. restic may work for hours without printing anything, so its progress is
+ * measured by the bytes that it reads and writes, on pipes, files and sockets alike.
+ */
+import { readFileSync } from 'node:fs';
+import { errorCodeOf } from '@flotilla/base';
+
+/** More than an idle restic transfers to renew its lock. */
+const minProgressBytes = 64 * 1024;
+const checksPerLimit = 8;
+
+export interface StallWatch {
+  /** Restarts the time limit, and multiplies it by `factor` until the next call. */
+  restart(factor?: number): void;
+  close(): void;
+}
+
+/** Returns 0 if the process has ended, or if the kernel does not count its I/O. */
+function countTransferredBytes(pid: number): number {
+  try {
+    const [, read, written] = /rchar: (\d+)\nwchar: (\d+)/.exec(readFileSync(`/proc/${pid}/io`, 'utf8')) ?? [];
+    return Number(read) + Number(written);
+  } catch (error) {
+    if (['ENOENT', 'ESRCH', 'EACCES'].includes(errorCodeOf(error) ?? '')) return 0;
+    throw error;
+  }
+}
+
+export function watchForStall(
+  pid: number,
+  { limitMs, onStall }: { readonly limitMs: number; readonly onStall: (idleMs: number) => void },
+): StallWatch {
+  let [idleChecks, seenBytes, factor] = [0, 0, 1];
+  const timer = setInterval(() => {
+    const bytes = countTransferredBytes(pid);
+    if (bytes - seenBytes >= minProgressBytes) [idleChecks, seenBytes] = [0, bytes];
+    else if (++idleChecks === checksPerLimit * factor) onStall(limitMs * factor);
+  }, limitMs / checksPerLimit);
+  return {
+    restart(next = 1) {
+      [idleChecks, factor] = [0, next];
+    },
+    close: () => clearInterval(timer),
+  };
+}

@@ -1,0 +1,174 @@
+/**
+ * Copies a group of PersistentVolumeClaims that share pods: runs the pods' hooks, and stops the pods if a claim's
+ * annotation requests it. If they may not be stopped, or don't stop in time, the claims are copied live, with a caveat.
+ */
+import { type Pod, persistentVolumeClaims } from '@flotilla/api';
+import { OperatingError, errorCodeOf, errorMessageOf, sleep, withAnySignal } from '@flotilla/base';
+import {
+  type BackupRecord,
+  type ClaimInfo,
+  findStopObstacle,
+  holdClaim,
+  listDirectoryPods,
+  readClaim,
+} from '@flotilla/volumes';
+import { type ClaimSubject, describeSubject } from '../repository/catalog.ts';
+import { openRepository } from '../repository/repository.ts';
+import { type ClaimBackupOptions, parseHook } from '../schedule/hooks.ts';
+import { type Copy, type RunContext, copyToRepository } from './copy.ts';
+import { withHooks } from './pod-hooks.ts';
+import type { WaitLimit } from './wait-limit.ts';
+
+export interface GroupContext extends RunContext {
+  readonly waitLimit: WaitLimit;
+  readonly onPostFailure: (text: string) => void;
+}
+
+export interface PlannedClaim extends ClaimBackupOptions {
+  readonly claim: ClaimInfo;
+  readonly subject: ClaimSubject;
+  readonly podUids: readonly string[];
+}
+
+type Mark = Pick<BackupRecord, 'caveat' | 'reason'>;
+type Result = { readonly claim: ClaimInfo } & (({ readonly copy: Copy } & Mark) | { readonly error: unknown });
+
+const budgetWaitMs = 5 * 60_000;
+const budgetPollMs = 1_000;
+/** How long stopped or frozen pods wait for a repository that another restic has just locked. */
+const pausedLockWaitMs = 60_000;
+
+/** Returns the pods that may be writing to the claims, by UID. */
+export async function listUsers(
+  context: RunContext,
+  subjects: readonly ClaimSubject[],
+): Promise<ReadonlyMap<string, Pod>> {
+  const users = new Map<string, Pod>();
+  for (const subject of subjects) {
+    for (const pod of await listDirectoryPods(context, subject)) {
+      const { nodeName } = pod.spec;
+      if (nodeName && (subject.node ?? nodeName) === nodeName) users.set(pod.metadata.uid ?? '', pod);
+    }
+  }
+  return users;
+}
+
+/** Returns a result for each claim, or throws an error that concerns them all. The copies are not confirmed yet. */
+export async function copyGroup(context: GroupContext, group: readonly PlannedClaim[]): Promise<readonly Result[]> {
+  const subjects = group.map(({ subject }) => subject);
+  const stopping = group.filter(({ stopsPods }) => stopsPods).map(({ subject }) => subject);
+  const hasHooks = [...(await listUsers(context, subjects)).values()].some((pod) => parseHook(pod, 'pre'));
+  const pausesPods = hasHooks || stopping.length > 0;
+  // No application is disturbed for a repository that is locked or does not answer.
+  if (pausesPods) await openRepository(context.restic);
+  if (stopping.length > 0) await awaitBudgets(context, stopping);
+  const users = await listUsers(context, subjects);
+
+  return await withHooks(context, [...users.values()], async ({ hasHookFailed }) => {
+    const copyAll = async (signal: AbortSignal, whyNotStopped?: string): Promise<readonly Result[]> => {
+      const copying = { ...context, signal, lockWaitMs: pausesPods ? pausedLockWaitMs : undefined };
+      const results: Result[] = [];
+      for (const planned of group) {
+        // If no pod uses the claim, no hook has filled its backup directory, and nothing writes to the volume.
+        const directory = users.size > 0 ? planned.directory : undefined;
+        const mark: Mark = {
+          ...(whyNotStopped !== undefined && planned.stopsPods && { caveat: 'not-stopped', reason: whyNotStopped }),
+          ...(hasHookFailed && directory !== undefined && { caveat: 'hook-failed', reason: undefined }),
+        };
+        results.push({ ...(await copyClaim(copying, { ...planned, directory })), ...mark });
+      }
+      return results;
+    };
+    const stopped = stopping.length > 0 ? await whileStopped(context, stopping, copyAll) : undefined;
+    if (stopped && 'result' in stopped) return stopped.result;
+    const results = await copyAll(context.signal, stopped?.obstacle);
+    checkSameHookedPods(users, await listUsers(context, subjects));
+    return results;
+  });
+}
+
+async function copyClaim(context: RunContext, { claim, subject, directory }: PlannedClaim): Promise<Result> {
+  let caveat: Mark['caveat'];
+  const open = (signal: AbortSignal): AsyncIterable<Uint8Array> =>
+    readClaim({ ...context, signal }, subject, {
+      node: subject.node,
+      subdirectory: directory,
+      inspect({ changes, unmatchedName, whyNotRestorable }) {
+        if (whyNotRestorable !== undefined)
+          throw new OperatingError('NOT_RESTORABLE', `a restore would reject it, because ${whyNotRestorable}`);
+        if (unmatchedName !== undefined) {
+          const name = JSON.stringify(unmatchedName);
+          context.report(`the backup directory of ${describeSubject(subject)} has no ${name} with the same owner`);
+          caveat = 'partial';
+        }
+        if (changes !== '') caveat = 'files-changed';
+      },
+    });
+  try {
+    // Claims are read by name. The files of a new claim must not displace the backups of the one that it replaced.
+    const { metadata } = await context.api.resource(persistentVolumeClaims).get(claim, { signal: context.signal });
+    if (metadata.uid !== claim.uid) throw new OperatingError('VOLUME_UNUSABLE', 'it was replaced during the backup');
+    const copy = await copyToRepository(context, subject, open);
+    return { claim, copy, caveat };
+  } catch (error) {
+    return { claim, error };
+  }
+}
+
+/** Gives replicas that were stopped earlier the time to become Ready again, if a disruption budget requires that. */
+async function awaitBudgets(context: GroupContext, subjects: readonly ClaimSubject[]): Promise<void> {
+  const { clock, signal, report, waitLimit } = context;
+  const [wait, deadlineMs] = [waitLimit.begin(), clock.monotonicMs() + budgetWaitMs];
+  try {
+    for (let round = 0; !wait.signal.aborted && clock.monotonicMs() < deadlineMs; round++) {
+      const obstacle = await findStopObstacle(context, [...(await listUsers(context, subjects)).values()]);
+      if (obstacle?.isTemporary !== true) return;
+      if (round === 0) report(`waiting, because ${obstacle.reason}`);
+      await sleep(clock, budgetPollMs, signal, wait.signal);
+      signal.throwIfAborted();
+    }
+  } finally {
+    wait.end();
+  }
+}
+
+/** Runs `use` while the claims' pods are stopped, or returns the reason why they could not be stopped. */
+async function whileStopped<T>(
+  context: GroupContext,
+  subjects: readonly ClaimSubject[],
+  use: (signal: AbortSignal) => Promise<T>,
+): Promise<{ readonly result: T } | { readonly obstacle: string }> {
+  // Each hold checks its own pods again. Checking all of them first avoids stopping some in vain.
+  const obstacle = await findStopObstacle(context, [...(await listUsers(context, subjects)).values()]);
+  if (obstacle) return { obstacle: obstacle.reason };
+  const wait = context.waitLimit.begin();
+  const holdAll = (signal: AbortSignal, [first, ...rest]: readonly ClaimSubject[]): Promise<T> => {
+    signal.throwIfAborted();
+    if (first) return holdClaim({ ...context, signal }, first, 'a backup', (held) => holdAll(held.signal, rest));
+    wait.end();
+    return use(signal);
+  };
+  try {
+    return { result: await withAnySignal([context.signal, wait.signal], (signal) => holdAll(signal, subjects)) };
+  } catch (error) {
+    if (wait.signal.aborted) return { obstacle: errorMessageOf(wait.signal.reason) };
+    if (errorCodeOf(error) === 'POD_PROTECTED') return { obstacle: errorMessageOf(error) };
+    throw error;
+  } finally {
+    wait.end();
+  }
+}
+
+/**
+ * Throws if a pod with a pre-backup hook started or ended during the copy, because its hook then did not cover the
+ * whole copy.
+ */
+function checkSameHookedPods(before: ReadonlyMap<string, Pod>, after: ReadonlyMap<string, Pod>): void {
+  const [, changed] =
+    [...before, ...after].find(([uid, pod]) => before.has(uid) !== after.has(uid) && parseHook(pod, 'pre')) ?? [];
+  if (changed)
+    throw new OperatingError(
+      'POD_CHANGED',
+      `pod ${changed.metadata.name} started or ended during the copy, which may therefore be inconsistent`,
+    );
+}

@@ -1,0 +1,151 @@
+/**
+ * Keeps the outcome of each claim's last backup, and the administrator's backup policy for the claim. Both are
+ * annotations of the PersistentVolume, which neither tenants nor nodes can write.
+ */
+import { type Annotation, type Finding, type PersistentVolume, withAnnotations } from '@flotilla/api';
+import { nameKey } from '@flotilla/api-client';
+import { changeVolume } from './change-volume.ts';
+import { getClaim } from './claim-state.ts';
+import { type ClaimName, type QuietContext, unusableClaimError } from './context.ts';
+
+/** A JSON array with a `BackupRecord` for each of the volume's directories. */
+const recordsAnnotation = 'flotilla.dev/backup-records' satisfies Annotation<{
+  on: 'PersistentVolume';
+  value: 'json';
+  writer: 'administrator';
+  isPublic: false;
+}>;
+/** `exclude` or `accept`, as set by `flotilla backup exclude` and `flotilla backup accept`. */
+const policyAnnotation = 'flotilla.dev/backup-policy' satisfies Annotation<{
+  on: 'PersistentVolume';
+  value: 'text';
+  writer: 'administrator';
+  isPublic: true;
+}>;
+/** If `true`, a backup stops the pods that use the claim while it copies the files. Default: `false`. */
+export const stopPodsAnnotation = 'flotilla.dev/backup-stop-pods' satisfies Annotation<{
+  on: 'PersistentVolumeClaim';
+  value: 'boolean';
+  writer: 'tenant';
+  isPublic: true;
+}>;
+
+/** `exclude` leaves a claim out of backups, and `accept` silences the caveats of its copies. */
+export type BackupPolicy = 'exclude' | 'accept';
+
+/** The reasons why a stored copy may not bring its application back. */
+const caveats = {
+  'files-changed': {
+    cause: 'may be inconsistent, because files changed during the copy',
+    remedy: `give its pods a backup hook, or annotate the claim with ${stopPodsAnnotation}=true`,
+  },
+  'not-stopped': {
+    cause: 'may be inconsistent, because its pods could not be stopped',
+    remedy: 'give its pods a backup hook, or allow them to stop',
+  },
+  'hook-failed': {
+    cause: 'may be outdated or inconsistent, because the hook that fills its backup directory failed',
+    remedy: 'correct the pre-backup hook',
+  },
+  partial: {
+    cause: 'holds only its backup directory, where files of the volume are missing or have another owner',
+    remedy: 'make the pre-backup hook copy all files with their owners',
+  },
+} as const;
+
+export type Caveat = keyof typeof caveats;
+
+export interface BackupRecord {
+  /** Set only for a claim that has a directory on each node. */
+  readonly node?: string | undefined;
+  readonly outcome: 'consistent' | 'changed' | 'excluded' | 'failed';
+  /** Always set if the outcome is `changed`. A `consistent` copy may be `partial`. */
+  readonly caveat?: Caveat | undefined;
+  /** Explains a failure or a caveat. Every node can read it, so it never quotes a hook's output. */
+  readonly reason?: string | undefined;
+  /** When the last stored copy was taken, which is in an earlier run if this one stored none. */
+  readonly copiedMs?: number | undefined;
+}
+
+export function isCaveat(text: string | undefined): text is Caveat {
+  return text !== undefined && Object.hasOwn(caveats, text);
+}
+
+/** Returns a cause that completes "the backup of claim X", and the remedy. */
+export function explainCaveat(caveat: Caveat, { namespace, name }: ClaimName): Pick<Finding, 'cause' | 'remedy'> {
+  const { cause, remedy } = caveats[caveat];
+  return { cause, remedy: `${remedy}; if such copies will do, run \`flotilla backup accept ${name} -n ${namespace}\`` };
+}
+
+export function readBackupPolicy({ metadata }: PersistentVolume): BackupPolicy | undefined {
+  const policy = metadata.annotations?.[policyAnnotation];
+  return policy === 'exclude' || policy === 'accept' ? policy : undefined;
+}
+
+export function readBackupRecords({ metadata }: PersistentVolume): readonly BackupRecord[] {
+  try {
+    const records: unknown = JSON.parse(metadata.annotations?.[recordsAnnotation] ?? '[]');
+    return Array.isArray(records) ? (records as BackupRecord[]) : [];
+  } catch (error) {
+    if (error instanceof SyntaxError) return [];
+    throw error;
+  }
+}
+
+/**
+ * Replaces the record of one of a volume's directories.
+ * @param nodes the `node` of each directory that the volume still has. The records of others are dropped.
+ */
+export async function recordBackup(
+  context: QuietContext,
+  { volume: name, nodes }: { readonly volume: string; readonly nodes: readonly (string | undefined)[] },
+  record: BackupRecord,
+): Promise<void> {
+  await changeVolume(context, name, (volume) => {
+    const records = readBackupRecords(volume);
+    const copiedMs = record.copiedMs ?? records.find(({ node }) => node === record.node)?.copiedMs;
+    const others = records.filter(({ node }) => node !== record.node && nodes.includes(node));
+    return withAnnotations(volume, { [recordsAnnotation]: JSON.stringify([...others, { ...record, copiedMs }]) });
+  });
+}
+
+/**
+ * Sets a claim's backup policy, or withdraws that policy if `undo` is true.
+ * @returns the policy that applies afterwards
+ * @throws OperatingError `VOLUME_UNUSABLE` if the claim is missing or unbound
+ */
+export async function changeBackupPolicy(
+  context: QuietContext,
+  claim: ClaimName,
+  { policy, undo }: { readonly policy: BackupPolicy; readonly undo: boolean },
+): Promise<BackupPolicy | undefined> {
+  const { metadata, spec } = await getClaim(context, claim);
+  if (!spec.volumeName) throw unusableClaimError(claim, 'has no volume yet');
+  const changed = await changeVolume(context, spec.volumeName, (volume) => {
+    if (volume.spec.claimRef?.uid !== metadata.uid)
+      throw unusableClaimError(claim, `is not bound to its volume ${spec.volumeName}`);
+    if (undo && readBackupPolicy(volume) !== policy) return undefined;
+    return withAnnotations(volume, { [policyAnnotation]: undo ? undefined : policy });
+  });
+  return readBackupPolicy(changed);
+}
+
+/** Returns a finding if the volume's last backup failed, or has a caveat that was not accepted. */
+export function claimBackupFindings(volume: PersistentVolume): readonly Finding[] {
+  const policy = readBackupPolicy(volume);
+  if (volume.status?.phase !== 'Bound' || policy === 'exclude') return [];
+  const { namespace = '', name = '' } = volume.spec.claimRef ?? {};
+  const key = nameKey({ namespace, name });
+  const about = { code: 'backup-failing', subject: `claim/${key}` } as const;
+  return readBackupRecords(volume).flatMap(({ node, outcome, caveat, reason }) => {
+    const title = `claim ${key}${node === undefined ? '' : ` on ${node}`}`;
+    const why = reason === undefined ? '' : `: ${reason}`;
+    if (outcome === 'failed') {
+      const remedy = `correct that and run \`flotilla backup now\` on a server, or leave the claim out with \`flotilla backup exclude ${name} -n ${namespace}\``;
+      return [{ ...about, cause: `${title} was not backed up${why}`, remedy }];
+    }
+    if (!isCaveat(caveat) || policy === 'accept') return [];
+    const { cause, remedy } = explainCaveat(caveat, { namespace, name });
+    return [{ ...about, cause: `the last backup of ${title} ${cause}${why}`, remedy }];
+  });
+}
