@@ -164,7 +164,7 @@ await t.test(
       t.match(await describeFailure(restore('db', false)), /--replace discards them/);
       await restore('db', true);
       t.strictSame(one.said(), [
-        'restoring claim default/db from backup 00000001 of 2026-06-01T12:00:01Z',
+        'restoring claim default/db from backup 00000005 of 2026-06-01T12:00:05Z',
         'restored claim default/db to node one',
       ]);
       await restore('each', true);
@@ -182,10 +182,10 @@ await t.test(
         const { record, outcome } = await restoreFromRepository({ ...request, tlsSans: ['new.example'] }, two);
         t.strictSame(
           [record.backupId, record.tlsSans, asked],
-          ['restic:0000000700000007', ['old.example', 'new.example'], [['one']]],
+          ['restic:0000000100000001', ['old.example', 'new.example'], [['one']]],
         );
         t.strictSame(outcome, {
-          takenMs: Date.parse('2026-06-01T12:00:07.5Z'),
+          takenMs: Date.parse('2026-06-01T12:00:01.5Z'),
           areOldMachinesOff: false,
           leftOut: [
             'claim default/db is on one: if that machine is off, run `flotilla node remove one --yes` and `flotilla volume restore db -n default`',
@@ -195,7 +195,7 @@ await t.test(
           failures: [],
         });
         t.match(two.said(), [
-          'reading backup 00000007 of 2026-06-01T12:00:07Z',
+          'reading backup 00000001 of 2026-06-01T12:00:01Z',
           'using the address',
           'restored revision',
           /^restored 1 shared image$/,
@@ -213,7 +213,7 @@ await t.test(
       'repeating a finished restore keeps the current data, and fails if a Node that the user has declared to be off is still Ready',
       async (t) => {
         const { record, outcome } = await restoreFromRepository(
-          { ...request, backup: '00000007', tlsSans: ['third.example', 'old.example'] },
+          { ...request, backup: '00000001', tlsSans: ['third.example', 'old.example'] },
           two,
         );
         t.strictSame([outcome, record.tlsSans], [undefined, ['old.example', 'new.example', 'third.example']]);
@@ -245,7 +245,7 @@ await t.test(
           /^claim default\/db could not be restored: restic: disk error$/,
         ]);
         t.strictSame(two.said().slice(0, 3), [
-          'going on with backup 00000007 of 2026-06-01T12:00:07Z',
+          'going on with backup 00000001 of 2026-06-01T12:00:01Z',
           'resuming server two',
           'removed the old node one',
         ]);
