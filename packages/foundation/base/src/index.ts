@@ -10,7 +10,7 @@ export { type Running, type TaskGroup, createTaskGroup } from './async/task-grou
 export { type Pacer, createPacer } from './async/pacer.ts';
 export { atTurnEnd, behindPromises, withoutBatching } from './async/turn-end.ts';
 export { answerProgressProbes, hungAfterMs, watchProgress } from './async/progress-watchdog.ts';
-export { withAnySignal } from './async/any-signal.ts';
+export { linkSignals, withAnySignal } from './async/any-signal.ts';
 export { unlessAborted } from './async/unless-aborted.ts';
 export {
   type Check,

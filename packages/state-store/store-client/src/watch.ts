@@ -19,6 +19,7 @@ import {
   createAsyncQueue,
   createBackoff,
   errorCodeOf,
+  linkSignals,
   sleep,
 } from '@flotilla/base';
 import { type CallOptions, RpcError, StatusCode, etcdserverpb, type mvccpb, toSafeInteger } from '@flotilla/wire';
@@ -95,17 +96,6 @@ export function openWatch(options: WatchOptions, parts: WatchParts): Watch {
     requestProgress() {
       requests?.push({ progress_request: {} });
     },
-  };
-}
-
-/** Works like `AbortSignal.any`, but retains no memory in the long-lived sources after `unlink`. */
-function linkSignals(sources: readonly AbortSignal[]): { signal: AbortSignal; unlink: () => void } {
-  const linked = new AbortController();
-  const abort = (): void => linked.abort('canceled');
-  for (const source of sources) source.addEventListener('abort', abort);
-  return {
-    signal: linked.signal,
-    unlink: () => sources.forEach((source) => source.removeEventListener('abort', abort)),
   };
 }
 

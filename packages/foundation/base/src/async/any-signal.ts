@@ -1,14 +1,10 @@
-/** Combines abort signals for the duration of one piece of work. */
-
 /**
- * Runs `work` with a signal that is aborted as soon as one of `signals` is, with the same reason. Use it instead of
- * `AbortSignal.any` for work that repeats for the life of a process. In Node 20, each `AbortSignal.any` call retains
- * memory for as long as its source signals live.
+ * Combines abort signals for a limited time. Use these functions instead of `AbortSignal.any` for work that repeats for
+ * the life of a process. In Node 20, each `AbortSignal.any` call retains memory for as long as its source signals live.
  */
-export async function withAnySignal<T>(
-  signals: readonly AbortSignal[],
-  work: (signal: AbortSignal) => Promise<T>,
-): Promise<T> {
+
+/** Returns a signal that is aborted as soon as one of `signals` is, with the same reason, until `unlink` is called. */
+export function linkSignals(signals: readonly AbortSignal[]): { signal: AbortSignal; unlink: () => void } {
   const combined = new AbortController();
   const follow = (): void => {
     const source = signals.find(({ aborted }) => aborted);
@@ -16,9 +12,21 @@ export async function withAnySignal<T>(
   };
   follow();
   for (const signal of signals) signal.addEventListener('abort', follow);
+  return {
+    signal: combined.signal,
+    unlink: () => signals.forEach((signal) => signal.removeEventListener('abort', follow)),
+  };
+}
+
+/** Links `signals` while `work` runs. */
+export async function withAnySignal<T>(
+  signals: readonly AbortSignal[],
+  work: (signal: AbortSignal) => Promise<T>,
+): Promise<T> {
+  const { signal, unlink } = linkSignals(signals);
   try {
-    return await work(combined.signal);
+    return await work(signal);
   } finally {
-    for (const signal of signals) signal.removeEventListener('abort', follow);
+    unlink();
   }
 }
