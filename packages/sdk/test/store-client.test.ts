@@ -56,7 +56,9 @@ t.test('connect refuses options that would reach the wrong store or drop TLS', (
   const ca = '-----BEGIN CERTIFICATE-----';
   const cases: readonly [object, NodeJS.ProcessEnv, RegExp][] = [
     [{}, {}, /flotilla endpoints/],
-    [{ hosts: ['c:3'] }, env, /but got hosts/],
+    [{ hosts: ['c:3'] }, env, /hosts: there is no such option/],
+    [{ tls: { ca, servername: 'a' } }, env, /tls.servername: there is no/],
+    [{ login: { username: 'a' } }, env, /login.username: there is no/],
     [{ endpoints: 'c:3' }, env, /must be an array/],
     [{ timeoutMs: NaN }, env, /timeoutMs must be/],
     [{ tls: { ca: 'ca.crt' } }, env, /tls.ca must be the content/],
@@ -75,7 +77,7 @@ t.test('put refuses options that would leave a key permanent by mistake', async 
   const write = () => Promise.resolve({ header: { revision: 1 }, succeeded: true });
   const connection = { etcd: { kv: { put: write, txn: write } }, clock, closed: new AbortController().signal };
   const keys = createRootKeys(connection as unknown as Connection);
-  const invalid = { code: 'ETCD_INVALID_ARGUMENT', message: /pass \{ session \}/ };
+  const invalid = { code: 'ETCD_INVALID_ARGUMENT', message: /expected \{ session/ };
   const mistakes: readonly object[] = [session, { ttlSeconds: 5 }, { lease: session.leaseId }];
   for (const options of mistakes) {
     await t.rejects(keys.put('key', '', options), invalid);

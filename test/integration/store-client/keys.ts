@@ -24,6 +24,36 @@ export async function testKeys(t: Test, store: Members): Promise<void> {
     t.strictSame([await client.delete('é/none'), await client.deletePrefix('é/')], [false, 2]);
   });
 
+  await t.test('every call refuses options that it does not know', async (t) => {
+    const leadership = await client.campaign('options', '');
+    const calls: readonly ((options: never) => Promise<unknown>)[] = [
+      (options) => client.get('o', options),
+      (options) => client.put('o', '', options),
+      (options) => client.delete('o', options),
+      (options) => client.deletePrefix('o/', options),
+      (options) => client.update('o', String, options),
+      (options) => client.transact(String, options),
+      (options) => client.watch('o', options),
+      (options) => client.view('o', options),
+      (options) => client.session(options),
+      (options) => client.lock('o', options),
+      (options) => client.tryLock('o', options),
+      (options) => client.withLock('o', String, options),
+      (options) => client.campaign('o', '', options),
+      (options) => client.lead('o', '', String, options),
+      (options) => client.leader('o', options),
+      (options) => collect(client.list(options)),
+      (options) => client.observe('o', options)[Symbol.asyncIterator]().next(),
+      (options) => leadership.proclaim('', options),
+    ];
+    const code = 'ETCD_INVALID_ARGUMENT';
+    for (const call of calls) {
+      await t.rejects(call({ ttl: 5 } as never), { code, message: /^ttl: there is no such option/ }, String(call));
+      await t.rejects(call(5 as never), { code, message: /^options: expected/ }, String(call));
+    }
+    await leadership.release();
+  });
+
   await t.test('a list stays within its bounds, and all of its pages show one revision', async (t) => {
     const keys = client.text('list/');
     for (const key of ['list/a', 'list/b', 'list/ba', 'list/c', 'list0']) await client.put(key, '');

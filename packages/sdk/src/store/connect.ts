@@ -2,10 +2,10 @@
 import { setMaxListeners } from 'node:events';
 import { systemClock } from '@flotilla/base';
 import { createEtcdClient } from '@flotilla/store-client';
-import type { ConnectOptions, StoreClient } from './api.ts';
+import type { ConnectOptions, SessionOptions, StoreClient } from './api.ts';
 import type { Connection } from './connection.ts';
 import { lead, observeLeader, readLeader } from './election.ts';
-import { storeError } from './errors.ts';
+import { checkOptions, storeError } from './errors.ts';
 import { createRootKeys } from './keys.ts';
 import { acquire, tryAcquire } from './lock.ts';
 import { openSession } from './session.ts';
@@ -37,11 +37,11 @@ export async function connect(options: ConnectOptions = {}): Promise<StoreClient
 
   return {
     ...createRootKeys(connection),
-    session: async (options = {}) => (await openSession(connection, options)).session,
-    lock: (name, options) => acquire(connection, { ...options, name, value: '' }),
-    tryLock: (name, options) => tryAcquire(connection, { ...options, name, value: '' }),
+    session: async (options) => (await openSession(connection, sessionOptions(options))).session,
+    lock: async (name, options) => await acquire(connection, { ...sessionOptions(options), name, value: '' }),
+    tryLock: async (name, options) => await tryAcquire(connection, { ...sessionOptions(options), name, value: '' }),
     async withLock(name, work, options) {
-      const lock = await acquire(connection, { ...options, name, value: '' });
+      const lock = await acquire(connection, { ...sessionOptions(options), name, value: '' });
       try {
         const result = await work(lock);
         lock.signal.throwIfAborted();
@@ -50,11 +50,17 @@ export async function connect(options: ConnectOptions = {}): Promise<StoreClient
         await lock.release();
       }
     },
-    campaign: (name, value, options) => acquire(connection, { ...options, name, value }),
-    lead: (name, value, work, options) => lead(connection, { ...options, name, value }, work),
+    campaign: async (name, value, options) => await acquire(connection, { ...sessionOptions(options), name, value }),
+    lead: async (name, value, work, options) =>
+      await lead(connection, { ...sessionOptions(options), name, value }, work),
     leader: (name, options) => readLeader(connection, name, options),
     observe: (name, options) => observeLeader(connection, name, options),
     close,
     [Symbol.asyncDispose]: close,
   };
+}
+
+function sessionOptions(options: SessionOptions = {}): SessionOptions {
+  checkOptions(options, ['ttlSeconds', 'signal']);
+  return options;
 }

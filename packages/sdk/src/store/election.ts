@@ -2,7 +2,7 @@
 import { decodeUtf8, isRecord, sleep } from '@flotilla/base';
 import type { Cancelable, Leader, Leadership } from './api.ts';
 import { type Connection, retryPauseMs } from './connection.ts';
-import { isOutage, isStoreError } from './errors.ts';
+import { checkOptions, isOutage, isStoreError } from './errors.ts';
 import { follow } from './follow.ts';
 import { LockQueue } from './lock-queue.ts';
 import { type Candidacy, acquire } from './lock.ts';
@@ -38,6 +38,7 @@ export async function readLeader(
   name: string,
   options?: Cancelable,
 ): Promise<Leader | undefined> {
+  checkOptions(options, ['signal']);
   const queue = new LockQueue(name);
   const { kvs } = await readSnapshot(etcd.kv, { ...options, prefix: queue.prefix });
   queue.apply({ isSnapshot: true, events: kvs.map((kv) => ({ type: 'put', kv })) });
@@ -49,6 +50,7 @@ export async function* observeLeader(
   name: string,
   options?: Cancelable,
 ): AsyncGenerator<Leader | undefined, void> {
+  checkOptions(options, ['signal']);
   const queue = new LockQueue(name);
   let reportedRevision: number | undefined;
   for await (const update of follow(connection, { ...options, prefix: queue.prefix })) {

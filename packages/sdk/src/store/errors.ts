@@ -1,5 +1,5 @@
 /** Creates and classifies the errors of the store's client. */
-import { OperatingError, errorCodeOf } from '@flotilla/base';
+import { OperatingError, errorCodeOf, findUnknownOptions } from '@flotilla/base';
 import type { StoreError, StoreErrorCode } from './api.ts';
 
 /** Returns true for an error of the store's client that has one of `codes`, or any code if none is given. */
@@ -19,6 +19,16 @@ export function storeError(code: StoreErrorCode, message: string, cause?: unknow
 /** @throws StoreError `ETCD_INVALID_ARGUMENT` */
 export function checkArgument(isValid: boolean, message: string): asserts isValid {
   if (!isValid) throw storeError('ETCD_INVALID_ARGUMENT', message);
+}
+
+/** @throws StoreError `ETCD_INVALID_ARGUMENT` if `options` has a key that is not `known` */
+export function checkOptions<T extends object>(
+  options: T | undefined,
+  known: readonly (keyof T & string)[],
+  path?: string,
+): void {
+  const problems = findUnknownOptions(options, known, path);
+  checkArgument(problems.length === 0, problems.join('\n'));
 }
 
 export function checkPositiveInteger(value: number, name: string): void {

@@ -3,7 +3,7 @@ import { assert } from '@flotilla/base';
 import { type KeyRange, prefixRange } from '@flotilla/store-client';
 import type { Cancelable, Keys } from './api.ts';
 import type { Connection } from './connection.ts';
-import { checkArgument } from './errors.ts';
+import { checkArgument, checkOptions } from './errors.ts';
 import { type Fence, commit } from './fence.ts';
 import {
   type Codec,
@@ -17,7 +17,7 @@ import {
   toEntry,
 } from './keyspace.ts';
 import { readPages } from './pages.ts';
-import { requestedLease } from './session.ts';
+import { leaseOf } from './session.ts';
 import { transact } from './transaction.ts';
 import { openView } from './view.ts';
 import { openWatch } from './watch.ts';
@@ -33,6 +33,7 @@ function createKeys<T>(space: Keyspace<T>): Keys<T> & { readonly [keyspaceProper
     createKeys({ ...space, prefix: absoluteKey(space, prefix), codec });
 
   async function deleteRange(range: KeyRange, options: Cancelable | undefined): Promise<number> {
+    checkOptions(options, ['signal']);
     const { responses } = await commit(connection, { fences, writes: [{ type: 'deleteRange', ...range }] }, options);
     assert(responses[0]?.type === 'deleteRange', 'a commit without conditions runs its writes');
     return responses[0].deleted;
@@ -41,11 +42,13 @@ function createKeys<T>(space: Keyspace<T>): Keys<T> & { readonly [keyspaceProper
   return {
     [keyspaceProperty]: () => space,
     async get(key, options) {
+      checkOptions(options, ['signal']);
       const { kvs } = await kv.range({ key: absoluteKey(space, key) }, options);
       return kvs[0] && decodeValue(space, kvs[0]);
     },
     async put(key, value, options) {
-      const lease = requestedLease(options) ?? 0n;
+      checkOptions(options, ['session', 'signal']);
+      const lease = options?.session ? leaseOf(options.session) : 0n;
       const put = { type: 'put', key: absoluteKey(space, key), value: space.codec.encode(value), lease } as const;
       const isPlain = fences.length === 0 && lease === 0n;
       const { header } = await (isPlain
@@ -59,7 +62,9 @@ function createKeys<T>(space: Keyspace<T>): Keys<T> & { readonly [keyspaceProper
       checkArgument(absolute !== '', 'an empty prefix would delete every key of the store');
       return await deleteRange(prefixRange(absolute), options);
     },
-    async *list({ prefix = '', from = '', before, ...options } = {}) {
+    async *list(options = {}) {
+      checkOptions(options, ['prefix', 'from', 'before', 'pageSize', 'signal']);
+      const { prefix = '', from = '', before } = options;
       const bounds = {
         prefix: absoluteKey(space, prefix),
         from: absoluteKey(space, from),

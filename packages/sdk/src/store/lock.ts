@@ -7,7 +7,7 @@ import { assert, errorCodeOf, errorMessageOf, sleep } from '@flotilla/base';
 import { prefixRange } from '@flotilla/store-client';
 import type { Leadership, SessionOptions } from './api.ts';
 import { type Connection, onAbort, retryPauseMs, throwIfStopped } from './connection.ts';
-import { isOutage, isStoreError } from './errors.ts';
+import { checkOptions, isOutage, isStoreError } from './errors.ts';
 import type { Fence } from './fence.ts';
 import { follow } from './follow.ts';
 import { createRootKeys } from './keys.ts';
@@ -111,7 +111,10 @@ function createLock(connection: Connection, fence: Fence): Leadership {
     get signal() {
       return session.signal;
     },
-    proclaim: async (value, options) => void (await keys.put(fence.key, value, { ...options, session })),
+    async proclaim(value, options) {
+      checkOptions(options, ['signal']);
+      await keys.put(fence.key, value, { ...options, session });
+    },
     release,
     [Symbol.asyncDispose]: release,
   };

@@ -4,9 +4,9 @@
  */
 import { setMaxListeners } from 'node:events';
 import type { Timer } from '@flotilla/base';
-import type { PutOptions, Session, SessionOptions } from './api.ts';
+import type { Session, SessionOptions } from './api.ts';
 import type { Connection } from './connection.ts';
-import { checkArgument, checkPositiveInteger, storeError } from './errors.ts';
+import { checkPositiveInteger, storeError } from './errors.ts';
 
 /** The rest of the TTL allows for late timers and clock drift, and gives the holder time to stop. */
 const usableTtlFraction = 0.9;
@@ -21,15 +21,6 @@ export interface OpenSession {
 export function leaseOf(session: Session): bigint {
   session.signal.throwIfAborted();
   return BigInt(`0x${session.leaseId}`);
-}
-
-/** Refuses unknown options, because a TTL, or a session without its braces, would leave the key permanent. */
-export function requestedLease(options: PutOptions = {}): bigint | undefined {
-  checkArgument(
-    Object.keys(options).every((name) => name === 'session' || name === 'signal'),
-    'put() got an unknown option; to let the key expire, pass { session }',
-  );
-  return options.session && leaseOf(options.session);
 }
 
 /** @param lockName the lock that the session exists for, if any, which its errors then name */

@@ -2,17 +2,15 @@
 import { readFileSync } from 'node:fs';
 import { decodeUtf8, errorMessageOf } from '@flotilla/base';
 import type { ConnectOptions } from './api.ts';
-import { checkArgument, checkPositiveInteger, storeError } from './errors.ts';
+import { checkArgument, checkOptions, checkPositiveInteger, storeError } from './errors.ts';
 
 type Settings = ConnectOptions & Required<Pick<ConnectOptions, 'endpoints' | 'timeoutMs'>>;
 
 export function resolveSettings(options: ConnectOptions, env: NodeJS.ProcessEnv): Settings {
-  const { endpoints: givenEndpoints, tls: givenTls, login, timeoutMs = 10_000, ...unknown } = options;
-  // A misspelled `endpoints` would otherwise connect to whichever store the environment names.
-  checkArgument(
-    Object.keys(unknown).length === 0,
-    `connect() takes { endpoints, tls, login, timeoutMs }, but got ${Object.keys(unknown).join(', ')}`,
-  );
+  checkOptions(options, ['endpoints', 'tls', 'login', 'timeoutMs']);
+  const { endpoints: givenEndpoints, tls: givenTls, login, timeoutMs = 10_000 } = options;
+  checkOptions(givenTls, ['ca', 'cert', 'key', 'serverName'], 'tls');
+  checkOptions(login, ['user', 'password'], 'login');
   checkPositiveInteger(timeoutMs, 'timeoutMs');
   checkArgument(givenEndpoints === undefined || Array.isArray(options.endpoints), 'endpoints must be an array');
   const endpoints = givenEndpoints ?? readEndpoints(env);

@@ -6,16 +6,17 @@ import { createBackoff, sleep, systemRandomness } from '@flotilla/base';
 import type { BytesLike, Compare, KeyValue, Operation, RangeResponse } from '@flotilla/store-client';
 import type { Cancelable, Transaction } from './api.ts';
 import { type Connection, throwIfStopped } from './connection.ts';
-import { checkArgument, isStoreError, storeError } from './errors.ts';
+import { checkArgument, checkOptions, isStoreError, storeError } from './errors.ts';
 import { type Fence, commit } from './fence.ts';
 import { type Keyspace, absoluteKey, decodeValue, keyspaceProperty } from './keyspace.ts';
-import { requestedLease } from './session.ts';
+import { leaseOf } from './session.ts';
 
 export async function transact<T, R>(
   space: Keyspace<T>,
   options: Cancelable | undefined,
   work: (transaction: Transaction<T>) => R | Promise<R>,
 ): Promise<R> {
+  checkOptions(options, ['signal']);
   const { connection } = space;
   const { clock, timeoutMs } = connection;
   const deadlineMs = clock.monotonicMs() + timeoutMs;
@@ -63,7 +64,8 @@ class Attempt {
         return found && 'value' in found ? decodeValue(space, found) : undefined;
       },
       put: (key, value, options) => {
-        const lease = requestedLease(options);
+        checkOptions(options, ['session']);
+        const lease = options?.session && leaseOf(options.session);
         const put = { type: 'put', key: absoluteKey(space, key), value: space.codec.encode(value) } as const;
         this.#write(lease === undefined ? put : { ...put, lease });
       },

@@ -1,11 +1,13 @@
 /** Implements `Keys.view`. Each update is applied synchronously, so a reader never sees part of a transaction. */
 import type { Cancelable, StoreError, View } from './api.ts';
 import { onAbort, throwIfStopped } from './connection.ts';
-import { isStoreError, storeError } from './errors.ts';
+import { checkOptions, isStoreError, storeError } from './errors.ts';
 import { type Update, follow } from './follow.ts';
 import { type Keyspace, absoluteKey, decodeValue, relativeKey } from './keyspace.ts';
 
-export async function openView<T>(space: Keyspace<T>, prefix: string, { signal }: Cancelable): Promise<View<T>> {
+export async function openView<T>(space: Keyspace<T>, prefix: string, options: Cancelable): Promise<View<T>> {
+  checkOptions(options, ['signal']);
+  const { signal } = options;
   const stop = new AbortController();
   const updates = follow(space.connection, { prefix: absoluteKey(space, prefix), signal: stop.signal });
   const values = new Map<string, T>();

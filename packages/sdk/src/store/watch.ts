@@ -2,14 +2,12 @@
 import { type WatchBatch, prefixRange } from '@flotilla/store-client';
 import type { Change, KeyWatch, KeyWatchOptions } from './api.ts';
 import { onAbort, throwIfStopped } from './connection.ts';
-import { checkArgument, checkPositiveInteger } from './errors.ts';
+import { checkArgument, checkOptions, checkPositiveInteger } from './errors.ts';
 import { type Keyspace, absoluteKey, decodeValue, relativeKey } from './keyspace.ts';
 
-export async function openWatch<T>(
-  space: Keyspace<T>,
-  prefix: string,
-  { fromRevision, signal }: KeyWatchOptions,
-): Promise<KeyWatch<T>> {
+export async function openWatch<T>(space: Keyspace<T>, prefix: string, options: KeyWatchOptions): Promise<KeyWatch<T>> {
+  checkOptions(options, ['fromRevision', 'signal']);
+  const { fromRevision, signal } = options;
   if (fromRevision !== undefined) checkPositiveInteger(fromRevision, 'fromRevision');
   const range = prefixRange(absoluteKey(space, prefix));
   const stop = new AbortController();

@@ -114,7 +114,11 @@ t.test('startMember founds a store only on request, reopens it, and never replac
 t.test('startMember rejects bad options and a foreign directory, and its wait can be aborted', async (t) => {
   const { root, urls, tls, start } = await planStore(t);
   for (const [more, message] of [
-    [{ name: undefined, tls }, /tls: there is no such option\nname: a string/],
+    [{ name: undefined, tls }, /tls: there is no such option.*\nname: a string/],
+    [
+      { peerTls: { ...tls, crl: '' }, clientTls: { ...tls, commonNames: [] } },
+      /peerTls.crl: there is no[^]*clientTls.commonNames: there is no/,
+    ],
     [{ peers: { b: urls.b, c: urls.b } }, /is not listed[^]*listed twice/],
     [{ peers: { a: 'https://127.0.0.1:0' } }, /fixed port/],
     [{ peers: { a: 'http://192.0.2.1:1' }, peerTls: undefined }, /plaintext/],

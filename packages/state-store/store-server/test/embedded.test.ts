@@ -132,6 +132,7 @@ t.test('startStore rejects invalid options with one error that lists all the pro
     code: 'INVALID_OPTIONS',
     message: /max-txn-ops[\s\S]*no-such-flag|no-such-flag[\s\S]*max-txn-ops/,
   });
+  await t.rejects(startStore({ datadir: 'data' } as never), { message: /^datadir: there is no such option/ });
   await t.rejects(startStore({ members: 0, flags: { name: 'x', 'data-dir': 'y' } }), {
     code: 'INVALID_OPTIONS',
     message:

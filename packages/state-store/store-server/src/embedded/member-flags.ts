@@ -5,14 +5,15 @@
  *   member-founded   records that the member has had data (see `bootstrap/founded-marker.ts`)
  */
 import { resolve } from 'node:path';
-import { OperatingError, isRecord, logLevels } from '@flotilla/base';
+import { OperatingError, findUnknownOptions, isRecord, logLevels } from '@flotilla/base';
 import { urlProblem, urlToAddress } from '../cluster/urls.ts';
 import { type StoreOptionValues, storeSettings } from '../config/options.ts';
 import { parseFlags } from './flags.ts';
 import type { StartMemberOptions } from './member-options.ts';
 
 const requiredStrings = ['name', 'dataDir', 'clientUrl'] as const;
-const otherOptions = ['peers', 'bootstrap', 'peerTls', 'clientTls', 'logLevel', 'flags', 'signal'];
+const otherOptions = ['peers', 'bootstrap', 'peerTls', 'clientTls', 'logLevel', 'flags', 'signal'] as const;
+const tlsFiles = ['caCert', 'cert', 'key'] as const;
 
 /** @throws OperatingError `INVALID_OPTIONS` */
 export function buildMemberFlags(options: StartMemberOptions): StoreOptionValues {
@@ -46,9 +47,11 @@ export function buildMemberFlags(options: StartMemberOptions): StoreOptionValues
 function findProblems(options: StartMemberOptions): readonly string[] {
   const { name, clientUrl, bootstrap = false, logLevel = 'warn', peerTls, clientTls } = options;
   const peers = isRecord(options.peers) ? options.peers : {};
-  const problems = Object.keys(options)
-    .filter((key) => ![...requiredStrings, ...otherOptions].includes(key))
-    .map((key) => `${key}: there is no such option`);
+  const problems = [
+    ...findUnknownOptions(options, [...requiredStrings, ...otherOptions]),
+    ...findUnknownOptions(peerTls, [...tlsFiles, 'commonNames'], 'peerTls'),
+    ...findUnknownOptions(clientTls, tlsFiles, 'clientTls'),
+  ];
   for (const key of requiredStrings) if (!isFilled(options[key])) problems.push(`${key}: a string is required`);
   if (!Object.hasOwn(peers, name)) problems.push(`peers: this member (${name}) is not listed`);
   for (const [peer, url] of Object.entries(peers)) {

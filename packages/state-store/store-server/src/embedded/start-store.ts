@@ -3,7 +3,15 @@
  * and talk to each other and to clients over real sockets. Their data is kept in a directory or in memory.
  */
 import { join } from 'node:path';
-import { OperatingError, endAfter, silentLogger, sleep, systemClock, timeoutSignal } from '@flotilla/base';
+import {
+  OperatingError,
+  endAfter,
+  findUnknownOptions,
+  silentLogger,
+  sleep,
+  systemClock,
+  timeoutSignal,
+} from '@flotilla/base';
 import { type StateDirectory, createMemoryDatabases, createMemoryStateDirectory } from '@flotilla/mvcc';
 import { startStore as openMember } from '../store.ts';
 import { openDisk } from '../disk.ts';
@@ -46,8 +54,8 @@ const nearTiming = { 'heartbeat-interval': 50, 'election-timeout': 500 };
  *   lost, corrupt, in use or belongs to another cluster.
  */
 export async function startStore(asked: StartStoreOptions = {}): Promise<Store> {
-  const { members: count = 1, dataDir, flags = {} } = asked;
-  const values = flagValues(count, flags);
+  const { members: count = 1, dataDir } = asked;
+  const values = flagValues(count, asked);
   if (dataDir === undefined && values['auto-tls'] === true) {
     throw new OperatingError('INVALID_OPTIONS', 'flags: auto-tls needs a dataDir in which to store the certificate');
   }
@@ -114,15 +122,15 @@ async function startMembers(options: readonly StoreOptions[], directory: StoreDi
 }
 
 /**
- * Validates the member count and the flags, and returns the parsed option values.
+ * Validates the options, and returns the parsed flags.
  * @throws OperatingError `INVALID_OPTIONS`, listing every problem.
  */
-function flagValues(count: number, flags: NonNullable<StartStoreOptions['flags']>): Partial<StoreOptionValues> {
-  const problems: string[] = [];
+function flagValues(count: number, asked: StartStoreOptions): Partial<StoreOptionValues> {
+  const problems = findUnknownOptions(asked, ['members', 'dataDir', 'flags']);
   if (!Number.isSafeInteger(count) || count < 1 || count > maxMembers) {
     problems.push(`members: ${count} is not an integer from 1 to ${maxMembers}`);
   }
-  return parseFlags({ ...nearTiming, ...flags }, { caller: 'startStore', reserved: reservedFlags, problems });
+  return parseFlags({ ...nearTiming, ...asked.flags }, { caller: 'startStore', reserved: reservedFlags, problems });
 }
 
 function memberOptions(given: {
