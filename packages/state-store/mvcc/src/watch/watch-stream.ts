@@ -128,9 +128,12 @@ export class QueuedStream implements WatchStream, WatcherSink {
   sendEvents(watchers: readonly Watcher[], batch: EventBatch): void {
     for (const watcher of watchers) watcher.isQuiet = false;
     this.#hub.eventsTaken(watchers.length * batch.events.length);
-    if (this.#sentAsRun(watchers, batch)) return;
+    const needsFragments =
+      watchers.some(({ options }) => options.wantsFragments) &&
+      isOversized(batch.events, this.#options.maxFragmentBytes);
+    if (!needsFragments && this.#sentAsRun(watchers, batch)) return;
     for (const watcher of watchers) {
-      if (watcher.options.wantsFragments) this.#sendFragments(watcher, batch);
+      if (needsFragments && watcher.options.wantsFragments) this.#sendFragments(watcher, batch);
       else this.#sendEncoded(batch.response(this.#options.header(), watcher.options.idField), batch.events.length);
     }
   }
@@ -139,7 +142,6 @@ export class QueuedStream implements WatchStream, WatcherSink {
   #sentAsRun(watchers: readonly Watcher[], batch: EventBatch): boolean {
     const { sink, header } = this.#options;
     if (watchers.length === 1 || !sink.writeRun || this.#isBlocked || this.#isClosed) return false;
-    if (watchers.some(({ options }) => options.wantsFragments)) return false;
     const idFields = watchers.map(({ options }) => options.idField);
     if (!sink.writeRun(batch.responses(header(), idFields))) this.#block();
     return true;
@@ -320,13 +322,15 @@ function watchInterval({ key, range_end }: CreateRequest): Interval {
   return toKeyInterval(key?.length ? key : Buffer.from([0]), range_end);
 }
 
+function isOversized(events: readonly FramedEvent[], maxBytes: number): boolean {
+  return events.length > 1 && events.reduce((sum, event) => sum + event.bytes.length, 0) >= maxBytes;
+}
+
 /**
  * Splits events into fragments of less than `maxBytes` each, keeping their order. Each fragment has at least one event,
  * even if that event is larger.
  */
 function fragmentsOf(events: readonly FramedEvent[], maxBytes: number): readonly (readonly FramedEvent[])[] {
-  const total = events.reduce((sum, event) => sum + event.bytes.length, 0);
-  if (total < maxBytes || events.length < 2) return [events];
   const fragments: FramedEvent[][] = [];
   let current: FramedEvent[] = [];
   let bytes = 0;

@@ -42,7 +42,7 @@ t.test(
   (t) => {
     const { put, open } = setup();
     const streams = [open(), open()];
-    for (const { create } of streams) for (let i = 0; i < watchers; i++) create();
+    for (const { create } of streams) for (let i = 0; i < watchers; i++) create({ fragment: i === 0 });
     put(Buffer.from('one'));
     put(Buffer.from('two'));
     for (const { sink } of streams) {
