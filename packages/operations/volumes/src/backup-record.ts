@@ -41,7 +41,7 @@ const caveats = {
   },
   'not-stopped': {
     cause: 'may be inconsistent, because its pods could not be stopped',
-    remedy: 'give its pods a backup hook, or allow them to stop',
+    remedy: 'give its pods a backup hook, or check their disruption budget and grace period',
   },
   'hook-failed': {
     cause: 'may be outdated or inconsistent, because the hook that fills its backup directory failed',
