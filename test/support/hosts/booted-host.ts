@@ -10,6 +10,7 @@ import type { ProgramResult } from '@flotilla/base/child-process';
 import { until } from '@flotilla/base/test/support/until';
 import { flotillaCommand } from '../cluster.ts';
 import { programPath, toolSources } from '../programs.ts';
+import { invalidWritesVariable } from '../runner/invalid-writes.ts';
 import { inCgroups, makeCgroup, pidsIn } from './cgroups.ts';
 import { type Commands, type Daemon, commandsIn, sourceFile } from './commands.ts';
 import { containerdConfig } from './containers.ts';
@@ -37,7 +38,8 @@ export interface BootedHost extends Commands {
 }
 
 const repository = resolve(toolSources, '../..');
-const env = { PATH: '/usr/local/bin:/usr/sbin:/usr/bin', HOME: '/root' };
+const invalidWritesOnHost = '/run/invalid-writes';
+const env = { PATH: '/usr/local/bin:/usr/sbin:/usr/bin', HOME: '/root', [invalidWritesVariable]: invalidWritesOnHost };
 /**
  * The containerd config for booted hosts, with cgroups disabled. Such a host may lack cgroup controllers, and runc
  * refuses to start a container if a controller for its limits is missing.
@@ -51,7 +53,8 @@ export async function bootHost(place: HostPlace, options: BootedHostOptions): Pr
   for (const cgroup of cgroups) makeCgroup(cgroup);
   const unified = cgroups.find((cgroup) => existsSync(join(cgroup, 'cgroup.freeze'))) ?? '';
   const initScope = join(unified, 'payload/init.scope');
-  const binds = await prepareDisk(place, options);
+  const invalidWrites = process.env[invalidWritesVariable] ?? '/dev/null';
+  const binds = [...(await prepareDisk(place, options)), `--bind=${invalidWrites}:${invalidWritesOnHost}`];
   let nspawn: Daemon;
   let init = 0;
 
@@ -123,6 +126,8 @@ async function prepareDisk(
     '/etc/resolv.conf': `nameserver ${segments[0]}.1\n`,
     '/etc/passwd': extended('/etc/passwd', 'ann:*:1000:1000::/home/ann:/bin/sh'),
     '/etc/group': extended('/etc/group', 'ann:x:1000:'),
+    '/etc/environment': `${invalidWritesVariable}=${invalidWritesOnHost}\n`,
+    '/etc/systemd/system.conf.d/test.conf': `[Manager]\nDefaultEnvironment=${invalidWritesVariable}=${invalidWritesOnHost}\n`,
     '/etc/sudoers.d/ann': 'ann ALL=(ALL) NOPASSWD: ALL\n',
     ...(options.containerd === true && { '/etc/containerd/config.toml': containerdConfigWithoutLimits }),
   };

@@ -9,6 +9,7 @@ import { assert } from '@flotilla/base';
 import type { ProgramResult } from '@flotilla/base/child-process';
 import { until } from '@flotilla/base/test/support/until';
 import { flotillaCommand } from '../cluster.ts';
+import { invalidWritesVariable } from '../runner/invalid-writes.ts';
 import { cpuSecondsIn, inCgroups, makeCgroup, pidsIn, setCpuLimit } from './cgroups.ts';
 import { type Commands, type Daemon, findFirstChild, commandsIn, sourceFile } from './commands.ts';
 import { type Heal, segments } from './network.ts';
@@ -109,6 +110,7 @@ export async function createHost(place: HostPlace, options: HostOptions): Promis
   const env = {
     PATH: `${join(directory, 'bin')}:${dirname(process.execPath)}:${process.env['PATH']}:/usr/sbin:/sbin`,
     HOME: '/var/lib/root',
+    [invalidWritesVariable]: process.env[invalidWritesVariable],
   };
   const commands = commandsIn(() => [...inCgroups(scopes), 'nsenter', `--target=${init()}`, '--all'], env);
   const setCable = async (state: 'plugged' | 'cut'): Promise<void> =>

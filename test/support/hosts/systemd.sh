@@ -5,7 +5,8 @@ if [ "$1" = boot ]; then
   umount --lazy /sys/fs/cgroup
   mount -t cgroup2 cgroup2 /sys/fs/cgroup
   mount -t tmpfs tmpfs /etc/systemd/system
-  mkdir /run/units
+  mkdir -p /run/units /run/systemd/system.conf.d
+  printf '[Manager]\nDefaultEnvironment="FLOTILLA_INVALID_WRITES=%s"\n' "$FLOTILLA_INVALID_WRITES" >/run/systemd/system.conf.d/test.conf
   for target in default sysinit basic multi-user network-online shutdown; do echo '[Unit]' >/run/units/$target.target; done
   # /proc/sys is read-only while systemd boots. Otherwise systemd would raise fs.file-max and fs.nr_open on the real
   # machine.

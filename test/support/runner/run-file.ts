@@ -8,6 +8,7 @@ import { assert } from '@flotilla/base';
 import { Parser, type Plan, type Result } from 'tap-parser';
 import { processTree, signalAll } from './process-tree.ts';
 import type { Command } from './command.ts';
+import { collectInvalidWrites } from './invalid-writes.ts';
 
 export interface Skip {
   /** The titles of the skipped test and its parents, joined with ` > `. Empty if the whole file was skipped. */
@@ -99,8 +100,9 @@ export async function runFile(
   const startMs = performance.now();
   const elapsedSeconds = (): number => (performance.now() - startMs) / 1000;
   const marker = `TEST_FILE_${randomUUID().replaceAll('-', '')}`;
+  const invalidWrites = collectInvalidWrites();
   const child = spawn(program, args, {
-    env: { ...env, TAP: '1', TAP_TIMEOUT: '0', [marker]: '1' },
+    env: { ...env, ...invalidWrites.env, TAP: '1', TAP_TIMEOUT: '0', [marker]: '1' },
     stdio: ['ignore', 'pipe', 'pipe'],
   });
   await once(child, 'spawn');
@@ -139,6 +141,7 @@ export async function runFile(
   else if (isCutOff) failures.unshift(`timed out after ${wallSeconds.toFixed(0)} s`);
   if (!isComplete && failures.length === 0) failures.push('ended before all its tests had run');
   if (child.exitCode !== 0 && failures.length === 0) failures.push(`exited with ${child.exitCode ?? child.signalCode}`);
+  failures.push(...invalidWrites.close());
   // The TAP parser reports a skipped file if no top-level test has finished, which is common in an interrupted file.
   const skips = signal?.aborted ? [] : tally.skips;
   return { ...tally, skips, wallSeconds, stdout: stdout(), stderr: stderr() };

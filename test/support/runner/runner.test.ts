@@ -284,3 +284,13 @@ t.test("tests don't inherit the shell variables that point to the contributor's 
   for (const name of Object.keys(dropped)) t.equal(env[name], undefined, name);
   t.equal(env['ETCDCTL_PATH'], '/opt/etcdctl');
 });
+
+t.test('a test file fails if a component gets an unexpected 422, although all its assertions pass', async (t) => {
+  const rejected = 'kubelet PATCH pods/status in default: Pod "web" is invalid:';
+  const [frozen, replaced] = ['status: Forbidden', 'metadata.uid: Invalid value: "1": field is immutable'];
+  const lines = [frozen, replaced, frozen].map((cause) => `${rejected} ${cause}`);
+  const script = 'echo "$0" >>"$FLOTILLA_INVALID_WRITES"; echo ok 1; echo 1..1';
+  const options = { env: process.env, timeoutSeconds: () => Infinity };
+  const { failures } = await runFile(['sh', '-c', script, lines.join('\n')], options);
+  t.strictSame(failures, [`unexpected 422: ${rejected} ${frozen}`]);
+});

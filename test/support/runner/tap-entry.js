@@ -23,7 +23,11 @@ const { isShort, sizeAndSeed } = await import('../../../dist-test/support/runner
 if (!isShort(file)) make('build');
 const { commandFor } = await import('../../../dist-test/support/runner/command.js');
 const { testEnvironment, withStateHome } = await import('../../../dist-test/support/runner/test-environment.js');
+const { collectInvalidWrites } = await import('../../../dist-test/support/runner/invalid-writes.js');
 
-const environment = testEnvironment(sizeAndSeed(undefined, process.env));
+const invalidWrites = collectInvalidWrites();
+const environment = { ...testEnvironment(sizeAndSeed(undefined, process.env)), ...invalidWrites.env };
 const { status } = await withStateHome(environment, async (env) => run(commandFor([file]), { env, stdio: 'inherit' }));
-process.exitCode = status ?? 1;
+const failures = invalidWrites.close();
+for (const failure of failures) console.error(failure);
+process.exitCode = failures.length > 0 ? 1 : (status ?? 1);

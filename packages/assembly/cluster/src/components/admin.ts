@@ -8,6 +8,7 @@ import { followKubeconfig, loadKubeconfig } from '@flotilla/base/kubeconfig';
 import { type EtcdClient, createEtcdClient } from '@flotilla/store-client';
 import type { StoreTlsFiles } from '../spec.ts';
 import type { AdminClients, Component } from '../manager/component.ts';
+import { callObserver } from './call-observer.ts';
 
 export interface StoreAccess {
   readonly endpoints: readonly string[];
@@ -45,6 +46,7 @@ export async function openAdminClients({
     transport: 'grpc',
     grpcEngine: 'builtin',
     fieldManager: 'flotilla',
+    onCall: callObserver('flotilla'),
   });
   // The store's client certificate is renewed just before the kubeconfig's certificate, so the store client is reopened
   // at the same time.

@@ -12,6 +12,7 @@ import { OperatingError, type OptionTable, type OptionValues, durationMs, endAft
 import { type KubeconfigOptions, followKubeconfig, loadKubeconfig } from '@flotilla/base/kubeconfig';
 import type { Metrics } from '@flotilla/base/metrics';
 import { type StartedDaemon, logLevelOption } from '../manager/component.ts';
+import { callObserver } from './call-observer.ts';
 
 export const clientFlags = {
   'api-transport': {
@@ -87,7 +88,7 @@ export async function startWithClient(
     transport: transportNamed(transport),
     grpcEngine: grpcEngine === 'grpc-js' ? grpcEngine : 'builtin',
     fieldManager,
-    onCall: metrics && clientMetrics(metrics, server.server),
+    onCall: callObserver(fieldManager, metrics && clientMetrics(metrics, server.server)),
   } as const;
   return startOwning(
     campaigns ? createApiClient(options) : withCertificateRenewal(file, server, createRenewableClient(options)),

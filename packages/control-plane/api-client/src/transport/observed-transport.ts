@@ -4,58 +4,79 @@
  */
 import { ApiError } from '@flotilla/api';
 import type { Clock } from '@flotilla/base';
-import type { Transport } from './transport.ts';
+import type { ResourceRef, Transport, Write } from './transport.ts';
 
-export type CallObserver = (call: {
+interface Request {
   /** The HTTP method. */
   readonly method: string;
+  readonly ref: ResourceRef;
+  readonly dryRun?: boolean | undefined;
+}
+
+interface Call extends Request {
   /**
    * The HTTP status code, or undefined if there was no response. A success is reported as 201 for a create, and as 200
    * otherwise.
    */
   readonly code: number | undefined;
   readonly seconds: number;
-}) => void;
+  /** The error of a call that failed. */
+  readonly error?: unknown;
+}
+
+export type CallObserver = (call: Call) => void;
 
 const methods = { create: 'POST', update: 'PUT', patch: 'PATCH', delete: 'DELETE' };
 const successOf = (method: string): number => (method === 'POST' ? 201 : 200);
+const toRequest = ({ verb, ref, options }: Omit<Write, 'body'>): Request => ({
+  method: methods[verb],
+  ref,
+  dryRun: options.dryRun,
+});
 
 export function observedTransport(transport: Transport, onCall: CallObserver, clock: Clock): Transport {
-  const report = (method: string, startedMs: number, code: number | undefined): void =>
-    onCall({ method, code, seconds: (clock.monotonicMs() - startedMs) / 1000 });
-  const observed = async <T>(method: string, call: () => Promise<T>): Promise<T> => {
+  const report = ({ method, ref, dryRun }: Request, startedMs: number, error?: unknown): void => {
+    const code = error === undefined ? successOf(method) : statusCodeOf(error);
+    onCall({ method, ref, dryRun, code, error, seconds: (clock.monotonicMs() - startedMs) / 1000 });
+  };
+  const observed = async <T>(request: Request, call: () => Promise<T>): Promise<T> => {
     const startedMs = clock.monotonicMs();
     try {
       const response = await call();
-      report(method, startedMs, successOf(method));
+      report(request, startedMs);
       return response;
     } catch (error) {
-      report(method, startedMs, statusCodeOf(error));
+      report(request, startedMs, error);
       throw error;
     }
   };
   const { writeMany } = transport;
   return {
     ...transport,
-    get: (ref, options) => observed('GET', () => transport.get(ref, options)),
-    list: (ref, options) => observed('GET', () => transport.list(ref, options)),
-    create: (ref, object, options) => observed('POST', () => transport.create(ref, object, options)),
+    get: (ref, options) => observed({ method: 'GET', ref }, () => transport.get(ref, options)),
+    list: (ref, options) => observed({ method: 'GET', ref }, () => transport.list(ref, options)),
+    create: (ref, object, options) =>
+      observed(toRequest({ verb: 'create', ref, options }), () => transport.create(ref, object, options)),
     ...(writeMany && {
       async writeMany(writes, options) {
         const startedMs = clock.monotonicMs();
-        const method = methods[writes[0]?.verb ?? 'create'];
         const outcomes = await writeMany(writes, options).catch((error: unknown) => {
-          report(method, startedMs, statusCodeOf(error));
+          if (writes[0]) report(toRequest(writes[0]), startedMs, error);
           throw error;
         });
-        for (const one of outcomes)
-          report(method, startedMs, one.status === 'rejected' ? statusCodeOf(one.reason) : successOf(method));
+        for (const [index, write] of writes.entries()) {
+          const outcome = outcomes[index];
+          report(toRequest(write), startedMs, outcome?.status === 'rejected' ? outcome.reason : undefined);
+        }
         return outcomes;
       },
     }),
-    update: (ref, object, options) => observed('PUT', () => transport.update(ref, object, options)),
-    patch: (ref, patch, options) => observed('PATCH', () => transport.patch(ref, patch, options)),
-    delete: (ref, body, options) => observed('DELETE', () => transport.delete(ref, body, options)),
+    update: (ref, object, options) =>
+      observed(toRequest({ verb: 'update', ref, options }), () => transport.update(ref, object, options)),
+    patch: (ref, patch, options) =>
+      observed(toRequest({ verb: 'patch', ref, options }), () => transport.patch(ref, patch, options)),
+    delete: (ref, body, options) =>
+      observed(toRequest({ verb: 'delete', ref, options }), () => transport.delete(ref, body, options)),
   };
 }
 

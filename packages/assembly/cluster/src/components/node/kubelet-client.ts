@@ -18,6 +18,7 @@ import {
 } from '@flotilla/kubelet';
 import type { KubeletFlags } from './kubelet.ts';
 import { withCertificateRenewal, requiredKubeconfig, transportNamed } from '../api-client.ts';
+import { callObserver } from '../call-observer.ts';
 
 interface NodeInput {
   readonly nodeName: string;
@@ -62,7 +63,7 @@ export async function openNodeClient(flags: KubeletFlags, input: NodeInput): Pro
     transport,
     grpcEngine: 'builtin',
     fieldManager: 'kubelet',
-    onCall: clientMetrics(input.metrics, credential.server),
+    onCall: callObserver('kubelet', clientMetrics(input.metrics, credential.server)),
   });
   const renew: typeof renewClient = (pair) => {
     tls &&= { ...tls, ...pair };
