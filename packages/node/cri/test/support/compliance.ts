@@ -161,6 +161,8 @@ export function runtimeCompliance(options: ComplianceOptions): void {
     equal(result.exit_code, 4);
     const endless = { container_id: id, cmd: options.shell('sleep 3600'), timeout: 0.1 };
     await rejects(bench.runtime.execSync(endless), (error) => errorCodeOf(error) === 'EXEC_TIMEOUT');
+    const missing = { container_id: id, cmd: ['/missing'], timeout: 0 };
+    await rejects(bench.runtime.execSync(missing), (error) => errorCodeOf(error) === 'EXEC_FAILED');
   });
 
   test('exec connects a command either to stdin, stdout and stderr or to a resizable terminal', async (bench) => {

@@ -3,6 +3,7 @@
  * collects its output.
  */
 import type { Readable } from 'node:stream';
+import { setImmediate as yieldTurn } from 'node:timers/promises';
 import { OperatingError, sleep, type Clock } from '@flotilla/base';
 import type { ExecSyncResponse } from '@flotilla/cri';
 import { listDescendants, sendSignal } from '@flotilla/linux';
@@ -53,8 +54,12 @@ export async function execSync(
       signal?.removeEventListener('abort', abort);
     });
     // The wait for the remaining output is limited, because a background child of the command may keep the pipes open.
-    await Promise.race([command.drained, sleep(clock, drainMs, over.signal)]);
+    // After a stall, timers fire before pipes are read, hence the extra turn.
+    await Promise.race([command.drained, sleep(clock, drainMs, over.signal).then(() => yieldTurn())]);
     if (failure) throw failure;
+    // The sandbox's launcher (`init-process.pl`) looks the program up only inside the container.
+    const notFound = `"${cmd[0]}": executable file not found in the container`;
+    if (code === 127 && stderr().toString().trim() === notFound) throw new OperatingError('EXEC_FAILED', notFound);
     return { stdout: stdout(), stderr: stderr(), exit_code: code };
   } finally {
     over.abort();
