@@ -4,7 +4,7 @@
  * container are merged, and the earlier deadline applies.
  */
 import type { Container, Pod } from '@flotilla/api';
-import { errorMessageOf, type Clock, type Logger } from '@flotilla/base';
+import { errorMessageOf, sleep, type Clock, type Logger } from '@flotilla/base';
 import type { RuntimeService } from '@flotilla/cri';
 import type { RecordPodEvent } from '../pod/pod-events.ts';
 import type { RunHook } from '../probe/check.ts';
@@ -17,6 +17,8 @@ export interface StopRequest {
   readonly graceSeconds: number;
   /** The message of the `Killing` event. */
   readonly message: string;
+  /** Delays SIGTERM, but not the preStop hook, until this resolves or the grace period ends. */
+  readonly after?: Promise<unknown> | undefined;
 }
 
 export interface ContainerStops {
@@ -44,8 +46,8 @@ interface Stop {
 }
 
 /**
- * The time between SIGTERM and SIGKILL that a container still gets if its preStop hook has used up the grace period, as
- * in Kubernetes.
+ * The time between SIGTERM and SIGKILL that a container still gets if its preStop hook or other containers have used
+ * up the grace period, as in Kubernetes.
  */
 const minGraceSeconds = 2;
 
@@ -100,8 +102,16 @@ function beginStop(options: ContainerStopsOptions, request: StopRequest, signal:
         recordEvent(pod, { type: 'Warning', reason: 'FailedPreStopHook', message });
       }
     }
+    if (request.after) {
+      const due = new AbortController();
+      await Promise.race([
+        request.after,
+        sleep(clock, Math.max(0, deadlineMs - clock.monotonicMs()), signal, due.signal),
+      ]);
+      due.abort();
+    }
     if (signal.aborted) return;
-    const minSeconds = hook ? Math.min(minGraceSeconds, graceSeconds) : 0;
+    const minSeconds = hook || request.after ? Math.min(minGraceSeconds, graceSeconds) : 0;
     await stopContainer(Math.max(minSeconds, (deadlineMs - clock.monotonicMs()) / 1000));
   };
 

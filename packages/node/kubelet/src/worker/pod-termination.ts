@@ -6,7 +6,7 @@ import type { Clock } from '@flotilla/base';
 import type { RuntimeService } from '@flotilla/cri';
 import type { ContainerStops } from '../container/container-stops.ts';
 import { podIdentityOf } from '../pod/pod-identity.ts';
-import { allContainers, isSidecar } from '../pod/pod-spec.ts';
+import { isSidecar } from '../pod/pod-spec.ts';
 import { containerAttempts, readPodView } from '../pod/pod-view.ts';
 
 export interface PodTermination {
@@ -23,33 +23,34 @@ export interface PodTerminationOptions {
   readonly graceSeconds: number;
 }
 
+/** A container whose stop has failed may still run, so its sidecars wait for the end of the grace period. */
+const untilDeadline = (): Promise<never> => new Promise(() => undefined);
+
 /**
- * Creates the termination of a pod, which stops all containers within one grace period that starts now. Sidecars stop
- * last, in reverse start order.
+ * Creates the termination of a pod, which stops all containers within one grace period that starts now. All preStop
+ * hooks begin at once. Sidecars get SIGTERM after the regular containers have exited, in reverse start order.
  */
 export function createPodTermination(pod: Pod, options: PodTerminationOptions): PodTermination {
   const { runtime, stops, clock } = options;
   let deadlineMs = clock.monotonicMs() + options.graceSeconds * 1000;
 
-  const stopAll = async (containers: readonly Container[]): Promise<void> => {
-    const view = await readPodView(runtime, podIdentityOf(pod).uid);
-    const podAddress = view.sandboxes[0]?.address ?? '';
-    const graceSeconds = Math.max(0, (deadlineMs - clock.monotonicMs()) / 1000);
-    await Promise.all(
-      containers.map(async (container) => {
+  return {
+    async run() {
+      const view = await readPodView(runtime, podIdentityOf(pod).uid);
+      const podAddress = view.sandboxes[0]?.address ?? '';
+      const graceSeconds = Math.max(0, (deadlineMs - clock.monotonicMs()) / 1000);
+      const stop = async (container: Container, after?: Promise<unknown>): Promise<void> => {
         const running = containerAttempts(view, container.name).find(({ state }) => state === 'CONTAINER_RUNNING');
         if (!running) return;
         const message = `Stopping container ${container.name}`;
-        await stops.stop({ pod, container, containerId: running.id, podAddress, graceSeconds, message });
-      }),
-    );
-  };
-
-  return {
-    async run() {
-      const sidecars = (pod.spec.initContainers ?? []).filter(isSidecar);
-      await stopAll(allContainers(pod).filter((container) => !sidecars.includes(container)));
-      for (const sidecar of sidecars.reverse()) await stopAll([sidecar]);
+        await stops.stop({ pod, container, containerId: running.id, podAddress, graceSeconds, message, after });
+      };
+      const { containers, initContainers = [], ephemeralContainers = [] } = pod.spec;
+      const ordered = containers.map((container) => stop(container));
+      for (const sidecar of initContainers.filter(isSidecar).reverse())
+        ordered.push(stop(sidecar, Promise.all(ordered).catch(untilDeadline)));
+      const others = [...initContainers.filter((one) => !isSidecar(one)), ...ephemeralContainers];
+      await Promise.all([...ordered, ...others.map((container) => stop(container))]);
     },
     shorten(seconds) {
       deadlineMs = Math.min(deadlineMs, clock.monotonicMs() + seconds * 1000);
