@@ -214,6 +214,7 @@ function annotationsOf(subject: Subject): StringMap {
     startIntervalSeconds,
     restarts: task.onUnhealthy === 'restart',
   };
+  const restartsByOwnCheck = check.restarts && task.healthcheck?.test?.[0] !== 'NONE';
   const filled = volumesOf(task).flatMap(({ mount, fills }) => (fills ? mount.name : []));
   const networks = searchedNetworks(subject);
   const options = JSON.stringify(dockerOptionsOf(subject));
@@ -221,7 +222,9 @@ function annotationsOf(subject: Subject): StringMap {
   return {
     ...Object.fromEntries(labels),
     ...(hasNamedUser(task) && { [dockerAnnotations.user]: task.user ?? '' }),
-    ...(usesImageHealthcheck(task) && { [dockerAnnotations.healthcheck]: JSON.stringify(check) }),
+    ...((usesImageHealthcheck(task) || restartsByOwnCheck) && {
+      [dockerAnnotations.healthcheck]: JSON.stringify(check),
+    }),
     ...(subject.spec.oneOff?.attaches && { [dockerAnnotations.startGate]: 'true' }),
     ...(filled.length > 0 && { [dockerAnnotations.fillVolumes]: [...new Set(filled)].join() }),
     ...(networks.length > 0 && { [dockerAnnotations.networks]: networks.join() }),

@@ -161,7 +161,10 @@ const cases: readonly (readonly [string, StackServiceSpec, Differences])[] = [
   [
     'a health check of Swarm restarts',
     spec({ healthcheck: ownCheck, onUnhealthy: 'restart' }),
-    { annotations: { [imageCheck]: undefined }, container: { startupProbe: probe, livenessProbe: probe } },
+    {
+      annotations: { [imageCheck]: JSON.stringify({ ...ownCheck, test: undefined, restarts: true }) },
+      container: { startupProbe: probe, livenessProbe: probe },
+    },
   ],
   [
     "timings without a test apply to the image's health check",

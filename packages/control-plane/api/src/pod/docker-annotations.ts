@@ -10,6 +10,7 @@ export const dockerAnnotations = {
   user: 'flotilla.dev/user' satisfies Annotation<{ on: 'Pod'; value: 'text'; writer: 'tenant'; isPublic: false }>,
   /**
    * A `HealthcheckRequest` as JSON. Containers without probes get probes derived from the HEALTHCHECK of their image.
+   * As in Docker, a probe whose program can't be run counts as failed.
    */
   healthcheck: 'flotilla.dev/healthcheck' satisfies Annotation<{
     on: 'Pod';

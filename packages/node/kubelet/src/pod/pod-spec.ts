@@ -2,7 +2,7 @@
  * Contains accessors for a pod's spec: its containers and its grace period. Also expands `$(NAME)` references to
  * variables.
  */
-import type { Container, Pod } from '@flotilla/api';
+import type { Container, ContainerStatus, Pod } from '@flotilla/api';
 import { execBudget } from './size-budget.ts';
 
 /** Returns all containers of a pod in start order: init, regular, and ephemeral containers. */
@@ -13,6 +13,12 @@ export function allContainers({ spec }: Pod): readonly Container[] {
 
 export function findContainer(pod: Pod, name: string): Container | undefined {
   return allContainers(pod).find((container) => container.name === name);
+}
+
+export function findContainerStatus(pod: Pod, name: string): ContainerStatus | undefined {
+  const { containerStatuses = [], initContainerStatuses = [], ephemeralContainerStatuses = [] } = pod.status ?? {};
+  const all = [...containerStatuses, ...initContainerStatuses, ...ephemeralContainerStatuses];
+  return all.find((status) => status.name === name);
 }
 
 /** Returns true if an init container is a sidecar. The result is meaningless for other kinds of container. */

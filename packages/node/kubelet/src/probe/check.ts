@@ -10,7 +10,7 @@ import {
   type TCPSocketAction,
   kubernetesVersion,
 } from '@flotilla/api';
-import { type Dial, OperatingError, checkedDial, errorMessageOf, sleep, type Clock } from '@flotilla/base';
+import { type Dial, OperatingError, checkedDial, errorCodeOf, errorMessageOf, sleep, type Clock } from '@flotilla/base';
 import type { NodeRuntime, RuntimeService } from '@flotilla/cri';
 import { connectService, grpc, healthService, openChannel } from '@flotilla/wire';
 import type { TargetChecks } from '../pod/chosen-targets.ts';
@@ -44,7 +44,8 @@ interface CheckTarget extends CheckOptions, CheckRequest {
 /** The result of a probe or hook. A failure is returned as a value, not thrown. */
 export type CheckResult =
   | { readonly success: true; readonly warning?: string }
-  | { readonly success: false; readonly message: string };
+  /** `isError` is set if the action could not be tried, for example because the image lacks its program. */
+  | { readonly success: false; readonly message: string; readonly isError?: true };
 
 /**
  * The maximum number of bytes of a command's output that are used in a message. It also limits the size of a gRPC
@@ -92,7 +93,8 @@ export async function runProbeAction(
     if (action.grpc) return await checkGrpc(action.grpc, target);
     return { success: false, message: 'the probe or hook has no handler' };
   } catch (error) {
-    return { success: false, message: errorMessageOf(error) };
+    const isError = action.exec ? errorCodeOf(error) !== 'EXEC_TIMEOUT' : errorCodeOf(error) === 'PROBE_PORT';
+    return { success: false, message: errorMessageOf(error), ...(isError && { isError }) };
   }
 }
 

@@ -6,11 +6,12 @@
  * succeeded runs more often than its period for the first 30 seconds, so that a server that starts in half a second
  * does not stay unready for ten. A probe with a `successThreshold` above 1 always keeps its period.
  */
-import type { Container, Pod, Probe } from '@flotilla/api';
+import { type Container, type Pod, type Probe, dockerAnnotations, findCondition } from '@flotilla/api';
 import { sleep, type Clock } from '@flotilla/base';
 import type { NodeRuntime, RuntimeService } from '@flotilla/cri';
 import type { TargetChecks } from '../pod/chosen-targets.ts';
-import { runProbeAction } from './check.ts';
+import { findContainerStatus } from '../pod/pod-spec.ts';
+import { type CheckResult, runProbeAction } from './check.ts';
 
 export interface ProbedContainer {
   readonly pod?: Pod | undefined;
@@ -24,6 +25,8 @@ export interface Prober {
   watch(probed: ProbedContainer): void;
   /** Stops probing all containers except those with the given IDs. */
   keep(containerIds: ReadonlySet<string>): void;
+  /** Stops the liveness and startup probes for good, because the pod terminates. Readiness probes go on. */
+  endFatalProbes(): void;
   healthOf(containerId: string): ContainerHealth;
   isReady(containerId: string): boolean;
   /** Returns the number of probe results so far, summed over the restarts of each container. */
@@ -42,8 +45,8 @@ export interface ProberOptions extends ProbeListener {
 export interface ProbeListener {
   /** Called when a container's health or readiness has changed. */
   changed(): void;
-  /** Called when a probe has failed, but at most once per probe period. */
-  failed(container: Container, kind: ProbeKind, message: string): void;
+  /** Called when a probe has failed or could not run, but at most once per probe period. */
+  failed(container: Container, message: string): void;
   /** Called when a probe has succeeded with a warning, e.g. about a redirect that it did not follow. */
   warned(container: Container, kind: ProbeKind, message: string): void;
 }
@@ -91,6 +94,7 @@ const eagerForMs = 30_000;
 
 export function createProber({ runtime, dial, targets, clock, changed, failed, warned }: ProberOptions): Prober {
   const states = new Map<string, ProbeState>();
+  let isTerminating = false;
   const loops = new Set<Promise<void>>();
   const counts = new Map<string, ProbeCount>();
   const count = (tried: Omit<ProbeCount, 'count'>): void => {
@@ -106,27 +110,38 @@ export function createProber({ runtime, dial, targets, clock, changed, failed, w
     const { pod, container, containerId, podAddress, state } = at;
     const { signal } = state.controller;
     const { periodSeconds = 10, timeoutSeconds = 1, successThreshold = 1, failureThreshold = 3 } = probe;
-    await sleep(clock, (probe.initialDelaySeconds ?? 0) * 1000, signal);
+    const wasReady = kind === 'Readiness' && state.ready;
+    if (!wasReady) await sleep(clock, (probe.initialDelaySeconds ?? 0) * 1000, signal);
     let successes = 0;
     let failures = 0;
     let eagerMs = probe.exec ? eagerExecMinMs : eagerMinMs;
-    let eagerUntilMs = kind === 'Readiness' && successThreshold === 1 ? clock.monotonicMs() + eagerForMs : -Infinity;
+    let eagerUntilMs =
+      kind === 'Readiness' && successThreshold === 1 && !wasReady ? clock.monotonicMs() + eagerForMs : -Infinity;
     // Readiness failures during the first period are not reported, because a container needs a moment to start serving.
     let toldAtMs = kind === 'Readiness' ? clock.monotonicMs() : -Infinity;
-    while (!signal.aborted) {
+    const isWanted = (): boolean => !signal.aborted && (kind === 'Readiness' || !isTerminating);
+    while (isWanted()) {
       const timeoutMs = timeoutSeconds * 1000;
       const target = { runtime, dial, targets, clock, pod, container, containerId, podAddress, timeoutMs, signal };
       const result = await runProbeAction(probe, target);
-      if (signal.aborted) return;
-      count({ container: container.name, kind, result: result.success ? 'successful' : 'failed' });
-      successes = result.success ? successes + 1 : 0;
-      failures = result.success ? 0 : failures + 1;
+      if (!isWanted()) return;
+      const isIgnored = isInconclusive(result, pod);
       // Report a failure at most once per period, even though a new container's readiness probe runs more often than
       // that.
       if (!result.success && clock.monotonicMs() - toldAtMs >= periodSeconds * 1000) {
         toldAtMs = clock.monotonicMs();
-        failed(container, kind, result.message);
+        failed(
+          container,
+          `${kind} probe ${isIgnored ? 'errored and resulted in unknown state' : 'failed'}: ${result.message}`,
+        );
       }
+      if (isIgnored) {
+        await sleep(clock, periodSeconds * 1000, signal);
+        continue;
+      }
+      count({ container: container.name, kind, result: result.success ? 'successful' : 'failed' });
+      successes = result.success ? successes + 1 : 0;
+      failures = result.success ? 0 : failures + 1;
       if (result.success && result.warning !== undefined) warned(container, kind, result.warning);
       if (result.success) eagerUntilMs = -Infinity;
       const verdict = successes >= successThreshold ? true : failures >= failureThreshold ? false : undefined;
@@ -142,7 +157,7 @@ export function createProber({ runtime, dial, targets, clock, changed, failed, w
   const run = async (probed: ProbedContainer, state: ProbeState): Promise<void> => {
     const { startupProbe, livenessProbe, readinessProbe } = probed.container;
     const at = { ...probed, state };
-    if (startupProbe) await loop('Startup', startupProbe, at);
+    if (startupProbe && !state.started) await loop('Startup', startupProbe, at);
     if (!state.started || state.controller.signal.aborted) return;
     await Promise.all([
       livenessProbe && loop('Liveness', livenessProbe, at),
@@ -152,16 +167,9 @@ export function createProber({ runtime, dial, targets, clock, changed, failed, w
 
   return {
     watch(probed) {
-      const { container, containerId } = probed;
-      if (states.has(containerId)) return;
-      const state: ProbeState = {
-        started: !container.startupProbe,
-        ready: !container.startupProbe && !container.readinessProbe,
-        failure: undefined,
-        readyOnceStarted: !container.readinessProbe,
-        controller: new AbortController(),
-      };
-      states.set(containerId, state);
+      if (states.has(probed.containerId)) return;
+      const state = initialState(probed);
+      states.set(probed.containerId, state);
       const running = run(probed, state);
       loops.add(running);
       void running.finally(() => loops.delete(running));
@@ -173,6 +181,7 @@ export function createProber({ runtime, dial, targets, clock, changed, failed, w
         states.delete(id);
       }
     },
+    endFatalProbes: () => void (isTerminating = true),
     healthOf: (id) => states.get(id) ?? { started: false, failure: undefined },
     isReady: (id) => states.get(id)?.ready ?? false,
     counts: () => [...counts.values()],
@@ -182,6 +191,22 @@ export function createProber({ runtime, dial, targets, clock, changed, failed, w
       await Promise.all(loops);
     },
   };
+}
+
+/** A container that an earlier kubelet has probed keeps its results, so that a restart of the kubelet drops no traffic. */
+function initialState({ pod, container, containerId }: ProbedContainer): ProbeState {
+  const status = pod && findContainerStatus(pod, container.name);
+  const known = status?.containerID?.endsWith(`://${containerId}`) ? status : undefined;
+  const started = !container.startupProbe || known?.started === true;
+  const wasReady = known?.ready === true && findCondition(pod, 'Ready')?.status === 'True';
+  const readyOnceStarted = !container.readinessProbe;
+  const ready = started && (readyOnceStarted || wasReady);
+  return { started, ready, failure: undefined, readyOnceStarted, controller: new AbortController() };
+}
+
+/** Kubernetes ignores a probe that could not run, whereas Docker counts such a health check as failed. */
+function isInconclusive(result: CheckResult, pod: Pod | undefined): boolean {
+  return !result.success && result.isError === true && !pod?.metadata.annotations?.[dockerAnnotations.healthcheck];
 }
 
 /** Applies a probe's verdict to the container's state. Returns true if the state has changed. */

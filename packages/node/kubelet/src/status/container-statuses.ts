@@ -1,5 +1,6 @@
 /** Converts the runtime's state of a pod's containers to API container statuses. */
 import {
+  restartsAfter,
   timestamp,
   type Container,
   type ContainerState,
@@ -7,6 +8,7 @@ import {
   type Pod,
   type ResourceRequirements,
 } from '@flotilla/api';
+import { findContainerStatus, isSidecar } from '../pod/pod-spec.ts';
 import { containerAttempts, type ContainerView, type PodView } from '../pod/pod-view.ts';
 
 export interface Waiting {
@@ -23,10 +25,14 @@ type ContainerKind = 'init' | 'main' | 'ephemeral';
 export interface StatusSources {
   readonly pod: Pod;
   readonly view: PodView;
+  /** True if the pod is being terminated, in which case no container will start. */
+  readonly terminating: boolean;
   /** The runtime's name, which is the prefix of container IDs in the status. */
   readonly runtimeName: string;
   /** Returns the waiting state of the named container, or undefined if the container is not waiting. */
   waitingOf(name: string): Waiting | undefined;
+  /** Returns true if the container was stopped in order to be restarted. */
+  isReplaced(containerId: string): boolean;
   isReady(containerId: string): boolean;
   isStarted(containerId: string): boolean;
   /** Returns a container's current resources. */
@@ -45,27 +51,32 @@ function containerStatus(container: Container, sources: StatusSources, kind: Con
   const { pod, view, runtimeName } = sources;
   const attempts = containerAttempts(view, container.name).filter(({ state }) => state !== 'CONTAINER_CREATED');
   const [latest, previous] = attempts;
-  const known = knownStatus(pod, container.name);
+  const known = findContainerStatus(pod, container.name);
   const waiting = sources.waitingOf(container.name);
   const running = latest?.state === 'CONTAINER_RUNNING';
   const image = latest?.createdFrom?.image ?? container.image ?? '';
-  const common = { name: container.name, image, imageID: latest?.imageRef ?? '' };
+  const common = { name: container.name, image, imageID: latest?.imageRef ?? '', ...mountsOf(container) };
   if (!latest) {
     // The runtime has no record of the container. If the pod's status says that it has terminated, the record was lost,
     // so keep that status.
-    if (known?.state?.terminated && !waiting) return { ...known, ready: false };
+    if (known?.state?.terminated && (!waiting || isFinal(pod, container, known))) return { ...known, ready: false };
     const state = { waiting: waiting ?? initialWaiting(pod, kind) };
     return { ...common, ready: false, started: false, restartCount: known?.restartCount ?? 0, state, lastState: {} };
   }
-  const state: ContainerState = waiting && !running ? { waiting } : stateOf(latest, runtimeName);
+  const state = currentState(latest, sources);
+  // An init container runs again in a new sandbox, whatever its restart policy.
+  if (kind === 'init' && known && !state.terminated && isFinal(pod, container, known)) return known;
   const before = state.waiting ? latest : previous;
   return {
     ...common,
     containerID: `${runtimeName}://${latest.id}`,
     restartCount: latest.attempt,
     started: running && sources.isStarted(latest.id),
-    ready: isReady(latest, { kind, sources }),
-    ...(running && sizeOf(sources.resourcesOf(latest))),
+    ready:
+      kind === 'init' && !isSidecar(container)
+        ? state.terminated?.exitCode === 0
+        : kind !== 'ephemeral' && running && sources.isReady(latest.id),
+    ...sizeOf(running ? sources.resourcesOf(latest) : (container.resources ?? {})),
     state,
     lastState: before ? stateOf(before, runtimeName) : (known?.lastState ?? {}),
   };
@@ -76,17 +87,36 @@ function sizeOf(resources: ResourceRequirements): Pick<ContainerStatus, 'resourc
   return { resources, ...(requests && { allocatedResources: requests }) };
 }
 
-/**
- * Returns a container's `ready` status. A regular container or sidecar is ready while it runs and passes its probes. An
- * init container is ready once it has exited successfully.
- */
-function isReady(
-  latest: ContainerView,
-  { kind, sources }: { readonly kind: string; readonly sources: StatusSources },
-): boolean {
-  if (kind === 'ephemeral') return false;
-  if (latest.state === 'CONTAINER_RUNNING') return sources.isReady(latest.id);
-  return kind === 'init' && latest.exitCode === 0;
+function mountsOf({ volumeMounts = [] }: Container): Pick<ContainerStatus, 'volumeMounts'> {
+  if (volumeMounts.length === 0) return {};
+  return {
+    volumeMounts: volumeMounts.map(({ name, mountPath, readOnly }) => ({
+      name,
+      mountPath,
+      ...(readOnly === true && { readOnly, recursiveReadOnly: 'Disabled' }),
+    })),
+  };
+}
+
+/** Returns true if the API server rejects every later status in which the container is not terminated. */
+function isFinal(pod: Pod, container: Container, { state, restartCount }: ContainerStatus): boolean {
+  return state?.terminated !== undefined && !restartsAfter(pod, container, state.terminated.exitCode, restartCount);
+}
+
+/** A container that is being replaced is reported as waiting, because `terminated` could be final. */
+function currentState(latest: ContainerView, sources: StatusSources): ContainerState {
+  const state = stateOf(latest, sources.runtimeName);
+  if (state.running || sources.pod.metadata.deletionTimestamp !== undefined) return state;
+  const isReplaced = !sources.terminating && sources.isReplaced(latest.id);
+  const waiting = sources.waitingOf(latest.name) ?? (isReplaced && { reason: 'ContainerCreating' });
+  return waiting ? { waiting } : state;
+}
+
+/** Returns the status that Kubernetes gives a container that was still due to start when its pod ended. */
+export function withoutWaiting(status: ContainerStatus): ContainerStatus {
+  if (!status.state?.waiting) return status;
+  const message = 'The container could not be located when the pod was terminated';
+  return { ...status, state: { terminated: { exitCode: 137, reason: 'ContainerStatusUnknown', message } } };
 }
 
 function stateOf(view: ContainerView, runtimeName: string): ContainerState {
@@ -103,12 +133,6 @@ function stateOf(view: ContainerView, runtimeName: string): ContainerState {
       finishedAt: timestamp(view.finishedAtMs),
     },
   };
-}
-
-function knownStatus(pod: Pod, name: string): ContainerStatus | undefined {
-  const { containerStatuses = [], initContainerStatuses = [], ephemeralContainerStatuses = [] } = pod.status ?? {};
-  const all = [...containerStatuses, ...initContainerStatuses, ...ephemeralContainerStatuses];
-  return all.find((status) => status.name === name);
 }
 
 function initialWaiting(pod: Pod, kind: ContainerKind): Waiting {

@@ -10,14 +10,9 @@ export interface PhaseInput {
   readonly main: readonly ContainerStatus[];
   /** True if the pod is being terminated, in which case no container will be restarted. */
   readonly terminating: boolean;
-  /**
-   * True if the kubelet has stopped a container in order to restart it. That container's exit code 0 then does not mean
-   * that the pod has succeeded.
-   */
-  readonly awaitsReplacement?: boolean;
 }
 
-export function computePodPhase({ pod, init, main, terminating, awaitsReplacement = false }: PhaseInput): PodPhase {
+export function computePodPhase({ pod, init, main, terminating }: PhaseInput): PodPhase {
   const restarts = ({ name, state, restartCount }: ContainerStatus): boolean => {
     const container = findContainer(pod, name);
     return (
@@ -41,7 +36,7 @@ export function computePodPhase({ pod, init, main, terminating, awaitsReplacemen
   if (main.some(({ state }) => state?.running)) return 'Running';
   const ended = main.map(({ state }) => state?.terminated?.exitCode);
   if (terminating) return ended.every((code) => code === 0) ? 'Succeeded' : 'Failed';
-  if (awaitsReplacement || ended.includes(undefined) || main.some(restarts)) return 'Running';
+  if (ended.includes(undefined) || main.some(restarts)) return 'Running';
   return ended.every((code) => code === 0) ? 'Succeeded' : 'Failed';
 }
 

@@ -3,6 +3,7 @@
  * other components own.
  */
 import {
+  isFinished,
   timestamp,
   type ContainerStatus,
   type Pod,
@@ -10,9 +11,9 @@ import {
   type PodStatus,
   qosClassOf,
 } from '@flotilla/api';
-import { containerStatuses, type StatusSources } from './container-statuses.ts';
+import { containerStatuses, type StatusSources, withoutWaiting } from './container-statuses.ts';
 import { computePodPhase, type PodPhase } from './phase.ts';
-import { containerAttempts, readySandbox, type PodView } from '../pod/pod-view.ts';
+import { readySandbox, type PodView } from '../pod/pod-view.ts';
 import { isSidecar } from '../pod/pod-spec.ts';
 import type { PodFailure } from '../pod/pod-events.ts';
 
@@ -34,18 +35,23 @@ export interface ResizeCondition {
 export interface PodStatusInput extends PodProgress, StatusSources {
   readonly hostAddresses: readonly string[];
   readonly nowMs: number;
-  /** Returns true if the container was stopped in order to be restarted. */
-  isReplaced(containerId: string): boolean;
   readonly resize: ResizeCondition | undefined;
 }
 
 export function computePodStatus(input: PodStatusInput): PodStatus {
   const { pod, view, hostAddresses, nowMs } = input;
   const old = pod.status ?? {};
-  const init = containerStatuses(pod.spec.initContainers ?? [], input, 'init');
-  const main = containerStatuses(pod.spec.containers, input, 'main');
+  const isRunning = view.containers.some(({ state }) => state === 'CONTAINER_RUNNING');
+  const current = {
+    init: containerStatuses(pod.spec.initContainers ?? [], input, 'init'),
+    main: containerStatuses(pod.spec.containers, input, 'main'),
+  };
+  const { init, main } = input.terminating && !isRunning ? finalStatuses(current, old) : current;
   const ephemeral = containerStatuses(pod.spec.ephemeralContainers ?? [], input, 'ephemeral');
-  const { phase, reason, message } = verdictOf(input, { init, main });
+  const verdict = verdictOf(input, current, { isRunning });
+  // A final phase frees the pod's resources and lets controllers replace it, so it waits for the last container.
+  const isPremature = isRunning && isFinished({ ...pod, status: verdict });
+  const { phase = 'Pending', reason, message } = isPremature ? old : verdict;
   const sandbox = readySandbox(view);
   const podIPs = sandbox?.addresses.map((ip) => ({ ip })) ?? old.podIPs ?? [];
   // As in Kubernetes, a pod that was rejected has no container statuses, so kubectl shows its reason and not `ContainerCreating`.
@@ -64,23 +70,42 @@ export function computePodStatus(input: PodStatusInput): PodStatus {
     ...(!wasRejected && { containerStatuses: main }),
     ...(ephemeral.length > 0 && { ephemeralContainerStatuses: ephemeral }),
   };
-  return { ...status, conditions: conditionsOf(input, { phase, init, main, sandboxReady: sandbox !== undefined }) };
+  // A pod that is deleted before all its containers have started fails, but keeps the conditions of a pending pod.
+  const isCutShort =
+    !input.failure && !isFinished(pod) && computePodPhase({ pod, terminating: false, ...current }) === 'Pending';
+  return {
+    ...status,
+    conditions: conditionsOf(input, {
+      phase: isCutShort ? 'Pending' : verdict.phase,
+      ...current,
+      sandboxReady: sandbox !== undefined,
+    }),
+  };
+}
+
+type Statuses = Pick<Findings, 'init' | 'main'>;
+
+/** Ends the wait of the containers whose turn had come. Those behind an unfinished init container keep waiting. */
+function finalStatuses({ init, main }: Statuses, old: PodStatus): Statuses {
+  const hasRun = ({ containerID }: ContainerStatus): boolean => containerID !== undefined;
+  const isInitialized = init.length === 0 || old.initContainerStatuses?.at(-1)?.ready === true || main.some(hasRun);
+  const lastDue = Math.max(0, init.findLastIndex(hasRun));
+  return {
+    init: init.map((one, index) => (index <= lastDue ? withoutWaiting(one) : one)),
+    main: isInitialized ? main.map(withoutWaiting) : main,
+  };
 }
 
 /** Returns the pod's phase, reason and message. They never change once the pod is Succeeded or Failed. */
 function verdictOf(
-  { pod, view, failure, terminating, isReplaced }: PodStatusInput,
-  statuses: Pick<Findings, 'init' | 'main'>,
+  { pod, failure, terminating }: PodStatusInput,
+  statuses: Statuses,
+  { isRunning }: { readonly isRunning: boolean },
 ): { readonly phase: PodPhase; readonly reason?: string | undefined; readonly message?: string | undefined } {
   const { phase, reason, message } = pod.status ?? {};
   if (phase === 'Succeeded' || phase === 'Failed') return { phase, reason, message };
-  const isRunning = statuses.main.some(({ state }) => state?.running);
-  const awaitsReplacement = statuses.main.some(({ name }) => isReplaced(containerAttempts(view, name)[0]?.id ?? ''));
-  return {
-    reason: failure?.reason,
-    message: failure?.message,
-    phase: failure && !isRunning ? 'Failed' : computePodPhase({ pod, terminating, awaitsReplacement, ...statuses }),
-  };
+  if (failure) return { phase: 'Failed', reason: failure.reason, message: failure.message };
+  return { phase: computePodPhase({ pod, terminating: terminating && !isRunning, ...statuses }) };
 }
 
 interface Findings {
@@ -114,7 +139,7 @@ function conditionsOf(input: PodStatusInput, findings: Findings): PodCondition[]
     const status = isTrue ? 'True' : 'False';
     const old = pod.status?.conditions?.find((condition) => condition.type === type);
     const lastTransitionTime = old?.status === status ? old.lastTransitionTime : timestamp(nowMs);
-    return { type, status, lastTransitionTime, reason, message };
+    return { type, status, observedGeneration: pod.metadata.generation, lastTransitionTime, reason, message };
   });
 }
 
@@ -124,13 +149,13 @@ function disruption({ message }: PodFailure): readonly [string, Verdict] {
 
 function initializedOf({ phase, init, main }: Findings, pod: Pod): Verdict {
   const sidecars = new Set((pod.spec.initContainers ?? []).filter(isSidecar).map(({ name }) => name));
+  if (phase === 'Succeeded') return { holds: true, reason: 'PodCompleted' };
   // A regular container that runs or has run proves that the pod is initialized.
-  if (main.some(({ state, lastState }) => state?.running || lastState?.terminated)) return holds;
+  if (main.some(({ state, lastState }) => state?.running || state?.terminated || lastState?.terminated)) return holds;
   const missing = init.filter(({ name, state, started }) =>
     sidecars.has(name) ? started !== true : state?.terminated?.exitCode !== 0,
   );
   if (missing.length === 0) return holds;
-  if (phase === 'Succeeded') return { holds: true, reason: 'PodCompleted' };
   const names = missing.map(({ name }) => name).join(' ');
   return { holds: false, reason: 'ContainersNotInitialized', message: `containers with incomplete status: [${names}]` };
 }

@@ -192,6 +192,6 @@ function sameField(field: string, before: unknown, value: unknown): boolean {
   const known = new Map(((before ?? []) as Conditions).map((one) => [one.type, one]));
   return (value as Conditions).every((one) => {
     const old = known.get(one.type);
-    return old?.status === one.status && old.reason === one.reason && old.message === one.message;
+    return (['status', 'reason', 'message', 'observedGeneration'] as const).every((key) => old?.[key] === one[key]);
   });
 }

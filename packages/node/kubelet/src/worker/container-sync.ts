@@ -89,7 +89,8 @@ export function createContainerSync(steps: SyncSteps, options: ContainerSyncOpti
   const replace = (pod: Pod, { view, why }: ContainerReplacement, podAddress: string): void => {
     const container = findContainer(pod, view.name);
     if (!container || stops.isStopping(view.id)) return;
-    if ((container.restartPolicy ?? pod.spec.restartPolicy) !== 'Never') replaced.add(view.id);
+    const isUpdate = why === 'Image' || why === 'Resize';
+    if (isUpdate || (container.restartPolicy ?? pod.spec.restartPolicy) !== 'Never') replaced.add(view.id);
     const graceSeconds = failedProbe(container, why)?.terminationGracePeriodSeconds ?? graceSecondsOf(pod);
     const message = `Container ${view.name} ${reasons[why]}`;
     stops
@@ -137,7 +138,7 @@ export function createContainerSync(steps: SyncSteps, options: ContainerSyncOpti
         waiting.set(name, outcome.retry);
         blocked = true;
       } else if (latest?.state === 'CONTAINER_EXITED') {
-        backoff.restarted(name, clock.wallMs());
+        backoff.restarted(one.container, clock.wallMs());
       }
     }
     return blocked;

@@ -130,7 +130,9 @@ function planInit(input: PlanInput, context: PlanContext): boolean {
     const [latest] = containerAttempts(view, container.name);
     const succeeded = latest?.state === 'CONTAINER_EXITED' && latest.exitCode === 0 && latest.sandboxId === sandboxId;
     if (succeeded) continue;
-    planContainer(container, input, context);
+    // A running init container is left to finish, even if its image has changed.
+    if (latest?.state !== 'CONTAINER_RUNNING' || latest.sandboxId !== sandboxId)
+      planContainer(container, input, context);
     return false;
   }
   return true;
@@ -148,9 +150,7 @@ function planContainer(container: Container, input: PlanInput, { sandboxId, draf
     return;
   }
   const waitMs =
-    latest?.state === 'CONTAINER_EXITED'
-      ? backoff.waitMs(container.name, { finishedAtMs: latest.finishedAtMs, nowMs })
-      : 0;
+    latest?.state === 'CONTAINER_EXITED' ? backoff.waitMs(container, { finishedAtMs: latest.finishedAtMs, nowMs }) : 0;
   if (waitMs > 0) draft.waits.set(container.name, waitMs);
   else draft.starts.push({ container, attempt: nextAttempt(input, container.name) });
 }

@@ -96,6 +96,8 @@ type DesiredState = 'run' | 'remove' | 'forget';
 const forceDeletedGraceSeconds = 1;
 /** A worker syncs at least this often, in case it missed an event. */
 const relistMs = 60_000;
+/** A pod that terminates within this time reports only its final status. */
+const quickTerminationMs = 1_000;
 const unmountRetryMs = 5_000;
 /** How long the removal of a deleted pod waits for its final status to be written. */
 const finalStatusTimeoutMs = 10_000;
@@ -135,7 +137,7 @@ export class PodWorker {
       unwanted: AbortSignal.any([this.#stopped.signal, this.#unwanted.signal]),
       probeListener: {
         changed: () => this.wake(),
-        failed: (container, kind, message) => this.#probeFailed(container, `${kind} probe failed: ${message}`),
+        failed: (container, message) => this.#probeFailed(container, message),
         warned: (_container, kind, warning) => this.#warn('ProbeWarning', `${kind} probe warning: ${warning}`),
       },
       wake: () => this.wake(),
@@ -321,12 +323,15 @@ export class PodWorker {
   #beginTermination(failure: PodFailure | undefined): void {
     const { runtime, clock } = this.#options;
     const options = { runtime, clock, stops: this.#parts.stops, graceSeconds: this.#graceSeconds() };
+    this.#parts.prober.endFatalProbes();
     this.#state = { name: 'terminating', failure, termination: createPodTermination(this.#pod, options) };
   }
 
   async #terminate({ termination, failure }: Extract<PodState, { name: 'terminating' }>): Promise<void> {
     const { runtime, cleanup } = this.#options;
-    await termination.run();
+    const view = await this.#view();
+    const ended = new AbortController();
+    await Promise.all([termination.run().finally(() => ended.abort()), this.#reportReadiness(view, ended.signal)]);
     if (this.#stopped.signal.aborted) return;
     const { sandboxes } = await readPodView(runtime, this.identity.uid);
     for (const { id } of sandboxes) await runtime.stopPodSandbox({ pod_sandbox_id: id });
@@ -339,6 +344,21 @@ export class PodWorker {
     this.#state = { name: 'terminated' };
     this.#options.metrics.volumes.forget(this.identity.uid);
     this.#resolveTerminated();
+  }
+
+  /**
+   * Keeps the readiness of a terminating pod up to date, because Services may still send it traffic. As in Kubernetes,
+   * the containers keep the states of `view` until all have exited.
+   */
+  async #reportReadiness(view: PodView, ended: AbortSignal): Promise<void> {
+    const { clock } = this.#options;
+    const signal = AbortSignal.any([ended, this.#stopped.signal]);
+    await sleep(clock, quickTerminationMs, signal);
+    while (!signal.aborted) {
+      this.#nudge = new AbortController();
+      this.#report(view);
+      await sleep(clock, relistMs, signal, this.#nudge.signal);
+    }
   }
 
   /**
@@ -395,8 +415,7 @@ export class PodWorker {
       const own = findContainer(this.#pod, name);
       const container = own && { ...own, ...createdFrom?.probes };
       const podAddress = view.sandboxes.find((sandbox) => sandbox.id === sandboxId)?.address ?? '';
-      if (container && this.#state.name === 'running')
-        prober.watch({ pod: this.#pod, container, containerId: id, podAddress });
+      if (container) prober.watch({ pod: this.#pod, container, containerId: id, podAddress });
     }
     return view;
   }
@@ -431,7 +450,6 @@ export class PodWorker {
   }
 
   #probeFailed(container: Container, message: string): void {
-    if (this.#state.name !== 'running') return;
     this.#warn('Unhealthy', message);
     this.#options.logger.debug('probe failed', { ...this.identity, container: container.name, reason: message });
   }

@@ -307,3 +307,18 @@ t.test("the kubelet keeps a pod's terminal phase and reason when its containers 
   );
   t.match(ended.status, { phase: 'Failed', reason: 'Evicted', message: 'somebody wanted it' });
 });
+
+t.test('a terminating pod becomes unready when its readiness probe fails', async (t) => {
+  const bench = await openKubelet(t);
+  const drained = join(bench.directory, 'drained');
+  const readinessProbe = { exec: { command: ['test', '!', '-e', drained] }, periodSeconds: 1, failureThreshold: 1 };
+  const lifecycle = { preStop: { exec: { command: sh(`touch ${drained}; exec sleep 3600`) } } };
+  await bench.createPod('ending', { containers: [main(sh('exec sleep 3600'), { readinessProbe, lifecycle })] });
+  await bench.podUntil('ending', isReady);
+  await bench.deletePod('ending', 3600);
+  const { status, metadata } = await bench.podUntil('ending', (pod) => !isReady(pod));
+  t.equal(status?.phase, 'Running');
+  t.ok(status?.conditions?.every((one) => one.observedGeneration === metadata.generation));
+  await bench.deletePod('ending', 1);
+  await bench.podGone('ending');
+});

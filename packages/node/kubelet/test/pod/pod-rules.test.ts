@@ -121,6 +121,22 @@ t.test('planPod replaces a container whose image differs from the pod spec', (t)
   t.end();
 });
 
+t.test('planPod lets a running init container finish although its image has changed', (t) => {
+  const old = container('init', { createdFrom: { image: 'older', resources: {} } });
+  t.same(plan(pod({ initContainers: [{ name: 'init', image: 'newer' }] }), view(old)).stops, []);
+  t.end();
+});
+
+t.test('a new image or new resources end the restart back-off of a container', (t) => {
+  const waits = [{}, { image: 'fixed' }, { resources: { limits: { memory: '1Gi' } } }].map((change) => {
+    const backoff = createRestartBackoff();
+    backoff.restarted({ name: 'main' }, 0);
+    return backoff.waitMs({ name: 'main', ...change }, { finishedAtMs: 0, nowMs: 0 });
+  });
+  t.same(waits, [10_000, 0, 0]);
+  t.end();
+});
+
 t.test('planPod runs init containers one at a time, and runs them again in a new sandbox', (t) => {
   const initContainers = ['one', 'two'].map((name): Container => ({ name, image: 'none' }));
   const of = pod({ initContainers });
@@ -178,17 +194,25 @@ t.test(
     let now = 0;
     const waits: number[] = [];
     for (let i = 0; i < 8; i++) {
-      const waitMs = backoff.waitMs('main', { finishedAtMs: now, nowMs: now });
+      const waitMs = backoff.waitMs({ name: 'main' }, { finishedAtMs: now, nowMs: now });
       waits.push(waitMs / 1000);
       now += waitMs;
-      backoff.restarted('main', now);
+      backoff.restarted({ name: 'main' }, now);
       now += 1000;
     }
     t.same(waits, [0, 10, 20, 40, 80, 160, 300, 300]);
-    t.equal(backoff.waitMs('main', { finishedAtMs: now, nowMs: now + 299_000 }), 1000, 'counted from the end');
-    t.equal(backoff.waitMs('main', { finishedAtMs: now, nowMs: now - 3_600_000 }), 0, 'the clock was set back');
-    t.equal(backoff.waitMs('main', { finishedAtMs: now + 601_000, nowMs: now + 601_000 }), 0);
-    t.equal(backoff.waitMs('other', { finishedAtMs: now, nowMs: now }), 0);
+    t.equal(
+      backoff.waitMs({ name: 'main' }, { finishedAtMs: now, nowMs: now + 299_000 }),
+      1000,
+      'counted from the end',
+    );
+    t.equal(
+      backoff.waitMs({ name: 'main' }, { finishedAtMs: now, nowMs: now - 3_600_000 }),
+      0,
+      'the clock was set back',
+    );
+    t.equal(backoff.waitMs({ name: 'main' }, { finishedAtMs: now + 601_000, nowMs: now + 601_000 }), 0);
+    t.equal(backoff.waitMs({ name: 'other' }, { finishedAtMs: now, nowMs: now }), 0);
     t.end();
   },
 );
@@ -216,12 +240,6 @@ t.test('computePodPhase derives the phase from the container states and the rest
   t.equal(phase('Always', [ended(0)]), 'Running');
   t.equal(phase('OnFailure', [ended(1)]), 'Running');
   t.equal(phase('OnFailure', [ended(0)]), 'Succeeded');
-  const replaced = { pod: pod({ restartPolicy: 'OnFailure' }), init: [], main: [ended(0)], terminating: false };
-  t.equal(
-    computePodPhase({ ...replaced, awaitsReplacement: true }),
-    'Running',
-    'it ended well only because it was told to',
-  );
   t.equal(phase('Never', [ended(0), ended(2)]), 'Failed');
   t.equal(phase('Always', [ended(143)], true), 'Failed');
   t.equal(phase('Always', [ended(0)], true), 'Succeeded');

@@ -69,9 +69,13 @@ t.test(
   },
 );
 
-t.test('the kubelet recreates a container when its image is changed', async (t) => {
+t.test('the kubelet recreates a container when its image is changed, whatever the restart policy', async (t) => {
   const bench = await openKubelet(t, { imageFallback: true });
-  await bench.createPod('web', { terminationGracePeriodSeconds: 0, containers: [main(forever, { image: 'one' })] });
+  await bench.createPod('web', {
+    restartPolicy: 'Never',
+    terminationGracePeriodSeconds: 0,
+    containers: [main(forever, { image: 'one' })],
+  });
   await bench.podUntil('web', isReady);
   await patch(bench, { containers: [{ name: 'main', image: 'two' }] });
   const pod = await bench.podUntil(

@@ -5,8 +5,8 @@ import { createServer as createSecureServer } from 'node:https';
 import type { AddressInfo, Server } from 'node:net';
 import { until } from '@flotilla/base/test/support/until';
 import t, { type Test } from 'tap';
-import { events, type HTTPGetAction, type Probe } from '@flotilla/api';
-import { createManualClock, dialTcp } from '@flotilla/base';
+import { dockerAnnotations, events, type HTTPGetAction, type Pod, type Probe } from '@flotilla/api';
+import { OperatingError, createManualClock, dialTcp } from '@flotilla/base';
 import { runProbeAction, createProber } from '@flotilla/kubelet';
 import { testCertificates } from '@flotilla/oci/test/support/certificates';
 import { isReady, main, openKubelet } from '../support/kubelet-bench.ts';
@@ -166,4 +166,56 @@ t.test("the successes that count toward a probe's successThreshold are one perio
   t.notOk(isReady());
   await triesWithin(1000);
   t.ok(isReady());
+});
+
+/** Probes a container whose exec probes all end with the error `code`. */
+function watchFailing(test: Test, code: string, probes: readonly string[], pod: object = {}) {
+  const clock = createManualClock();
+  const execSync = () => Promise.reject(new OperatingError(code, 'why'));
+  const runtime = { ...openMemoryRuntime({ clock, runMs: 0, exitCode: 0 }).containers, execSync };
+  const messages = new Set<string>();
+  const nothing = (): void => undefined;
+  const failed = (_: unknown, message: string): void => void messages.add(message);
+  const prober = createProber({ runtime, dial: dialTcp, clock, changed: nothing, failed, warned: nothing });
+  test.teardown(() => prober.close());
+  const container = main([], Object.fromEntries(probes.map((name) => [name, { exec: { command: ['check'] } }])));
+  prober.watch({ pod: { metadata: {}, ...pod } as Pod, container, containerId: 'main', podAddress: '' });
+  return { clock, prober, messages };
+}
+
+t.test("a liveness probe that can't run restarts nothing, unless it is a Docker health check", async (t) => {
+  const docker = { metadata: { annotations: { [dockerAnnotations.healthcheck]: '{}' } } };
+  for (const [code, pod, failure, outcome] of [
+    ['EXEC_FAILED', {}, undefined, 'errored and resulted in unknown state'],
+    ['EXEC_FAILED', docker, 'Liveness', 'failed'],
+    ['EXEC_TIMEOUT', {}, 'Liveness', 'failed'],
+  ] as const) {
+    const { clock, prober, messages } = watchFailing(t, code, ['livenessProbe'], pod);
+    await clock.advance(60_000);
+    t.same([prober.healthOf('main').failure, ...messages], [failure, `Liveness probe ${outcome}: why`]);
+  }
+});
+
+t.test('only readiness probes go on while a pod terminates', async (t) => {
+  const { clock, prober, messages } = watchFailing(t, 'EXEC_TIMEOUT', ['livenessProbe', 'readinessProbe']);
+  prober.endFatalProbes();
+  await clock.advance(60_000);
+  t.same([...messages], ['Readiness probe failed: why']);
+});
+
+t.test('after a restart of the kubelet, a container stays started and ready until its probe fails', async (t) => {
+  const adopt = (containerID: string, status: string) =>
+    watchFailing(t, 'EXEC_TIMEOUT', ['startupProbe', 'readinessProbe'], {
+      status: {
+        conditions: [{ type: 'Ready', status }],
+        containerStatuses: [{ name: 'main', containerID, started: true, ready: true }],
+      },
+    });
+  t.notOk(adopt('memory://earlier', 'True').prober.healthOf('main').started);
+  t.notOk(adopt('memory://main', 'False').prober.isReady('main'));
+  const { clock, prober } = adopt('memory://main', 'True');
+  await clock.advance(15_000);
+  t.ok(prober.isReady('main'));
+  await clock.advance(10_000);
+  t.same([prober.isReady('main'), prober.healthOf('main').failure], [false, undefined]);
 });
