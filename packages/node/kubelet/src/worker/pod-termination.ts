@@ -27,17 +27,20 @@ export interface PodTerminationOptions {
 const untilDeadline = (): Promise<never> => new Promise(() => undefined);
 
 /**
- * Creates the termination of a pod, which stops all containers within one grace period that starts now. All preStop
+ * Creates the termination of a pod, which stops all containers within one grace period. All preStop
  * hooks begin at once. Sidecars get SIGTERM after the regular containers have exited, in reverse start order.
  */
 export function createPodTermination(pod: Pod, options: PodTerminationOptions): PodTermination {
   const { runtime, stops, clock } = options;
-  let deadlineMs = clock.monotonicMs() + options.graceSeconds * 1000;
+  let maxSeconds = options.graceSeconds;
+  let deadlineMs = Infinity;
 
   return {
     async run() {
       const view = await readPodView(runtime, podIdentityOf(pod).uid);
       const podAddress = view.sandboxes[0]?.address ?? '';
+      // The grace period starts only now, so that a slow runtime can't use it up before the containers hear of it.
+      deadlineMs = Math.min(deadlineMs, clock.monotonicMs() + maxSeconds * 1000);
       const graceSeconds = Math.max(0, (deadlineMs - clock.monotonicMs()) / 1000);
       const stop = async (container: Container, after?: Promise<unknown>): Promise<void> => {
         const running = containerAttempts(view, container.name).find(({ state }) => state === 'CONTAINER_RUNNING');
@@ -53,7 +56,8 @@ export function createPodTermination(pod: Pod, options: PodTerminationOptions): 
       await Promise.all([...ordered, ...others.map((container) => stop(container))]);
     },
     shorten(seconds) {
-      deadlineMs = Math.min(deadlineMs, clock.monotonicMs() + seconds * 1000);
+      maxSeconds = Math.min(maxSeconds, seconds);
+      if (deadlineMs < Infinity) deadlineMs = Math.min(deadlineMs, clock.monotonicMs() + seconds * 1000);
       stops.shorten(seconds);
     },
   };

@@ -7,14 +7,14 @@ import { createContainerStops } from '../../dist/container/container-stops.js';
 import { createPodTermination } from '../../dist/worker/pod-termination.js';
 
 /** Terminates a pod with two sidecars within 10 s. Each container needs `exitSeconds` after SIGTERM. */
-async function terminate(exitSeconds: number): Promise<readonly string[]> {
+async function terminate(exitSeconds: number, { listMs = 0 } = {}): Promise<readonly string[]> {
   const clock = createManualClock();
   const { signal } = new AbortController();
   const startMs = clock.monotonicMs();
   const seen: string[] = [];
   const note = (text: string) => seen.push(`${(clock.monotonicMs() - startMs) / 1000}: ${text}`);
   const runtime = {
-    listPodSandbox: () => ({ items: [] }),
+    listPodSandbox: () => sleep(clock, listMs, signal).then(() => ({ items: [] })),
     listContainers: () => ({ containers: ['first', 'second', 'main'].map((id) => ({ id })) }),
     containerStatus: ({ container_id: name }: { container_id: string }) => ({
       status: {
@@ -58,6 +58,10 @@ async function terminate(exitSeconds: number): Promise<readonly string[]> {
 
 t.test("a sidecar's preStop hook runs at once, and its SIGTERM waits for the later containers", async (t) => {
   t.same(await terminate(3), ['0: main gets 10 s', '0: preStop', '3: second gets 7 s', '6: first gets 4 s']);
+});
+
+t.test('a slow runtime does not use up the grace period', async (t) => {
+  t.equal((await terminate(3, { listMs: 20_000 }))[0], '20: main gets 10 s');
 });
 
 t.test('sidecars get 2 s if other containers have used up the grace period', async (t) => {
