@@ -66,10 +66,12 @@ function containerStatus(container: Container, sources: StatusSources, kind: Con
   const state = currentState(latest, sources);
   // An init container runs again in a new sandbox, whatever its restart policy.
   if (kind === 'init' && known && !state.terminated && isFinal(pod, container, known)) return known;
+  const containerID = `${runtimeName}://${latest.id}`;
+  const knownBefore = known?.lastState?.terminated?.containerID === containerID ? undefined : known?.lastState;
   const before = state.waiting ? latest : previous;
   return {
     ...common,
-    containerID: `${runtimeName}://${latest.id}`,
+    containerID,
     restartCount: latest.attempt,
     started: running && sources.isStarted(latest.id),
     ready:
@@ -78,7 +80,7 @@ function containerStatus(container: Container, sources: StatusSources, kind: Con
         : kind !== 'ephemeral' && running && sources.isReady(latest.id),
     ...sizeOf(running ? sources.resourcesOf(latest) : (container.resources ?? {})),
     state,
-    lastState: before ? stateOf(before, runtimeName) : (known?.lastState ?? {}),
+    lastState: before ? stateOf(before, runtimeName) : (knownBefore ?? {}),
   };
 }
 

@@ -78,6 +78,12 @@ t.test('a container that exits with 0 because the kubelet restarts it is not rep
   t.end();
 });
 
+t.test("a container's exit is not its state and its last state at once", (t) => {
+  const waiting = statusOf({ main: 1 }, { isReplaced: () => true });
+  t.strictSame(statusOf({ main: 1 }, { terminating }, waiting).containerStatuses?.[0]?.lastState, {});
+  t.end();
+});
+
 t.test('a completed init container keeps its status while it runs again in a new sandbox', (t) => {
   const old = statusOf({ init: 0 });
   t.same(statusOf({ init: 'running' }, {}, old).initContainerStatuses, old.initContainerStatuses);
