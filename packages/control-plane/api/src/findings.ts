@@ -3,6 +3,18 @@
  * (findings). Kubernetes has no such endpoint.
  */
 
+/** The codes of problems that the owner of a workload has to fix. All other problems are faults of the cluster. */
+const workloadCodes = [
+  'claim-overgrown',
+  'workload-down',
+  'pods-rejected',
+  'service-failing',
+  'ingress-blocked',
+  'ingress-failing',
+  'ingress-certificate',
+  'object-failing',
+] as const;
+
 /**
  * The codes of all findings, ordered so that root causes come before their effects. The codes are stable, because
  * scripts and alerts match on them. docs/status.md explains each code.
@@ -13,7 +25,9 @@ export const findingCodes = [
   'not-running',
   'disk-full',
   'disk-read-only',
+  'disk-failing',
   'node-starved',
+  'clock-skew',
   'quorum-lost',
   'node-down',
   'node-silent',
@@ -25,22 +39,25 @@ export const findingCodes = [
   'leader-missing',
   'rules-missing',
   'pod-network-blocked',
+  'large-packets-lost',
   'api-server-blocked',
   'api-unreachable',
   'dns-unreachable',
+  'upstream-unreachable',
   'kubelet-unreachable',
+  'api-extension-failing',
+  'port-unreachable',
   'virtual-address',
   'config-problem',
   'claim-stranded',
   'claim-missing',
   'claim-unreachable',
   'claim-held',
-  'workload-down',
-  'ingress-blocked',
   'disk-low',
   'certificate-expiring',
   'snapshot-failing',
   'backup-failing',
+  ...workloadCodes,
   'not-checked',
 ] as const;
 
@@ -62,9 +79,30 @@ export interface Finding {
   readonly remedy: string;
 }
 
+export function isWorkloadFinding({ code }: Finding): boolean {
+  return workloadCodes.some((one) => one === code);
+}
+
 export interface StatusReport {
   /** The problems, in the order of `findingCodes`. The list is empty only if every check was run and passed. */
   readonly findings: readonly Finding[];
+  /** The checks that ran to their end, such as `the leaders` or `2 Ingresses`. Default: none. */
+  readonly checked?: readonly string[] | undefined;
+  /** The checks that can't be made in this cluster although nothing is wrong, each with its reason. Default: none. */
+  readonly skipped?: readonly string[] | undefined;
+}
+
+/** Returns the sentences that say what was checked and what was skipped. */
+export function describeCoverage({ checked = [], skipped = [] }: StatusReport): string {
+  return `Checked: ${checked.join(', ') || 'nothing'}.${skipped.length > 0 ? ` Not checked: ${skipped.join(', ')}.` : ''}`;
 }
 
 export const statusPath = '/flotilla/status';
+
+/**
+ * The header that makes an `OPTIONS` request a probe, which the ingress controller never forwards. With the value
+ * `ping` the controller answers at once, and otherwise it first connects to the route's backend. The same header of the
+ * response holds an {@link IngressProbeResult}.
+ */
+export const ingressProbeHeader = 'flotilla-probe';
+export type IngressProbeResult = 'pong' | 'connected' | 'no-route' | 'blocked' | 'no-endpoints' | 'unreachable';

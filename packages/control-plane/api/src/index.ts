@@ -315,7 +315,17 @@ export { kinds, builtinKinds } from './kinds/index.ts';
 export type * from './stats-summary.ts';
 export type * from './store-members.ts';
 export * from './elections.ts';
-export { type Finding, type FindingCode, type StatusReport, findingCodes, statusPath } from './findings.ts';
+export {
+  type Finding,
+  type FindingCode,
+  type IngressProbeResult,
+  type StatusReport,
+  describeCoverage,
+  findingCodes,
+  ingressProbeHeader,
+  isWorkloadFinding,
+  statusPath,
+} from './findings.ts';
 export { formatDate, microTimestamp, timestamp } from './units/time.ts';
 export { checkDeleteOptions, decideDeletion, isTerminating, livesOn } from './write/deletion.ts';
 export type { Deletion } from './write/deletion.ts';
