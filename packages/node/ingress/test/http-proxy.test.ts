@@ -1,4 +1,4 @@
-/** Tests which endpoints the HTTP proxy tries when the endpoints of a Service change during a request. */
+/** Tests which endpoints the HTTP proxy tries, for a request and for a probe. */
 import { once } from 'node:events';
 import { type RequestListener, createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -40,3 +40,26 @@ t.test(
     }
   },
 );
+
+t.test("a probe connects through the route's checked dial, and sends the application no request", async (t) => {
+  const port = await listen(t, (_, response) => response.end(String(t.fail('the application got a request'))));
+  const open: ProxyTarget = { host: '127.0.0.1', port, pool: 'shop', dial: ownNetwork.dial };
+  const forbidden = { ...open, dial: () => Promise.reject(new Error('forbidden')) };
+  const cases = [
+    ['connect', () => [forbidden, open], 'connected'],
+    ['connect', () => [forbidden], 'unreachable'],
+    ['connect', () => [], 'no-endpoints'],
+    ['connect', 'blocked', 'blocked'],
+    ['connect', undefined, 'no-route'],
+    ['ping', () => [open], 'pong'],
+  ] as const;
+  for (const [probe, route, result] of cases) {
+    const proxy = createHttpProxy({ find: () => route, clock: systemClock, logger: silentLogger });
+    t.teardown(() => proxy.close());
+    const { headers } = await fetch(`http://127.0.0.1:${await listen(t, proxy.serve)}`, {
+      method: 'OPTIONS',
+      headers: { 'flotilla-probe': probe },
+    });
+    t.equal(headers.get('flotilla-probe'), result);
+  }
+});

@@ -14,6 +14,7 @@ import {
 import type { Http2ServerRequest, Http2ServerResponse } from 'node:http2';
 import type { Socket } from 'node:net';
 import { type Duplex, pipeline } from 'node:stream';
+import { ingressProbeHeader } from '@flotilla/api';
 import {
   type Clock,
   type Logger,
@@ -26,6 +27,7 @@ import { type RequestTarget, requestTarget } from '../routes/request-target.ts';
 import type { Destination } from '../routes/table.ts';
 import { type Client, isLooping, requestHeaders, responseHeaders } from './headers.ts';
 import { type ProxyTarget, createPodAgents } from './pod-connections.ts';
+import { answerProbe } from './probe.ts';
 import { relayBody } from './relay-body.ts';
 
 type Request = IncomingMessage | Http2ServerRequest;
@@ -104,6 +106,8 @@ export function createHttpProxy({ find, clock, logger }: HttpProxyOptions): Http
     if (isLooping(request.headers)) return reject(response, 508, 'the Service leads back to the ingress controller');
     const forwarded = prepare(request);
     const listTargets = find(forwarded.destination);
+    if (request.method === 'OPTIONS' && ingressProbeHeader in request.headers)
+      return answerProbe(request.headers, response as ServerResponse, listTargets);
     if (!listTargets) return reject(response, 404, 'default backend - 404');
     if (listTargets === 'blocked') return reject(response, 503, 'the Ingress is blocked: see its Events');
     const targets = listTargets();
