@@ -3,18 +3,24 @@
  * packets therefore pass through the Service rules and the INPUT and FORWARD chains of the machine's firewall. No
  * NetworkPolicy ever selects the namespace's address.
  */
+import { randomUUID } from 'node:crypto';
 import type { Socket as DatagramSocket } from 'node:dgram';
-import { on } from 'node:events';
+import { on, once } from 'node:events';
+import { readFile } from 'node:fs/promises';
+import { isIPv4 } from 'node:net';
 import {
   type Clock,
   type DialTarget,
   type NetworkAccess,
   errorCodeOf,
   errorMessageOf,
+  isForbiddenTarget,
+  ownNetwork,
   sleep,
   unlessAborted,
 } from '@flotilla/base';
 import { createSocketFactory } from '@flotilla/linux';
+import { tunnel } from './machine/kernel-network.ts';
 import { answersProbe } from './peer-health.ts';
 
 export interface ProbeTargets {
@@ -31,12 +37,22 @@ export interface ProbeOptions extends ProbeTargets {
   readonly namespace: string;
   /** The cluster DNS server, and a name that it must resolve. Undefined if pods have no cluster DNS. */
   readonly dns: { readonly server: string; readonly name: string } | undefined;
+  /** The node's name servers, and whether they have answered before. Default: no external name is resolved. */
+  readonly upstream?: { readonly servers: readonly string[]; readonly hasAnswered: boolean };
+  /** Whether the peers are behind Flotilla's tunnel, which is then tested with full-sized packets. Default: false. */
+  readonly hasTunnel?: boolean;
   readonly clock: Clock;
   readonly signal: AbortSignal;
 }
 
 export interface ProbeFailure {
-  /** The address from `ProbeTargets` that was not reached, or `dns`. */
+  /**
+   * The address from `ProbeTargets` that was not reached, or one of:
+   * - `large ADDRESS`: only small packets reach this peer
+   * - `dns`, `external-dns`: the cluster's DNS does not resolve an internal or an external name
+   * - `node-dns`: the node's name servers do not answer the node
+   * - `egress`: they answer the node, but not a pod
+   */
   readonly target: string;
   readonly reason: string;
 }
@@ -63,37 +79,124 @@ export async function probePodNetwork(options: ProbeOptions): Promise<readonly P
   }
 }
 
+/** Resolves to the reason why the attempt failed, or to undefined if it succeeded. */
+type Attempt = () => Promise<string | undefined>;
+type OpenDatagrams = (network: NetworkAccess) => Promise<DatagramSocket>;
+
 async function probeAll(sockets: NetworkAccess, options: ProbeOptions): Promise<readonly ProbeFailure[]> {
-  const { servers, peers, silentPeers, dns, clock, signal } = options;
-  // Opening this socket first also waits for the helper process to start, so that on a slow machine its startup does
-  // not count against a target's timeout.
-  const datagrams = await sockets.openDatagrams('udp4');
+  const { peers, hasTunnel = false, clock } = options;
+  const opened: DatagramSocket[] = [];
+  const open: OpenDatagrams = async (network) => {
+    const socket = await network.openDatagrams('udp4');
+    // An attempt receives the errors that occur while it runs, and an error between two attempts recurs in the next.
+    opened.push(socket.on('error', () => undefined));
+    return socket;
+  };
+  const probes = [
+    // Opening this socket first also waits for the helper process to start, so that on a slow machine its startup does
+    // not count against a target's timeout.
+    open(sockets).then((datagrams) => probeCluster(sockets, datagrams, options)),
+    probeUpstream(sockets, open, options),
+    ...(hasTunnel ? peers : []).map((peer) => persist(`large ${peer}`, () => sendFullSized(peer, clock), options)),
+  ];
+  await Promise.allSettled(probes);
+  for (const socket of opened) socket.close();
+  return (await Promise.all(probes)).flat();
+}
+
+async function probeCluster(
+  sockets: NetworkAccess,
+  datagrams: DatagramSocket,
+  options: ProbeOptions,
+): Promise<readonly ProbeFailure[]> {
+  const { servers, peers, silentPeers, dns, clock } = options;
   const reachPeer = async (address: string): Promise<string | undefined> =>
     (await answersProbe(address, sockets.dial, clock)) ? undefined : noAnswer;
-  const connect = async (server: DialTarget, limit: AbortSignal): Promise<undefined> =>
-    void (await sockets.dial(server, { signal: limit })).destroy();
-  const persist = async (attempt: () => Promise<string | undefined>): Promise<string | undefined> => {
-    const endMs = clock.monotonicMs() + giveUpAfter.ms;
-    for (let count = 1; ; count++) {
-      const reason = await attempt();
-      if (reason === undefined || (count >= giveUpAfter.attempts && clock.monotonicMs() > endMs)) return reason;
-      await sleep(clock, pauseMs, signal);
-      if (signal.aborted) return reason;
-    }
-  };
-  const probes: (readonly [string, Promise<string | undefined>])[] = [
-    ...servers.map(
-      (server) => [server, persist(() => withinLimit(clock, (limit) => connect(parseServer(server), limit)))] as const,
-    ),
-    ...peers.map((peer) => [peer, persist(() => reachPeer(peer))] as const),
-    ...silentPeers.map((peer) => [peer, reachPeer(peer)] as const),
+  const connect = (server: string): Promise<string | undefined> =>
+    withinLimit(clock, async (signal) => void (await sockets.dial(parseServer(server), { signal })).destroy());
+  const probes = [
+    ...servers.map((server) => persist(server, () => connect(server), options)),
+    ...peers.map((peer) => persist(peer, () => reachPeer(peer), options)),
+    ...silentPeers.map(async (peer) => toFailures(peer, await reachPeer(peer))),
+    ...(dns ? [persist('dns', () => withinLimit(clock, (limit) => resolve(datagrams, dns, limit)), options)] : []),
   ];
-  if (dns) probes.push(['dns', persist(() => withinLimit(clock, (limit) => resolve(datagrams, dns, limit)))]);
-  // Errors can be ignored here: `resolve` receives those that occur during an attempt, and an error between two
-  // attempts recurs in the next.
-  datagrams.on('error', () => undefined);
-  const reasons = await Promise.all(probes.map(([, probe]) => probe)).finally(() => datagrams.close());
-  return probes.flatMap(([target], index) => (reasons[index] === undefined ? [] : { target, reason: reasons[index] }));
+  return (await Promise.all(probes)).flat();
+}
+
+function toFailures(target: string, reason: string | undefined): readonly ProbeFailure[] {
+  return reason === undefined ? [] : [{ target, reason }];
+}
+
+async function persist(
+  target: string,
+  attempt: Attempt,
+  { clock, signal }: ProbeOptions,
+): Promise<readonly ProbeFailure[]> {
+  const endMs = clock.monotonicMs() + giveUpAfter.ms;
+  for (let count = 1; ; count++) {
+    const reason = await attempt();
+    const isLast = signal.aborted || (count >= giveUpAfter.attempts && clock.monotonicMs() > endMs);
+    if (reason === undefined || isLast) return toFailures(target, reason);
+    await sleep(clock, pauseMs, signal);
+  }
+}
+
+/** Resolves an external name that no cache can hold: as the node, as a pod, and as a pod that bypasses the cluster's DNS. */
+async function probeUpstream(
+  pod: NetworkAccess,
+  open: OpenDatagrams,
+  options: ProbeOptions,
+): Promise<readonly ProbeFailure[]> {
+  const { upstream, dns, clock } = options;
+  if (!upstream || !dns) return [];
+  const name = `${randomUUID()}.example.com`;
+  const prepare = async (network: NetworkAccess, servers: readonly string[]): Promise<Attempt> => {
+    const socket = await open(network);
+    const ask = async (server: string): Promise<undefined> => {
+      const reason = await withinLimit(clock, (limit) => resolve(socket, { server, name, mayBeUnknown: true }, limit));
+      if (reason !== undefined) throw new Error(reason);
+    };
+    return () =>
+      Promise.any(servers.map(ask)).catch(() => `no usable answer from ${servers.join(', ') || 'any server'}`);
+  };
+  const servers = upstream.servers.filter((server) => isIPv4(server));
+  const asNode = await prepare(ownNetwork, servers);
+  // One attempt suffices on a machine that is probably offline, where more would only delay every report.
+  const offline = upstream.hasAnswered ? undefined : await asNode();
+  // After an abort, opening a socket would start the closed factory's helper process again.
+  if (offline !== undefined || options.signal.aborted) return toFailures('node-dns', offline);
+  const [asPod, directly] = await Promise.all([prepare(pod, [dns.server]), prepare(pod, servers)]);
+  const mayPodsAsk = !servers.some((server) => isForbiddenTarget(server, { onLoopback: false }));
+  const [ofNode, ofPod, ofEgress] = await Promise.all([
+    persist('node-dns', asNode, options),
+    persist('external-dns', asPod, options),
+    mayPodsAsk ? persist('egress', directly, options) : [],
+  ]);
+  return [...ofPod, ...(ofNode.length > 0 ? ofNode : ofEgress)];
+}
+
+const ipAndUdpHeaderBytes = 28;
+const discardPort = 9;
+
+/**
+ * Sends a small and a full-sized datagram through the tunnel to a closed port, so that the peer's kernel answers each
+ * with an ICMP error. Fails only if the small one alone is answered, because a firewall may drop both errors.
+ */
+async function sendFullSized(peer: string, clock: Clock): Promise<string | undefined> {
+  const mtu = Number(await readFile(`/sys/class/net/${tunnel.name}/mtu`, 'utf8'));
+  const arrives = async (payloadBytes: number): Promise<boolean> => {
+    const socket = await ownNetwork.openDatagrams('udp4');
+    const reason = await withinLimit(clock, async (signal) => {
+      socket.connect(discardPort, peer);
+      await once(socket, 'connect', { signal });
+      socket.send(Buffer.alloc(payloadBytes));
+      return void (await once(socket, 'message', { signal }));
+    });
+    socket.close();
+    return reason === 'ECONNREFUSED';
+  };
+  const [large, small] = await Promise.all([arrives(mtu - ipAndUdpHeaderBytes), arrives(1)]);
+  return small && !large ? `${mtu} bytes` : undefined;
 }
 
 function parseServer(server: string): DialTarget {
@@ -122,14 +225,15 @@ async function withinLimit(
 const queryHeader = Buffer.of(0xf1, 0x07, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0);
 /** The end of a DNS question: the zero byte that terminates the name, the type A and the class IN. */
 const queryEnd = Buffer.of(0, 0, 1, 0, 1);
+const nameError = 3;
 
 /**
  * Sends a DNS query for the name. Returns undefined if the server answers with an address, and otherwise the reason for
- * the failure.
+ * the failure. With `mayBeUnknown`, the answer that the name has no address is a success too.
  */
 async function resolve(
   socket: DatagramSocket,
-  { server, name }: NonNullable<ProbeOptions['dns']>,
+  { server, name, mayBeUnknown = false }: NonNullable<ProbeOptions['dns']> & { readonly mayBeUnknown?: boolean },
   signal: AbortSignal,
 ): Promise<string | undefined> {
   const labels = name
@@ -140,6 +244,7 @@ async function resolve(
   for await (const [answer, sender] of messages) {
     if (sender.address !== server || answer.length < queryHeader.length) continue;
     const [responseCode, answerCount] = [answer.readUInt8(3) & 0xf, answer.readUInt16BE(6)];
+    if (mayBeUnknown && (responseCode === 0 || responseCode === nameError)) return undefined;
     return responseCode === 0 && answerCount > 0 ? undefined : `no address for ${name}, response code ${responseCode}`;
   }
   return noAnswer;

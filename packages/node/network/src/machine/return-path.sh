@@ -6,8 +6,9 @@ set -e
 name=$1 address=$2
 if ! ip -oneline address show dev "$name" | grep -qF " $address/32 "; then
   # The MTU is set to the maximum, because the first datagram of a connection arrives reassembled and may have any size.
+  # `flotilla status` takes a missing ICMP error for a lost packet, so these errors have no rate limit.
   nsenter --net="/run/netns/$name" sh -ec 'ip link set eth0 mtu 65535; cd /proc/sys/net/ipv4
-    echo 1 >ip_forward; echo 0 >conf/all/send_redirects; echo 0 >conf/eth0/send_redirects'
+    echo 0 >icmp_ratelimit; echo 1 >ip_forward; echo 0 >conf/all/send_redirects; echo 0 >conf/eth0/send_redirects'
   ip link set "$name" mtu 65535
   ip address add "$address/32" dev "$name" scope host
 fi
