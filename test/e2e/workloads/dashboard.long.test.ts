@@ -85,6 +85,10 @@ t.test(
         await shows(t, rows('Needs attention'), /CrashLoopBackOff.*Container crashing exited with code 1/);
         await page.reload();
         await shows(t, rows('Findings'), /workload-down.*pod picky is Pending.*flotilla why picky/);
+        t.equal(
+          await rows('Findings').getByRole('link', { name: 'picky' }).getAttribute('href'),
+          '#/Pod/default/picky/summary',
+        );
         await fitsScreens(t, page, 'overview');
         await kubectl('delete pod crashing');
         await kubectl('delete pod picky --wait=false');

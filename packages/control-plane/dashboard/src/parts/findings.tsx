@@ -1,11 +1,12 @@
 /** Shows the findings of `flotilla status`, which the API server computes. */
-import type { Finding, StatusReport } from '@flotilla/api';
+import { type Finding, type StatusReport, describeCoverage, isWorkloadFinding } from '@flotilla/api/findings';
 import type { VNode } from 'preact';
+import { findSubject } from '../server/discovery.ts';
 import { getJson } from '../server/request.ts';
 import { type Reader, useRepeated } from '../server/use-repeated.ts';
 import { Card } from './card.tsx';
 import { type Column, Table } from './list.tsx';
-import { Problems, State } from './marks.tsx';
+import { Link, Problems, State } from './marks.tsx';
 
 const reader: Reader<StatusReport> = {
   // Poll infrequently, because each request makes every node probe its network.
@@ -14,6 +15,20 @@ const reader: Reader<StatusReport> = {
 };
 
 const columns: readonly Column<Finding>[] = [
+  {
+    title: 'Subject',
+    cell(finding) {
+      const object = findSubject(finding.subject);
+      return (
+        <>
+          {object ? <Link to={object} /> : finding.subject}
+          {finding.code !== 'not-checked' && (
+            <small>{isWorkloadFinding(finding) ? 'Failing workload' : 'Cluster fault'}</small>
+          )}
+        </>
+      );
+    },
+  },
   {
     title: 'Cause',
     cell: ({ code, cause }) => <State tone={code === 'not-checked' ? 'waiting' : 'bad'} word={code} why={cause} />,
@@ -31,6 +46,7 @@ export function Findings(): VNode {
       {!findings && reading.problem === undefined && <p class="quiet">Checking the cluster…</p>}
       {findings?.length === 0 && <p class="quiet">All is well.</p>}
       {findings && findings.length > 0 && <Table columns={columns} rows={findings} keyOf={({ cause }) => cause} />}
+      {findings && reading.value && <p class="quiet">{describeCoverage(reading.value)}</p>}
     </Card>
   );
 }

@@ -74,6 +74,14 @@ export const useDiscovery = (): Reading<readonly Resource[]> => useRepeated('/ap
 
 export const findServedResource = (kind: string): Resource | undefined => served.get(kind);
 
+/** Returns the object that the subject of a finding names, or undefined for a subject such as `cluster`. */
+export function findSubject(subject: string, kinds: Iterable<string> = served.keys()): Reference | undefined {
+  const [word, ...names] = subject.replace(/^claim\//, 'persistentvolumeclaim/').split('/');
+  // Findings are about built-in kinds, whose groups have no dot or end in `k8s.io`.
+  const kind = [...kinds].find((one) => one.replace(/\.(\w+|\w+\.k8s\.io)$/, '').toLowerCase() === word);
+  return kind === undefined || names.length === 0 ? undefined : { kind, namespace: names.at(-2), name: names.at(-1) };
+}
+
 /**
  * Returns the API path of an object or a collection.
  * @throws Rejection with code 404 if the kind is not served
