@@ -6,6 +6,7 @@ import { endAfter } from '@flotilla/base';
 import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import t, { type Test } from 'tap';
 import { type Sickness, beginSickness, expectedCode, readFindings } from '../../chaos/cluster/sickness.ts';
+import type { Host } from '../../support/hosts/host.ts';
 import { busyboxImage } from '../../support/hosts/containers.ts';
 import { hostsMissing, openHosts } from '../../support/hosts/hosts.ts';
 import { printedJoinString, startMachine } from './machines.ts';
@@ -37,6 +38,40 @@ const database = {
   },
 };
 
+/** Breaks one part after another of the way from a visitor to a pod on the worker. */
+async function testVisitorPaths(t: Test, a: Host, w: Host): Promise<void> {
+  const kubectl = kubectlOn(a, 'kube-public');
+  const spec = {
+    ...database.spec.template.spec,
+    containers: [{ ...container, command: ['httpd', '-f', '-p', '8080'] }],
+  };
+  await kubectl.apply({ apiVersion: 'v1', kind: 'Pod', metadata: { ...metadata, name: 'site' }, spec });
+  await kubectl('expose', 'pod', 'site', '--type=LoadBalancer', '--port=8080');
+  await kubectl('create', 'ingress', 'site', '--rule=site.test/*=site:8080');
+  await kubectl('wait', 'ingress/site', '--for=jsonpath={.status.loadBalancer.ingress}', '--timeout=5m');
+  const drop = (match: string) =>
+    [
+      `nft 'table ip path { chain in { type filter hook prerouting priority -400; ${match} drop; }; }'`,
+      'nft delete table ip path',
+    ] as const;
+  const ingressPid = `$(ss -ltnpH 'sport = 10080' | grep -oP 'pid=\\K\\d+')`;
+  const faults = [
+    ['large-packets-lost node/w', a, ...drop('udp dport 4789 meta length > 1400')],
+    ['port-unreachable service/kube-public/site', a, ...drop('iifname eth0 tcp dport 8080')],
+    ['port-unreachable node/a', a, `kill -STOP ${ingressPid}`, `kill -CONT ${ingressPid} || true`],
+    ['disk-failing node/w', w, 'chattr +i /var/lib/flotilla', 'chattr -i /var/lib/flotilla'],
+  ] as const;
+  for (const [finding, host, inject, heal] of faults) {
+    await t.test(`flotilla status exercises what visitors depend on, and reports ${finding}`, async (t) => {
+      await untilFindings(a);
+      await host.sh(inject);
+      t.teardown(() => host.sh(heal));
+      await t.resolves(untilFindings(a, finding));
+    });
+  }
+  await kubectl('delete', 'ingress,service,pod', 'site');
+}
+
 async function testSickMachines(t: Test): Promise<void> {
   const hosts = await openHosts(t);
   const [a, w] = await Promise.all([hosts.add('a'), hosts.add('w')]);
@@ -64,6 +99,8 @@ async function testSickMachines(t: Test): Promise<void> {
   const worker = startMachine(w, 'join', joinString, '--runtime=containerd');
   await worker.ready();
   await testStatus(t, server, worker);
+
+  await testVisitorPaths(t, a, w);
 
   const sicknesses: readonly Sickness[] = [
     { kind: 'flush', machine: 'w' },

@@ -31,11 +31,13 @@ export function addStatusCommand(program: Command, context: ProgramContext): voi
         .default(15_000, '15s'),
     )
     .action(async (_name: unknown, { output, timeout, ...choice }: StatusFlags) => {
-      const { readStatus } = await import('./status.ts');
-      const { findings, text, details } = await readStatus({ ...choice, env }, timeout, context);
-      const healthy = findings.length === 0;
-      screen.write(`${output === 'json' ? JSON.stringify({ healthy, findings, ...details }, undefined, 2) : text}\n`);
-      if (!healthy) throw new CommanderError(1, 'status.findings', '');
+      const [{ readStatus }, { renderStatus }] = await Promise.all([
+        import('./status.ts'),
+        import('../view/findings.ts'),
+      ]);
+      const status = await readStatus({ ...choice, env }, timeout, context);
+      screen.write(`${renderStatus(status, output ?? 'text')}\n`);
+      if (status.findings.length > 0) throw new CommanderError(1, 'status.findings', '');
     });
 }
 

@@ -6,7 +6,6 @@ import { type ClusterView, observeCluster, openAdminClients } from '@flotilla/cl
 import { type CheckContext, checkLocalCluster, sortFindings, storeFindings } from '@flotilla/status';
 import { type ShownStatus, renderFindings } from '../view/findings.ts';
 import { renderView } from '../view/render.ts';
-import { findLostVolumes } from './lost-volumes.ts';
 
 export async function localStatus(
   running: RunningCluster,
@@ -18,13 +17,17 @@ export async function localStatus(
   try {
     const view = await observeCluster(admin, limits.signal);
     const context = { api: admin.api, access: admin.access, ...limits };
-    const checks = ready ? [checkLocalCluster(context), ...(view.apiAnswers ? [findLostVolumes(context)] : [])] : [];
-    const ofCluster = (await Promise.all(checks)).flat();
+    const { findings: ofCluster, ...coverage } = ready ? await checkLocalCluster(context) : { findings: [] };
     const findings = sortFindings([...supervisorFindings(running, view, ofCluster), ...ofCluster]);
     const head = `cluster ${cluster} (${configFile}) is ${ready ? 'up' : 'starting'}: ${server}, supervisor process ${pid}`;
     const lines = [head, ...(pods === '' ? [] : [pods]), renderFindings(findings), '', renderView(view, processes)];
     const { members, elections, nodes } = view;
-    return { findings, text: lines.join('\n'), details: { cluster, server, members, elections, nodes, processes } };
+    return {
+      findings,
+      ...coverage,
+      text: lines.join('\n'),
+      details: { cluster, server, members, elections, nodes, processes },
+    };
   } finally {
     admin.close();
   }

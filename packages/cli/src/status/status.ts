@@ -35,6 +35,6 @@ export async function readStatus(
   const status = state
     ? await machineStatus(machineContext({ stateDir: state.root }, program), timeoutMs)
     : await withClient(kubeconfig ?? '', (api, access) => clusterStatus({ api, access, ...limits }));
-  const { findings, ...details } = status;
-  return { findings, text: renderMachines(status), details };
+  const { findings, checked, skipped, ...details } = status;
+  return { findings, checked, skipped, text: renderMachines(status), details };
 }

@@ -80,11 +80,16 @@ void t.test("flotilla status prints the cluster's problems before its store memb
   t.match(
     status,
     new RegExp(
-      `^cluster dev \\(\\S*dev\\.json\\) is up: https://\\S+, supervisor process ${process.pid}\nimages will not run.*\n(! .*\n  To do: .*\n)*! .*broken\\.yaml.*\n  To do: .*\n! Deployment default/web has 0 of 1 pods ready.*\n  To do: .*\n\nMEMBER `,
+      `^cluster dev \\(\\S*dev\\.json\\) is up: https://\\S+, supervisor process ${process.pid}\nimages will not run.*\n(! .*\n  To do: .*\n)*! .*broken\\.yaml.*\n  To do: .*\n\nWorkloads are failing too:\n! Deployment default/web has 0 of 1 pods ready.*\n  To do: .*\n\nMEMBER `,
     ),
   );
+  t.match(status, /\nChecked: the store, .*the creation of pods.*\.\n$/);
   const remote = await flotilla(`status --kubeconfig ${root}/kubeconfig`);
-  t.match(remote, { code: 1, stdout: /^! Deployment default\/web has 0 of 1[^]*\nELECTION +LEADER/ });
+  t.match(remote, {
+    code: 1,
+    stdout:
+      /^The cluster has no fault, but workloads are failing:\n! Deployment default\/web has 0 of 1[^]*\nELECTION +LEADER/,
+  });
   const json = await flotilla('status -o json');
   t.hasStrict(JSON.parse(json.stdout), { healthy: false, cluster: 'dev' });
   t.match(json.stdout, /"code": "workload-down",\s+"subject": "deployment\/default\/web"/);

@@ -45,7 +45,7 @@ export const findingCodes = [
   'dns-unreachable',
   'upstream-unreachable',
   'kubelet-unreachable',
-  'api-extension-failing',
+  'extension-failing',
   'port-unreachable',
   'virtual-address',
   'config-problem',

@@ -2,7 +2,7 @@
  * Runs health checks concurrently under one shared timeout. A check that fails or times out produces a `not-checked`
  * finding, so it is never mistaken for a passed check.
  */
-import { type Finding, findingCodes } from '@flotilla/api';
+import { type Finding, type KubeObject, type StatusReport, findingCodes } from '@flotilla/api';
 import { type ApiClient, type ApiClientOptions, isForbidden } from '@flotilla/api-client';
 import { type Clock, errorMessageOf, unlessAborted } from '@flotilla/base';
 
@@ -27,9 +27,9 @@ export interface CheckContext {
 
 /**
  * A set of checks. Each key names what is checked, and completes the message "did not check …". The signal passed to a
- * check is aborted at the timeout.
+ * check is aborted at the timeout. A check that returns a whole report says itself what it has checked.
  */
-export type Checks = Readonly<Record<string, (signal: AbortSignal) => Promise<readonly Finding[]>>>;
+export type Checks = Readonly<Record<string, (signal: AbortSignal) => Promise<readonly Finding[] | StatusReport>>>;
 
 /** Maximum length of a finding's cause. It is limited because parts of the text come from tenants and nodes. */
 const maxCauseLength = 1_000;
@@ -41,23 +41,64 @@ const maxCauseLength = 1_000;
 export async function runChecks(
   checks: Checks,
   { timeoutMs, clock, signal }: Pick<CheckContext, 'timeoutMs' | 'clock' | 'signal'>,
-): Promise<readonly Finding[]> {
+): Promise<StatusReport> {
   const late = new AbortController();
   const timer = clock.after(timeoutMs, () => late.abort());
-  const run = async ([what, check]: [string, Checks[string]]): Promise<readonly Finding[]> => {
+  const run = async ([what, check]: [string, Checks[string]]): Promise<StatusReport> => {
     const limit = AbortSignal.any([signal, late.signal]);
     try {
-      return await unlessAborted(check(limit), limit);
+      const result = await unlessAborted(check(limit), limit);
+      return 'findings' in result ? result : { findings: result, checked: [what] };
     } catch (error) {
       signal.throwIfAborted();
       const reason = late.signal.aborted ? `no answer within ${timeoutMs / 1000} s` : errorMessageOf(error);
       const remedy = isForbidden(error)
         ? "run `flotilla status` on a server, or with an administrator's kubeconfig"
         : 'fix the other findings first; on a slow cluster, give `flotilla status` a longer --timeout';
-      return [{ code: 'not-checked', subject: 'cluster', cause: `did not check ${what}: ${reason}`, remedy }];
+      return {
+        findings: [{ code: 'not-checked', subject: 'cluster', cause: `did not check ${what}: ${reason}`, remedy }],
+      };
     }
   };
-  return sortFindings((await Promise.all(Object.entries(checks).map(run)).finally(() => timer.cancel())).flat());
+  return mergeReports(await Promise.all(Object.entries(checks).map(run)).finally(() => timer.cancel()));
+}
+
+/** Joins reports, without duplicates. */
+export function mergeReports(reports: readonly StatusReport[]): StatusReport {
+  const byCause = new Map(
+    reports.flatMap(({ findings }) => findings).map((one) => [`${one.subject} ${one.cause}`, one]),
+  );
+  return {
+    findings: sortFindings([...byCause.values()]),
+    checked: [...new Set(reports.flatMap(({ checked = [] }) => checked))],
+    skipped: [...new Set(reports.flatMap(({ skipped = [] }) => skipped))],
+  };
+}
+
+/** Returns an entry for a report's `checked`, such as `2 Ingresses`, or no entry if the count is 0. */
+export function counted(count: number, noun: string): readonly string[] {
+  const pluralEnding = noun.endsWith('s') ? 'es' : 's';
+  return count === 0 ? [] : [`${count} ${noun}${count === 1 ? '' : pluralEnding}`];
+}
+
+/**
+ * Returns a finding about an object.
+ * @param problem completes a sentence that begins with the object's kind and name
+ * @param remedy Default: to describe the object
+ */
+export function findingAbout(
+  { kind, metadata: { namespace, name } }: Pick<KubeObject, 'kind' | 'metadata'>,
+  code: Finding['code'],
+  problem: string,
+  remedy = `see \`kubectl describe ${kind.toLowerCase()} ${name}${namespace ? ` -n ${namespace}` : ''}\``,
+): Finding {
+  const key = namespace ? `${namespace}/${name}` : name;
+  return {
+    code,
+    subject: `${kind.toLowerCase()}/${key}`,
+    cause: `${kind} ${key} ${problem.replace(/\.\s*$/, '')}`,
+    remedy,
+  };
 }
 
 /** Sorts findings so that root causes come before their symptoms, and truncates `cause` texts that are too long. */

@@ -1,36 +1,36 @@
 /**
- * The health checks that apply to every type of cluster. They only read, so they also work while the store rejects
- * writes.
+ * The health checks that apply to every type of cluster. They store nothing, so they also work while the store
+ * rejects writes.
  */
 import {
   type ElectionReport,
   type ElectionStatus,
   type Finding,
-  type Ingress,
-  type IngressClass,
   type Node,
+  type StatusReport,
   type StoreMember,
   type StoreMembers,
   builtinElections,
   electionProblem,
-  explainIngressBlock,
-  ingressClasses,
-  ingresses,
   isBuiltinElection,
   nodes,
-  ownIngresses,
 } from '@flotilla/api';
 import { volumeFindings } from '@flotilla/volumes';
+import { checkAdmission } from './admission.ts';
 import { type CheckContext, type Checks, limitFindings, runChecks, sortFindings } from './checks.ts';
+import { checkConditions } from './conditions.ts';
 import { getDocument, withConnection } from './get-document.ts';
-import { nodeFindings } from './node-findings.ts';
+import { checkIngresses } from './ingresses.ts';
+import { type Visit, createInventory } from './inventory.ts';
+import { nodeCoverage, nodeFindings } from './node-findings.ts';
+import { checkServices } from './services.ts';
 import { surveyNodes } from './survey-nodes.ts';
 import { checkWorkloads } from './workload-findings.ts';
 
-const maxListed = { nodes: 100, claims: 50, elections: 20, ingresses: 20 };
+const maxListed = { nodes: 100, claims: 50, elections: 20, objects: 20 };
 
 /**
- * Returns the checks of leader elections, nodes, PersistentVolumeClaims, workloads and Ingresses.
+ * Returns the checks for one run, which must start at once.
  * @param checkNodes derives additional findings from the list of Nodes
  */
 export function commonChecks(
@@ -38,39 +38,40 @@ export function commonChecks(
   checkNodes: (all: readonly Node[]) => readonly Finding[] = () => [],
 ): Checks {
   const { api, access, clock, clusterType } = context;
+  const deadlineMs = clock.monotonicMs() + context.timeoutMs;
+  let visit: Visit | undefined;
+  const visiting = (what: string, check: (visit: Visit) => Promise<StatusReport>): Checks => ({
+    async [what](signal) {
+      visit ??= {
+        ...context,
+        ...createInventory(api, signal),
+        signal,
+        probesEndMs: deadlineMs - context.timeoutMs * 0.2,
+      };
+      const report = await check(visit);
+      return { ...report, findings: limitFindings(sortFindings(report.findings), maxListed.objects, what) };
+    },
+  });
   return {
     'the leaders': async (signal) =>
       electionFindings(((await readDocument(access, '/flotilla/elections', signal)) as ElectionReport).elections),
     'the nodes': async (signal) => {
-      const deadlineMs = clock.monotonicMs() + context.timeoutMs;
       const { items } = await api.resource(nodes).list({ signal });
-      const found = [
-        ...nodeFindings(await surveyNodes(items, { ...context, signal }, deadlineMs), clusterType),
-        ...checkNodes(items),
-      ];
-      return limitFindings(sortFindings(found), maxListed.nodes, 'nodes');
+      const survey = await surveyNodes(items, { ...context, signal }, deadlineMs);
+      const found = [...nodeFindings(survey, clusterType), ...checkNodes(items)];
+      return {
+        findings: limitFindings(sortFindings(found), maxListed.nodes, 'nodes'),
+        ...nodeCoverage(survey, clusterType),
+      };
     },
     'the claims': async (signal) =>
       limitFindings(await volumeFindings({ api, clock, signal }), maxListed.claims, 'claims'),
-    'the workloads': (signal) => checkWorkloads({ ...context, signal }),
-    'the Ingresses': async (signal) => {
-      const [all, classes] = await Promise.all([
-        api.resource(ingresses).list({ signal }),
-        api.resource(ingressClasses).list({ signal }),
-      ]);
-      return ingressFindings(all.items, classes.items);
-    },
+    ...visiting('the creation of pods', checkAdmission),
+    ...visiting('the workloads', checkWorkloads),
+    ...visiting('the Services', checkServices),
+    ...visiting('the Ingresses', checkIngresses),
+    ...visiting('the conditions of objects', checkConditions),
   };
-}
-
-/** Returns a finding for each Ingress that Flotilla's ingress controller blocks because of its annotations. */
-export function ingressFindings(all: readonly Ingress[], classes: readonly IngressClass[]): readonly Finding[] {
-  const findings = ownIngresses(all, classes).flatMap((ingress): Finding | [] => {
-    const { namespace, name } = ingress.metadata;
-    const block = explainIngressBlock(ingress);
-    return block ? { code: 'ingress-blocked', subject: `ingress/${namespace}/${name}`, ...block } : [];
-  });
-  return limitFindings(findings, maxListed.ingresses, 'Ingresses');
 }
 
 async function readDocument(access: CheckContext['access'], path: string, signal: AbortSignal): Promise<unknown> {
@@ -83,7 +84,7 @@ async function readDocument(access: CheckContext['access'], path: string, signal
  * Runs all health checks for a local cluster, which is one started by `flotilla up`.
  * @throws the abort reason if the context's signal is aborted
  */
-export function checkLocalCluster(context: Omit<CheckContext, 'clusterType'>): Promise<readonly Finding[]> {
+export function checkLocalCluster(context: Omit<CheckContext, 'clusterType'>): Promise<StatusReport> {
   const checkStore = async (signal: AbortSignal): Promise<readonly Finding[]> => {
     const { members } = (await readDocument(context.access, '/flotilla/members', signal)) as StoreMembers;
     return storeFindings(members);

@@ -1,12 +1,15 @@
 /** Measures the file systems of a node, and decides which of them are full or nearly so. */
 import { constants } from 'node:fs';
-import { access, stat, statfs } from 'node:fs/promises';
+import { access, readdir, stat, statfs } from 'node:fs/promises';
+import { join } from 'node:path';
 import type { Finding } from '@flotilla/api';
-import { errorCodeOf } from '@flotilla/base';
+import { errorCodeOf, unlessAborted } from '@flotilla/base';
 import type { DiskAmount, DiskReport } from './node-report.ts';
 
 export interface WatchedDirectory {
   readonly path: string;
+  /** Whether other disks may be mounted at the subdirectories, and are to be checked too. Default: false. */
+  readonly mayHoldMounts?: boolean;
   /**
    * Returns the amount of free bytes or inodes below which the kubelet evicts pods. Default: no eviction threshold
    * applies to this directory.
@@ -19,17 +22,39 @@ const gibibyte = 1024 ** 3;
 
 /**
  * Returns one usage report for each file system, labeled with the path of the first given directory on it. Directories
- * that do not exist are skipped.
+ * that can't be read before the signal is aborted are skipped: the attempt to write to them reports the reason.
  */
-export async function measureDisks(directories: readonly WatchedDirectory[]): Promise<readonly DiskReport[]> {
+export async function measureDisks(
+  directories: readonly WatchedDirectory[],
+  signal?: AbortSignal,
+): Promise<readonly DiskReport[]> {
+  const successes = async <T>(work: readonly Promise<T>[]): Promise<T[]> =>
+    (await Promise.allSettled(work.map((one) => unlessAborted(one, signal)))).flatMap((one) =>
+      one.status === 'fulfilled' ? [one.value] : [],
+    );
+  const mounts = (await successes(directories.map(listMounts))).flat();
   const byDevice = new Map<number, WatchedDirectory[]>();
-  for (const directory of directories) {
-    const stats = await stat(directory.path).catch((error: unknown) => {
-      if (errorCodeOf(error) !== 'ENOENT') throw error;
-    });
-    if (stats) byDevice.set(stats.dev, [...(byDevice.get(stats.dev) ?? []), directory]);
+  for (const [{ dev }, directory] of await successes(
+    [...directories, ...mounts].map(async (one) => [await stat(one.path), one] as const),
+  ))
+    byDevice.set(dev, [...(byDevice.get(dev) ?? []), directory]);
+  return await successes([...byDevice.values()].map(measureDisk));
+}
+
+/** Returns the subdirectories that are on another file system, or that fail to say on which one they are. */
+export async function listMounts({
+  path,
+  mayHoldMounts = false,
+}: WatchedDirectory): Promise<readonly WatchedDirectory[]> {
+  if (!mayHoldMounts) return [];
+  const { dev } = await stat(path);
+  const mounts: WatchedDirectory[] = [];
+  for (const entry of await readdir(path, { withFileTypes: true })) {
+    const child = join(path, entry.name);
+    if (entry.isDirectory() && (await stat(child).then((stats) => stats.dev, errorCodeOf)) !== dev)
+      mounts.push({ path: child });
   }
-  return await Promise.all([...byDevice.values()].map(measureDisk));
+  return mounts;
 }
 
 async function measureDisk(directories: readonly WatchedDirectory[]): Promise<DiskReport> {

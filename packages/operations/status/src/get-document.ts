@@ -1,7 +1,7 @@
 /**
  * Reads JSON documents from an API server's non-resource paths, and from kubelets through the API server's node proxy.
  */
-import { type Finding, type StatusReport, statusPath } from '@flotilla/api';
+import { type StatusReport, statusPath } from '@flotilla/api';
 import { type RestConnection, openRestConnection } from '@flotilla/api-client/rest';
 import { OperatingError, isRecord, readBytes, stringOrEmpty } from '@flotilla/base';
 import { type CheckContext } from './checks.ts';
@@ -42,14 +42,14 @@ export async function withConnection<T>(
 }
 
 /**
- * Asks an API server to run the health checks and returns its findings. This needs only the `get` permission on
+ * Asks an API server to run the health checks and returns its report. This needs only the `get` permission on
  * `/flotilla/status`. Throws the same errors as `getDocument`.
  * @returns undefined if the server does not serve that path, or denies this client access to it
  */
-export async function fetchFindings(
+export async function fetchStatus(
   access: CheckContext['access'],
   signal: AbortSignal,
-): Promise<readonly Finding[] | undefined> {
+): Promise<StatusReport | undefined> {
   const document = await withConnection(access, (connection) => getDocument(connection, statusPath, { signal }));
-  return document.type === 'found' ? (document.value as StatusReport).findings : undefined;
+  return document.type === 'found' ? (document.value as StatusReport) : undefined;
 }

@@ -2,5 +2,5 @@
 export { type CheckContext, type Checks, runChecks, sortFindings } from './checks.ts';
 export { checkLocalCluster, commonChecks, storeFindings } from './cluster-checks.ts';
 export { diskFindings, measureDisks } from './disks.ts';
-export { fetchFindings } from './get-document.ts';
+export { fetchStatus } from './get-document.ts';
 export { serviceFindings } from './network-findings.ts';

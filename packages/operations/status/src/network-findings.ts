@@ -38,6 +38,8 @@ export function networkFindings(survey: NodeSurvey, clusterType: ClusterType): r
   const findings = [
     ...survey.nodes.flatMap(ruleFindings),
     ...peerFindings(survey.nodes),
+    ...survey.nodes.flatMap((one) => largePacketFindings(one, survey)),
+    ...survey.nodes.flatMap((one) => upstreamFindings(one, survey)),
     ...survey.api.servers.flatMap((server) => apiServerFindings(server, survey)),
     ...survey.nodes.flatMap((one) => serviceFindings(one.node.metadata.name, failuresOf(one) ?? [], survey.api)),
   ];
@@ -90,6 +92,50 @@ function peerFindings(all: readonly SurveyedNode[]): readonly Finding[] {
     for (const peer of peers) cutOff.get(peer)?.delete(node);
   }
   return findings;
+}
+
+function largePacketFindings(sender: SurveyedNode, { nodes }: NodeSurvey): readonly Finding[] {
+  const lost = failuresOf(sender)?.filter(({ target }) => target.startsWith('large ')) ?? [];
+  const receivers = nodes.filter(({ node }) =>
+    lost.some(({ target }) => target === `large ${probeAddressIn(node.spec.podCIDRs)}`),
+  );
+  if (receivers.length === 0) return [];
+  const { name } = sender.node.metadata;
+  const cause = `full-sized packets (${lost[0]?.reason}) from pods on ${name} do not reach ${receivers.map(({ node }) => node.metadata.name).join(', ')}, although small ones do, so large transfers hang`;
+  const remedy =
+    "give the machines' network interfaces an MTU that the whole path between them carries, also for UDP port 4789";
+  return [{ code: 'large-packets-lost', subject: `node/${name}`, cause, remedy }];
+}
+
+/** A node whose name servers have never answered is offline, which is no fault. */
+function upstreamFindings({ node, answer }: SurveyedNode, { api }: NodeSurvey): readonly Finding[] {
+  const network = answer.type === 'report' ? answer.report.network : undefined;
+  if (network?.type !== 'probed' || network.hadUpstream !== true) return [];
+  const { name } = node.metadata;
+  const reasons = new Map(network.failures.map(({ target, reason }) => [target, reason]));
+  const found = (target: string, cause: string, remedy: string): readonly Finding[] =>
+    reasons.has(target)
+      ? [{ code: 'upstream-unreachable', subject: `node/${name}`, cause: `${cause} (${reasons.get(target)})`, remedy }]
+      : [];
+  if (reasons.has('node-dns'))
+    return found(
+      'node-dns',
+      `the upstream DNS servers of ${name} have stopped resolving external names`,
+      `check /etc/resolv.conf and the uplink of ${name}; if the machine is offline on purpose, restart Flotilla there`,
+    );
+  if (reasons.has('dns') || reasons.has(api.service)) return [];
+  return [
+    ...found(
+      'external-dns',
+      `pods on ${name} can't resolve external DNS names, although their node can`,
+      'check /etc/resolv.conf on the servers, and that they reach the name servers in it',
+    ),
+    ...found(
+      'egress',
+      `pods on ${name} have no egress: they do not reach the name servers that their node reaches`,
+      `let the firewall of ${name} forward what comes from the cluster's pod range`,
+    ),
+  ];
 }
 
 function apiServerFindings(server: string, { nodes, api }: NodeSurvey): readonly Finding[] {

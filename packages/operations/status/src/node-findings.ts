@@ -1,7 +1,16 @@
 /** Derives findings about each node from its conditions and its kubelet's report. */
-import { type Finding, type FindingCode, type Node, findCondition, internalAddressOf, isReady } from '@flotilla/api';
+import {
+  type Finding,
+  type FindingCode,
+  type Node,
+  type StatusReport,
+  findCondition,
+  humanDuration,
+  internalAddressOf,
+  isReady,
+} from '@flotilla/api';
 import { isStarved } from '@flotilla/api-client/renewal';
-import type { CheckContext } from './checks.ts';
+import { type CheckContext, counted } from './checks.ts';
 import { diskFindings } from './disks.ts';
 import { isMachineUp, networkFindings } from './network-findings.ts';
 import { type NodeSurvey, type SurveyedNode, kubeletPortOf } from './survey-nodes.ts';
@@ -22,9 +31,48 @@ export function nodeFindings(survey: NodeSurvey, clusterType: ClusterType): read
     // show the cause.
     ...survey.nodes.flatMap(reportedDiskFindings),
     ...survey.nodes.filter((one) => one.answer.type === 'report' || isUp(one) !== false).flatMap(starvationFindings),
+    ...survey.nodes.flatMap(clockFindings),
+    ...cordonFindings(survey),
     ...alive.flatMap((one) => [...conditionFindings(one), ...kubeletFindings(one)]),
     ...networkFindings({ ...survey, nodes: alive.filter(({ node }) => isReady(node)) }, clusterType),
   ];
+}
+
+/** Says which of the nodes' probes were made. */
+export function nodeCoverage({ nodes }: NodeSurvey, clusterType: ClusterType): Omit<StatusReport, 'findings'> {
+  const reports = nodes.flatMap(({ answer }) => (answer.type === 'report' ? answer.report : []));
+  const networks = reports.flatMap(({ network }) => (network.type === 'probed' ? network : []));
+  const isOnline = networks.some(({ hadUpstream }) => hadUpstream);
+  const select = (entries: Readonly<Record<string, boolean>>): string[] =>
+    Object.keys(entries).filter((key) => entries[key]);
+  const checked = select({
+    'writes to the disks': reports.some(({ writes }) => writes?.isComplete),
+    'the pod network': networks.length > 0,
+    'full-sized packets': clusterType === 'machines' && networks.length > 1,
+    'external names': isOnline,
+  });
+  const skipped = select({
+    'writes to a busy disk': reports.some(({ writes }) => writes?.isComplete === false),
+    'external names (offline: no upstream name server answers)':
+      !isOnline && networks.some(({ hadUpstream }) => hadUpstream === false),
+  });
+  return { checked: [...counted(nodes.length, 'node'), ...checked], skipped };
+}
+
+/** Cordoning one node is maintenance, even if it is the only one. */
+function cordonFindings({ nodes }: NodeSurvey): readonly Finding[] {
+  if (nodes.length < 2 || nodes.some(({ node }) => node.spec.unschedulable !== true)) return [];
+  const cause = 'all nodes are cordoned, so no new pod can be scheduled';
+  return [{ code: 'node-condition', subject: 'cluster', cause, remedy: 'run `kubectl uncordon NODE`' }];
+}
+
+const maxSkewMs = 60_000;
+
+function clockFindings({ node, answer }: SurveyedNode): readonly Finding[] {
+  const { skewMs = 0 } = answer.type === 'report' ? answer : {};
+  if (Math.abs(skewMs) <= maxSkewMs) return [];
+  const cause = `the clock of ${node.metadata.name} is ${humanDuration(Math.abs(skewMs))} ${skewMs > 0 ? 'ahead of' : 'behind'} that of the server that has checked it`;
+  return [about(node, 'clock-skew', cause, 'run `timedatectl set-ntp true` on both machines')];
 }
 
 function about({ metadata }: Node, code: FindingCode, cause: string, remedy: string): Finding {
@@ -50,7 +98,22 @@ function silenceFinding(
 }
 
 function reportedDiskFindings({ node, answer }: SurveyedNode): readonly Finding[] {
-  return answer.type === 'report' ? answer.report.disks.flatMap((disk) => diskFindings(node.metadata.name, disk)) : [];
+  if (answer.type !== 'report') return [];
+  const { name } = node.metadata;
+  const measured = answer.report.disks.flatMap((disk) => diskFindings(name, disk));
+  const isExplained = (reason: string): boolean =>
+    measured.some(
+      ({ code }) =>
+        (code === 'disk-full' && reason.startsWith('ENOSPC')) ||
+        (code === 'disk-read-only' && reason.startsWith('EROFS')),
+    );
+  const remedy = "look for I/O errors with `dmesg` there, and check the mount and the directory's permissions";
+  const failing = (answer.report.writes?.failures ?? [])
+    .filter(({ reason }) => !isExplained(reason))
+    .map(({ path, reason }) =>
+      about(node, 'disk-failing', `a write to the disk of ${name} at ${path} fails: ${reason}`, remedy),
+    );
+  return [...measured, ...failing];
 }
 
 function starvationFindings({ node, answer, notedStarvation }: SurveyedNode): readonly Finding[] {

@@ -24,7 +24,13 @@ export interface DiskReport {
 }
 
 export type NetworkReport =
-  | { readonly type: 'probed'; readonly failures: readonly ProbeFailure[]; readonly missingTables: readonly string[] }
+  | {
+      readonly type: 'probed';
+      readonly failures: readonly ProbeFailure[];
+      readonly missingTables: readonly string[];
+      /** Whether the node's name servers answer or, on a machine, have answered since the kubelet started. Absent if they were not asked. */
+      readonly hadUpstream?: boolean | undefined;
+    }
   /** There is no pod network to probe, because pods of the process runtime use the machine's network. */
   | { readonly type: 'none' }
   /**
@@ -34,7 +40,16 @@ export type NetworkReport =
   | { readonly type: 'foreign' }
   | { readonly type: 'failed'; readonly reason: string };
 
+export interface WriteReport {
+  readonly failures: readonly { readonly path: string; readonly reason: string }[];
+  /** False if a slow disk has kept some directories from being tried. */
+  readonly isComplete: boolean;
+}
+
 export interface NodeReport {
+  readonly writes?: WriteReport;
+  /** The node's wall clock. */
+  readonly nowMs?: number;
   readonly disks: readonly DiskReport[];
   /**
    * The kubelet's recent CPU use and CPU wait time. Absent in the first seconds after the kubelet starts, and if the
@@ -51,6 +66,7 @@ export interface ReportRequest extends ProbeTargets {
   readonly timeoutMs: number;
 }
 
+export const addressAndPort = /^(\d{1,3}\.){3}\d{1,3}:([1-5]?\d{1,4}|6[0-4]\d{3}|65[0-4]\d\d|655[0-2]\d|6553[0-5])$/;
 const maxTargets = 1_000;
 const maxTimeoutMs = 600_000;
 
@@ -64,7 +80,7 @@ export function parseReportRequest(query: URLSearchParams): ReportRequest {
     (query.get(name) ?? '').split(',', maxTargets).filter((target) => pattern.test(target));
   const address = /^(\d{1,3}\.){3}\d{1,3}$/;
   return {
-    servers: list('servers', /^(\d{1,3}\.){3}\d{1,3}:([1-5]?\d{1,4}|6[0-4]\d{3}|65[0-4]\d\d|655[0-2]\d|6553[0-5])$/),
+    servers: list('servers', addressAndPort),
     peers: list('peers', address),
     silentPeers: list('silentPeers', address),
     hasPolicies: query.get('hasPolicies') === 'true',
@@ -78,19 +94,22 @@ export function parseReportRequest(query: URLSearchParams): ReportRequest {
  */
 export function isNodeReport(value: unknown): value is NodeReport {
   if (!isRecord(value)) return false;
-  const { disks, processor, network } = value;
+  const { disks, processor, network, writes } = value;
   return (
+    (writes === undefined ||
+      (isRecord(writes) && isListOf(writes['failures'], (one) => hasFields(one, 'string', ['path', 'reason'])))) &&
+    ['undefined', 'number'].includes(typeof value['nowMs']) &&
     isListOf(disks, isDisk) &&
     (processor === undefined || hasFields(processor, 'number', ['periodMs', 'ranMs', 'waitedMs'])) &&
     isNetwork(network)
   );
 }
 
-function isListOf(value: unknown, isItem: (item: unknown) => boolean): boolean {
+export function isListOf(value: unknown, isItem: (item: unknown) => boolean): boolean {
   return Array.isArray(value) && value.every(isItem);
 }
 
-function hasFields(value: unknown, type: 'number' | 'string', names: readonly string[]): boolean {
+export function hasFields(value: unknown, type: 'number' | 'string', names: readonly string[]): boolean {
   return isRecord(value) && names.every((name) => typeof value[name] === type);
 }
 

@@ -20,7 +20,8 @@ import { getDocument, withConnection } from './get-document.ts';
 import { type NodeReport, type ReportRequest, formatReportRequest, isNodeReport } from './node-report.ts';
 
 export type KubeletAnswer =
-  | { readonly type: 'report'; readonly report: NodeReport }
+  /** `skewMs`: the least time by which the node's clock is ahead of this one, or behind it if negative. */
+  | { readonly type: 'report'; readonly report: NodeReport; readonly skewMs?: number }
   /** No report is available. `foreign`: the kubelet is not Flotilla's. `forbidden`: this client may not query it. */
   | { readonly type: 'foreign' | 'forbidden' }
   | { readonly type: 'failed'; readonly reason: string };
@@ -161,7 +162,7 @@ async function readApiAddresses(api: ApiClient, signal: AbortSignal): Promise<Ap
 function askAll(
   real: readonly Node[],
   requestFor: (node: Node) => ReportRequest | undefined,
-  { access, triesKubeletPorts = false, timeoutMs, signal }: CheckContext,
+  { access, triesKubeletPorts = false, timeoutMs, clock, signal }: CheckContext,
 ): Promise<readonly SurveyedNode[]> {
   return withConnection(access, (connection) => {
     const survey = async (node: Node): Promise<SurveyedNode> => {
@@ -169,7 +170,7 @@ function askAll(
       // Use at most 85 % of the timeout for one kubelet, so that there is time left to report on the other nodes.
       const limitMs = Math.min(timeoutMs * 0.85, isReady(node) ? Infinity : notReadyTimeoutMs);
       const [answer, portProblem] = await Promise.all([
-        request ? askKubelet(connection, { node, request, limitMs, signal }) : ({ type: 'foreign' } as const),
+        request ? askKubelet(connection, { node, request, limitMs, clock, signal }) : ({ type: 'foreign' } as const),
         triesKubeletPorts && isReady(node) ? tryPort(node, Math.min(limitMs, portTimeoutMs)) : undefined,
       ]);
       return { node, answer, portProblem };
@@ -182,24 +183,29 @@ interface Asking {
   readonly node: Node;
   readonly request: ReportRequest;
   readonly limitMs: number;
+  readonly clock: CheckContext['clock'];
   readonly signal: AbortSignal;
 }
 
 async function askKubelet(
   connection: RestConnection,
-  { node, request, limitMs, signal }: Asking,
+  { node, request, limitMs, clock, signal }: Asking,
 ): Promise<KubeletAnswer> {
   const path = `/api/v1/nodes/${node.metadata.name}/proxy/flotilla/report?${formatReportRequest(request)}`;
-  const late = timeoutSignal(limitMs);
+  const [late, askedMs] = [timeoutSignal(limitMs), clock.wallMs()];
   try {
     const document = await getDocument(connection, path, {
       signal: AbortSignal.any([signal, late]),
       maxBytes: reportMaxBytes,
     });
     if (document.type !== 'found') return { type: document.type === 'absent' ? 'foreign' : 'forbidden' };
-    return isNodeReport(document.value)
-      ? { type: 'report', report: document.value }
-      : { type: 'failed', reason: 'its answer is malformed' };
+    if (!isNodeReport(document.value)) return { type: 'failed', reason: 'its answer is malformed' };
+    const { nowMs = askedMs } = document.value;
+    return {
+      type: 'report',
+      report: document.value,
+      skewMs: nowMs - Math.min(Math.max(nowMs, askedMs), clock.wallMs()),
+    };
   } catch (error) {
     const reason = late.aborted ? `no answer within ${Math.round(limitMs / 1000)} s` : errorMessageOf(error);
     return { type: 'failed', reason };

@@ -4,8 +4,9 @@
 import type { ElectionStatus, Finding, Ingress, Pod } from '@flotilla/api';
 import { createManualClock } from '@flotilla/base';
 import t from 'tap';
-import { runChecks } from '../dist/checks.js';
-import { electionFindings, ingressFindings, storeFindings } from '../dist/cluster-checks.js';
+import { limitFindings, runChecks } from '../dist/checks.js';
+import { electionFindings, storeFindings } from '../dist/cluster-checks.js';
+import { ingressFindings } from '../dist/ingresses.js';
 import { type Workload, workloadFindings } from '../dist/workload-findings.js';
 
 const describe = (findings: readonly Finding[]): readonly string[] =>
@@ -30,7 +31,8 @@ void t.test(
     );
     await clock.advance(1);
     await clock.advance(2_000);
-    t.strictSame(describe(await running), [
+    t.strictSame((await running).checked, ['three', 'four']);
+    t.strictSame(describe((await running).findings), [
       'disk-full: x',
       `workload-down: ${'y'.repeat(1_000)}…`,
       'not-checked: did not check one: refused',
@@ -78,68 +80,97 @@ void t.test('storeFindings reports store members that are down or have an alarm'
   ]);
 });
 
-void t.test(
-  'workloadFindings reports a workload if none of its pods is ready, or if it is short of ready pods because a pod is stuck',
-  async (t) => {
-    const nowMs = Date.parse('2026-01-01T00:10:00Z');
-    const web = (ready: number, wanted: number, failure?: string): Workload => ({
-      kind: 'Deployment',
-      metadata: { namespace: 'shop', name: 'web' },
-      ready,
-      wanted,
-      failure,
-    });
-    const pod = (reason: string, { minute = 9, owner = ['ReplicaSet', 'web-5f'] } = {}): Pod => {
-      const [kind, name] = owner;
-      const metadata = {
-        namespace: 'shop',
-        name: 'p',
-        creationTimestamp: `2026-01-01T00:0${minute}:00Z`,
-        labels: { 'pod-template-hash': '5f' },
-        ownerReferences: kind === undefined ? [] : [{ kind, name, controller: true }],
-      };
-      const isPlaced = !['Unschedulable', 'SchedulingGated'].includes(reason);
-      const status = isPlaced
-        ? { containerStatuses: [{ name: 'c', restartCount: 0, state: { waiting: { reason } } }] }
-        : { conditions: [{ type: 'PodScheduled', status: 'False', reason, message: 'no room.' }] };
-      const spec = { containers: [{ name: 'c' }], ...(isPlaced && { nodeName: 'w' }) };
-      return { metadata, spec, status: { phase: 'Pending', ...status } } as unknown as Pod;
+void t.test('workloadFindings reports a workload if none of its pods is ready, or if a pod is stuck', async (t) => {
+  const nowMs = Date.parse('2026-01-01T00:10:00Z');
+  const web = (ready: number, wanted: number, failure?: string): Workload => ({
+    kind: 'Deployment',
+    metadata: { namespace: 'shop', name: 'web' },
+    ready,
+    wanted,
+    failure,
+  });
+  const pod = (reason: string, { minute = 9, owner = ['ReplicaSet', 'web-5f'] } = {}): Pod => {
+    const [kind, name] = owner;
+    const metadata = {
+      namespace: 'shop',
+      name: 'p',
+      creationTimestamp: `2026-01-01T00:0${minute}:00Z`,
+      labels: { 'pod-template-hash': '5f' },
+      ownerReferences: kind === undefined ? [] : [{ kind, name, controller: true }],
     };
-    const cases: readonly (readonly [readonly Workload[], readonly Pod[], string])[] = [
-      [[web(2, 2), web(0, 0)], [], ''],
-      [[web(2, 2)], [pod('ImagePullBackOff')], ''],
-      [[web(1, 2)], [pod('ContainerCreating')], ''],
-      [[web(0, 2)], [], 'Deployment shop/web has 0 of 2 pods ready'],
-      [[web(1, 2, 'over quota')], [], 'Deployment shop/web has 1 of 2 pods ready: over quota'],
-      [
-        [web(1, 2)],
-        [pod('ContainerCreating', { minute: 7 })],
-        'Deployment shop/web has 1 of 2 pods ready: pod p is ContainerCreating on w',
-      ],
-      [
-        [web(1, 3)],
-        [pod('CrashLoopBackOff'), pod('ContainerCreating')],
-        'Deployment shop/web has 1 of 3 pods ready: pod p is CrashLoopBackOff on w',
-      ],
-      [[], [pod('Unschedulable', { owner: [] })], 'in namespace shop, pod p is Pending (no room)'],
-      [[], [pod('ErrImagePull', { owner: ['Job', 'j'] })], 'in namespace shop, pod p is ErrImagePull on w'],
-      [[], [pod('SchedulingGated', { owner: [] }), pod('ContainerCreating')], ''],
-    ];
-    for (const [workloads, unready, expected] of cases)
-      t.equal(
-        workloadFindings(workloads, unready, nowMs)
-          .map(({ cause }) => cause)
-          .join(),
-        expected,
-      );
-    const many = workloadFindings(
+    const isPlaced = !['Unschedulable', 'SchedulingGated'].includes(reason);
+    const status = isPlaced
+      ? { containerStatuses: [{ name: 'c', restartCount: 0, state: { waiting: { reason } } }] }
+      : { conditions: [{ type: 'PodScheduled', status: 'False', reason, message: 'no room.' }] };
+    const spec = { containers: [{ name: 'c' }], ...(isPlaced && { nodeName: 'w' }) };
+    return { metadata, spec, status: { phase: 'Pending', ...status } } as unknown as Pod;
+  };
+  const restarted = (exitCode: number, since: string): Pod => {
+    const at = (time: string): string => `2026-01-01T00:${time}Z`;
+    const terminated = { exitCode, reason: 'Error', startedAt: at('08:00'), finishedAt: at('08:20') };
+    const container = {
+      name: 'c',
+      ready: true,
+      restartCount: 3,
+      state: { running: { startedAt: at(since) } },
+      lastState: { terminated },
+    };
+    const status = {
+      phase: 'Running',
+      conditions: [{ type: 'Ready', status: 'True' }],
+      containerStatuses: [container],
+    };
+    return { ...pod(''), status } as unknown as Pod;
+  };
+  const cases: readonly (readonly [readonly Workload[], readonly Pod[], string])[] = [
+    [[web(2, 2), web(0, 0)], [], ''],
+    [
+      [web(2, 2)],
+      [pod('ImagePullBackOff')],
+      'Deployment shop/web has 2 of 2 pods ready: pod p is ImagePullBackOff on w',
+    ],
+    [
+      [web(1, 1)],
+      [restarted(1, '09:50')],
+      'Deployment shop/web has 1 of 1 pods ready: pod p is crashing repeatedly on w (container c last exited with code 1, Error)',
+    ],
+    [[web(1, 1)], [restarted(1, '09:00')], ''],
+    [[web(1, 1)], [restarted(143, '09:50')], ''],
+    [[web(1, 2)], [pod('ContainerCreating')], ''],
+    [[web(0, 2)], [], 'Deployment shop/web has 0 of 2 pods ready'],
+    [[web(1, 2, 'over quota')], [], 'Deployment shop/web has 1 of 2 pods ready: over quota'],
+    [
+      [web(1, 2)],
+      [pod('ContainerCreating', { minute: 7 })],
+      'Deployment shop/web has 1 of 2 pods ready: pod p is ContainerCreating on w',
+    ],
+    [
+      [web(1, 3)],
+      [pod('CrashLoopBackOff'), pod('ContainerCreating')],
+      'Deployment shop/web has 1 of 3 pods ready: pod p is CrashLoopBackOff on w',
+    ],
+    [[], [pod('Unschedulable', { owner: [] })], 'in namespace shop, pod p is Pending (no room)'],
+    [[], [pod('ErrImagePull', { owner: ['Job', 'j'] })], 'in namespace shop, pod p is ErrImagePull on w'],
+    [[], [pod('SchedulingGated', { owner: [] }), pod('ContainerCreating')], ''],
+  ];
+  for (const [workloads, unready, expected] of cases)
+    t.equal(
+      workloadFindings(workloads, unready, nowMs)
+        .map(({ cause }) => cause)
+        .join(),
+      expected,
+    );
+  const many = limitFindings(
+    workloadFindings(
       Array.from({ length: 1_000 }, () => web(0, 1)),
       [],
       nowMs,
-    );
-    t.strictSame([many.length, many.at(-1)?.cause], [21, 'there are 980 more findings about workloads']);
-  },
-);
+    ),
+    20,
+    'workloads',
+  );
+  t.strictSame([many.length, many.at(-1)?.cause], [21, 'there are 980 more findings about workloads']);
+});
 
 void t.test("ingressFindings reports a blocked Ingress only if its class is Flotilla's", async (t) => {
   const apiVersion = 'networking.k8s.io/v1';
@@ -148,6 +179,7 @@ void t.test("ingressFindings reports a blocked Ingress only if its class is Flot
     kind: 'Ingress',
     metadata: { namespace: 'shop', name, annotations: { [`haproxy.org/${key}`]: 'x' } },
     spec: { ingressClassName },
+    status: { loadBalancer: { ingress: [{ ip: '192.0.2.1' }] } },
   });
   const findings = ingressFindings(
     [ingress('a', 'ours', 'auth-type'), ingress('b', 'ours', 'timeout-server'), ingress('c', 'haproxy', 'auth-type')],
@@ -159,6 +191,7 @@ void t.test("ingressFindings reports a blocked Ingress only if its class is Flot
         spec: { controller: 'flotilla.dev/ingress-controller' },
       },
     ],
+    { findWarning: () => undefined, nowMs: 0 },
   );
   t.equal(findings.length, 1);
   t.match(findings[0], {

@@ -1,11 +1,12 @@
 /** Tests which findings are derived from the nodes' conditions and from their kubelets' reports. */
-import { writeFileSync } from 'node:fs';
+import { readdirSync, writeFileSync } from 'node:fs';
 import type { Lease, Node } from '@flotilla/api';
 import { formatStarvation, startProcessorMeter } from '@flotilla/api-client/renewal';
 import { createManualClock } from '@flotilla/base';
 import { createDirectory } from '@flotilla/linux/test/support/bench';
 import t from 'tap';
 import { sortFindings } from '../dist/checks.js';
+import { createDiskWriter } from '../dist/disk-writes.js';
 import { diskFindings, measureDisks } from '../dist/disks.js';
 import { nodeFindings } from '../dist/node-findings.js';
 import {
@@ -33,6 +34,8 @@ interface Facts {
   readonly conditions?: Readonly<Record<string, string>>;
   readonly annotations?: Readonly<Record<string, string>>;
   readonly failed?: readonly string[];
+  readonly isCordoned?: boolean;
+  readonly hadUpstream?: boolean;
   readonly missingTables?: readonly string[];
   readonly report?: Partial<NodeReport>;
   readonly answer?: KubeletAnswer;
@@ -51,11 +54,16 @@ function surveyed(name: string, index: number, facts: Facts = {}): SurveyedNode 
     })),
     nodeInfo: { kubeletVersion: 'v1+flotilla' },
   };
-  const node = { metadata: { name, annotations }, spec: { podCIDRs: [`10.244.${index}.0/24`] }, status };
+  const node = {
+    metadata: { name, annotations },
+    spec: { unschedulable: facts.isCordoned, podCIDRs: [`10.244.${index}.0/24`] },
+    status,
+  };
   const network = {
     type: 'probed',
     failures: failed.map((target) => ({ target, reason: 'no answer' })),
     missingTables,
+    hadUpstream: facts.hadUpstream,
   } as const;
   return {
     node: node as unknown as Node,
@@ -78,8 +86,31 @@ void t.test('nodeFindings reports each fault once, and attributes it to the node
   const waiting = (ranMs: number, waitedMs: number): Cluster => ({
     w: { report: { processor: { periodMs: 10_000, ranMs, waitedMs } } },
   });
+  const writes = (reason: string) => ({ failures: [{ path: '/state', reason }], isComplete: true });
+  const skewed = (skewMs: number): Cluster => ({
+    w: { answer: { type: 'report', report: { disks: [], network: { type: 'none' } }, skewMs } },
+  });
   const cases: readonly (readonly [string, Cluster, string])[] = [
     ['all is well', {}, ''],
+    ['a write fails', { w: { report: { writes: writes('EIO') } } }, 'disk-failing w'],
+    ['a full disk explains a failed write', { w: { report: { ...full, writes: writes('ENOSPC') } } }, 'disk-full w'],
+    ['a clock is a little off', skewed(5_000), ''],
+    ['a clock is far behind', skewed(-300_000), 'clock-skew w'],
+    ['large packets are lost', { w: { failed: [`large ${probeOf.a}`] } }, 'large-packets-lost w'],
+    ['a node is offline', { w: { hadUpstream: false, failed: ['node-dns', 'external-dns'] } }, ''],
+    [
+      'the name servers have died',
+      { w: { hadUpstream: true, failed: ['node-dns', 'external-dns'] } },
+      'upstream-unreachable w',
+    ],
+    [
+      'only pods resolve nothing external',
+      { w: { hadUpstream: true, failed: ['external-dns'] } },
+      'upstream-unreachable w',
+    ],
+    ['pods resolve nothing at all', { w: { hadUpstream: true, failed: ['dns', 'external-dns'] } }, 'dns-unreachable w'],
+    ['one node is cordoned', { w: { isCordoned: true } }, ''],
+    ['all are', Object.fromEntries(names.map((name) => [name, { isCordoned: true }])), 'node-condition cluster'],
     ['a machine is off', { a: missW, b: missW, w: silent }, 'node-down w'],
     ['a machine has just died', { a: missW, b: missW, w: { answer: failed } }, 'node-down w'],
     ['Flotilla is stopped on a machine', { w: silent }, 'node-silent w'],
@@ -237,9 +268,51 @@ void t.test(
       { disks: [null] },
       { disks: [{ path: '/' }] },
       { processor: 1 },
+      { writes: {} },
       { network: { type: 'probed' } },
       { network: {} },
     ];
     for (const fields of bad) t.notOk(isNodeReport({ ...good, ...fields }), JSON.stringify(fields));
+  },
+);
+
+void t.test('the disk writer names a directory that rejects a write, and leaves no file behind', async (t) => {
+  const directory = createDirectory(t);
+  writeFileSync(`${directory}/file`, '');
+  const paths = [directory, `${directory}/absent`, `${directory}/file`].map((path) => ({ path }));
+  t.strictSame(await createDiskWriter(createManualClock())(paths, new AbortController().signal), {
+    failures: [{ path: `${directory}/file`, reason: 'ENOTDIR: not a directory' }],
+    isComplete: true,
+  });
+  t.strictSame(readdirSync(directory), ['file']);
+});
+
+void t.test(
+  'the disk writer tolerates a slow flush, reports a hung disk, and never blocks a second thread',
+  async (t) => {
+    for (const [step, toleratedMs] of [
+      ['write', 6_000],
+      ['datasync', 59_000],
+    ] as const) {
+      const clock = createManualClock();
+      let opened = 0;
+      const file = {
+        write: async () => undefined,
+        stat: async () => ({ dev: 1 }),
+        [step]: () => new Promise(() => undefined),
+      };
+      const write = createDiskWriter(clock, async () => {
+        opened++;
+        return file as never;
+      });
+      const report = () => write([{ path: '/a' }, { path: '/b' }], AbortSignal.abort());
+      await report();
+      await clock.advance(0);
+      await clock.advance(toleratedMs);
+      t.strictSame(await report(), { failures: [], isComplete: false });
+      await clock.advance(2_000);
+      t.match((await report()).failures, [{ path: '/a', reason: 'it has hung' }]);
+      t.equal(opened, 1);
+    }
   },
 );

@@ -3,18 +3,19 @@
  * cluster may be unhealthy.
  */
 import { dirname } from 'node:path';
-import { type ElectionStatus, type Finding, type Node, internalAddressOf, isReady, nodes } from '@flotilla/api';
+import {
+  type ElectionStatus,
+  type Finding,
+  type Node,
+  type StatusReport,
+  internalAddressOf,
+  isReady,
+  nodes,
+} from '@flotilla/api';
 import { errorMessageOf, timeoutSignal, unlessAborted } from '@flotilla/base';
 import { type MachineRecord, type RunningProcess, readRunning } from '@flotilla/cluster';
 import { readElections } from '@flotilla/cluster/observe';
-import {
-  type CheckContext,
-  diskFindings,
-  fetchFindings,
-  measureDisks,
-  runChecks,
-  sortFindings,
-} from '@flotilla/status';
+import { type CheckContext, diskFindings, fetchStatus, measureDisks, runChecks, sortFindings } from '@flotilla/status';
 import { withClients } from '../clients/clients.ts';
 import type { MemberReport } from '../components/reports.ts';
 import { type MachineContext, requireRecord } from '../context.ts';
@@ -36,11 +37,7 @@ export interface NodeStatus {
   readonly lastSnapshotMs: number | undefined;
 }
 
-export interface ClusterStatus {
-  /**
-   * The problems that were found, with causes sorted before their effects. Empty only if every check ran and passed.
-   */
-  readonly findings: readonly Finding[];
+export interface ClusterStatus extends StatusReport {
   readonly members: readonly MemberReport[];
   readonly elections: readonly ElectionStatus[];
   readonly nodes: readonly NodeStatus[];
@@ -76,12 +73,12 @@ export async function clusterStatus(
     readElections(access, limit),
     api.resource(nodes).list({ signal: limit }),
   ]);
-  const findings =
+  const checks =
     (observed ? undefined : await askServer(context)) ??
     (await checkMachines({ ...context, triesKubeletPorts: observed !== undefined }, getMembers));
   const [report, members, elections, all] = await tables;
   return {
-    findings,
+    ...checks,
     members: valueOf(members) ?? [],
     elections: valueOf(elections) ?? [],
     nodes: valueOf(all)?.items.map(nodeStatus) ?? [],
@@ -98,12 +95,12 @@ function valueOf<T>(result: PromiseSettledResult<T>): T | undefined {
  * Requests the cluster checks from the API server. Returns undefined if the server does not offer these checks, or does
  * not allow this client to request them.
  */
-async function askServer({ access, timeoutMs, signal }: StatusContext): Promise<readonly Finding[] | undefined> {
+async function askServer({ access, timeoutMs, signal }: StatusContext): Promise<StatusReport | undefined> {
   const late = timeoutSignal(timeoutMs);
-  return await fetchFindings(access, AbortSignal.any([signal, late])).catch((error: unknown) => {
+  return await fetchStatus(access, AbortSignal.any([signal, late])).catch((error: unknown) => {
     signal.throwIfAborted();
     const reason = late.aborted ? `no answer within ${timeoutMs / 1000} s` : errorMessageOf(error);
-    return [apiUnavailable(`the API server at ${access.server} did not check the cluster: ${reason}`)];
+    return { findings: [apiUnavailable(`the API server at ${access.server} did not check the cluster: ${reason}`)] };
   });
 }
 
@@ -137,10 +134,11 @@ export async function machineStatus(context: MachineContext, timeoutMs: number):
   const processes = readRunning(state.running)?.processes;
   const findings = [
     ...ownFindings(record, context, { isReplaced, processes }),
-    ...(hasKubeletReported ? [] : ofDisks),
+    ...(hasKubeletReported ? [] : ofDisks.findings),
     ...(await addFirewallCommands(status.findings, { nodeName: record.nodeName, nodes: status.nodes })),
   ];
-  return { ...status, findings: sortFindings(findings), processes: processes ?? [] };
+  const checked = ['this machine', ...(status.checked ?? [])];
+  return { ...status, findings: sortFindings(findings), checked, processes: processes ?? [] };
 }
 
 function ownFindings(

@@ -7,7 +7,7 @@ import type { Finding } from '@flotilla/api';
 import { OperatingError, errorMessageOf, ipAddressIn, sleep, timeoutSignal, unlessAborted } from '@flotilla/base';
 import { type MachineRecord, findLastingProblem, serviceOffsets } from '@flotilla/cluster';
 import { probeNamespace, probePodNetwork } from '@flotilla/network';
-import { fetchFindings, serviceFindings } from '@flotilla/status';
+import { fetchStatus, serviceFindings } from '@flotilla/status';
 import { withNodeClient } from '../clients/clients.ts';
 import { type MachineContext, machinePids, requireRecord } from '../context.ts';
 
@@ -82,9 +82,11 @@ async function askServer(record: MachineRecord, context: MachineContext): Promis
   const signal = AbortSignal.any([context.signal, late]);
   const remedy = 'run `flotilla status` on a server';
   try {
-    const asking = withNodeClient({ ...context, signal }, record, (_, access) => fetchFindings(access, signal));
+    const asking = withNodeClient({ ...context, signal }, record, (_, access) => fetchStatus(access, signal));
     const cause = 'did not check the cluster: its API server does not report its findings to this node';
-    return (await unlessAborted(asking, signal)) ?? [{ code: 'not-checked', subject: 'cluster', cause, remedy }];
+    return (
+      (await unlessAborted(asking, signal))?.findings ?? [{ code: 'not-checked', subject: 'cluster', cause, remedy }]
+    );
   } catch (error) {
     if (context.signal.aborted)
       return [

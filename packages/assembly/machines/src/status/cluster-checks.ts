@@ -2,7 +2,16 @@
  * Contains the health checks for a cluster of machines: the checks common to all clusters, plus checks of the store
  * members, certificates, snapshots and backups.
  */
-import { type Finding, type Node, configMaps, isReady, nodeReport, nodes, persistentVolumes } from '@flotilla/api';
+import {
+  type Finding,
+  type Node,
+  type StatusReport,
+  configMaps,
+  isReady,
+  nodeReport,
+  nodes,
+  persistentVolumes,
+} from '@flotilla/api';
 import { type ApiClient, unlessNotFound } from '@flotilla/api-client';
 import { type BackupReport, backupFindings } from '@flotilla/backup/schedule';
 import { durationMs, errorCodeOf, errorMessageOf } from '@flotilla/base';
@@ -33,7 +42,7 @@ const expiryWarningMs = 30 * dayMs;
 export function checkMachines(
   given: Omit<CheckContext, 'clusterType'>,
   getMembers: () => Promise<readonly MemberReport[]>,
-): Promise<readonly Finding[]> {
+): Promise<StatusReport> {
   const context = { ...given, clusterType: 'machines' } as const;
   const { api, clock } = context;
   return runChecks(

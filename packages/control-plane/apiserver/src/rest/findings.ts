@@ -2,7 +2,7 @@
  * Serves the results of the cluster health checks (findings) at `/flotilla/status` and `/metrics/findings`. The checks
  * run only on request.
  */
-import type { Finding, StatusReport } from '@flotilla/api';
+import type { StatusReport } from '@flotilla/api';
 import { type Clock, createTtlCache } from '@flotilla/base';
 import { buildGauge, formatExposition } from '@flotilla/base/metrics';
 
@@ -17,15 +17,15 @@ export interface ServedFindings {
  */
 const reuseMs = 1_000;
 
-export function serveFindings(check: () => Promise<readonly Finding[]>, clock: Clock): ServedFindings {
-  const latest = createTtlCache<readonly Finding[]>({ clock, capacity: 1, ttlMs: () => reuseMs });
+export function serveFindings(check: () => Promise<StatusReport>, clock: Clock): ServedFindings {
+  const latest = createTtlCache<StatusReport>({ clock, capacity: 1, ttlMs: () => reuseMs });
   return {
-    report: async () => ({ findings: await latest.get('', check) }),
+    report: async () => latest.get('', check),
     metrics: async () => formatFindings(await latest.get('', check)),
   };
 }
 
-function formatFindings(findings: readonly Finding[]): string {
+function formatFindings({ findings }: StatusReport): string {
   const samples = new Map<string, { labels: Record<string, string>; value: number }>();
   for (const { code, subject } of findings) {
     const key = `${code} ${subject}`;

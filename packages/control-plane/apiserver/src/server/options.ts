@@ -1,5 +1,5 @@
 /** The options of `startApiServer`. `flags.ts` derives them from command-line flags. */
-import type { Finding, LiveKinds } from '@flotilla/api';
+import type { LiveKinds, StatusReport } from '@flotilla/api';
 import type { Clock, Logger, Randomness } from '@flotilla/base';
 import type { ChannelTls } from '@flotilla/wire';
 import type { PluginSettings } from '../admission/plugins/configuration.ts';
@@ -85,7 +85,7 @@ export interface ApiServerOptions extends AccessOptions {
    * Runs the cluster health checks and returns their findings, for `/flotilla/status` and `/metrics/findings`. Default:
    * these paths are not served.
    */
-  readonly checkCluster?: ((signal: AbortSignal) => Promise<readonly Finding[]>) | undefined;
+  readonly checkCluster?: ((signal: AbortSignal) => Promise<StatusReport>) | undefined;
   /**
    * The directory of an image store whose blobs are served under `/flotilla/images/`. Default: no images are served.
    */

@@ -1,5 +1,5 @@
 /** Defines the `flotilla apiserver` daemon: its flags and how it starts the API server. */
-import type { Finding } from '@flotilla/api';
+import type { StatusReport } from '@flotilla/api';
 import { apiServerOptionTable, apiServerOptions, startApiServer } from '@flotilla/apiserver';
 import type { OptionTable } from '@flotilla/base';
 import type { CheckContext } from '@flotilla/status';
@@ -21,10 +21,7 @@ const table = {
 } as const satisfies OptionTable;
 
 /** A function that runs a cluster's health checks with the administrator's credential and returns the findings. */
-export type ClusterCheck = (
-  context: Omit<CheckContext, 'clusterType'>,
-  state: StateDirectory,
-) => Promise<readonly Finding[]>;
+export type ClusterCheck = (context: Omit<CheckContext, 'clusterType'>, state: StateDirectory) => Promise<StatusReport>;
 
 /** Timeout for the health checks. It is shorter than the time that `flotilla status` waits for the response. */
 const checkTimeoutMs = 12_000;
@@ -35,7 +32,7 @@ export function createApiServer(check: ClusterCheck): Daemon<typeof table> {
   return {
     flags: table,
     async start(flags, { logger, clock }) {
-      const checkCluster = async (root: string, signal: AbortSignal): Promise<readonly Finding[]> => {
+      const checkCluster = async (root: string, signal: AbortSignal): Promise<StatusReport> => {
         const { withOwnServer } = await import('./own-server.ts');
         const state = stateDirectoryAt(root);
         return withOwnServer({ kubeconfig: state.kubeconfig, address: server.address }, (clients) =>

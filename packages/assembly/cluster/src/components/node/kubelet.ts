@@ -172,7 +172,15 @@ async function runKubelet(flags: KubeletFlags, parts: KubeletParts): Promise<Sta
   const runtime = await openRuntime(choice);
   const report =
     network.routes && startNetworkReport({ client, nodeName, annotation: networkReport.kubelet, clock, logger });
-  const reporter = startNodeReporter({ flags, choice, network, runtime, eviction: settings.eviction, clock });
+  const reporter = startNodeReporter({
+    flags,
+    choice,
+    network,
+    runtime,
+    nodeResolver,
+    eviction: settings.eviction,
+    clock,
+  });
   const running = await startKubelet({
     nodeName,
     clusterId,

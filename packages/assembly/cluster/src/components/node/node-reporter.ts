@@ -1,11 +1,18 @@
 /**
  * Builds the response for the kubelet's `/flotilla/report` endpoint: measures the node's disks and its share of CPU
- * time, and probes its pod network.
+ * time, and probes its pod network. With the parameter `connect`, it only tries the given TCP ports.
  */
 import { join } from 'node:path';
 import { probeAddressIn } from '@flotilla/api';
 import { startProcessorMeter } from '@flotilla/api-client/renewal';
-import { type Clock, type OptionValues, errorMessageOf, timeoutSignal, unlessAborted } from '@flotilla/base';
+import {
+  type Clock,
+  type OptionValues,
+  type ResolverSettings,
+  errorMessageOf,
+  timeoutSignal,
+  unlessAborted,
+} from '@flotilla/base';
 import type { NodeRuntime } from '@flotilla/cri';
 import { type KubeletOptions, amountIn, type kubeletOptions } from '@flotilla/kubelet';
 import {
@@ -19,9 +26,12 @@ import { joinClusterNamespaces } from '@flotilla/runtime';
 import {
   type NetworkReport,
   type NodeReport,
+  type PortReport,
   type ReportRequest,
   type WatchedDirectory,
+  createDiskWriter,
   measureDisks,
+  reportPorts,
   parseReportRequest,
 } from '@flotilla/status/node';
 import { stateDirectoryAt } from '../../state/state-directory.ts';
@@ -31,6 +41,7 @@ export interface NodeReporterOptions {
   readonly choice: RuntimeChoice;
   readonly network: NetworkChoice;
   readonly runtime: NodeRuntime;
+  readonly nodeResolver: () => ResolverSettings;
   readonly eviction: KubeletOptions['eviction'];
   readonly flags: Pick<
     OptionValues<typeof kubeletOptions>,
@@ -40,26 +51,35 @@ export interface NodeReporterOptions {
 }
 
 export interface NodeReporter {
-  readonly report: (query: URLSearchParams) => Promise<NodeReport>;
+  readonly report: (query: URLSearchParams) => Promise<NodeReport | PortReport>;
   readonly close: () => void;
 }
 
 export function startNodeReporter(options: NodeReporterOptions): NodeReporter {
   const processor = startProcessorMeter(options.clock);
   const prepareNamespace = createNamespacePreparer(options);
+  const writeToDisks = createDiskWriter(options.clock);
+  let hadUpstream = false;
   return {
     async report(query) {
+      if (query.has('connect'))
+        return reportPorts(query, (await import('@flotilla/proxy')).readBoundPorts('TCP'), options.clock);
       const request = parseReportRequest(query);
       const signal = timeoutSignal(request.timeoutMs);
-      const probing = prepareNamespace().then((namespace) => probe(namespace, { ...options, request, signal }));
-      const [disks, network] = await Promise.all([
-        listDirectories(options).then(measureDisks),
+      const probing = prepareNamespace().then((namespace) =>
+        probe(namespace, { ...options, request, hadUpstream, signal }),
+      );
+      const directories = listDirectories(options);
+      const [disks, writes, network] = await Promise.all([
+        directories.then((all) => measureDisks(all, signal)),
+        directories.then((all) => writeToDisks(all, signal)),
         unlessAborted(probing, signal).catch((error: unknown): NetworkReport => {
           const late = `the probe did not end within ${Math.round(request.timeoutMs / 1000)} s`;
           return { type: 'failed', reason: signal.aborted ? late : errorMessageOf(error) };
         }),
       ]);
-      return { disks, processor: processor.read(), network };
+      hadUpstream ||= network.type === 'probed' && network.hadUpstream === true;
+      return { disks, writes, processor: processor.read(), network, nowMs: options.clock.wallMs() };
     },
     close: processor.close,
   };
@@ -84,7 +104,9 @@ async function listDirectories(options: NodeReporterOptions): Promise<readonly W
   ]);
   const imageDisks = (images.status === 'fulfilled' && images.value?.image_filesystems) || [];
   return [
-    ...(state ? [state.root, join(state.root, 'store'), state.volumes] : []).map((path) => ({ path })),
+    ...(state
+      ? [{ path: state.root }, { path: join(state.root, 'store') }, { path: state.volumes, mayHoldMounts: true }]
+      : []),
     watched(choice.rootDirectory, 'nodefs'),
     ...imageDisks.map(({ fs_id: { mountpoint } }) => watched(mountpoint, 'imagefs')),
     ...(logDirectory === undefined ? [] : [{ path: logDirectory }]),
@@ -114,7 +136,11 @@ function createNamespacePreparer({ choice, network }: NodeReporterOptions): () =
 
 async function probe(
   namespace: string | undefined,
-  options: NodeReporterOptions & { readonly request: ReportRequest; readonly signal: AbortSignal },
+  options: NodeReporterOptions & {
+    readonly request: ReportRequest;
+    readonly hadUpstream: boolean;
+    readonly signal: AbortSignal;
+  },
 ): Promise<NetworkReport> {
   const { choice, network, flags, request, clock, signal } = options;
   const {
@@ -124,9 +150,12 @@ async function probe(
   if (namespace === undefined) return { type: choice.name === 'process' ? 'none' : 'foreign' };
   const dns =
     clusterDns === undefined ? undefined : { server: clusterDns, name: `kubernetes.default.svc.${clusterDomain}` };
-  const failures = await probePodNetwork({ ...request, namespace, dns, clock, signal });
+  const isMachine = network.routes?.isManaged === true;
+  const upstream = { servers: options.nodeResolver().servers, hasAnswered: isMachine && options.hadUpstream };
+  const failures = await probePodNetwork({ ...request, namespace, dns, upstream, hasTunnel: isMachine, clock, signal });
   // Check for missing nftables tables only on a machine set up with `init` or `join`. In a local cluster's namespaces,
   // no other program can change the rules.
-  const missingTables = network.routes?.isManaged === true ? await findMissingTables(request) : [];
-  return { type: 'probed', failures, missingTables };
+  const missingTables = isMachine ? await findMissingTables(request) : [];
+  const hadUpstream = dns && (upstream.hasAnswered || !failures.some(({ target }) => target === 'node-dns'));
+  return { type: 'probed', failures, missingTables, hadUpstream };
 }
