@@ -27,6 +27,7 @@ export {
 export { type DistinctHeaders, headerExtra } from './http/header-extra.ts';
 export { type UpgradeListener, asksForWebSocket, listenForUpgrades } from './http/upgrades.ts';
 export { answerPings } from './http/web-socket-pings.ts';
+export { sendOnChannel, splitIntoPayloads } from './http/web-socket-streams.ts';
 export { type ClientStream, type StreamOptions, openStream } from './grpc/client-stream.ts';
 export { type WireInteger, clampInteger, fromId, fromUnsignedId, toId, toSafeInteger } from './integers.ts';
 export { isTlsSocket, oneHandshake, shownCertificate } from './sockets/tls-socket.ts';

@@ -10,6 +10,7 @@ import {
   type UpgradeListener,
   asksForWebSocket,
   answerPings,
+  splitIntoPayloads,
 } from '@flotilla/wire';
 import { type WebSocket, WebSocketServer } from 'ws';
 import { protobuf } from '../http/format.ts';
@@ -101,7 +102,8 @@ class WebSocketResponse extends Writable implements HttpResponse {
   }
 
   #sendBytes(chunk: Buffer): void {
-    this.#webSocket?.send(this.#webSocket.protocol === base64Protocol ? chunk.toString('base64') : chunk);
+    for (const payload of splitIntoPayloads(chunk))
+      this.#webSocket?.send(this.#webSocket.protocol === base64Protocol ? payload.toString('base64') : payload);
   }
 
   #sendLines(chunk: Buffer): void {

@@ -9,7 +9,7 @@ import { pipeline } from 'node:stream/promises';
 import { badRequest } from '@flotilla/api';
 import { type SpdyStream, spdySession, errorStreamMaxBytes } from '@flotilla/cri';
 import { type WebSocket, WebSocketServer, createWebSocketStream } from 'ws';
-import { answerPings } from '@flotilla/wire';
+import { answerPings, sendOnChannel } from '@flotilla/wire';
 import { readBytes } from '@flotilla/base';
 import type { Exchange, StreamAnswer } from '../http/exchange.ts';
 import { type Destination, readChunks, upgradedConnection } from './forward.ts';
@@ -121,7 +121,7 @@ async function joinChannels(socket: WebSocket, connection: Duplex, query: URLSea
   socket.resume();
 
   const send = (channel: number, bytes: Buffer): Promise<unknown> =>
-    new Promise((sent) => socket.send(Buffer.concat([Buffer.of(channel), bytes]), sent));
+    new Promise((sent) => sendOnChannel(socket, channel, bytes, sent));
   const relay = async (channel: number, stream: AsyncIterable<Buffer> | undefined): Promise<void> => {
     for await (const bytes of stream ?? []) await send(channel, bytes);
   };

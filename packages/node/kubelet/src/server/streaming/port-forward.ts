@@ -8,6 +8,7 @@ import { pipeline } from 'node:stream/promises';
 import type { WebSocket } from 'ws';
 import { type Clock, type Timer, errorCodeOf, errorMessageOf } from '@flotilla/base';
 import type { SpdySession, SpdyStream } from '@flotilla/cri';
+import { sendOnChannel } from '@flotilla/wire';
 import { streamCreationTimeoutMs } from './spdy-channels.ts';
 
 /** Connects to a port of the pod. */
@@ -101,8 +102,7 @@ function problemText(port: number, problem: unknown): string {
  */
 export function forwardOverChannels(socket: WebSocket, ports: readonly number[], dial: DialPort): void {
   const send = (number: number, bytes: Buffer, done?: () => void): void => {
-    if (socket.readyState === socket.OPEN)
-      socket.send(Buffer.concat([Buffer.of(number), bytes]), { binary: true }, done);
+    if (socket.readyState === socket.OPEN) sendOnChannel(socket, number, bytes, done);
     else done?.();
   };
   /** The streams of the ports that are still being forwarded, keyed by the number of their data channel. */

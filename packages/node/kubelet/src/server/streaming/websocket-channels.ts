@@ -5,6 +5,7 @@
 import { PassThrough, Writable } from 'node:stream';
 import { isRecord } from '@flotilla/base';
 import type { TerminalSize } from '@flotilla/cri';
+import { sendOnChannel } from '@flotilla/wire';
 import type { WebSocket } from 'ws';
 import type { CommandChannels, WantedStreams } from './command-channels.ts';
 
@@ -53,7 +54,7 @@ export function websocketChannels(socket: WebSocket, wanted: WantedStreams): Com
     new Writable({
       write(chunk: Buffer, _encoding, done) {
         if (socket.readyState !== socket.OPEN) return done();
-        socket.send(Buffer.concat([Buffer.of(number), chunk]), { binary: true }, () => done());
+        sendOnChannel(socket, number, chunk, () => done());
       },
     });
   // Send an empty first message, because clients wait for one before they consider the connection established.
