@@ -120,7 +120,10 @@ function hostsText(file: HostsFile): string {
     ...addresses.map((address) => [address, ...aliases].join('\t')),
   ];
   const ofHost = existsSync(hostsPath) ? readFileSync(hostsPath, 'utf8').trimEnd().split('\n') : [];
-  const lines = ['# Kubernetes-managed hosts file.', ...(hostNetwork === true ? ofHost : own)];
+  const lines =
+    hostNetwork === true
+      ? ['# Kubernetes-managed hosts file (host network).', ...ofHost]
+      : ['# Kubernetes-managed hosts file.', ...own];
   const added = hostAliases.length > 0 ? ['', '# Entries added by HostAliases.', ...hostAliases.map(aliasLine)] : [];
   return `${[...lines, ...added, ...dockerLines(file)].join('\n')}\n`;
 }
