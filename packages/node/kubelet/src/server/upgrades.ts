@@ -21,6 +21,7 @@ import { answerPings } from '@flotilla/wire';
 import { podNameLabel, podNamespaceLabel } from '../pod/pod-identity.ts';
 import { startedContainers, type PodTarget } from './containers.ts';
 import { HttpProblem } from './http-problem.ts';
+import { beginAttach } from './streaming/begin-attach.ts';
 import { beginExec } from './streaming/begin-exec.ts';
 import { joinProgram, wantedStreams, type CommandChannels, type WantedStreams } from './streaming/command-channels.ts';
 import { forwardOverChannels, forwardOverSpdy, isPort, type DialPort } from './streaming/port-forward.ts';
@@ -62,20 +63,20 @@ export async function answerUpgrade(options: StreamingOptions, upgrade: Upgrade)
     const [found] = await startedContainers(options.runtime, { namespace, pod, container });
     if (found?.state !== 'CONTAINER_RUNNING') throw new HttpProblem(404, `container not found ("${container}")`);
     const wanted = wantedStreams(url.searchParams);
-    const request = { container_id: found.id, stdin: wanted.stdin };
     const rights = user !== undefined && url.searchParams.get('fileRights') === 'true' && { has_file_rights: true };
-    const begin = (): Promise<ConnectedProgram> =>
+    const begin = ({ stdin }: CommandChannels): Promise<ConnectedProgram> =>
       action === 'attach'
-        ? options.streaming.attach(request)
+        ? beginAttach(options, found.id, stdin)
         : beginExec(options.streaming, {
-            ...request,
+            container_id: found.id,
+            stdin: wanted.stdin,
             cmd: url.searchParams.getAll('command'),
             tty: wanted.tty,
             user,
             ...rights,
           });
     const channels = await commandChannels(options, upgrade, wanted);
-    if (channels) await joinProgram(channels, begin(), options.clock);
+    if (channels) await joinProgram(channels, begin(channels), options.clock);
     return;
   }
   if (action !== 'portForward' || container !== '') throw new HttpProblem(404, '404 page not found');
