@@ -50,11 +50,12 @@ interface Place {
  * protocol, number and name.
  */
 export function portUrl({ protocol, port, name }: ServicePort, place: Place): string {
-  if (protocol === 'UDP') return `udp://${authorityOf(place)}`;
-  return `${port === 443 || port === 8443 || name === 'https' ? 'https' : 'http'}://${authorityOf(place)}/`;
+  if (protocol === 'UDP') return `udp://${joinHostPort(place)}`;
+  return `${port === 443 || port === 8443 || name === 'https' ? 'https' : 'http'}://${joinHostPort(place)}/`;
 }
 
-function authorityOf({ host, port }: Place): string {
+/** Formats an address as `host:port`, with an IPv6 address in brackets. */
+export function joinHostPort({ host, port }: { readonly host: string; readonly port: number }): string {
   return `${host.includes(':') ? `[${host}]` : host}:${port}`;
 }
 
@@ -74,8 +75,8 @@ export function ingressUrls({ spec, status }: Ingress): readonly string[] {
     if (local && ruleHost !== '')
       return `http://${/(^|\.)localhost$/u.test(host) ? host : `${host}.localhost`}:${local.ports?.[0]?.port ?? 80}`;
     return tlsHosts.has(ruleHost)
-      ? `https://${authorityOf({ host, port: first.ports?.[1]?.port ?? 443 })}`
-      : `http://${authorityOf({ host, port: first.ports?.[0]?.port ?? 80 })}`;
+      ? `https://${joinHostPort({ host, port: first.ports?.[1]?.port ?? 443 })}`
+      : `http://${joinHostPort({ host, port: first.ports?.[0]?.port ?? 80 })}`;
   };
   const urls = (spec.rules ?? []).flatMap(({ host = '', http }) =>
     (http?.paths ?? [{ path: '/' }]).map(({ path = '' }) => originOf(host) + (path || '/')),

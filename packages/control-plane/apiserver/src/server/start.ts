@@ -1,4 +1,5 @@
 /** Starts and stops the API server. Its parts are started in order and stopped in reverse order. */
+import { joinHostPort } from '@flotilla/api/urls';
 import type { Running } from '@flotilla/base';
 import type { Metrics } from '@flotilla/base/metrics';
 import { checkAuditLog } from '../audit/log-file.ts';
@@ -22,7 +23,9 @@ export interface RunningApiServer extends Running, Pick<Serving, 'accept'> {
 export async function startApiServer(options: ApiServerOptions): Promise<RunningApiServer> {
   if (options.audit) await checkAuditLog(options.audit.log);
   let serving: Serving | undefined;
-  const core = startCore(options, () => serving?.address ?? '');
+  const { advertised } = options;
+  const publicAddress = advertised && joinHostPort({ host: advertised.address, port: advertised.port });
+  const core = startCore(options, () => publicAddress ?? serving?.address ?? '');
   const stop = async (): Promise<void> => {
     await serving?.close();
     await core.close();

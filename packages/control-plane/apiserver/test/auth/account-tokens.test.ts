@@ -15,7 +15,10 @@ const newKey = (): string =>
   generateKeyPairSync('ec', { namedCurve: 'P-256' }).privateKey.export({ type: 'pkcs8', format: 'pem' }).toString();
 const issuer = 'https://issuer.example.com';
 const signingKey = newKey();
-const cluster = await startCluster({ serviceAccounts: { issuers: [issuer], keys: [signingKey], signingKey } });
+const cluster = await startCluster({
+  advertised: { address: '2001:db8::1', port: 6443 },
+  serviceAccounts: { issuers: [issuer], keys: [signingKey], signingKey },
+});
 t.teardown(() => cluster.stop());
 const { authority, server } = cluster;
 const admin = cluster.client();
@@ -104,7 +107,7 @@ t.test(
     };
     const configuration = await documentAt('/.well-known/openid-configuration');
     t.match(configuration, { issuer, id_token_signing_alg_values_supported: ['ES256'] });
-    t.equal(configuration['jwks_uri'], `https://${server.address}/openid/v1/jwks`);
+    t.equal(configuration['jwks_uri'], 'https://[2001:db8::1]:6443/openid/v1/jwks');
     const keys = await documentAt('/openid/v1/jwks');
     const { payload } = await jwtVerify(status.token, createLocalJWKSet(keys as never), { issuer, audience: 'vault' });
     t.equal(payload.sub, 'system:serviceaccount:default:robot');

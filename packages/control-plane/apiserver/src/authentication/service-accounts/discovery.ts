@@ -10,7 +10,7 @@ export interface DiscoveryOptions {
   readonly issuer: string;
   /** The JWKS URL to publish in the discovery document. Default: the JWKS endpoint of this API server. */
   readonly jwksUri: string | undefined;
-  /** `host:port` of this server. */
+  /** Returns the `host:port` at which pods reach this server. */
   readonly address: () => string;
   readonly keys: readonly VerifyingKey[];
 }
