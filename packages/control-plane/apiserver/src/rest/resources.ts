@@ -63,6 +63,7 @@ function verbOf(path: ResourcePath, method: string, query: URLSearchParams): Req
   const { name, subresource, isOldWatch } = path;
   if (doneByAsking.has(subresource)) return 'create';
   if (isOldWatch && method !== 'GET') throw methodNotAllowed(groupResourceOf(path), method);
+  if (subresource === 'proxy' && method === 'OPTIONS') return 'get';
   switch (method) {
     case 'GET':
     case 'HEAD':

@@ -3,7 +3,7 @@
  * to the named node, pod or Service. The name may include a scheme and a port: `https:web:8443`, `web:http`.
  */
 import { Agent } from 'node:http';
-import type { Duplex } from 'node:stream';
+import { type Duplex, Readable } from 'node:stream';
 import {
   type EndpointSlice,
   type Namespace,
@@ -25,6 +25,7 @@ import type { ClusterDial } from '../egress/dial.ts';
 import type { ProxiedAddress } from '../egress/proxied-address.ts';
 import type { Exchange, StreamAnswer } from '../http/exchange.ts';
 import { decodePart } from '../http/resource-path.ts';
+import { isTakenOver } from '../http/upgrade.ts';
 import { parseVersion } from '../cache/version.ts';
 import { everything } from '../registry/read-options.ts';
 import type { Registry } from '../registry/registry.ts';
@@ -32,6 +33,7 @@ import { type Connection, admittedConnection } from './admitted-connection.ts';
 import type { SubresourceHandler, SubresourceHandlers } from './dispatch.ts';
 import { forwardRequest } from './forward.ts';
 import type { KubeletAccess } from './kubelet-access.ts';
+import { rewriteLinks } from './proxied-links.ts';
 
 export interface Proxies {
   readonly handlers: SubresourceHandlers;
@@ -70,7 +72,8 @@ export function createProxies(registry: Registry, { kubelets, dial, proxiedAddre
       const place = { host: await proxiedAddress(found.host), port: found.port };
       const socket = scheme === 'https' ? { socket: await dial(place), rejectUnauthorized: false } : { agent };
       const headers = { host: `${place.host}:${place.port}` };
-      return forwardRequest(exchange, { scheme, ...place, ...socket, path, headers });
+      const answer = await forwardRequest(exchange, { scheme, ...place, ...socket, path, headers });
+      return rewriteLinks(answer, { prefix: splitAtProxy(exchange.url).prefix, host: headers.host });
     };
 
   const pod = proxy(async (target, port, exchange) => {
@@ -158,7 +161,11 @@ export function createProxies(registry: Registry, { kubelets, dial, proxiedAddre
 function admitted(registry: Registry, kind: Connection<object>['kind'], proxy: Proxy): SubresourceHandler {
   return {
     connect(target, exchange) {
-      const written = pathBelowProxy(exchange.url);
+      const { url, method, request } = exchange;
+      const { prefix, rest } = splitAtProxy(url);
+      // A browser resolves a page's relative links correctly only if the URL has a slash after `proxy`.
+      const lacksSlash = rest === '' && (method === 'GET' || method === 'HEAD') && !isTakenOver(request);
+      const written = rest || '/';
       const asked = decodePart(written);
       if (asked === '') throw badRequest('the path has an invalid escape');
       const escaped = (path: string): string =>
@@ -168,7 +175,14 @@ function admitted(registry: Registry, kind: Connection<object>['kind'], proxy: P
         subresource: 'proxy',
         kind,
         options: { path: asked },
-        open: ({ path = '' }) => proxy(target, escaped(path) + exchange.url.search, exchange),
+        open: ({ path = '' }) =>
+          lacksSlash
+            ? Promise.resolve({
+                code: 301,
+                headers: { location: `${prefix}/${url.search}` },
+                chunks: Readable.from([]),
+              })
+            : proxy(target, escaped(path) + url.search, exchange),
       });
     },
   };
@@ -196,10 +210,10 @@ function partsOf(name: string): { readonly scheme: 'http' | 'https'; readonly na
   return { scheme: 'http', name: first, port: second ?? '' };
 }
 
-/** Returns the part of the URL path after `/proxy`, with its escapes left as the client sent them. */
-function pathBelowProxy({ pathname }: URL): string {
-  const [, rest = ''] = /^\/api\/v1\/(?:namespaces\/[^/]+\/)?[^/]+\/[^/]+\/proxy(\/.*)?$/.exec(pathname) ?? [];
-  return rest || '/';
+/** Splits a URL's path after `/proxy`, and leaves its escapes as the client sent them. */
+function splitAtProxy({ pathname }: URL): { readonly prefix: string; readonly rest: string } {
+  const [prefix = pathname] = /^\/api\/v1\/(?:namespaces\/[^/]+\/)?[^/]+\/[^/]+\/proxy(?=\/|$)/.exec(pathname) ?? [];
+  return { prefix, rest: pathname.slice(prefix.length) };
 }
 
 function readyPlaces({ endpoints, ports }: EndpointSlice, portName: string): readonly Endpoint[] {
