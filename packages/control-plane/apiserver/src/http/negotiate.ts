@@ -2,7 +2,7 @@
  * Negotiates the response format from the `Accept` header: the shape (full objects, a Table, or metadata only) and the
  * encoding.
  */
-import { type Kind, notAcceptable } from '@flotilla/api';
+import { type Kind, notAcceptable, servesVerb } from '@flotilla/api';
 import { type Format, json, protobuf, yaml } from './format.ts';
 
 /** The form in which objects are returned: in full, as a Table, or as PartialObjectMetadata. */
@@ -81,6 +81,7 @@ const shapeKinds = { table: 'Table', metadata: 'PartialObjectMetadata' } as cons
 /** Returns true if objects of a kind can be encoded in the given format and shape. */
 function isWritten(format: Format, shape: Shape, kind: Kind): boolean {
   if (shape === 'object') return format !== protobuf || (kind.codec.isCompiled && format.has(kind));
+  if (shape === 'table' && !servesVerb(kind, '', 'list')) return false;
   return format.has({ apiVersion: metaVersion, kind: shapeKinds[shape] });
 }
 

@@ -25,13 +25,17 @@ export async function jsonOfYaml(text: string, maxLength: number): Promise<strin
 }
 
 /**
- * Describes a YAML syntax error by its position and type only. The library's own message quotes the surrounding lines
- * and any unknown alias or tag, which could be a password that begins with `*` or `!`. That must not leak, because the
- * body may be a Secret and the message goes into the audit log.
+ * Describes a YAML syntax error by its position and type, and names a duplicate key. The library's own message quotes
+ * the surrounding lines and any unknown alias or tag, which could be a password that begins with `*` or `!`. That must
+ * not leak, because the body may be a Secret and the message goes into the audit log.
  */
 function describeSyntaxError({ reason, mark }: Yaml.YAMLException): string {
   const fault = reason.replace(/ (?:".*"|!<.*>)|: .*/su, '');
   const position = mark as Yaml.Mark | undefined;
+  if (reason === 'duplicated mapping key') {
+    const [, key] = /^["']?([\w./-]+)["']? *:/u.exec(mark.buffer.slice(mark.position)) ?? [];
+    if (key !== undefined) return `line ${mark.line + 1}: key "${key}" already set in map`;
+  }
   return position ? `line ${position.line + 1}, column ${position.column + 1}: ${fault}` : fault;
 }
 

@@ -226,3 +226,23 @@ t.test(
     t.same(await warningFor({}, { securityContext }), [201, undefined]);
   },
 );
+
+t.test('the error for a duplicate YAML key names the key and its line', async (t) => {
+  const headers = { 'content-type': 'application/yaml' };
+  for (const body of ['data:\n  a: b\n  a: c', 'data:\n  { a: b,\n  "a": c }'])
+    t.match((await client.send(configMaps, { method: 'POST', headers, body })).json, {
+      message: 'line 3: key "a" already set in map',
+    });
+});
+
+t.test('a review is not available as a Table', async (t) => {
+  const table = 'application/json;as=Table;v=v1;g=meta.k8s.io';
+  const review = (accept: string) =>
+    client.send('/apis/authentication.k8s.io/v1/selfsubjectreviews', {
+      method: 'POST',
+      headers: { accept },
+      body: '{}',
+    });
+  t.equal((await review(table)).code, 406);
+  t.has((await review(`${table},application/json`)).json, { kind: 'SelfSubjectReview' });
+});
