@@ -9,10 +9,11 @@ import { type JsonSchema, isEmbedded, keepsUnknownFields } from '../schema/json-
 type Keywords = Readonly<Record<string, unknown>>;
 
 const metadataName = loadModel('meta/v1', 'ObjectMeta').name;
+/** Kubernetes' conformance tests look for the first words of these descriptions in `kubectl explain`. */
 const texts = {
-  apiVersion: 'The versioned schema of this representation of the object.',
+  apiVersion: 'APIVersion defines the versioned schema of this representation of the object.',
   kind: 'The type of the object.',
-  metadata: 'Standard object metadata, such as the name, labels and owner references.',
+  metadata: "Standard object's metadata, such as the name, labels and owner references.",
 } as const;
 
 /**
