@@ -8,7 +8,7 @@ import { type Codec, compiledCodec } from './schema/codec.ts';
 import { deepEqual } from './object-rules.ts';
 import { parseJson } from './schema/parse-json.ts';
 import type { Decoded } from './schema/decode.ts';
-import { duplicateKeys } from './schema/duplicate-keys.ts';
+import { listStrictProblems } from './schema/duplicate-keys.ts';
 import type { Model } from './schema/schema.ts';
 import { badRequest, type ApiError } from './status.ts';
 
@@ -112,10 +112,10 @@ export function decodeBody<T extends Partial<Pick<KubeObject, 'apiVersion' | 'ki
   const mayRepeatKeys = fieldValidation !== 'Ignore' && JSON.stringify(value) !== text.trimEnd();
   const { object, strictProblems: unknown } = decodeObject(type, value);
   if (fieldValidation === 'Ignore') return { object, strictProblems: [] };
-  const duplicates = (mayRepeatKeys ? duplicateKeys(text) : []).map(
-    (path) => `duplicate field ${JSON.stringify(path)}`,
-  );
-  const strictProblems = [...duplicates, ...unknown];
+  const duplicates = mayRepeatKeys ? listStrictProblems(text) : [];
+  // Kubernetes finds the unknown fields of a built-in kind while it parses, and those of a custom resource afterwards.
+  const areInterleaved = type.codec.isCompiled && duplicates.length > 0 && unknown.length > 0;
+  const strictProblems = areInterleaved ? listStrictProblems(text, unknown) : [...duplicates, ...unknown];
   if (fieldValidation === 'Strict' && strictProblems.length > 0)
     throw cannotHandle(type, strictDecodingText(strictProblems));
   return { object, strictProblems };

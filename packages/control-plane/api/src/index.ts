@@ -229,7 +229,6 @@ export {
 export { customResourceDefinitions } from './kinds/apiextensions/custom-resource-definition.ts';
 export { decode, fillNullLists } from './schema/decode.ts';
 export type { Decoded } from './schema/decode.ts';
-export { duplicateKeys } from './schema/duplicate-keys.ts';
 export { loadModel } from './schema/model-of.ts';
 export type { Field, Model, Schema, TypeOf } from './schema/schema.ts';
 export { parseFieldSelector, matchesFields } from './selector/field-selector.ts';

@@ -5,7 +5,7 @@
  */
 import type { Status, StatusDetails } from './object.ts';
 import { errorMessageOf } from '@flotilla/base';
-import { errorsToTell, fieldErrorText, type FieldError } from './field-error.ts';
+import { errorsToTell, fieldErrorText, toldLengthMax, type FieldError } from './field-error.ts';
 
 /**
  * The HTTP status code of each Status reason, from `meta/v1/types.go` in apimachinery. `LeaderFenced` is specific to
@@ -43,13 +43,42 @@ export type CauseReason =
   | 'FieldManagerConflict'
   | 'UnexpectedServerResponse';
 
+const detailMaxLength = 4 * 1024;
+
+/** Removes the middle of each long string of an object, because a message gives its reason after the quoted value. */
+function shortenStrings<T extends object>(object: T, maxLength: number): T {
+  const shorten = (value: unknown): unknown =>
+    typeof value === 'string' && value.length > maxLength
+      ? `${value.slice(0, maxLength / 2)}…${value.slice(1 - maxLength / 2)}`
+      : value;
+  return Object.fromEntries(Object.entries(object).map(([key, value]) => [key, shorten(value)])) as T;
+}
+
+/** Limits the size of a Status, whose texts may each quote a whole request. */
+function boundStatus(status: Status): Status {
+  const bounded = shortenStrings(status, toldLengthMax);
+  if (!status.details) return bounded;
+  const details = shortenStrings(status.details, detailMaxLength);
+  if (!details.causes?.length) return { ...bounded, details };
+  const causes = [];
+  let length = 0;
+  for (const cause of details.causes) {
+    causes.push(shortenStrings({ ...cause }, detailMaxLength));
+    length += JSON.stringify(causes.at(-1)).length;
+    if (length > toldLengthMax) break;
+  }
+  return { ...bounded, details: { ...details, causes } };
+}
+
+/** An error with a Status. Its message and its list of causes are each cut to 256 KiB, and a cause to 4 KiB. */
 export class ApiError extends Error {
   readonly status: Status;
 
   constructor(status: Status, options?: ErrorOptions) {
-    super(status.message ?? 'unknown', options);
+    const bounded = boundStatus(status);
+    super(bounded.message ?? 'unknown', options);
     this.name = 'ApiError';
-    this.status = status;
+    this.status = bounded;
   }
 
   /** The reason in the Status, or the empty string if a remote server sent none. */

@@ -158,3 +158,11 @@ void t.test('decodeBody rejects JSON that is nested too deeply', (t) => {
   t.same(decodeBody(pods, JSON.stringify({ metadata: { name: '["\\'.repeat(2000) } }), 'Strict').strictProblems, []);
   t.end();
 });
+
+void t.test('decodeBody reports unknown and duplicate fields in order of appearance', async (t) => {
+  t.same(problems('{"spec":{"a":1,"replicas":1,"replicas":2,"b":1,"b":2}}'), [
+    'unknown field "spec.a"',
+    'duplicate field "spec.replicas"',
+    'unknown field "spec.b"',
+  ]);
+});

@@ -8,7 +8,7 @@ import { decodeObject, strictDecodingText, type BodyType, type FieldValidation }
 import { invalidField } from '../field-error.ts';
 import { parseJson } from '../schema/parse-json.ts';
 import type { Decoded } from '../schema/decode.ts';
-import { duplicateKeys } from '../schema/duplicate-keys.ts';
+import { listStrictProblems } from '../schema/duplicate-keys.ts';
 import { inGoForm } from '../go-form.ts';
 import { ApiError, badRequest, invalidObject, unsupportedMediaType } from '../status.ts';
 import { type Steps, atOnce } from '../steps.ts';
@@ -101,8 +101,7 @@ export function* patchInSteps<T extends KubeObject>(request: PatchRequest<T>): S
   yield;
   const { object, strictProblems: unknown } = decodePatched(request, value);
   if (fieldValidation === 'Ignore') return { object, strictProblems: [] };
-  const duplicates = duplicateKeys(body).map((path) => `duplicate field ${JSON.stringify(path)}`);
-  const strictProblems = [...duplicates, ...unknown];
+  const strictProblems = [...listStrictProblems(body), ...unknown];
   if (fieldValidation === 'Strict' && strictProblems.length > 0)
     throw invalidPatch(request, strictDecodingText(strictProblems));
   return { object, strictProblems };

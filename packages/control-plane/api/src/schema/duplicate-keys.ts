@@ -33,11 +33,12 @@ function pathOf(frame: Frame | undefined): string {
 }
 
 /**
- * Returns the paths of duplicate keys, such as `spec.replicas`, in order of appearance. Each path is listed once, and
- * at most `strictProblemsMax` are returned.
+ * Returns a message such as `duplicate field "spec.replicas"` for each of the first `strictProblemsMax` duplicate keys.
+ * @param unknown the messages about the text's unknown fields, which are merged into the result in order of appearance
  */
-export function duplicateKeys(json: string): readonly string[] {
+export function listStrictProblems(json: string, unknown: readonly string[] = []): readonly string[] {
   const found = new Set<string>();
+  const unknownSet = new Set(unknown);
   const frames: Frame[] = [];
   let expectKey = false;
   for (let at = 0; at < json.length; at++) {
@@ -66,22 +67,31 @@ export function duplicateKeys(json: string): readonly string[] {
       case '"': {
         const start = at;
         at = closingQuote(json, start);
-        if (expectKey && frame?.keys) noteKey(frame, frame.keys, { text: json.slice(start, at + 1), found });
+        if (expectKey && frame?.keys)
+          noteKey(frame, frame.keys, { text: json.slice(start, at + 1), found, unknown: unknownSet });
         expectKey = false;
         break;
       }
       default:
     }
   }
-  return [...found];
+  return [...new Set([...found, ...unknown])];
 }
 
 function noteKey(
   frame: Frame,
   keys: Set<string>,
-  { text, found }: { readonly text: string; readonly found: Set<string> },
+  {
+    text,
+    found,
+    unknown,
+  }: { readonly text: string; readonly found: Set<string>; readonly unknown: ReadonlySet<string> },
 ): void {
   frame.key = text.includes('\\') ? String(JSON.parse(text)) : text.slice(1, -1);
-  if (keys.has(frame.key) && found.size < strictProblemsMax) found.add(pathOf(frame));
+  const isDuplicate = keys.has(frame.key);
   keys.add(frame.key);
+  if (found.size >= strictProblemsMax || (!isDuplicate && unknown.size === 0)) return;
+  const field = `field ${JSON.stringify(pathOf(frame))}`;
+  if (unknown.has(`unknown ${field}`)) found.add(`unknown ${field}`);
+  else if (isDuplicate) found.add(`duplicate ${field}`);
 }

@@ -39,7 +39,7 @@ t.test(
     const { code, headers } = await client.send(`${configMaps}?dryRun=All`, { method: 'POST', body });
     t.equal(code, 201);
     const warnings = headers['warning'] ?? '';
-    t.match(warnings, /^299 - "duplicate field/u);
+    t.match(warnings, /^299 - "unknown field/u);
     t.ok(warnings.length > 3_000 && warnings.length < 5_000, `${warnings.length} characters`);
   },
 );
@@ -98,3 +98,21 @@ t.test('random request bodies and paths never make the API server respond with a
   );
   t.equal((await client.get('/healthz')).text, 'ok');
 });
+
+t.test(
+  'an error stays bounded however much of the request it quotes, and keeps its beginning and its end',
+  async (t) => {
+    const ownerReferences = Array.from({ length: 10_000 }, () => ({}));
+    const review = { metadata: { ownerReferences }, spec: { resourceAttributes: { verb: 'get' } } };
+    const long = '"'.repeat(500_000);
+    const cases = [
+      ['/apis/authorization.k8s.io/v1/selfsubjectaccessreviews', review, /is invalid: metadata: .*must be empty"/u],
+      [configMaps, { kind: long }, /the kind in the data .* does not match/u],
+      [configMaps, { metadata: { name: long } }, /"field":"metadata.name"/u],
+    ] as const;
+    for (const [path, body, expected] of cases) {
+      const { text } = await client.send(path, { method: 'POST', body: JSON.stringify(body) });
+      t.ok(expected.test(text) && text.length < 600_000, `${String(expected)}: ${text.length} characters`);
+    }
+  },
+);
