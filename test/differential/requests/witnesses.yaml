@@ -37,6 +37,7 @@
     dry-run create: .spec.devices[0].taints = [{"key":"a","effect":"None"}]
     create: .spec.devices[0].taints = [{"key":"a","effect":"NoSchedule","timeAdded":"2021-01-01T00:00:00Z"}]
     dry-run update by two: .spec.devices[0].taints[0].timeAdded = "2021-01-01T01:00:00.5+01:00"
+    dry-run strategic patch by two: without .spec.devices
 - ResourceClaim: |
     dry-run create: .spec.devices.requests[0].exactly.tolerations = [{"key":"a","effect":"None"}]
 
@@ -70,6 +71,14 @@
     dry-run strategic patch status with setElementOrder: .status.conditions = [{"status":"True","reason":"R","message":"m","lastTransitionTime":"2020-01-01T00:00:00Z"}]
     dry-run update status: .status.loadBalancer.ingress = [{"ip":"192.0.2.1"}]; .spec.type = "ClusterIP"
     dry-run strategic patch with setElementOrder: .spec.ports[0].name = "c"; .spec.ports[1].name = "d"
+- Pod 2: |
+    dry-run create: .spec.runtimeClassName = "a.b/c"
+- DaemonSet: |
+    create
+    dry-run strategic patch: .metadata.annotations = {"deprecated.daemonset.template.generation":""}
+- ResourceClaimTemplate: |
+    create
+    dry-run strategic patch with setElementOrder: .spec.metadata.ownerReferences = []
 - Endpoints: |
     dry-run create: .subsets[0].addresses[0].ip = "127.0.0.1"
 - EndpointSlice: |
@@ -107,6 +116,18 @@
     create
     apply by one with force: .rules = []
     apply by kubectl with force: .rules = []
+- Node: |
+    create
+    merge patch status: .status = {"capacity":{"cpu":"1"}}
+    dry-run json patch status by two: .status.allocatable = {}
+- ResourceSlice: |
+    apply by one
+    dry-run update by two: .spec.devices[0].bindingConditions = []
+- HorizontalPodAutoscaler: |
+    create
+    apply status by one: .status = {"desiredReplicas":1}
+    apply status by two: .status = {"desiredReplicas":1}
+    dry-run apply status by two: .metadata.finalizers = []
 - NetworkPolicy: |
     create
     dry-run update: .spec.egress[0].ports = []
@@ -122,6 +143,7 @@
     dry-run merge patch by two: .spec.internalTrafficPolicy = "Local"
     dry-run merge patch: .spec.type = "ClusterIP"; .spec.ports = [{"port":80}]
     dry-run update: .metadata.labels = {"a":"b"}
+    dry-run apply status by one: .status.loadBalancer = {}
 
 # Scaling
 - Deployment: |
@@ -140,8 +162,13 @@
 - Widget: |
     create
     update scale by two: .spec.replicas = 3
+- Widget: |
+    create: without .spec
+    apply scale by two: .spec.replicas = 3
 
 # List items without a key, or with the same one
+- FlowSchema: |
+    dry-run create: .status = {"conditions":[{}]}
 - ServiceAccount: |
     dry-run create: .secrets[0].name = ""
 - Node: |
