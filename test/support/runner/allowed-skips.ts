@@ -302,6 +302,10 @@ export const allowedSkips: readonly AllowedSkips[] = [
       'upgrade/machines.long.test.ts': [
         'three machines are upgraded one at a time under load, lose no data and restart no pod',
       ],
+      'official-list/scenarios.long.test.ts': [
+        'Flotilla passes the conformance scenarios',
+        'the real Kubernetes passes the conformance scenarios',
+      ],
       'swap/swap.long.test.ts': [
         "a cluster that mixes Flotilla and upstream components accepts a new ServiceCIDR, and garbage-collects a deleted Deployment's pods",
         'all-real',
