@@ -1,6 +1,5 @@
 /**
  * Tests `flotilla compose ls`, `rm`, `kill`, `pull`, `push` and `cp`, stop timeouts, and `-p` without a compose file.
- * `compose run` is tested in `test/e2e/compose/scripts.ts`.
  */
 import { failure, flotilla, output, rows } from '../support/flotilla.ts';
 import { once } from 'node:events';

@@ -16,7 +16,7 @@ import { createMemoryServer } from '@flotilla/api-client';
 import { type StackService, stackServices } from '@flotilla/compose';
 import { stackServiceDefinition } from '@flotilla/compose/controller';
 import type { Test } from 'tap';
-import { WebSocketServer } from 'ws';
+import { type WebSocket, WebSocketServer } from 'ws';
 import { type Sent, pod, serveApi } from './api.ts';
 
 const created = await createMemoryServer()
@@ -35,6 +35,13 @@ export interface Execution {
 export const container = (state: object, more: object = {}) => ({
   containerStatuses: [{ name: 'app', state, ready: true, restartCount: 0, ...more }],
 });
+
+export function endExec(socket: WebSocket, exitCode: number | null, stderr = ''): void {
+  const status = { details: { causes: [{ reason: 'ExitCode', message: String(exitCode) }] } };
+  if (stderr !== '') socket.send(Buffer.from(`\x02${stderr}`));
+  socket.send(Buffer.from(`\x03${JSON.stringify(status)}`));
+  socket.close();
+}
 
 /**
  * Writes a compose file and starts a fake cluster for it.
@@ -60,6 +67,8 @@ export async function serveProject(t: Test, services: Record<string, object>, mo
     executions: [] as Execution[],
     /** The exit code of commands that are executed in pods. If it is undefined, the commands never exit. */
     exitCode: 0 as number | undefined,
+    /** If set, this function serves the commands that are executed in pods, and `exitCode` is ignored. */
+    onExec: undefined as ((socket: WebSocket, url: URL) => void) | undefined,
   };
 
   async function reconcile(
@@ -100,6 +109,7 @@ export async function serveProject(t: Test, services: Record<string, object>, mo
   })().catch((error: unknown) => void (stop.signal.aborted || t.error(error)));
 
   const sockets = new WebSocketServer({ server: api.server }).on('connection', (socket, { url = '' }) => {
+    if (cluster.onExec) return cluster.onExec(socket, new URL(url, api.url));
     const { pathname, searchParams } = new URL(url, api.url);
     const chunks: Buffer[] = [];
     const end = (): void => {
@@ -109,14 +119,7 @@ export async function serveProject(t: Test, services: Record<string, object>, mo
         command: searchParams.getAll('command'),
         input: Buffer.concat(chunks),
       });
-      if (exitCode === undefined) return;
-      if (exitCode !== 0) socket.send(Buffer.from('\x02it failed\n'));
-      socket.send(
-        Buffer.from(
-          `\x03${JSON.stringify({ details: { causes: [{ reason: 'ExitCode', message: String(exitCode) }] } })}`,
-        ),
-      );
-      socket.close();
+      if (exitCode !== undefined) endExec(socket, exitCode, exitCode === 0 ? '' : 'it failed\n');
     };
     if (searchParams.get('stdin') !== 'true') end();
     socket.on('message', (message: Buffer) => (message[0] === 255 ? end() : chunks.push(message.subarray(1))));

@@ -15,6 +15,8 @@ export interface Options {
   readonly piped?: string | Buffer;
   /** Text that the command reads from standard input, as if the user typed it on a terminal. */
   readonly typed?: string;
+  /** Called when the command takes over SIGINT and SIGTERM. Returns the function that gives them back. */
+  readonly forwardSignals?: (receive: (name: NodeJS.Signals) => void) => () => void;
 }
 
 export interface Result {
@@ -59,6 +61,7 @@ export function start(line: string | readonly string[], options: Options = {}) {
     env: { ...process.env, ...options.env },
     signal: interrupt.signal,
     claimSecondInterrupt: () => new AbortController().signal,
+    ...(options.forwardSignals && { forwardSignals: options.forwardSignals }),
   };
   process.argv.splice(2, Infinity, ...args);
   let result: Result | undefined;
