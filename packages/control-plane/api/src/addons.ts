@@ -13,6 +13,10 @@ export const addonSettings = { namespace: 'kube-system', name: 'flotilla-addons'
 
 /** The `spec.controller` value of the IngressClasses that the `ingress` add-on serves. */
 export const ingressControllerName = 'flotilla.dev/ingress-controller' satisfies QualifiedName;
+/** The user as which the ingress controller calls the API server. */
+export const ingressUser = 'flotilla:ingress-controller';
+/** The names of the ConfigMaps in which the ingress controller records the owners of hosts start with this. */
+export const hostRecordPrefix = 'ingress-hosts-';
 
 export interface AddonSwitch {
   readonly name: string;

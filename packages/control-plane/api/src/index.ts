@@ -95,6 +95,8 @@ export { pods } from './kinds/core/pod.ts';
 export { secrets } from './kinds/core/secret.ts';
 export { serviceAccounts } from './kinds/core/service-account.ts';
 export { services } from './kinds/core/service.ts';
+export { appArmorPrefix, withAppArmorFields } from './pod/profile-annotations.ts';
+export { sourceRangesOf } from './kinds/core/service-validation.ts';
 export { isApiService, isUnproxiedApiService } from './service/api-service.ts';
 export { hasHealthCheck, hasNodePorts } from './kinds/core/service-defaults.ts';
 export { validateClusterIps } from './kinds/core/service-validation.ts';
@@ -141,7 +143,12 @@ export { networkPolicies } from './kinds/networking/network-policy.ts';
 export { ipAddresses, serviceCidrs } from './kinds/networking/service-addresses.ts';
 export { flowSchemas } from './kinds/flowcontrol/flow-schema.ts';
 export { priorityLevelConfigurations } from './kinds/flowcontrol/priority-level.ts';
-export { explainIngressBlock, judgeIngressAnnotations } from './ingress/annotations.ts';
+export {
+  type BackendProtocol,
+  type IngressSettings,
+  explainIngressBlock,
+  judgeIngressAnnotations,
+} from './ingress/annotations.ts';
 export { explainUnservedIngress, findIngressClass, isOwnIngressClass, ownIngresses } from './ingress/classes.ts';
 export { ingressClasses } from './kinds/networking/ingress-class.ts';
 export { runtimeClasses } from './kinds/node/runtime-class.ts';
@@ -344,7 +351,9 @@ export type { Manager, Writer } from './apply/managers.ts';
 export {
   addonProblem,
   addonSettings,
+  hostRecordPrefix,
   ingressControllerName,
+  ingressUser,
   isAddonEnabled,
   registryHosting,
   registryHostingData,

@@ -18,8 +18,9 @@ t.test("another controller's annotation blocks an Ingress unless its name and va
     blocking ${nginx}/whitelist-source-range 10.0.0.0/8,::/0
     blocking ${nginx}/whitelist-source-range 0.0.0.0/0
     blocking ${nginx}/denylist-source-range 0.0.0.0/0,::/0
-    blocking ${nginx}/ssl-redirect true
-    blocking ${nginx}/backend-protocol HTTPS
+    blocking haproxy.org/ssl-redirect true
+    blocking ${nginx}/backend-protocol FCGI
+    blocking ${nginx}/proxy-ssl-verify on
     blocking haproxy-ingress.github.io/allowlist-source-range 0.0.0.0/0,::/0,!192.0.2.1
     blocking traefik.ingress.kubernetes.io/router.middlewares auth@file
     blocking traefik.ingress.kubernetes.io/router.entrypoints websecure
@@ -49,7 +50,25 @@ t.test("another controller's annotation blocks an Ingress unless its name and va
   for (const line of cases.trim().split(/\n\s*/u)) {
     const [verdict, key = '', value = ''] = line.split(' ');
     const expected = { blocking: verdict === 'blocking' ? [key] : [], ignored: verdict === 'ignored' ? [key] : [] };
-    t.strictSame(judgeIngressAnnotations(annotated({ [key]: value })), expected, line);
+    t.strictSame(judgeIngressAnnotations(annotated({ [key]: value })), { settings: {}, ...expected }, line);
+  }
+});
+
+t.test('annotations ask for a redirect or a backend protocol, unless they are waived', async (t) => {
+  const cases = [
+    [{ 'flotilla.dev/https-redirect': 'true' }, { redirectsToHttps: true }],
+    [{ 'flotilla.dev/https-redirect': 'yes' }, { redirectsToHttps: true }],
+    [{ 'flotilla.dev/https-redirect': 'false' }, {}],
+    [{ [`${nginx}/ssl-redirect`]: 'True' }, { redirectsToHttps: true }],
+    [{ [`${nginx}/ssl-redirect`]: 'true', 'flotilla.dev/ignore-annotations': `${nginx}/ssl-redirect` }, {}],
+    [{ [`${nginx}/force-ssl-redirect`]: 'true' }, { redirectsToHttps: true }],
+    [{ [`${nginx}/backend-protocol`]: 'HTTPS' }, { backendProtocol: 'https' }],
+    [{ [`${nginx}/backend-protocol`]: 'GRPC' }, { backendProtocol: 'h2c' }],
+    [{ [`${nginx}/backend-protocol`]: 'GRPCS' }, { backendProtocol: 'h2' }],
+  ] as const;
+  for (const [annotations, expected] of cases) {
+    const { settings, blocking } = judgeIngressAnnotations(annotated(annotations));
+    t.strictSame([settings, blocking], [expected, []], JSON.stringify(annotations));
   }
 });
 

@@ -1,7 +1,7 @@
 /**
- * Judges the annotations that an Ingress carries for other ingress controllers. Flotilla's controller implements none
- * of them, and any of them may ask for a protection. So each one blocks the Ingress, unless it is known to be harmless
- * or the owner has waived it. The controller, the API server's warning and `flotilla status` share this judgment.
+ * Judges the annotations that an Ingress carries for other ingress controllers. Any of them may ask for a protection.
+ * So each one blocks the Ingress, unless we implement it, it is known to be harmless, or the owner has waived it. The
+ * controller, the API server's warning and `flotilla status` share this judgment.
  */
 import type { Annotation } from '../metadata-keys.ts';
 import type { Ingress } from '../object.ts';
@@ -15,6 +15,32 @@ const waiverAnnotation = 'flotilla.dev/ignore-annotations' satisfies Annotation<
   writer: 'tenant';
   isPublic: true;
 }>;
+
+/** Redirects the Ingress's plain HTTP requests to HTTPS, except for ACME challenges, unless the value is `false`. */
+const redirectAnnotation = 'flotilla.dev/https-redirect' satisfies Annotation<{
+  on: 'Ingress';
+  value: 'text';
+  writer: 'tenant';
+  isPublic: true;
+}>;
+
+/** `http` and `https` stand for HTTP/1.1, and `h2c` and `h2` for HTTP/2, without and with TLS. */
+export type BackendProtocol = 'http' | 'https' | 'h2c' | 'h2';
+
+export interface IngressSettings {
+  readonly redirectsToHttps?: true;
+  /** Overrides the `appProtocol` of the Services' ports. */
+  readonly backendProtocol?: BackendProtocol;
+}
+
+/** The annotations of other controllers that we implement, as `key=value` with the value in lower case. */
+const implemented = new Map<string, IngressSettings>([
+  ['nginx.ingress.kubernetes.io/ssl-redirect=true', { redirectsToHttps: true }],
+  ['nginx.ingress.kubernetes.io/force-ssl-redirect=true', { redirectsToHttps: true }],
+  ['nginx.ingress.kubernetes.io/backend-protocol=https', { backendProtocol: 'https' }],
+  ['nginx.ingress.kubernetes.io/backend-protocol=grpc', { backendProtocol: 'h2c' }],
+  ['nginx.ingress.kubernetes.io/backend-protocol=grpcs', { backendProtocol: 'h2' }],
+]);
 
 /** Most controllers have one of these words in their annotations' prefix, as in `alb.ingress.kubernetes.io`. */
 const controllerWords = /\b(?:ingress|nginx|haproxy|traefik|apisix|higress|pomerium|ngrok)\b/u;
@@ -76,16 +102,29 @@ function isOfOtherController(written: string): boolean {
   );
 }
 
-/** Returns the names of other controllers' annotations: those that block the Ingress, and those that are ignored. */
+/**
+ * Returns the settings that an Ingress's annotations ask for, and the names of other controllers' annotations that
+ * block the Ingress or are ignored.
+ */
 export function judgeIngressAnnotations({ metadata: { annotations = {} } }: Ingress): {
+  readonly settings: IngressSettings;
   readonly blocking: readonly string[];
   readonly ignored: readonly string[];
 } {
   const waived = new Set(listOf(annotations[waiverAnnotation] ?? ''));
   const isIgnored = (key: string): boolean =>
     waived.has(key) || harmless.some(([name, accepts]) => name.test(nameOf(key)) && accepts(annotations[key] ?? ''));
-  const foreign = Object.keys(annotations).filter(isOfOtherController).sort();
-  return { blocking: foreign.filter((key) => !isIgnored(key)), ignored: foreign.filter(isIgnored) };
+  const settings: IngressSettings =
+    (annotations[redirectAnnotation] ?? 'false') === 'false' ? {} : { redirectsToHttps: true };
+  const blocking: string[] = [];
+  const ignored: string[] = [];
+  for (const key of Object.keys(annotations).filter(isOfOtherController).sort()) {
+    const setting = implemented.get(`${key}=${annotations[key]?.toLowerCase()}`);
+    if (isIgnored(key)) ignored.push(key);
+    else if (setting) Object.assign(settings, setting);
+    else blocking.push(key);
+  }
+  return { settings, blocking, ignored };
 }
 
 const maxNamed = 5;

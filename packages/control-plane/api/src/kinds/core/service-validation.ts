@@ -2,6 +2,7 @@
  * Validation of Services. Whether the cluster supports a requested IP family is not checked here: the API server checks
  * that when it allocates the cluster IPs.
  */
+import { memoizedWeakly } from '@flotilla/base';
 import type { Service, ServicePort, ServiceSpec } from '../../object.ts';
 import { isIP } from 'node:net';
 import {
@@ -151,6 +152,13 @@ function validateBalancer(spec: ServiceSpec): readonly FieldError[] {
 const rangesAnnotation = 'service.beta.kubernetes.io/load-balancer-source-ranges';
 const hintsAnnotation = 'service.kubernetes.io/topology-aware-hints';
 const modeAnnotation = 'service.kubernetes.io/topology-mode';
+
+/** Returns the CIDRs of the clients that a load balancer admits, from the field or the annotation. Empty for all. */
+export const sourceRangesOf = memoizedWeakly(({ metadata, spec }: Service): readonly string[] =>
+  spec.loadBalancerSourceRanges?.length
+    ? spec.loadBalancerSourceRanges
+    : (metadata.annotations?.[rangesAnnotation]?.match(/[^\s,]+/gu) ?? []),
+);
 
 /**
  * Validates the legacy annotations for source ranges and topology hints, which were superseded by a spec field and by a
