@@ -55,7 +55,7 @@ export function createBackends(options: BackendOptions): Backends {
   };
 
   const resolve = (backend: Backend): Targets => {
-    const { preferred, suspected, areEndpoints } = resolveDestinations(backend, lookup);
+    const { preferred, suspected, areEndpoints, protocol } = resolveDestinations(backend, lookup);
     const trust = checks.trustIn(backend.namespace, { isEndpoint: areEndpoints });
     const dial: Dial = (target, dialOptions) =>
       checkedDial(network.dial, checks.checkFor(backend.namespace, trust))(target, dialOptions).catch(
@@ -64,8 +64,9 @@ export function createBackends(options: BackendOptions): Backends {
           throw error;
         },
       );
-    const pool = `${backend.namespace} ${trust}`;
-    const toTarget = ({ host, port }: DialTarget): ProxyTarget => ({ host, port, dial, pool });
+    const { backendProtocol = protocol } = backend.settings;
+    const pool = `${backend.namespace} ${trust} ${backendProtocol}`;
+    const toTarget = ({ host, port }: DialTarget): ProxyTarget => ({ host, port, dial, pool, backendProtocol });
     return { preferred: preferred.map(toTarget), suspected: suspected.map(toTarget) };
   };
 

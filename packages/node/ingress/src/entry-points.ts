@@ -4,6 +4,7 @@
  */
 import { type EndStep, type Logger, endAll, errorMessageOf } from '@flotilla/base';
 import type { Accept, ListenOptions, Listening } from './proxy/listeners.ts';
+import { type PortPair, substituteOffset } from './routes/https-redirect.ts';
 import type { EntryPoints } from './status.ts';
 
 export interface EntryPointOptions extends ListenOptions {
@@ -37,6 +38,17 @@ export function createEntryPoints(options: EntryPointOptions) {
   return {
     /** Returns the HTTP and HTTPS ports that are bound at `address`, or undefined if they are not open yet. */
     ports: (): Pick<Listening, 'http' | 'https'> | undefined => listeners[0]?.open,
+    /** Returns the ports that belong together. A worker opens none, so it lists those that its parent may have. */
+    portPairs: (): readonly PortPair[] =>
+      listeners.flatMap(({ open, place: { httpPort: http, httpsPort: https } }): readonly PortPair[] => {
+        const substitute = (port: number): number => (port < 1024 ? port + substituteOffset : port);
+        return open
+          ? [open]
+          : [
+              { http, https },
+              { http: substitute(http), https: substitute(https) },
+            ];
+      }),
     /** Returns the open addresses and ports, in the format of an Ingress's status. */
     list: (): EntryPoints =>
       listeners.flatMap(({ shown, open }) =>

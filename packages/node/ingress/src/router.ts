@@ -6,6 +6,7 @@ import type { Backends } from './backends.ts';
 import { type HostOwners, hostOwners } from './hosts/owners.ts';
 import { createHttpProxy } from './proxy/http-proxy.ts';
 import type { Accept, Servers } from './proxy/listeners.ts';
+import { type PortPair, httpsOriginFor, isAcmeChallenge } from './routes/https-redirect.ts';
 import { routeTable } from './routes/table.ts';
 import type { Certificates } from './tls/certificates.ts';
 
@@ -25,7 +26,11 @@ interface Router {
 
 export function createRouter(
   backends: Backends,
-  { clock, logger }: { readonly clock: Clock; readonly logger: Logger },
+  {
+    portPairs,
+    clock,
+    logger,
+  }: { readonly portPairs: () => readonly PortPair[]; readonly clock: Clock; readonly logger: Logger },
 ): Router {
   let owners = hostOwners([]);
   let table = routeTable([]);
@@ -34,9 +39,11 @@ export function createRouter(
   let onServing: () => void;
   const serving = new Promise<void>((resolve) => (onServing = resolve));
   const proxy = createHttpProxy({
-    find(destination) {
+    find(destination, client) {
       const backend = table.find(destination);
       if (backend?.isBlocked) return 'blocked';
+      if (backend?.settings.redirectsToHttps && !client.isSecure && !isAcmeChallenge(destination.path))
+        return { origin: httpsOriginFor(client.host, portPairs()) };
       return backend && (() => backends.targetsOf(backend));
     },
     clock,

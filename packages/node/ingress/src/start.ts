@@ -76,7 +76,8 @@ export function startIngress(options: IngressOptions): Promise<IngressController
   const reporter = createReporter({ client, events, clock });
   const backends = createBackends({ ...options, clock, onRefusal: reporter.backendRefused });
   const hostRecords = createRecordStore({ client, selectOwn: (all) => ownIngresses(all, classes.list()), ...common });
-  const router = createRouter(backends, common);
+  const listeners = createEntryPoints(options);
+  const router = createRouter(backends, { ...common, portPairs: listeners.portPairs });
 
   let following: Promise<void> | undefined;
   const follow = async (): Promise<void> => {
@@ -89,7 +90,6 @@ export function startIngress(options: IngressOptions): Promise<IngressController
     backends.services.onChange({ added: ifPublished, updated: ifPublished, deleted: ifPublished });
   };
 
-  const listeners = createEntryPoints(options);
   const acceptHere: Accept = (socket, scheme) => void (router.accept(socket, scheme) || socket.destroy());
   const accept: Accept = (socket, scheme) => {
     if (!handOver) return acceptHere(socket, scheme);

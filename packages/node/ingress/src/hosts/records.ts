@@ -3,7 +3,7 @@
  * controllers agree on it and it survives restarts. Each namespace with an Ingress has one ConfigMap in `kube-system`,
  * where tenants cannot write. A namespace with too many hosts can therefore fill only its own ConfigMap.
  */
-import { type ConfigMap, type Ingress, type Label, configMaps, ingresses } from '@flotilla/api';
+import { type ConfigMap, type Ingress, type Label, configMaps, hostRecordPrefix, ingresses } from '@flotilla/api';
 import { type ApiClient, createInformer, isAlreadyExists, isConflict, isNotFound } from '@flotilla/api-client';
 import type { Clock, Logger } from '@flotilla/base';
 import { type HostRecords, anyHost, claimedHosts } from './claims.ts';
@@ -60,7 +60,7 @@ export function createRecordStore({ client, selectOwn, clock, logger }: RecordSt
     if (hosts === stored?.data?.['hosts']) return;
     const released = [...parseRecord(stored).keys()].filter((host) => wanted?.has(host) !== true);
     if (await isAnyUsed(namespace, released)) return;
-    const name = { namespace: recordsNamespace, name: `ingress-hosts-${namespace}` };
+    const name = { namespace: recordsNamespace, name: hostRecordPrefix + namespace };
     if (hosts === undefined) {
       await resource.delete(name, { preconditions: { resourceVersion: stored?.metadata.resourceVersion ?? '' } });
     } else if (stored) {

@@ -55,12 +55,25 @@ export function isLooping(headers: IncomingHttpHeaders): boolean {
 
 /** Returns the names of a message's end-to-end headers, leaving out the hop-by-hop headers. */
 function endToEndNames(headers: IncomingHttpHeaders): readonly string[] {
-  const named = new Set(headers.connection?.split(',').map((name) => name.trim().toLowerCase()));
-  return Object.keys(headers).filter((name) => !name.startsWith(':') && !ofConnection.has(name) && !named.has(name));
+  const { connection = 'keep-alive' } = headers;
+  const names = Object.keys(headers).filter((name) => !name.startsWith(':') && !ofConnection.has(name));
+  if (connection === 'keep-alive') return names;
+  const named = new Set(connection.split(',').map((name) => name.trim().toLowerCase()));
+  return names.filter((name) => !named.has(name));
 }
+
+/** The value of the `server` header, unless the pod sends its own. */
+export const serverName = 'flotilla';
 
 /** Returns the headers to forward to the client from a pod's response. */
 export function responseHeaders(headers: IncomingHttpHeaders): OutgoingHttpHeaders {
+  const passed = endToEndFields(headers);
+  passed['server'] ??= serverName;
+  return passed;
+}
+
+/** Returns headers or trailers without the hop-by-hop fields. */
+export function endToEndFields(headers: IncomingHttpHeaders): OutgoingHttpHeaders {
   const passed: OutgoingHttpHeaders = {};
   for (const name of endToEndNames(headers)) passed[name] = headers[name];
   return passed;

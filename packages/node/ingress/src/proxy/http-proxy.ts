@@ -11,7 +11,6 @@ import {
   type ServerResponse,
   request as httpRequest,
 } from 'node:http';
-import type { Http2ServerRequest, Http2ServerResponse } from 'node:http2';
 import type { Socket } from 'node:net';
 import { type Duplex, pipeline } from 'node:stream';
 import { ingressProbeHeader } from '@flotilla/api';
@@ -23,15 +22,22 @@ import {
   errorMessageOf,
   limitInterimResponses,
 } from '@flotilla/base';
-import { type RequestTarget, requestTarget } from '../routes/request-target.ts';
 import type { Destination } from '../routes/table.ts';
-import { type Client, isLooping, requestHeaders, responseHeaders } from './headers.ts';
+import { type Client, isLooping, responseHeaders, serverName } from './headers.ts';
+import { createHttp2Backends, usesHttp2 } from './http2-backends.ts';
+import {
+  type Forwarded,
+  type Request,
+  type Response,
+  breakOff,
+  hasBody,
+  mayRepeat,
+  prepare,
+  sendBody,
+} from './messages.ts';
 import { type ProxyTarget, createPodAgents } from './pod-connections.ts';
 import { answerProbe } from './probe.ts';
 import { relayBody } from './relay-body.ts';
-
-type Request = IncomingMessage | Http2ServerRequest;
-type Response = ServerResponse | Http2ServerResponse;
 
 export interface HttpProxy {
   serve(request: Request, response: Response): void;
@@ -46,24 +52,19 @@ export interface HttpProxy {
 /** Returns the current endpoints of one backend, in the order in which to try them. */
 type ListTargets = () => readonly ProxyTarget[];
 
+/** Sends the client to the same path and query at another origin. */
+interface Redirect {
+  readonly origin: string;
+}
+
 export interface HttpProxyOptions {
   /**
    * Routes a request to a backend, or returns undefined if no Ingress matches. Each request is routed only once, so
    * that a retry cannot reach another namespace that has taken over the host in the meantime.
    */
-  find(destination: Destination): ListTargets | 'blocked' | undefined;
+  find(destination: Destination, client: Client): ListTargets | Redirect | 'blocked' | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
-}
-
-/** The parts of a client's request that are used to route it and to forward it to a pod. */
-interface Forwarded {
-  readonly destination: Destination;
-  readonly method: string | undefined;
-  /** The path with its query. */
-  readonly path: string;
-  /** The request headers for the pod, as a flat list of alternating names and values. */
-  readonly headers: readonly string[];
 }
 
 /**
@@ -77,40 +78,19 @@ type Attempt =
 
 export function createHttpProxy({ find, clock, logger }: HttpProxyOptions): HttpProxy {
   const agents = createPodAgents(clock);
-
-  const attempt = (upstream: ClientRequest, target: ProxyTarget, request: Request): Promise<Attempt> =>
-    new Promise((resolve) => {
-      let isGiven = false;
-      upstream.on('socket', () => {
-        isGiven = true;
-        if (hasBody(request)) request.pipe(upstream);
-        else upstream.end();
-      });
-      upstream.on('response', (answer) => resolve({ type: 'answered', answer }));
-      upstream.on('error', (error) => {
-        logger.debug('backend pod did not respond', {
-          pod: `${target.host}:${target.port}`,
-          reason: errorMessageOf(error),
-        });
-        const isOutdated = upstream.reusedSocket && mayRepeat(request);
-        if (!isOutdated && errorCodeOf(error)?.startsWith('HPE_'))
-          return resolve({ type: 'malformed', reason: error.message });
-        resolve({ type: 'failed', isFinal: isGiven && !isOutdated });
-      });
-      // If a pod switches protocols although no upgrade was requested, Node emits neither `response` nor `error`, but
-      // only `close`.
-      upstream.on('close', () => resolve({ type: 'failed', isFinal: true }));
-    });
+  const http2 = createHttp2Backends({ clock, logger });
 
   const serve = async (request: Request, response: Response): Promise<void> => {
     if (isLooping(request.headers)) return reject(response, 508, 'the Service leads back to the ingress controller');
     const forwarded = prepare(request);
-    const listTargets = find(forwarded.destination);
-    if (request.method === 'OPTIONS' && ingressProbeHeader in request.headers)
-      return answerProbe(request.headers, response as ServerResponse, listTargets);
-    if (!listTargets) return reject(response, 404, 'default backend - 404');
-    if (listTargets === 'blocked') return reject(response, 503, 'the Ingress is blocked: see its Events');
-    const targets = listTargets();
+    const isProbe = request.method === 'OPTIONS' && ingressProbeHeader in request.headers;
+    // A probe asks about the backend, so it is routed as if it had followed a redirect to HTTPS.
+    const route = find(forwarded.destination, isProbe ? { ...forwarded.client, isSecure: true } : forwarded.client);
+    if (typeof route === 'object') return redirect(response, route.origin + forwarded.path);
+    if (isProbe) return answerProbe(request.headers, response as ServerResponse, route);
+    if (!route) return reject(response, 404, 'default backend - 404');
+    if (route === 'blocked') return reject(response, 503, 'the Ingress is blocked: see its Events');
+    const targets = route();
     if (targets.length === 0) return reject(response, 503, 'the Service has no ready endpoints');
     let upstream: ClientRequest | undefined;
     let hasClientLeft = false;
@@ -118,9 +98,15 @@ export function createHttpProxy({ find, clock, logger }: HttpProxyOptions): Http
       hasClientLeft = true;
       upstream?.destroy();
     });
-    for (const target of inTwoRounds(targets, listTargets)) {
+    for (const target of inTwoRounds(targets, route)) {
+      if (usesHttp2(target, request)) {
+        const outcome = await http2.forward(target, { request, response, forwarded });
+        if (hasClientLeft || outcome === 'answered') return;
+        if (outcome === 'failed') break;
+        continue;
+      }
       upstream = open(agents.requests, target, forwarded);
-      const outcome = await attempt(upstream, target, request);
+      const outcome = await attempt(upstream, target, request, logger);
       if (hasClientLeft) return;
       if (outcome.type === 'answered') return passBack(outcome.answer, response);
       if (outcome.type === 'malformed')
@@ -144,12 +130,14 @@ export function createHttpProxy({ find, clock, logger }: HttpProxyOptions): Http
       if (!mayUpgrade(request)) return false;
       socket.on('error', () => socket.destroy());
       const forwarded = prepare(request, ['connection', 'Upgrade', 'upgrade', request.headers.upgrade ?? '']);
-      const listTargets = find(forwarded.destination);
+      const route = find(forwarded.destination, forwarded.client);
       const openUpgrade: OpenRequest = (target) => open(agents.upgrades, target, forwarded);
       try {
         if (isLooping(request.headers)) endWith(socket, '508 Loop Detected');
-        else if (listTargets === 'blocked') endWith(socket, '503 Service Unavailable');
-        else if (listTargets) passUpgrade(openUpgrade, listTargets(), { socket, head });
+        else if (route === 'blocked') endWith(socket, '503 Service Unavailable');
+        else if (typeof route === 'object')
+          endWith(socket, `308 Permanent Redirect\r\nlocation: ${route.origin}${forwarded.path}`);
+        else if (route) passUpgrade(openUpgrade, route(), { socket, head });
         else endWith(socket, '404 Not Found');
       } catch (error) {
         // Older versions of Node accept some paths, such as one with a tab, in an incoming request but throw for them
@@ -162,8 +150,34 @@ export function createHttpProxy({ find, clock, logger }: HttpProxyOptions): Http
     close() {
       agents.requests.destroy();
       agents.upgrades.destroy();
+      http2.close();
     },
   };
+}
+
+function attempt(upstream: ClientRequest, target: ProxyTarget, request: Request, logger: Logger): Promise<Attempt> {
+  return new Promise((resolve) => {
+    let isGiven = false;
+    upstream.on('socket', () => {
+      isGiven = true;
+      if (hasBody(request)) sendBody(request, upstream);
+      else upstream.end();
+    });
+    upstream.on('response', (answer) => resolve({ type: 'answered', answer }));
+    upstream.on('error', (error) => {
+      logger.debug('backend pod did not respond', {
+        pod: `${target.host}:${target.port}`,
+        reason: errorMessageOf(error),
+      });
+      const isOutdated = upstream.reusedSocket && mayRepeat(request);
+      if (!isOutdated && errorCodeOf(error)?.startsWith('HPE_'))
+        return resolve({ type: 'malformed', reason: error.message });
+      resolve({ type: 'failed', isFinal: isGiven && !isOutdated });
+    });
+    // If a pod switches protocols although no upgrade was requested, Node emits neither `response` nor `error`, but
+    // only `close`.
+    upstream.on('close', () => resolve({ type: 'failed', isFinal: true }));
+  });
 }
 
 interface Upgrade {
@@ -186,56 +200,24 @@ function endWith(socket: Duplex, status: string): void {
   socket.end(`HTTP/1.1 ${status}\r\nconnection: close\r\n\r\n`, () => socket.destroy());
 }
 
-/** @param more further headers for the pod, as names and values in one flat list */
-function prepare(request: Request, more: readonly string[] = []): Forwarded {
-  const { method, url = '/' } = request;
-  const target = requestTarget(url);
-  const client = clientOf(request, target);
-  return {
-    destination: { host: client.host.replace(/:[^:\]]*$/u, ''), path: target.path },
-    method,
-    path: target.path + target.query,
-    headers: requestHeaders(request.headers, client).concat(framingOf(request), more),
-  };
-}
-
 function open(
   agent: Agent,
-  { host, port, dial, pool }: ProxyTarget,
+  { host, port, dial, pool, backendProtocol }: ProxyTarget,
   { method, path, headers }: Forwarded,
 ): ClientRequest {
-  // Node passes these options to the agent, which reads the target's `dial` and `pool` from them.
-  const options: ClientRequestArgs & ProxyTarget = { host, port, dial, pool, agent, method, path, headers };
-  return limitInterimResponses(httpRequest(options));
-}
-
-function clientOf({ headers, socket }: Request, target: RequestTarget): Client {
-  const { host = '' } = headers;
-  const authority = headers[':authority'] ?? target.authority;
-  return {
-    address: socket.remoteAddress ?? '',
-    host: typeof authority === 'string' ? authority : host,
-    port: socket.localPort ?? 0,
-    isSecure: 'encrypted' in socket,
+  // Node passes these options to the agent, which reads the target from them.
+  const options: ClientRequestArgs & ProxyTarget = {
+    host,
+    port,
+    dial,
+    pool,
+    backendProtocol,
+    agent,
+    method,
+    path,
+    headers,
   };
-}
-
-/**
- * The methods for which Node's HTTP client assumes that a request has no body. For all other methods, it uses chunked
- * encoding by default.
- */
-const bodilessMethods = new Set(['GET', 'HEAD', 'DELETE', 'OPTIONS', 'TRACE', 'CONNECT']);
-
-/**
- * Returns the name and value of the header that delimits the request's body: `content-length` or `transfer-encoding`.
- * Node adds no such header to a GET or a DELETE, and without it the pod would read the body as a second request.
- */
-function framingOf(request: Request): readonly [name: string, value: string] | readonly [] {
-  const { 'content-length': length, 'transfer-encoding': encoding } = request.headers;
-  if (encoding === undefined && length !== undefined) return ['content-length', length];
-  const isStreamed = 'stream' in request ? !request.stream.endAfterHeaders : encoding !== undefined;
-  if (isStreamed) return ['transfer-encoding', 'chunked'];
-  return bodilessMethods.has(request.method ?? '') ? [] : ['content-length', '0'];
+  return limitInterimResponses(httpRequest(options));
 }
 
 /**
@@ -247,19 +229,6 @@ export function mayUpgrade(request: IncomingMessage): boolean {
   return !hasBody(request) && !/\bh2c?\b/iu.test(request.headers.upgrade ?? '');
 }
 
-/**
- * Returns true if a request is safe to retry: it has no body, and its method is idempotent (RFC 9110, section 9.2.2).
- * This matters because the pod may have processed the request before it closed the connection.
- */
-function mayRepeat(request: Request): boolean {
-  return !hasBody(request) && ['GET', 'HEAD', 'OPTIONS', 'TRACE', 'PUT', 'DELETE'].includes(request.method ?? '');
-}
-
-function hasBody(request: Request): boolean {
-  const [name, value = '0'] = framingOf(request);
-  return name === 'transfer-encoding' || Number(value) > 0;
-}
-
 function passBack(answer: IncomingMessage, response: Response): void {
   // The cast is safe: HTTP/1 and HTTP/2 responses accept the same arguments here, but have no common type.
   (response as ServerResponse).writeHead(answer.statusCode ?? 502, responseHeaders(answer.headers));
@@ -267,16 +236,12 @@ function passBack(answer: IncomingMessage, response: Response): void {
   relayBody(answer, response as ServerResponse);
 }
 
-/**
- * Aborts a response. It passes an error, because otherwise HTTP/2 would signal to the client that the response is
- * complete.
- */
-function breakOff(response: Response): void {
-  response.destroy(new Error('incomplete response from the backend'));
+function redirect(response: Response, location: string): void {
+  (response as ServerResponse).writeHead(308, { location, server: serverName }).end();
 }
 
 function reject(response: Response, status: number, text: string): void {
-  (response as ServerResponse).writeHead(status, { 'content-type': 'text/plain' }).end(`${text}\n`);
+  (response as ServerResponse).writeHead(status, { 'content-type': 'text/plain', server: serverName }).end(`${text}\n`);
 }
 
 /**

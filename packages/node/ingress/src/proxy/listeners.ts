@@ -21,6 +21,7 @@ import {
 } from '@flotilla/base';
 import { makeCertificate } from '@flotilla/base/certificate';
 import { listenForUpgrades } from '@flotilla/wire';
+import { substituteOffset } from '../routes/https-redirect.ts';
 import { type HttpProxy, mayUpgrade } from './http-proxy.ts';
 
 export interface ListenOptions {
@@ -56,7 +57,6 @@ export interface Listening {
 
 type Server = HttpServer | Http2SecureServer;
 
-const substituteOffset = 8000;
 /** The time after which a connection without requests is closed, as in nginx. */
 const idleTimeoutMs = 75_000;
 /**

@@ -1,7 +1,11 @@
 /** Opens the ingress controller's connections to pods, and keeps them for further requests. */
+import { once } from 'node:events';
 import { Agent, ClientRequest } from 'node:http';
-import type { Socket } from 'node:net';
+import { type Socket, isIP } from 'node:net';
+import { type SecureContext, connect as connectTls, createSecureContext } from 'node:tls';
+import type { BackendProtocol } from '@flotilla/api';
 import { type Clock, type Dial, type DialTarget, emitFromSharedBuffer } from '@flotilla/base';
+import { oneHandshake } from '@flotilla/wire';
 
 /** A backend endpoint, together with the function that connects to it on behalf of its Ingress. */
 export interface ProxyTarget extends DialTarget {
@@ -11,6 +15,8 @@ export interface ProxyTarget extends DialTarget {
    * address for one target and forbid it for another.
    */
   readonly pool: string;
+  /** Default: `http`. All targets of a pool have the same protocol. */
+  readonly backendProtocol?: BackendProtocol | undefined;
 }
 
 /**
@@ -33,27 +39,54 @@ const connectTimeoutMs = 5_000;
  * The maximum number of bytes in one read from a connection to a pod. The controller buffers about that much for a
  * client that has stopped reading.
  */
-const readBufferBytes = 512 * 1024;
+export const readBufferBytes = 512 * 1024;
 /**
  * The maximum number of idle connections to one endpoint in each connection pool. Node's built-in agent has the same
  * limit.
  */
-const maxIdleConnections = 256;
+export const maxIdleConnections = 256;
 /**
  * The idle time after which TCP keepalive probes start. The probes close idle connections to a pod that has vanished.
  */
 const probeAfterMs = 1_000;
+
+let secureContext: SecureContext | undefined;
+
+/**
+ * Connects to a target, with TLS if its protocol asks for that. As in ingress-nginx, the certificate is not verified,
+ * because an Ingress has no field that names a CA.
+ */
+export async function connectToPod(
+  { dial, host, port, backendProtocol }: ProxyTarget,
+  alpn: 'http/1.1' | 'h2',
+  clock: Clock,
+): Promise<Socket> {
+  const over = new AbortController();
+  const timer = clock.after(connectTimeoutMs, () => over.abort(), { unref: true });
+  let socket: Socket | undefined;
+  try {
+    socket = await dial({ host, port: Number(port) }, { signal: over.signal });
+    socket.setKeepAlive(true, probeAfterMs);
+    if (backendProtocol !== 'https' && backendProtocol !== 'h2') return socket;
+    secureContext ??= createSecureContext({ ca: [], secureOptions: oneHandshake });
+    const servername = isIP(host) === 0 ? host.replace(/\.$/u, '') : '';
+    socket = connectTls({ socket, secureContext, servername, ALPNProtocols: [alpn], rejectUnauthorized: false });
+    await once(socket, 'secureConnect', { signal: over.signal });
+    return socket;
+  } catch (error) {
+    socket?.destroy();
+    throw error;
+  } finally {
+    timer.cancel();
+  }
+}
 
 export function createPodAgents(
   clock: Clock,
   { hasAgentInternals = 'addRequest' in Agent.prototype && 'onSocket' in ClientRequest.prototype } = {},
 ): PodAgents {
   const readBuffer = Buffer.allocUnsafeSlow(readBufferBytes);
-  const dial = ({ dial, host, port }: ProxyTarget): Promise<Socket> => {
-    const over = new AbortController();
-    const timer = clock.after(connectTimeoutMs, () => over.abort(), { unref: true });
-    return dial({ host, port: Number(port) }, { signal: over.signal }).finally(() => timer.cancel());
-  };
+  const dial: Connect = (target) => connectToPod(target, 'http/1.1', clock);
   const dialForRequests: Connect = async (target) => {
     const socket = await dial(target);
     // All connections can share one buffer, because Node's HTTP parser copies what it keeps before its listener returns.
@@ -70,13 +103,13 @@ export function createPodAgents(
 
 type Connect = (target: ProxyTarget) => Promise<Socket>;
 
-const poolKeyOf = ({ pool, host, port }: ProxyTarget): string => `${pool} ${host}:${port}`;
+export const poolKeyOf = ({ pool, host, port }: ProxyTarget): string => `${pool} ${host}:${port}`;
 
 function createStandardAgent(connect: Connect, maxIdle: number): Agent {
   return Object.assign(new Agent({ keepAlive: maxIdle > 0, maxFreeSockets: maxIdle }), {
     getName: poolKeyOf,
     createConnection(target: ProxyTarget, done: (error: unknown, socket?: Socket) => void): void {
-      connect(target).then((socket) => done(null, socket.setKeepAlive(true, probeAfterMs)), done);
+      connect(target).then((socket) => done(null, socket), done);
     },
   });
 }
@@ -114,7 +147,7 @@ function createLeanAgent(connect: Connect, maxIdle: number): Agent {
     });
     // This error listener is for idle connections, which are simply closed when they fail. A request that uses the
     // connection adds its own error listener.
-    return socket.on('error', () => socket.destroy()).setKeepAlive(true, probeAfterMs);
+    return socket.on('error', () => socket.destroy());
   };
 
   return Object.assign(new Agent({ keepAlive: true }), {

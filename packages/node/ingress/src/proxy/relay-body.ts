@@ -1,7 +1,7 @@
-/** Copies the body of a pod's response to the client. */
-import type { IncomingMessage } from 'node:http';
-import type { Writable } from 'node:stream';
+/** Copies the body and the trailers of a pod's response to the client. */
+import type { IncomingMessage, ServerResponse } from 'node:http';
 import { MessageChannel } from 'node:worker_threads';
+import { endWithTrailers } from './messages.ts';
 
 /**
  * The minimum size of a body chunk that is freed explicitly after it was written. Smaller chunks are left to the
@@ -20,15 +20,16 @@ closedPort.close();
  * Like `pipe`, but frees each large chunk as soon as it is written. Otherwise V8 would collect its whole heap after every few dozen
  * megabytes, and each chunk would get fresh pages from the kernel.
  */
-export function relayBody(answer: IncomingMessage, response: Writable): void {
+export function relayBody(answer: IncomingMessage, response: ServerResponse): void {
   // Fast path: most responses arrive from the pod in one read. Send such a body to the client in a single write,
   // together with the headers.
-  if (answer.complete) return void response.end((answer.read() as Buffer | null) ?? '');
+  if (answer.complete && answer.rawTrailers.length === 0)
+    return void response.end((answer.read() as Buffer | null) ?? '');
   answer.on('data', (chunk: Buffer) => {
     if (!response.write(chunk, (error) => error ?? free(chunk))) answer.pause();
   });
   response.on('drain', () => answer.resume());
-  answer.on('end', () => response.end());
+  answer.on('end', () => endWithTrailers(response, answer.trailers));
 }
 
 function free({ buffer, length }: Buffer): void {

@@ -2,7 +2,7 @@
  * Finds the endpoints that can currently serve an Ingress backend. Requests are sent directly to the pods, in
  * round-robin order.
  */
-import { type EndpointSlice, type Service, type ServicePort, portEndpoints } from '@flotilla/api';
+import { type BackendProtocol, type EndpointSlice, type Service, type ServicePort, portEndpoints } from '@flotilla/api';
 import type { DialTarget } from '@flotilla/base';
 import type { Backend } from './table.ts';
 
@@ -26,9 +26,22 @@ export interface Destinations {
    * Service.
    */
   readonly areEndpoints: boolean;
+  readonly protocol: BackendProtocol;
 }
 
-const nowhere: Destinations = { preferred: [], suspected: [], areEndpoints: true };
+const nowhere: Destinations = { preferred: [], suspected: [], areEndpoints: true, protocol: 'http' };
+
+const appProtocols = new Map<string | undefined, BackendProtocol>([
+  ['kubernetes.io/h2c', 'h2c'],
+  ['h2c', 'h2c'],
+  ['grpc', 'h2c'],
+  ['https', 'https'],
+  ['kubernetes.io/wss', 'https'],
+  ['grpcs', 'h2'],
+]);
+
+const protocolOf = (port: ServicePort | undefined): BackendProtocol =>
+  appProtocols.get(port?.appProtocol?.toLowerCase()) ?? 'http';
 
 export function resolveDestinations({ namespace, backend }: Backend, lookup: ServiceLookup): Destinations {
   const { name = '', port: wanted = {} } = backend.service ?? {};
@@ -42,10 +55,13 @@ export function resolveDestinations({ namespace, backend }: Backend, lookup: Ser
   // If the external name refers to a Service in the same namespace, resolve it here, because the machine's resolver
   // cannot resolve cluster names.
   const [, aliased = '', inNamespace] = /^([^.]+)\.([^.]+)\.svc(?:\.cluster\.local\.?)?$/u.exec(host) ?? [];
-  if (inNamespace !== namespace) return { preferred: [{ host, port: number }], suspected: [], areEndpoints: false };
+  if (inNamespace !== namespace)
+    return { preferred: [{ host, port: number }], suspected: [], areEndpoints: false, protocol: protocolOf(port) };
   const own = lookup.service(namespace, aliased);
   const ownPort = own?.spec.ports?.find((one) => one.port === number);
-  return own && ownPort ? endpointsOf(own, ownPort, lookup) : nowhere;
+  return own && ownPort
+    ? endpointsOf(own, { ...ownPort, appProtocol: port?.appProtocol ?? ownPort.appProtocol }, lookup)
+    : nowhere;
 }
 
 function endpointsOf(service: Service, port: ServicePort, lookup: ServiceLookup): Destinations {
@@ -63,5 +79,6 @@ function endpointsOf(service: Service, port: ServicePort, lookup: ServiceLookup)
     preferred: targetsWhere({ isSuspected: false }),
     suspected: targetsWhere({ isSuspected: true }),
     areEndpoints: true,
+    protocol: protocolOf(port),
   };
 }

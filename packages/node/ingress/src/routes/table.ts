@@ -13,6 +13,7 @@ import {
   type HTTPIngressPath,
   type Ingress,
   type IngressBackend,
+  type IngressSettings,
   deepEqual,
   judgeIngressAnnotations,
 } from '@flotilla/api';
@@ -27,6 +28,12 @@ export interface Backend {
   readonly ingress: Ingress;
   /** True if the Ingress may ask for a protection that we lack. Its routes keep their place, but answer 503. */
   readonly isBlocked: boolean;
+  readonly settings: IngressSettings;
+}
+
+function routeSourceOf(ingress: Ingress): Omit<Backend, 'backend'> {
+  const { blocking, settings } = judgeIngressAnnotations(ingress);
+  return { namespace: ingress.metadata.namespace ?? '', ingress, isBlocked: blocking.length > 0, settings };
 }
 
 export const isIngressBlocked = (ingress: Ingress): boolean => judgeIngressAnnotations(ingress).blocking.length > 0;
@@ -80,7 +87,7 @@ export function routeTable(
     const { namespace = '' } = ingress.metadata;
     const { rules = [], defaultBackend } = ingress.spec;
     const mayUse = (host: string): boolean => owners.refusal(namespace, host) === undefined;
-    const source = { namespace, ingress, isBlocked: isIngressBlocked(ingress) };
+    const source = routeSourceOf(ingress);
     const own = defaultBackend && routeOf({ pathType: 'Prefix', backend: defaultBackend }, source);
     if (own && mayUse(anyHost)) {
       if (rules.length === 0) fallback ??= own;
@@ -154,17 +161,19 @@ export function findRouteConflicts(ingresses: readonly Ingress[], owners: HostOw
   const winners = new Map<string, Backend>();
   const conflicts = new Map<Ingress, Conflict>();
   for (const ingress of [...ingresses].sort(byAge)) {
-    const { namespace = '' } = ingress.metadata;
-    const isBlocked = isIngressBlocked(ingress);
+    const { namespace, isBlocked, settings } = routeSourceOf(ingress);
     const routes = namedRoutes(ingress);
     const events = routes.flatMap(({ host, name, backend }): Conflict['events'] => {
       const refusal = owners.refusal(namespace, host);
       if (refusal !== undefined) return [{ reason: 'HostConflict', message: refusal }];
       if (!backend) return [];
-      const winner = winners.get(name) ?? { namespace, backend, ingress, isBlocked };
+      const winner = winners.get(name) ?? { namespace, backend, ingress, isBlocked, settings };
       winners.set(name, winner);
       const isSame =
-        winner.namespace === namespace && winner.isBlocked === isBlocked && deepEqual(winner.backend, backend);
+        winner.namespace === namespace &&
+        winner.isBlocked === isBlocked &&
+        deepEqual(winner.settings, settings) &&
+        deepEqual(winner.backend, backend);
       if (winner.ingress === ingress || isSame) return [];
       const message = `The older Ingress ${winner.namespace}/${winner.ingress.metadata.name} serves ${name}`;
       return [{ reason: 'RouteConflict', message }];
