@@ -241,10 +241,20 @@ void t.test(
       ['other', '', ''],
       ['other.inner', 1, 'other.inner'],
       ['authentication.webhook.enabled', true, ''],
-      ['authentication.webhook.enabled', false, 'authentication.webhook.enabled'],
+      ['tlsMinVersion', 'VersionTLS12', ''],
+      ['tlsCipherSuites', [], ''],
     ] as const)
       t.equal(read(field, value), result, field);
     t.strictSame(readKubeletConfig(file).flags, defaultFlags);
+    for (const [field, value] of Object.entries({
+      'authentication.webhook.enabled': false,
+      enableDebuggingHandlers: false,
+      enableServer: false,
+      imagePullCredentialsVerificationPolicy: 'AlwaysVerify',
+      tlsCipherSuites: ['TLS_AES_256_GCM_SHA384'],
+      tlsMinVersion: 'VersionTLS13',
+    }))
+      t.throws(() => read(field, value), { code: 'CONFIG_INVALID', message: `${field} restricts access` });
     for (const field of ['kind', 'apiVersion'])
       t.equal(
         await describeFailure(() => read(field, 'x')),

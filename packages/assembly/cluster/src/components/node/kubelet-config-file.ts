@@ -49,6 +49,16 @@ const flagsOfFields: ReadonlyMap<string, keyof typeof kubeletOptions> = new Map(
   ['tlsPrivateKeyFile', 'tls-private-key-file'],
 ]);
 
+/** The unsupported fields that can restrict access, with the values that ask for no more than this kubelet does. */
+const restrictingFields = new Map<string, readonly unknown[]>([
+  ['authentication.webhook.enabled', [true]],
+  ['enableDebuggingHandlers', [true]],
+  ['enableServer', [true]],
+  ['imagePullCredentialsVerificationPolicy', ['NeverVerify']],
+  ['tlsCipherSuites', []],
+  ['tlsMinVersion', ['VersionTLS10', 'VersionTLS11', 'VersionTLS12']],
+]);
+
 /** Matches the names of the fields that contain a path. Such paths are resolved relative to the config file. */
 const pathFields = /(File|Path|resolvConf)$/u;
 
@@ -73,7 +83,7 @@ export interface KubeletConfig {
 /**
  * Reads a KubeletConfiguration file and converts it to flags.
  * @throws OperatingError `CONFIG_UNREADABLE` if the file cannot be read or parsed, or `CONFIG_INVALID` if it is not a
- *   KubeletConfiguration
+ *   KubeletConfiguration or has a restriction that this kubelet cannot enforce
  */
 export function readKubeletConfig(file: string): KubeletConfig {
   const flags = [...defaultFlags];
@@ -82,6 +92,10 @@ export function readKubeletConfig(file: string): KubeletConfig {
     const flag = flagsOfFields.get(field);
     // Skip `0s`, because kubeadm writes it for every duration that should keep its default.
     if (value === null || value === '0s') return;
+    if (restrictingFields.get(field)?.includes(value) === false && toFlagValue(field, value) !== '') {
+      const problem = `${field} restricts access in a way that this kubelet can't enforce: remove the field to run without that restriction`;
+      throw new OperatingError('CONFIG_INVALID', `--config ${file}: ${problem}`);
+    }
     if (flag !== undefined) {
       const isPath = pathFields.test(field) && typeof value === 'string' && value !== '';
       flags.push(`--${flag}=${isPath ? resolve(dirname(file), value) : toFlagValue(field, value)}`);
@@ -112,7 +126,7 @@ export function defaultNodeIpFlags(): Promise<readonly string[]> {
  * kubelet's fixed behavior.
  */
 function isImplied(field: string, value: unknown): boolean {
-  return field === 'authentication.webhook.enabled' ? value === true : value === 0 || value === '0' || value === '';
+  return restrictingFields.has(field) || value === 0 || value === '0' || value === '';
 }
 
 function toFlagValue(field: string, value: unknown): string {
