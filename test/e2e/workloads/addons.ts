@@ -42,6 +42,13 @@ export async function testAddons(t: Test, cluster: Cluster): Promise<void> {
   await eventually('the first claim is bound', () => isBound('old'));
   t.ok(await servesIngress());
 
+  await t.test("the ingress controller and the host's proxy cannot list Secrets", async (t) => {
+    for (const id of ['ingress', 'host-proxy']) {
+      const { stderr } = await cluster.kubectl(`--kubeconfig=${cluster.state}/kubeconfigs/${id}`, 'get', 'secrets');
+      t.match(stderr, 'secrets is forbidden', id);
+    }
+  });
+
   await t.test('a disabled add-on stops serving, and commands that need it say how to enable it', async (t) => {
     t.match(await addons('disable', 'nginx'), { code: 1, stderr: /nginx.*dashboard, ingress, metrics, .*storage/ });
     await addons('disable', 'ingress');

@@ -73,6 +73,7 @@ export {
   type Planned,
   adminClient,
   apiClient,
+  ingressIdentity,
   listApiServers,
   clusterCertificateFiles,
   componentPorts,

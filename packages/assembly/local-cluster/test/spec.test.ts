@@ -222,8 +222,8 @@ void t.test('the host-side components of a local cluster are planned with the ad
       { nodes: all.map(({ name, address, ipv6 }) => ({ name, addresses: [address, ipv6.nodeAddress] })) },
     ],
     ['process', 'csr-approver', { nodes: [{ name: 'node-1', addresses: ['127.0.0.1'] }] }],
-    ['sandbox', 'host-proxy', { nodes: ['a', 'gone', 'late'] }],
-    ['process', 'host-proxy', { nodes: [] }],
+    ['sandbox', 'host-proxy', { nodes: ['a', 'gone', 'late'], kubeconfig: '/s/kubeconfigs/host-proxy' }],
+    ['process', 'host-proxy', { nodes: [], kubeconfig: '/s/kubeconfigs/host-proxy' }],
     [
       'sandbox',
       'host-ingress',
@@ -290,8 +290,13 @@ void t.test(
       ['dns', 'kubelet-a', 'kubelet-late', 'proxy'],
     );
     t.strictSame(
-      ['dns', 'proxy'].map((id) => issued.find((one) => one.id === id)?.subject),
-      [{ commonName: 'system:kube-dns' }, { commonName: 'system:kube-proxy' }],
+      ['dns', 'proxy', 'host-proxy', 'ingress'].map((id) => issued.find((one) => one.id === id)?.subject),
+      [
+        { commonName: 'system:kube-dns' },
+        { commonName: 'system:kube-proxy' },
+        { commonName: 'flotilla:host-proxy' },
+        { commonName: 'flotilla:ingress-controller' },
+      ],
     );
     t.strictSame(
       issued.find(({ id }) => id === 'kubelet-a-serving'),

@@ -48,11 +48,6 @@ export function cniPluginsProblem(): string | undefined {
   return `containerd needs the CNI plugins ${plugins.join(', ')} in one of ${directories.join(', ')}: install the package containernetworking-plugins`;
 }
 
-/**
- * The user name of the ingress controller. The controller needs its own credential because it reads TLS Secrets, which
- * a node's credential may not. For that reason it runs only on servers.
- */
-export const ingressUser = 'flotilla:ingress-controller';
 /** The LoadBalancer Service in front of the ingress controllers. */
 export const ingressService = { namespace: 'kube-system', name: 'flotilla-ingress' };
 

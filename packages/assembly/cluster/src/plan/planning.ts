@@ -3,6 +3,7 @@
  * that several entries need.
  */
 import { join } from 'node:path';
+import type { ingressUser } from '@flotilla/api';
 import type { AddonSwitch } from '@flotilla/api';
 import type { ManagedComponent } from '../manager/component-manager.ts';
 import type { Outputs } from '../manager/component.ts';
@@ -108,6 +109,12 @@ export const adminClient = { waitsFor: ['admin', 'apiserver', 'api-load-balancer
 export const finishesItsStart = { stopGraceMs: 10_000 };
 
 export const admin: Identity = { id: 'admin', user: 'flotilla-admin', group: 'system:masters' };
+
+// The type checks the name, because the supervisor must not load `@flotilla/api` to plan.
+export const ingressIdentity: Identity = {
+  id: 'ingress',
+  user: 'flotilla:ingress-controller' satisfies typeof ingressUser,
+};
 
 export function componentKubeconfigPath({ state }: ClusterInput, { id }: Identity): string {
   return id === admin.id ? state.kubeconfig : state.kubeconfigOf(id);

@@ -7,7 +7,15 @@ import type { Server } from 'node:net';
 import { hostname } from 'node:os';
 import { ingresses, serviceCidrs } from '@flotilla/api';
 import { createInformer, createWorkQueue, runWorkers } from '@flotilla/api-client';
-import { createTaskGroup, endAfter, endAll, errorCodeOf, errorMessageOf, ownNetwork } from '@flotilla/base';
+import {
+  type Running,
+  createTaskGroup,
+  endAfter,
+  endAll,
+  errorCodeOf,
+  errorMessageOf,
+  ownNetwork,
+} from '@flotilla/base';
 import {
   type Component,
   type ComponentContext,
@@ -47,6 +55,7 @@ export const apiLoadBalancer: Component<ApiLoadBalancerOptions> = {
 };
 
 export interface HostProxyOptions {
+  readonly kubeconfig: string;
   /**
    * The names of the nodes whose host ports are served. Simulated nodes are excluded, because they have no host ports
    * and may have a very large number of pods.
@@ -56,11 +65,14 @@ export interface HostProxyOptions {
 
 /** Serves LoadBalancer Services and NodePorts on the user's machine. */
 export const hostProxy: Component<HostProxyOptions> = {
-  async start({ nodes }, context) {
+  async start({ nodes, kubeconfig }, context) {
     const { startProxy } = await import('@flotilla/proxy');
-    const options = { nodeName: hostname(), hostPortNodes: nodes, client: adminApi(context), logger: context.logger() };
-    const proxy = await startProxy({ ...options, clusterNetwork: context.shared.clusterNetwork?.access ?? ownNetwork });
-    return { close: () => proxy.close() };
+    const { startWithClient } = await import('@flotilla/cluster/api-client');
+    const clusterNetwork = context.shared.clusterNetwork?.access ?? ownNetwork;
+    const options = { nodeName: hostname(), hostPortNodes: nodes, clusterNetwork, logger: context.logger() };
+    return startWithClient({ kubeconfig, transport: 'grpc', fieldManager: 'flotilla' }, (client) =>
+      startProxy({ ...options, client }),
+    );
   },
 };
 
@@ -68,11 +80,11 @@ export type IngressAddresses = Pick<LocalhostSpec, 'ingressAddress' | 'podIngres
 
 /**
  * A component that maintains the default IngressClass. Once an Ingress exists, it also sets up routes from pods to the
- * ingress controller, and asks the supervisor to start that controller.
+ * ingress controller, grants that controller its rights, and asks the supervisor to start it.
  */
 export const hostIngress: Component<IngressAddresses> = {
   async start(options, context) {
-    const { defaultIngressClass } = await import('@flotilla/cluster/ingress-class');
+    const { defaultIngressClass, ingressRights } = await import('@flotilla/cluster/ingress-class');
     const ingressClass = await keepObjects([defaultIngressClass], context);
     const [clock, logger, group] = [context.clock, context.logger(), createTaskGroup()];
     const demand = createIngressDemand(context);
@@ -82,8 +94,10 @@ export const hostIngress: Component<IngressAddresses> = {
     informer.onChange({ added: enqueue, deleted: enqueue });
     informer.start(group);
     let isRouted = false;
+    let rights: Running | undefined;
     const reconcile = async () => {
       const hasIngress = informer.list().length > 0;
+      if (hasIngress) rights ??= await keepObjects(ingressRights, context);
       // Try to set up the pods' routes before starting the ingress controller, which gives each Ingress its address.
       // Pods can then use that address as soon as it appears.
       if (hasIngress) isRouted ||= await routePodsToIngress(options, context);
@@ -92,7 +106,7 @@ export const hostIngress: Component<IngressAddresses> = {
     };
     group.run('Ingresses', (signal) => runWorkers(queue, { workers: 1, reconcile, signal, logger }));
     const steps = [() => queue.close(), () => group.close(), () => demand.update('disabled')];
-    return { close: () => endAll([...steps, () => ingressClass.close()]) };
+    return { close: () => endAll([...steps, () => rights?.close(), () => ingressClass.close()]) };
   },
 };
 

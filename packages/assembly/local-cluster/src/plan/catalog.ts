@@ -5,6 +5,7 @@ import {
   addonEntries,
   defineCatalogEntry,
   extendEntry,
+  ingressIdentity,
   standardComponents,
 } from '@flotilla/cluster';
 import type { LocalSpec } from '../spec.ts';
@@ -82,9 +83,10 @@ export const localCatalog: Catalog<LocalSpec> = {
     defineCatalogEntry({
       kind: 'host-proxy',
       load: async () => (await import('../components/host-access.ts')).hostProxy,
+      identities: () => [localhost.hostProxyIdentity],
       plan: localhost.planHostProxy,
     }),
-    { ...standard.ingress, identities: () => [localhost.ingressIdentity], plan: localhost.planIngress },
+    { ...standard.ingress, identities: () => [ingressIdentity], plan: localhost.planIngress },
     standard.addonWatch,
     ...addonEntries<LocalSpec>({
       compose: extendEntry(addonControllers.compose, localhost.extendCompose),

@@ -16,6 +16,7 @@ import {
   listApiServers,
   finishesItsStart,
   componentKubeconfigPath,
+  ingressIdentity,
   loopback,
   monitoringOptions,
 } from '@flotilla/cluster';
@@ -115,11 +116,15 @@ export const planCsrApprover = withAdminClient<CsrApproverOptions>(({ spec }) =>
   ),
 }));
 
-export const planHostProxy = withAdminClient<HostProxyOptions>(({ spec }) => {
+export const hostProxyIdentity: Identity = { id: 'host-proxy', user: 'flotilla:host-proxy' };
+
+export const planHostProxy = onLocalhost<HostProxyOptions>((input) => {
+  const { spec } = input;
   const workers = spec.machines.flatMap(({ name, worker }) => (worker ? name : []));
   // `nodes` lists the nodes whose host ports are served by the proxy on the user's machine. It is empty with the
   // process runtime, where each node's own proxy serves them.
-  return workers.length === 0 ? undefined : { nodes: spec.sandbox ? workers : [] };
+  const options = { nodes: spec.sandbox ? workers : [], kubeconfig: componentKubeconfigPath(input, hostProxyIdentity) };
+  return workers.length === 0 ? [] : [{ waitsFor: [...apiClient.waitsFor, 'apiserver'], options }];
 });
 
 export const planHostIngress = withAdminClient<IngressAddresses>(({ spec: { localhost } }) => ({
@@ -127,12 +132,6 @@ export const planHostIngress = withAdminClient<IngressAddresses>(({ spec: { loca
   podIngressAddress: localhost.podIngressAddress,
   ingressPorts: localhost.ingressPorts,
 }));
-
-/**
- * The ingress controller does not use the administrator's kubeconfig. Its process may start at any time, and the user
- * may by then have switched that file's current context to another user or cluster.
- */
-export const ingressIdentity: Identity = { id: 'ingress', user: 'flotilla-ingress', group: 'system:masters' };
 
 /**
  * Plans the ingress controller. It runs in the host's network namespace, where it must listen, and connects to pods

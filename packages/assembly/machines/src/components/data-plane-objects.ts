@@ -1,11 +1,10 @@
 /**
- * Defines the Services, EndpointSlices and RBAC objects for the DNS servers and ingress controllers of a cluster of
+ * Defines the Services and EndpointSlices for the DNS servers and ingress controllers of a cluster of
  * machines. These components do not run as pods, so Flotilla maintains their endpoints itself.
  */
-import { type Node, endpointSlices, internalAddressOf, roleBindings, roles, services } from '@flotilla/api';
-import { defaultIngressClass } from '@flotilla/cluster/ingress-class';
-import { type WantedObject, grantClusterRole, userSubject } from '@flotilla/cluster/objects';
-import { dataPlanePorts, ingressService, ingressUser } from '../requirements.ts';
+import { type Node, endpointSlices, internalAddressOf, services } from '@flotilla/api';
+import type { WantedObject } from '@flotilla/cluster/objects';
+import { dataPlanePorts, ingressService } from '../requirements.ts';
 
 interface Port {
   readonly name: string;
@@ -13,42 +12,6 @@ interface Port {
   readonly port: number;
   readonly targetPort: number;
 }
-
-/**
- * The Role that lets the ingress controller manage ConfigMaps in kube-system, where it records which namespace first
- * used each host name.
- */
-const ingressRole = { namespace: 'kube-system', name: ingressUser };
-
-export const ingressObjects: readonly WantedObject[] = [
-  defaultIngressClass,
-  ...grantClusterRole(ingressUser, userSubject(ingressUser), [
-    { verbs: ['list', 'watch'], apiGroups: [''], resources: ['namespaces', 'nodes', 'pods', 'secrets', 'services'] },
-    { verbs: ['list', 'watch'], apiGroups: ['discovery.k8s.io'], resources: ['endpointslices'] },
-    {
-      verbs: ['list', 'watch'],
-      apiGroups: ['networking.k8s.io'],
-      resources: ['ingresses', 'ingressclasses', 'servicecidrs'],
-    },
-    { verbs: ['update'], apiGroups: ['networking.k8s.io'], resources: ['ingresses/status'] },
-    { verbs: ['create', 'patch', 'update'], apiGroups: ['', 'events.k8s.io'], resources: ['events'] },
-  ]),
-  {
-    type: roles,
-    object: {
-      metadata: ingressRole,
-      rules: [{ verbs: ['create', 'delete', 'list', 'update', 'watch'], apiGroups: [''], resources: ['configmaps'] }],
-    },
-  },
-  {
-    type: roleBindings,
-    object: {
-      metadata: ingressRole,
-      roleRef: { apiGroup: 'rbac.authorization.k8s.io', kind: 'Role', name: ingressRole.name },
-      subjects: [userSubject(ingressUser)],
-    },
-  },
-];
 
 /**
  * Returns the kube-dns Service and its EndpointSlice. Each proxy normally uses the DNS server on its own machine. The

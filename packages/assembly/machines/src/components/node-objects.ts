@@ -18,10 +18,11 @@ import {
 import { createInformer, createWorkQueue, runWorkers, unlessNotFound } from '@flotilla/api-client';
 import { allEnded, createTaskGroup, endAll } from '@flotilla/base';
 import { type Component, addonInformer, adminApi, createIngressDemand } from '@flotilla/cluster';
+import { defaultIngressClass, ingressRights } from '@flotilla/cluster/ingress-class';
 import { defaultStorageClass, ensureObject } from '@flotilla/cluster/objects';
 import { placeOnly } from '@flotilla/network';
 import { ingressService } from '../requirements.ts';
-import { dnsObjects, ingressLoadBalancer, ingressObjects } from './data-plane-objects.ts';
+import { dnsObjects, ingressLoadBalancer } from './data-plane-objects.ts';
 
 export interface NodeObjectsOptions {
   /** ClusterIP of the Service `kube-dns`. */
@@ -70,7 +71,10 @@ export const nodeObjects: Component<NodeObjectsOptions> = {
         isEnabled('ingress') && ownIngresses(informers.ingresses.list(), informers.classes.list()).length > 0;
       const wanted =
         key === 'classes'
-          ? [...(isEnabled('storage') ? [defaultStorageClass] : []), ...(isEnabled('ingress') ? ingressObjects : [])]
+          ? [
+              ...(isEnabled('storage') ? [defaultStorageClass] : []),
+              ...(isEnabled('ingress') ? [defaultIngressClass, ...ingressRights] : []),
+            ]
           : [...dnsObjects(dnsAddress, servers), ...(hasIngress ? ingressLoadBalancer(servers) : [])];
       await allEnded(wanted.map((one) => ensureObject(api, one, signal)));
       if (key === 'services' && !hasIngress) {

@@ -10,6 +10,7 @@ import {
   addonEntries,
   defineCatalogEntry,
   extendEntry,
+  ingressIdentity,
   standardComponents,
 } from '@flotilla/cluster';
 import type { MachineSpec } from '../spec.ts';
@@ -46,7 +47,7 @@ const ungrouped: readonly Entry[] = [
   }),
   standard.certificateRenewal,
   standard.logRotation,
-  { ...standard.ingress, identities: () => [dataPlane.ingressIdentity], plan: dataPlane.planIngress },
+  { ...standard.ingress, identities: () => [ingressIdentity], plan: dataPlane.planIngress },
 ];
 
 const controlPlane: readonly Entry[] = [

@@ -4,7 +4,6 @@
  */
 import {
   type Addition,
-  type Identity,
   type Machine,
   type PlanInput,
   type Planned,
@@ -15,6 +14,7 @@ import {
   apiClient,
   componentPorts,
   componentKubeconfigPath,
+  ingressIdentity,
   loopback,
   monitoringOptions,
 } from '@flotilla/cluster';
@@ -29,7 +29,6 @@ import {
   dataPlanePorts,
   devicePluginDirectory,
   ingressService,
-  ingressUser,
   nodeLogDirectory,
   nodePorts,
   policiesLoadedFile,
@@ -156,8 +155,7 @@ export function planDns(input: MachineInput): readonly Planned<PlannedDnsOptions
   return [{ ...nodeClient, options }];
 }
 
-export const ingressIdentity: Identity = { id: 'ingress', user: ingressUser };
-
+/** Only servers run the ingress controller, because it reads TLS Secrets, which a node's credential may not. */
 export function planIngress(input: MachineInput): readonly Planned<PlannedIngressOptions>[] {
   const { server, address } = input.machine;
   const options = {

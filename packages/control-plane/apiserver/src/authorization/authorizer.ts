@@ -4,7 +4,7 @@
  * rejection: before a request is rejected, the modes that depend on stored objects wait for their caches to catch up
  * and then decide again.
  */
-import type { Kind } from '@flotilla/api';
+import { type Kind, ingressUser } from '@flotilla/api';
 import type { Attributes } from '../request/attributes.ts';
 import type { KnownObjects } from '../cache/known-objects.ts';
 import type { User } from '../request/user.ts';
@@ -61,6 +61,14 @@ export const mastersGroup = 'system:masters';
 
 export const unknown: Decision = { verdict: 'unknown', reason: '' };
 const allowed: Decision = { verdict: 'allowed', reason: '' };
+const onlyTlsSecrets: Decision = { verdict: 'denied', reason: 'the ingress controller may read only TLS Secrets' };
+
+/** No role can limit a user to one type of Secret, and whoever reads tokens can become an administrator. */
+function exceedsTlsSecrets(attributes: Attributes): boolean {
+  if (attributes.type !== 'resource' || attributes.resource !== 'secrets') return false;
+  const { fieldSelector = [] } = attributes;
+  return !fieldSelector.some(({ label, equal, value }) => label === 'type' && equal && value === 'kubernetes.io/tls');
+}
 
 export function createAuthorizer({ modes, objects, ready }: AuthorizerOptions): Authorizer {
   const storedKinds = [...new Set(modes.flatMap(({ kinds }) => kinds))];
@@ -74,6 +82,7 @@ export function createAuthorizer({ modes, objects, ready }: AuthorizerOptions): 
   return {
     allows(user, attributes, signal = new AbortController().signal) {
       if (user.groups.includes(mastersGroup)) return allowed;
+      if (user.name === ingressUser && exceedsTlsSecrets(attributes)) return onlyTlsSecrets;
       const asked = haveOthers ? modes.map(answeredOnce) : modes;
       const first = firstDecision(asked, user, attributes);
       const orRenewed = async (decision: Decision): Promise<Decision> => {

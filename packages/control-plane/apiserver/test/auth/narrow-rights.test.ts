@@ -152,3 +152,28 @@ t.test(
     });
   },
 );
+
+t.test(
+  'whatever its role allows, the ingress controller reads only TLS Secrets and writes only its records',
+  async (t) => {
+    const rule = { verbs: ['*'], resources: ['configmaps', 'secrets'] };
+    const ingress = cluster.client(await userWith('flotilla:ingress-controller', rule));
+    const secrets = '/api/v1/namespaces/default/secrets';
+    await admin.create(secrets, { metadata: { name: 'password' } });
+    const tlsOnly = '?fieldSelector=type=kubernetes.io/tls';
+    for (const rest of [
+      '',
+      '?fieldSelector=type!=kubernetes.io/tls',
+      '?fieldSelector=type=Opaque',
+      `/password${tlsOnly}`,
+    ])
+      t.equal((await ingress.get(secrets + rest)).code, 403, rest);
+    t.match(await ingress.get(secrets + tlsOnly), { code: 200, text: '"items":[]' });
+    t.equal((await ingress.create(configMaps, configMap('ingress-hosts-shop'))).code, 201);
+    t.equal((await ingress.remove(`${configMaps}/ingress-hosts-shop`)).code, 200);
+    t.equal((await ingress.create(configMaps, configMap('keys'))).code, 403);
+    await admin.create(configMaps, configMap('keys'));
+    t.equal((await ingress.patch(`${configMaps}/keys`, { data: { key: 'forged' } })).code, 403);
+    t.equal((await ingress.remove(`${configMaps}/keys`)).code, 403);
+  },
+);

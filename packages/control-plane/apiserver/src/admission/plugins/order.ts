@@ -18,6 +18,7 @@ import { type TolerationDefaults, defaultTolerationSeconds } from './default-tol
 import { denyServiceExternalIPs } from './deny-service-external-ips.ts';
 import { deviceRights } from './device-rights.ts';
 import { disabledAddons } from './disabled-addons.ts';
+import { ingressRestriction } from './ingress-restriction.ts';
 import { limitRanger } from './limit-ranger.ts';
 import { namespaceLifecycle } from './namespace-lifecycle.ts';
 import { nodeIsolation } from './node-isolation.ts';
@@ -135,6 +136,7 @@ export function chosenPlugins(
     roleGrants(rights),
     parameterRights(rights.allows, kinds),
     deviceRights(rights.allows),
+    ingressRestriction,
     ...all.filter(isChosen),
     disabledAddons,
     blockedIngresses,

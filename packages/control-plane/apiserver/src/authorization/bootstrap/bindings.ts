@@ -46,6 +46,7 @@ export const clusterBindings: readonly BindingRow[] = [
     subjects: [group('system:kubelet-api-admins')],
   },
   { name: 'flotilla:dashboard', subjects: [group('system:authenticated')] },
+  { name: 'flotilla:host-proxy', subjects: [user('flotilla:host-proxy')] },
   { name: 'flotilla:kube-dns', subjects: [user('system:kube-dns')] },
   { name: 'flotilla:kube-proxy', subjects: [user('system:kube-proxy')] },
 ];

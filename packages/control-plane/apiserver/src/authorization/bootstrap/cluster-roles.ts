@@ -215,6 +215,11 @@ flotilla:kube-dns
 flotilla:kube-proxy
   list,watch core namespaces,pods
   list,watch networking.k8s.io networkpolicies
+flotilla:host-proxy
+  list,watch core nodes,pods,services
+  list,watch discovery.k8s.io endpointslices
+  update core services/status
+  create,patch,update core,events.k8s.io events
 flotilla:dashboard
   get /dashboard/*
 `);
