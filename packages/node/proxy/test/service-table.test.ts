@@ -377,3 +377,18 @@ t.test(
     t.same(dropped, [2001]);
   },
 );
+
+t.test(
+  "a load balancer admits only the source ranges of the Service's annotation, unless the field is set",
+  async (t) => {
+    const annotations = { 'service.beta.kubernetes.io/load-balancer-source-ranges': '192.0.2.0/24, 10.0.0.0/8' };
+    const rangesWith = (loadBalancerSourceRanges: readonly string[]) => {
+      const web = service('web', { type: 'LoadBalancer', ports: [{ port: 80 }], loadBalancerSourceRanges });
+      const status = { loadBalancer: { ingress: [{ ip: '127.12.0.1' }] } };
+      return table([{ ...web, metadata: { ...web.metadata, annotations }, status }], []).get('TCP 127.12.0.1:80')
+        ?.sourceRanges;
+    };
+    t.strictSame(rangesWith([]), ['192.0.2.0/24', '10.0.0.0/8']);
+    t.strictSame(rangesWith(['10.1.0.0/16']), ['10.1.0.0/16']);
+  },
+);

@@ -19,6 +19,7 @@ import {
   hasNodePorts,
   isUnproxiedApiService,
   portEndpoints,
+  sourceRangesOf,
 } from '@flotilla/api';
 import { type IpFamily, ipFamilyOf, memoizedWeakly, shortIpv6 } from '@flotilla/base';
 import { servedExternalIps, subsetSlices } from './endpoint-subset.ts';
@@ -199,7 +200,8 @@ function routesOf(
   { service, port, slices, externalIPs, family }: PortInput,
 ): Route[] {
   const { metadata, spec, status } = service;
-  const { sessionAffinity, sessionAffinityConfig, loadBalancerSourceRanges: ranges = [] } = spec;
+  const { sessionAffinity, sessionAffinityConfig } = spec;
+  const ranges = sourceRangesOf(service);
   const all = portEndpoints({ slices, port, family });
   const affine = sessionAffinity === 'ClientIP';
   const common = {
