@@ -36,6 +36,9 @@ const retryMs = 10_000;
 const everyBalancer = '*';
 const settingsKey = nameKey(addressSettings);
 const excludedLabel = 'node.kubernetes.io/exclude-from-external-load-balancers';
+/** Matches the annotations, as `key=value`, with which a Service asks a cloud to keep clients out. */
+const cloudRestriction =
+  /(?:load-?balancer-internal|internal-load-balancer|disable-public-network)=(?!false$)|load-balancer-(?:type|scheme)=internal$|(?:security-groups|firewall-(?:acl|id)|(?:allow|deny)-rules|allowed-ip-ranges)=/iu;
 const byType: Index<Service> = { name: 'type', valuesOf: ({ spec }) => [spec.type ?? ''] };
 const byService: Index<EndpointSlice> = {
   name: 'load balancer',
@@ -82,11 +85,20 @@ export const loadBalancerController: ControllerDefinition = {
       // The status need not be cleared here, because the API server clears it when a Service's type changes.
       if (!service || !needsBalancer(service)) return await balancers.remove(key, signal);
       if (isSwitchedOff()) return await withdraw(context, balancers, service, signal);
+      warnAboutCloudRestrictions(context, service);
       const isEnsured = await ensure(context, balancers, service, signal);
       return isEnsured && balancers.needsResync?.(service) !== true ? undefined : { requeueAfterMs: retryMs };
     };
   },
 };
+
+function warnAboutCloudRestrictions({ recorder }: ControllerContext, service: Service): void {
+  const annotations = Object.entries(service.metadata.annotations ?? {});
+  const [key] = annotations.find((pair) => cloudRestriction.test(pair.join('='))) ?? [];
+  if (key === undefined) return;
+  const message = `${key} keeps no client out, because this is not that cloud's load balancer: set spec.loadBalancerSourceRanges`;
+  recorder.record(service, { type: 'Warning', reason: 'AnnotationsIgnored', message });
+}
 
 /**
  * Creates or updates the Service's load balancer and writes its addresses to the status.

@@ -256,3 +256,24 @@ t.test(
     t.same(await addresses(cluster), { older: undefined, next: '127.0.0.1' });
   },
 );
+
+t.test("a Service that asks for a cloud's internal load balancer gets a warning", async (t) => {
+  const cluster = await startCluster();
+  t.teardown(() => cluster.close());
+  await cluster.startControllers({ cloud: localCloud('127.12.0.0/16') });
+  for (const [name, key, value] of [
+    ['aws', 'service.beta.kubernetes.io/aws-load-balancer-internal', 'true'],
+    ['gke', 'networking.gke.io/load-balancer-type', 'Internal'],
+    ['public', 'service.beta.kubernetes.io/azure-load-balancer-internal', 'false'],
+  ] as const) {
+    await create(cluster, name);
+    const patch = {
+      type: 'application/merge-patch+json',
+      body: { metadata: { annotations: { [key]: value } } },
+    } as const;
+    await cluster.client.resource(services).patch({ namespace: 'default', name }, patch);
+  }
+  await cluster.run(1000);
+  const warnings = (await cluster.client.resource(events).list()).items.filter(({ type }) => type === 'Warning');
+  t.strictSame(new Set(warnings.map(({ involvedObject }) => involvedObject.name)), new Set(['aws', 'gke']));
+});
