@@ -2,6 +2,7 @@
  * Lists the Pod fields that each runtime does not fully support, as `Struct.field` of the Kubernetes API.
  * `docs/pods.md` lists the same fields, and a test checks that the two lists agree.
  */
+import { existsSync, readFileSync } from 'node:fs';
 
 const rejectedEverywhere: readonly string[] = [
   'PodSpec.resourceClaims',
@@ -38,6 +39,12 @@ const ignoredWithoutContainerd: readonly string[] = [
   'PodSecurityContext.appArmorProfile',
   'SecurityContext.appArmorProfile',
 ];
+
+/** Returns the additional fields that the sandbox and containerd reject because this machine enforces SELinux. */
+export function findSeLinuxFields(modeFile = '/sys/fs/selinux/enforce'): readonly string[] {
+  const isEnforcing = existsSync(modeFile) && readFileSync(modeFile, 'utf8').startsWith('1');
+  return isEnforcing ? ['PodSecurityContext.seLinuxOptions', 'SecurityContext.seLinuxOptions'] : [];
+}
 
 /** Additional fields that the sandbox runtime rejects if the kernel does not support seccomp. */
 export const seccompFields: readonly string[] = ['PodSecurityContext.seccompProfile', 'SecurityContext.seccompProfile'];

@@ -4,7 +4,14 @@
  * limit that it specifies. The pod is not marked as failed, because its controller would replace it immediately, in an
  * endless loop.
  */
-import { type Container, type Pod, type SecurityContext, type VolumeMount, podResources } from '@flotilla/api';
+import {
+  type Container,
+  type Pod,
+  type SecurityContext,
+  type VolumeMount,
+  appArmorPrefix,
+  podResources,
+} from '@flotilla/api';
 import { isRecord, memoizedWeakly } from '@flotilla/base';
 import type { RecordPodEvent } from '../pod/pod-events.ts';
 import { sharedLimits } from '../pod/pod-limits.ts';
@@ -97,6 +104,7 @@ function rejectedFields(
   const usersProblem = pod.spec.hostUsers === false ? userNamespaceProblem?.() : undefined;
   return [
     ...usedFields({ ...pod, spec: { ...pod.spec, ephemeralContainers } }, rejects),
+    ...findUncopiedProfiles(pod),
     ...(usersProblem === undefined ? [] : [`spec.hostUsers (${usersProblem})`]),
     ...Object.keys(podResources(pod.spec, 'limits')).filter((name) => name.startsWith('hugepages-')),
     ...sharedLimits(pod)
@@ -108,6 +116,14 @@ function rejectedFields(
   ];
 }
 
+/** Returns the annotations that name an AppArmor profile which no field has, as happens if the name is malformed. */
+function findUncopiedProfiles({ metadata, spec }: Pod): readonly string[] {
+  return [...(spec.initContainers ?? []), ...spec.containers]
+    .filter(({ securityContext }) => !(securityContext?.appArmorProfile ?? spec.securityContext?.appArmorProfile))
+    .filter(({ name }) => metadata.annotations?.[appArmorPrefix + name]?.startsWith('localhost/'))
+    .map(({ name }) => `metadata.annotations[${appArmorPrefix}${name}]`);
+}
+
 type Path = readonly [struct: string, object: object | undefined, path: string];
 
 /** Field values that need no special support from the runtime, and so count as unset. */
@@ -117,12 +133,19 @@ function confines(profile: unknown): boolean {
   return isRecord(profile) && profile['type'] !== 'Unconfined';
 }
 
+/** Node agents ask for the type `spc_t` to escape from SELinux's confinement. */
+function confinesWithLabel(options: unknown): boolean {
+  return isRecord(options) && options['type'] !== 'spc_t' && Object.values(options).some(Boolean);
+}
+
 /** Special rules for some fields. Each function returns true if the field's value needs support from the runtime. */
 const rules: Readonly<Record<string, (value: unknown) => boolean>> = {
   'PodSpec.hostUsers': (value) => value === false,
   'PodSpec.dnsPolicy': (value) => value === 'None' || value === 'ClusterFirstWithHostNet',
   'PodSecurityContext.appArmorProfile': confines,
   'PodSecurityContext.seccompProfile': confines,
+  'PodSecurityContext.seLinuxOptions': confinesWithLabel,
+  'SecurityContext.seLinuxOptions': confinesWithLabel,
   'SecurityContext.appArmorProfile': confines,
   'SecurityContext.seccompProfile': confines,
   // The API accepts an empty profile name, which must not be treated as if no profile were set (CVE-2023-2431).

@@ -7,7 +7,7 @@ import { createHash } from 'node:crypto';
 import { existsSync, readFileSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { parse } from 'yaml';
-import { decodeObject, pods, timestamp, type Pod, mirrorPodAnnotation } from '@flotilla/api';
+import { decodeObject, pods, timestamp, type Pod, mirrorPodAnnotation, withAppArmorFields } from '@flotilla/api';
 import { errorMessageOf, sleep, type Clock, type Logger } from '@flotilla/base';
 import { watchDirectory } from '@flotilla/cri';
 import { sourceAnnotation } from '../pod/pod-source.ts';
@@ -94,7 +94,7 @@ export function readStaticPod(text: string, { nodeName, clock }: Pick<StaticPods
   };
   const errors = pods.resource.validate(pod);
   if (errors.length > 0) throw new Error(errors.map(({ field, message }) => `${field}: ${message}`).join('; '));
-  return pod;
+  return withAppArmorFields(pod);
 }
 
 /**

@@ -11,7 +11,7 @@ import type { DownwardNode } from '../pod/downward-api.ts';
 import type { RecordPodEvent } from '../pod/pod-events.ts';
 import { podIdentityOf } from '../pod/pod-identity.ts';
 import { writeFilesAtOnce } from './atomic-files.ts';
-import { prepareClaimedPath, readClaim } from './claims.ts';
+import { type ClaimRequest, prepareClaimedPath, readClaim } from './claims.ts';
 import type { ConfigWatches } from './config-watches.ts';
 import type { NodeCsi } from './csi-volumes.ts';
 import { prepareEmptyDir } from './empty-dir.ts';
@@ -23,6 +23,7 @@ import type { NodeDirectories } from './node-directories.ts';
 import { giveToGroup, giveToUsers } from './ownership.ts';
 import type { PodDirectories } from './pod-directories.ts';
 import { projectedFiles, projectionBudget, toProjectedSource } from './projection.ts';
+import { checkMountOptions, releaseExclusiveVolumes, reserveIfExclusive } from './restrictions.ts';
 import type { PodTokens } from './service-account-tokens.ts';
 import type { ResolvedVolume, VolumeMetrics } from './volume-metrics.ts';
 
@@ -95,7 +96,7 @@ function isConfidential({ sources }: ProjectedVolumeSource): boolean {
  * @param changed called when a projected ConfigMap or Secret has changed, so that the caller should call `refresh`
  */
 export function createPodVolumes(options: PodVolumesOptions, changed: () => void): PodVolumes {
-  const { client, csi, tokens, fileOwners, ownUser, mountsImages, node, clock } = options;
+  const { csi, tokens, fileOwners, ownUser, mountsImages, node, clock } = options;
   const prepareHostPath = createHostPaths(options);
   const { directories, expectFiles, ...losses } = watchMemoryVolumes(options.directories, clock);
   const objects = followConfigObjects(options, changed);
@@ -156,7 +157,7 @@ export function createPodVolumes(options: PodVolumesOptions, changed: () => void
   };
 
   const mount = async (pod: Pod, volume: Volume, signal: AbortSignal): Promise<string> => {
-    const resolved = { volume, bound: await readClaim({ client, pod, volume, signal }) };
+    const resolved = await resolveVolume(options, { pod, volume, signal });
     return options.metrics.mount(podIdentityOf(pod).uid, resolved, () => prepareVolume(pod, resolved, signal));
   };
 
@@ -194,10 +195,23 @@ export function createPodVolumes(options: PodVolumesOptions, changed: () => void
   };
 }
 
+async function resolveVolume(
+  { client, directories }: PodVolumesOptions,
+  { pod, volume, signal }: Omit<ClaimRequest, 'client'>,
+): Promise<ResolvedVolume> {
+  const bound = await readClaim({ client, pod, volume, signal });
+  if (bound) {
+    checkMountOptions(bound.persistentVolume);
+    reserveIfExclusive(directories, podIdentityOf(pod).uid, bound.persistentVolume);
+  }
+  return { volume, bound };
+}
+
 async function tearDownVolumes(options: PodVolumesOptions, pod: Pod): Promise<void> {
   options.localMounts.release(pod);
   await unmountNfs(nfsMountsOf(options, pod));
   await options.csi.tearDown(podIdentityOf(pod).uid);
+  releaseExclusiveVolumes(options.directories, podIdentityOf(pod).uid);
 }
 
 function unsupportedKind(volume: Volume): OperatingError {

@@ -9,7 +9,7 @@ import { defaultLogLimits, type NodeRuntime } from '@flotilla/cri';
 import { childCgroup, hasSystemd, processesInCgroup } from '@flotilla/linux';
 import { type RegistrySettings, readRegistrySettings } from '@flotilla/oci';
 import { fileOwners } from '../file-owners.ts';
-import { findIgnoredFields, findRejectedFields } from '../missing-fields.ts';
+import { findIgnoredFields, findRejectedFields, findSeLinuxFields } from '../missing-fields.ts';
 import { createNoticeQueue } from '../notice-queue.ts';
 import { cgroupTimer, defaultPodMaxPids, limitableResources } from '../pod-cgroup.ts';
 import { toSafeInteger } from '@flotilla/wire';
@@ -134,7 +134,7 @@ export async function startContainerdRuntime(options: ContainerdRuntimeOptions):
     userNamespaceProblem: () => (hasUserNamespaces ? undefined : noUserNamespaces),
     podsHaveOwnPorts: true,
     ignores: findIgnoredFields.containerd,
-    rejects: findRejectedFields.containerd,
+    rejects: [...findRejectedFields.containerd, ...findSeLinuxFields()],
     dial: dialTcp,
     notices: ({ signal }) => notices.read(signal),
     async close() {

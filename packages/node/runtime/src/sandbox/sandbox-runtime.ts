@@ -20,7 +20,14 @@ import {
 import { type CniSettings, type NodeIpv6, openCni } from '@flotilla/network';
 import { type RegistrySettings, createImages, imageDirectoryFor, openImageLibrary } from '@flotilla/oci';
 import { fileOwners } from '../file-owners.ts';
-import { groupFields, findIgnoredFields, findRejectedFields, rootFields, seccompFields } from '../missing-fields.ts';
+import {
+  groupFields,
+  findIgnoredFields,
+  findRejectedFields,
+  findSeLinuxFields,
+  rootFields,
+  seccompFields,
+} from '../missing-fields.ts';
 import { type ClusterNamespaces, enterNamespaces, podNetwork } from '../namespaces/cluster-namespaces.ts';
 import { createNoticeQueue } from '../notice-queue.ts';
 import { cgroupTimer, defaultPodMaxPids, limitableResources } from '../pod-cgroup.ts';
@@ -149,6 +156,7 @@ export async function openSandboxRuntime(options: SandboxRuntimeOptions): Promis
     ignores: [...findIgnoredFields.sandbox, ...(users.hasOtherUsers ? [] : groupFields)],
     rejects: [
       ...findRejectedFields.sandbox,
+      ...findSeLinuxFields(),
       ...(canLoadFilter() ? [] : seccompFields),
       ...(isRootOfMachine() ? [] : rootFields),
     ],
