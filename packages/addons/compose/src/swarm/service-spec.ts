@@ -212,9 +212,10 @@ const honored = new RegExp(
 
 /**
  * Matches the unsupported fields that cause an error instead of a warning, because ignoring them would change what a
- * service does or where it stores its data.
+ * service does, where it stores its data, or what it may access.
  */
-const essential = /Sysctls|DNSConfig|DriverConfig.Options|CredentialSpec|GenericResources|PluginSpec/;
+const essential =
+  /Sysctls|DNSConfig|DriverConfig.Options|CredentialSpec|GenericResources|PluginSpec|Seccomp.Profile|SELinuxContext.(?!Disable)|TmpfsOptions|BindOptions.(NonRecursive|ReadOnlyForceRecursive)/;
 
 export interface Unsupported {
   /** Messages about unsupported settings that are ignored. The service still runs. */
@@ -243,6 +244,7 @@ export function unsupportedIn(spec: ServiceSpec): Unsupported {
 /** Returns the paths of all fields that are set in `value` but not supported, that is, not matched by `honored`. */
 function pathsOf(value: unknown, path: string): readonly string[] {
   if (honored.test(path) || !value || value === '0') return [];
+  if (path.endsWith('TmpfsOptions.Mode') && (Number(value) & 0o777) === 0o777) return [];
   if (Array.isArray(value)) return value.flatMap((item) => pathsOf(item, path));
   if (!isRecord(value)) return [path];
   return Object.entries(value).flatMap(([key, inner]) => pathsOf(inner, path === '' ? key : `${path}.${key}`));

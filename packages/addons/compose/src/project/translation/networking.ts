@@ -164,6 +164,9 @@ const restrictingOptions: ReadonlyMap<string, RegExp> = new Map([
   ['com.docker.network.bridge.enable_icc', /^(true|1)$/],
   ['com.docker.network.bridge.enable_ip_masquerade', /^(true|1)$/],
   ['com.docker.network.bridge.host_binding_ipv4', /^(0\.0\.0\.0)?$/],
+  ['com.docker.network.bridge.gateway_mode_ipv4', /^nat/],
+  ['com.docker.network.bridge.gateway_mode_ipv6', /^nat/],
+  ['com.docker.network.bridge.inhibit_ipv4', /^(false|0)$/],
   ['com.docker.network.host_ipv4', /^$/],
   ['encrypted', /^false$/],
 ]);

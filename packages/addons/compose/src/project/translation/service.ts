@@ -41,7 +41,9 @@ export function translateService(name: string, service: Service, context: Contex
   const subject = createSubject(name, service, context);
   const { deploy = {} } = service;
   const task = taskOf(subject);
-  for (const { action } of service.develop?.watch ?? []) {
+  for (const { action, exec } of service.develop?.watch ?? []) {
+    if (exec?.user && ![service.user, 'root', '0'].includes(exec.user))
+      subject.refuse('develop.watch', `the command would run as the service's user, and not as ${exec.user}`);
     if (!service.build && action === 'rebuild')
       subject.warn('develop.watch', 'the action rebuild cannot update the files of a service that has no build');
   }

@@ -101,6 +101,7 @@ export function volumeClaimName(project: Project, key: string): string {
 function mountOf(mount: ServiceMount, path: readonly string[], context: Context): Mount | FileMount | undefined {
   const { type, source, target, volume: options } = mount;
   const common = { target: posix.resolve('/', target), readOnly: mount.read_only || undefined };
+  if (restrictsUsers(mount.tmpfs?.mode)) throw invalidFileError(context.project.positionOf(path), tmpfsModeProblem);
   if (type === 'tmpfs') return { type, ...common, sizeBytes: mount.tmpfs?.size || undefined, flags: tmpfsFlags([]) };
   if (type === 'bind') return bindOf(mount, path, context);
   if (type !== 'volume') throw invalidFileError(context.project.positionOf(path), `the type ${type} is not supported`);
@@ -114,7 +115,9 @@ function mountOf(mount: ServiceMount, path: readonly string[], context: Context)
   const flags = o.split(',');
   if (driver === 'local' && device !== undefined && flags.some((flag) => flag === 'bind' || flag === 'rbind')) {
     const bound = { ...mount, source: posix.join(device, options?.subpath ?? '') };
-    return bindOf({ ...bound, ...(flags.includes('ro') && { read_only: true }) }, path, context);
+    const translated = bindOf({ ...bound, ...(flags.includes('ro') && { read_only: true }) }, path, context);
+    if (!translated || 'kind' in translated) return translated;
+    return { ...translated, flags: unlessEmpty(mountFlagNames.filter((flag) => flags.includes(flag))) };
   }
   if (driver !== 'local' || Object.keys(driverOptions).length > 0) {
     const key = driver === 'local' ? 'driver_opts' : 'driver';
@@ -151,6 +154,10 @@ function bindOf(mount: ServiceMount, path: readonly string[], context: Context):
   const { project, warn } = context;
   const target = posix.resolve('/', mount.target);
   if (basename(source) === 'docker.sock') return warn(path, `${source} is ignored: there is no Docker Engine`);
+  if (bind?.recursive === 'disabled' || bind?.recursive === 'readonly') {
+    const problem = `recursive: ${bind.recursive} is not supported, and the mounts below ${source} would be exposed`;
+    throw invalidFileError(project.positionOf(path), problem);
+  }
   if (bind?.propagation?.endsWith('shared'))
     warn(path, `what the service mounts below ${target} does not appear on the machine`);
   const hostPath = {
@@ -207,9 +214,17 @@ function tmpfsFlags(options: readonly string[]): readonly MountFlag[] | undefine
   return unlessEmpty(mountFlagNames.filter((flag) => !isLifted(flag)));
 }
 
-function tmpfsOf(spec: string, { warn }: Subject): Mount {
+const tmpfsModeProblem = 'the mode of a tmpfs is not supported, and every user of the container could write to it';
+
+/** Many files have a decimal 777 or 1777 where they mean the octal number. */
+function restrictsUsers(mode = 0): boolean {
+  return ![0, 777, 1777].includes(mode) && (mode & 0o777) !== 0o777;
+}
+
+function tmpfsOf(spec: string, { warn, refuse }: Subject): Mount {
   const [target = '', list = ''] = spec.split(':');
   const options = list.split(',').filter((option) => !usualTmpfsOption.test(option));
+  if (options.some((option) => /^mode=(?!\d*777$)/.test(option))) refuse('tmpfs', tmpfsModeProblem);
   const sizeOf = (option: string) =>
     option.startsWith('size=') ? parseBytes(option.slice('size='.length)) : undefined;
   for (const option of options) if (sizeOf(option) === undefined) warn('tmpfs', `option ${option} is ignored`);

@@ -67,6 +67,14 @@ await t.test(
       ['security_opt: ["apparmor:own"]', /without the profile/],
       ['security_opt: ["no-new-privileges:yes"]', /must be true or false/],
       ['security_opt: [no-new-privileges], privileged: true', /privileged service/],
+      ['security_opt: ["label=level:s0:c1"]', /without the confinement/],
+      ['security_opt: [mask=/proc/cpuinfo]', /without the confinement/],
+      ['tmpfs: "/a:mode=700"', /mode of a tmpfs/],
+      ['volumes: [{type: tmpfs, target: /a, tmpfs: {mode: 448}}]', /mode of a tmpfs/],
+      ['volumes: [{type: bind, source: /etc, target: /a, bind: {recursive: disabled}}]', /would be exposed/],
+      ['volumes: [{type: bind, source: /etc, target: /a, bind: {recursive: readonly}}]', /would be exposed/],
+      ['develop: {watch: [{path: ., target: /a, action: sync+exec, exec: {command: a, user: www}}]}', /not as www/],
+      ['', /more open/, network('driver_opts: {com.docker.network.bridge.gateway_mode_ipv4: isolated}')],
       ['runtime: runsc', /without the isolation of runsc/],
       ['userns_mode: auto', /userns_mode: auto is not supported/],
       ['isolation: hyperv', /only the isolation/],
@@ -143,3 +151,8 @@ await t.test(
     t.doesNotThrow(check('build: {network: none, platforms: [linux, linux/s390x]}'));
   },
 );
+
+await t.test('a volume that binds a directory keeps its options noexec and nosuid', async (t) => {
+  const volumes = 'volumes: {etc: {driver_opts: {type: none, device: /etc, o: "bind,noexec"}}}';
+  t.match(translateFile(beside('volumes: ["etc:/a"]', volumes)).task?.mounts, [{ flags: ['noexec'] }]);
+});
