@@ -1,8 +1,8 @@
 /**
  * Lists and locates the third-party programs and client libraries that tests need. Each is stored in the user's cache
  * directory, under a name that includes a hash of its sources. Clones of the repository therefore share them, and a
- * change to the sources causes a new build. All Go programs except containerd come from the single Go module in this
- * directory, so that their shared dependencies are compiled once.
+ * change to the sources causes a new build. All Go programs except containerd and cert-manager come from a single Go
+ * module, so that their shared dependencies are compiled once.
  *
  * `make tools` installs the tools that need no Go or Java build. `make test-long` builds whatever its test files need.
  */
@@ -34,6 +34,7 @@ export type GoProgram = keyof typeof goPackages;
  */
 export const libraryManifests = {
   buildah: 'buildah/environment.yml',
+  'cert-manager': 'cert-manager/go.mod',
   containerd: 'containerd/packages.txt',
   'debian-booted': 'debian/booted.json',
   'debian-kernel-amd64': 'debian/kernel-amd64.json',
@@ -85,6 +86,7 @@ export const toolSources = fileURLToPath(new URL('../../tools/programs/', import
 export const programsDirectory = join(process.env['XDG_CACHE_HOME'] ?? join(homedir(), '.cache'), 'flotilla', 'tools');
 
 function sourcesOf(tool: Tool): readonly string[] {
+  if (tool === 'cert-manager') return [libraryManifests[tool], 'cert-manager/main.go'];
   if (isLibrary(tool)) return [libraryManifests[tool]];
   const goPackage = goPackages[tool];
   const own = goPackage.startsWith('./')

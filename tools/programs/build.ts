@@ -15,7 +15,7 @@ import {
   statSync,
   utimesSync,
 } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { buildDebianRoot } from './debian-root.ts';
 import {
   type GoProgram,
@@ -62,6 +62,17 @@ function installContainerd(manifest: string, directory: string): void {
   run('env', ['CGO_ENABLED=0', `GOBIN=${join(directory, 'bin')}`, 'go', 'install', ...flags, ...packages]);
 }
 
+/** Builds cert-manager and the ACME server Pebble as static programs, and copies cert-manager's CRDs beside them. */
+function installCertManager(manifest: string, directory: string): void {
+  const go = ['CGO_ENABLED=0', 'go', '-C', join(toolSources, dirname(manifest))];
+  const flags = ['-trimpath', '-buildvcs=false', '-gcflags=all=-N -l -dwarf=false', '-ldflags=-s -w'];
+  run('env', [...go, 'build', ...flags, '-o', `${directory}/bin/`, '.', 'tool']);
+  const list = [...go, 'list', '-m', '-f={{.Dir}}', 'github.com/cert-manager/cert-manager'];
+  const definitions = join(execFileSync('env', list, { encoding: 'utf8' }).trim(), 'deploy/crds');
+  mkdirSync(join(directory, 'crds'));
+  for (const name of readdirSync(definitions)) copyFileSync(join(definitions, name), join(directory, 'crds', name));
+}
+
 /**
  * Installs a conda environment into `directory` with micromamba. It is relocated to `finalPath`, because some programs
  * have the path of their libraries compiled in.
@@ -102,6 +113,7 @@ function createDebianRoot(manifest: string, directory: string): void {
 
 const install: Readonly<Record<Library, (manifest: string, directory: string, finalPath: string) => void>> = {
   buildah: createEnvironment,
+  'cert-manager': installCertManager,
   containerd: installContainerd,
   'debian-booted': createDebianRoot,
   'debian-kernel-amd64': createDebianRoot,
@@ -137,7 +149,7 @@ function installerOf(tool: Tool): readonly [program: string, source: string] {
   if (tool.startsWith('debian-')) return ['mmdebstrap', 'on Debian: apt install mmdebstrap'];
   if (tool.startsWith('python-')) return ['pip3', 'on Debian: apt install python3-pip'];
   if (tool === 'java-fabric8') return ['mvn', 'on Debian: apt install default-jdk-headless maven'];
-  return isLibrary(tool) && tool !== 'containerd'
+  return isLibrary(tool) && tool !== 'containerd' && tool !== 'cert-manager'
     ? ['npm', 'it comes with Node']
     : ['go', 'see https://go.dev/doc/install'];
 }
