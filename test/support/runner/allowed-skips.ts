@@ -403,6 +403,9 @@ export const allowedSkips: readonly AllowedSkips[] = [
         'adding, subtracting and comparing quantities gives the same results as apimachinery',
       ],
       'kubernetes/strategic-merge-patch.test.ts': ['applyStrategicMergePatch gives the same results as apimachinery'],
+      'networking/cert-manager.long.test.ts': [
+        'cert-manager obtains certificates for a blocked Ingress and for one that redirects',
+      ],
       'interop/aggregation.test.ts': [
         "the upstream apiextensions-apiserver works as an aggregated API server behind Flotilla's",
       ],
