@@ -4,6 +4,9 @@
  * The toleration period starts when the pod and the taint are first both on the node. Taints that the control plane
  * adds have a `timeAdded`, so a new leader continues the same countdown. For a user's taint without `timeAdded`, the
  * period starts when the current leader first sees the taint.
+ *
+ * A pod that can run on no other node is not evicted just because its node is unreachable. Its replacement would only
+ * wait for the same node, where the pod may well be running.
  */
 import {
   type Node,
@@ -14,20 +17,27 @@ import {
   isFinished,
   isTerminating,
   nodes,
+  persistentVolumeClaims,
+  persistentVolumes,
   pods,
+  requiredNodeMatcher,
+  selectorMatcher,
   tolerates,
 } from '@flotilla/api';
 import { keyOf } from '@flotilla/api-client';
 import type { ControllerContext, ControllerDefinition } from '../framework/controller.ts';
-import { notReadyTaint, unreachableTaint } from '../node-lifecycle/taints.ts';
+import { hasOutOfServiceTaint, notReadyTaint, unreachableTaint } from '../node-lifecycle/taints.ts';
 import { byNode } from '../pod/indexes.ts';
 import { markPod, removePod } from '../pod/removal.ts';
+
+/** The interval at which a spared pod is checked again, because a node that suits it may have joined. */
+const sparedRecheckMs = 30_000;
 
 export const taintEvictionController: ControllerDefinition = {
   name: 'taint-eviction-controller',
   serviceAccount: 'node-controller',
   workers: 8,
-  reads: [nodes, pods],
+  reads: [nodes, pods, persistentVolumeClaims, persistentVolumes],
   register(context) {
     const { caches, clock, enqueueOn, recorder, settings } = context;
     /** The time at which this leader first saw a pod on a node with a given taint, by pod uid and then by taint key. */
@@ -62,13 +72,19 @@ export const taintEvictionController: ControllerDefinition = {
       const nowMs = clock.wallMs();
       const metAtMs = ({ key: taint }: Taint): number => firstSeenMs.get(uid)?.get(taint) ?? nowMs;
       const boundAtMs = Date.parse(findCondition(pod, 'PodScheduled')?.lastTransitionTime ?? '') || 0;
+      const isSpared =
+        isUnreachable && !isTerminating(pod) && !hasOutOfServiceTaint(node) && isTiedToNode(context, pod);
       const dueMs = taints.map((taint) => {
+        if (isSpared && taint.key === unreachableTaint) return Infinity;
         const sinceMs =
           taint.timeAdded === undefined ? metAtMs(taint) : Math.max(Date.parse(taint.timeAdded), boundAtMs);
         return sinceMs + toleratedMs(taint, pod, settings.podEvictionSeconds);
       });
       const inMs = Math.min(...dueMs) - nowMs;
-      if (inMs === Infinity) return cancel(pod);
+      if (inMs === Infinity) {
+        cancel(pod);
+        return isSpared ? { requeueAfterMs: sparedRecheckMs } : undefined;
+      }
       firstSeenMs.set(uid, new Map(taints.map((taint) => [taint.key, metAtMs(taint)])));
       if (inMs > 0) return { requeueAfterMs: inMs };
       await evict(context, { pod, isUnreachable }, signal);
@@ -76,6 +92,20 @@ export const taintEvictionController: ControllerDefinition = {
     };
   },
 };
+
+/** Returns true if the pod's volumes, node selector or node affinity rule out every node but its own. */
+function isTiedToNode({ caches }: ControllerContext, pod: Pod): boolean {
+  // The replacement of a pod gets new ephemeral volumes, so only named claims count.
+  const ofVolumes = (pod.spec.volumes ?? []).map(({ persistentVolumeClaim: source }) => {
+    const claim = source && caches.of(persistentVolumeClaims).get(`${pod.metadata.namespace}/${source.claimName}`);
+    const required = caches.of(persistentVolumes).get(claim?.spec.volumeName ?? '')?.spec.nodeAffinity?.required;
+    return required && selectorMatcher(required);
+  });
+  const matchers = [requiredNodeMatcher(pod.spec), ...ofVolumes].filter((matcher) => matcher !== undefined);
+  const isAlternative = (node: Node): boolean =>
+    node.metadata.name !== pod.spec.nodeName && matchers.every((matches) => matches(node));
+  return matchers.length > 0 && !caches.of(nodes).list().some(isAlternative);
+}
 
 async function evict(
   { client, clock, recorder }: ControllerContext,

@@ -2,9 +2,19 @@
  * Tests node failover: pods leave a failed node promptly, are never evicted from a healthy node, and move back to a
  * node that has recovered.
  */
-import { type Pod, deployments, isTerminating, nodes, pods } from '@flotilla/api';
+import {
+  type Pod,
+  deployments,
+  isTerminating,
+  nodes,
+  persistentVolumeClaims,
+  persistentVolumes,
+  placeOnNode,
+  pods,
+} from '@flotilla/api';
 import type { Clock } from '@flotilla/base';
 import t, { type Test } from 'tap';
+import { createPod, mergePatch } from '@flotilla/api-client/test/support/objects';
 import { type Cluster, startCluster, webDeployment } from '../support/cluster.ts';
 
 const graceMs = 9_000;
@@ -173,3 +183,42 @@ t.test(
     t.ok(isTerminating(await cluster.client.resource(pods).get(metadata)));
   },
 );
+
+t.test("a silent node keeps the pods that can run nowhere else, but a user's taint evicts them", async (t) => {
+  const cluster = await openCluster(t, 2);
+  const { client } = cluster;
+  const [accessModes, capacity] = [['ReadWriteOnce'], { storage: '1Gi' }];
+  for (const name of ['n1', 'n2'])
+    await client
+      .resource(nodes)
+      .patch({ name }, mergePatch({ metadata: { labels: { 'kubernetes.io/hostname': name, disk: 'ssd' } } }));
+  await client.resource(persistentVolumes).create({
+    apiVersion: 'v1',
+    kind: 'PersistentVolume',
+    metadata: { name: 'pv' },
+    spec: { accessModes, capacity, local: { path: '/v' }, nodeAffinity: placeOnNode('n2').nodeAffinity },
+  });
+  await client.resource(persistentVolumeClaims).create({
+    apiVersion: 'v1',
+    kind: 'PersistentVolumeClaim',
+    metadata: { namespace: 'default', name: 'data' },
+    spec: { accessModes, resources: { requests: capacity }, volumeName: 'pv' },
+  });
+  await createPod(client, 'db', {
+    nodeName: 'n2',
+    volumes: [{ name: 'v', persistentVolumeClaim: { claimName: 'data' } }],
+  });
+  await createPod(client, 'pinned', { nodeName: 'n2', nodeSelector: { 'kubernetes.io/hostname': 'n2' } });
+  await createPod(client, 'movable', { nodeName: 'n2', nodeSelector: { disk: 'ssd' } });
+  const remaining = async () =>
+    (await cluster.pods()).filter((pod) => pod.spec.nodeName === 'n2' && !isTerminating(pod)).map(nameOf);
+  silence(cluster, 'n2');
+  await cluster.pass(2 * graceMs);
+  t.same(await remaining(), ['db', 'pinned']);
+  const { taints = [] } = (await client.resource(nodes).get({ name: 'n2' })).spec;
+  await client
+    .resource(nodes)
+    .patch({ name: 'n2' }, mergePatch({ spec: { taints: [...taints, { key: 'repair', effect: 'NoExecute' }] } }));
+  await cluster.pass(2 * stepMs);
+  t.same(await remaining(), []);
+});
