@@ -64,3 +64,6 @@ export function expandVariables(
   });
   return expanded + text.slice(end).replaceAll('$$', '$');
 }
+
+/** The sandbox annotation with the pod's grace period in seconds, for a kubelet that finds the pod already deleted. */
+export const graceSecondsAnnotation = 'io.kubernetes.pod.terminationGracePeriod';

@@ -9,6 +9,7 @@ import type { RuntimeService } from '@flotilla/cri';
 import type { KillRequest } from '../pod/pod-events.ts';
 import { podIdentityOf, podUidLabel } from '../pod/pod-identity.ts';
 import { fromApiServer, staticUidOf } from '../pod/pod-source.ts';
+import { defaultGraceSeconds, graceSecondsAnnotation } from '../pod/pod-spec.ts';
 import type { KubeletMetrics, PodProbeCount } from '../stats/own-metrics.ts';
 import type { StatusManager } from '../status/status-manager.ts';
 import type { PodCleanup } from './pod-cleanup.ts';
@@ -56,7 +57,6 @@ export interface PodDispatcherOptions {
  * events handle the usual cases.
  */
 const housekeepingMs = 10_000;
-const orphanGraceSeconds = 1;
 
 // oxlint-disable-next-line max-lines-per-function -- one table of workers, and the events that change it
 export function createPodDispatcher(options: PodDispatcherOptions): PodDispatcher {
@@ -106,20 +106,20 @@ export function createPodDispatcher(options: PodDispatcherOptions): PodDispatche
     workers.get(uid)?.worker.wake();
     mirrorChanged();
   };
-  const onDeleted = (pod: Pod): void => {
+  const onDeleted = (pod: Pod, how: { readonly finalStateUnknown: boolean }): void => {
     const uid = staticUidOf(pod);
-    if (uid === undefined) return workers.get(podIdentityOf(pod).uid)?.worker.forget();
+    if (uid === undefined) return workers.get(podIdentityOf(pod).uid)?.worker.forget(how);
     // A mirror pod was deleted. Forget the status that was sent to it, so that the next mirror pod receives the full
     // status.
     statuses.forget(uid);
     mirrorChanged();
   };
 
-  const wanted = { informer, statics: () => statics, workers };
+  const wanted = { informer, statics: () => statics, workers, stopping: new Set<string>() };
   const housekeep = async (signal: AbortSignal): Promise<void> => {
     await informer.waitForSync(signal);
     while (!signal.aborted) {
-      await stopOrphans(options, wanted).catch((error: unknown) =>
+      await stopOrphans(options, wanted, signal).catch((error: unknown) =>
         logger.warn('housekeeping failed', { reason: errorMessageOf(error) }),
       );
       for (const { worker } of workers.values()) worker.checkVolumes();
@@ -187,27 +187,46 @@ interface WantedPods {
   readonly statics: () => readonly Pod[] | undefined;
   /** The running pod workers, by pod UID. */
   readonly workers: ReadonlyMap<string, unknown>;
+  /** The IDs of the orphaned sandboxes that are using up their grace period. */
+  readonly stopping: Set<string>;
 }
 
 /**
- * Stops and removes the sandboxes and files of pods that no longer belong on this node. All are stopped concurrently
- * and with a short grace period, because no client is waiting for them.
+ * Stops and removes the sandboxes and files of pods that no longer belong on this node. Each gets its grace period,
+ * because it may have been evicted only because the kubelet was down.
  */
-async function stopOrphans(options: PodDispatcherOptions, { informer, statics, workers }: WantedPods): Promise<void> {
-  const { runtime, cleanup, logger } = options;
+async function stopOrphans(
+  options: PodDispatcherOptions,
+  { informer, statics, workers, stopping }: WantedPods,
+  signal: AbortSignal,
+): Promise<void> {
+  const { runtime, cleanup, clock, logger } = options;
   const { items } = await options.metrics.timeRelist(() => runtime.listPodSandbox({}));
   const known = new Set([...informer.list(), ...(statics() ?? [])].map((pod) => podIdentityOf(pod).uid));
   const orphans = items.filter(({ metadata }) => !known.has(metadata.uid) && !workers.has(metadata.uid));
-  await Promise.all(
-    orphans.map(async ({ id, metadata }) => {
-      logger.info('stopping an orphaned pod', {
-        pod: metadata.name,
-        namespace: metadata.namespace,
-      });
-      await stopSandbox(runtime, id, orphanGraceSeconds);
-      await runtime.removePodSandbox({ pod_sandbox_id: id });
-    }),
-  );
+  const remaining = new Map(orphans.map(({ id, metadata }) => [id, metadata.uid]));
+  const stops = orphans
+    .filter(({ id }) => !stopping.has(id))
+    .map(async ({ id, metadata, annotations }) => {
+      const fields = { pod: metadata.name, namespace: metadata.namespace };
+      logger.info('stopping an orphaned pod', fields);
+      stopping.add(id);
+      try {
+        await stopSandbox(runtime, id, Number(annotations[graceSecondsAnnotation] ?? defaultGraceSeconds), signal);
+        await runtime.removePodSandbox({ pod_sandbox_id: id });
+        remaining.delete(id);
+      } catch (error) {
+        if (!signal.aborted)
+          logger.warn('failed to stop an orphaned pod', { ...fields, reason: errorMessageOf(error) });
+      } finally {
+        stopping.delete(id);
+      }
+    });
+  // A long grace period must not hold up the housekeeping. Such a pod keeps its files until a later round.
+  const waited = new AbortController();
+  await Promise.race([Promise.all(stops), sleep(clock, housekeepingMs, signal, waited.signal)]);
+  waited.abort();
+  for (const uid of remaining.values()) known.add(uid);
   // Skip the removal of files until the manifests have been read, because before then the files of a static pod would
   // look orphaned.
   if (statics()) await cleanup.removeOrphanedFiles((uid) => !known.has(uid) && !workers.has(uid));

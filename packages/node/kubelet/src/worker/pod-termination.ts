@@ -64,8 +64,18 @@ export function createPodTermination(pod: Pod, options: PodTerminationOptions): 
 }
 
 /** Stops a sandbox and its containers without running their hooks. */
-export async function stopSandbox(runtime: RuntimeService, sandboxId: string, graceSeconds: number): Promise<void> {
+export async function stopSandbox(
+  runtime: RuntimeService,
+  sandboxId: string,
+  graceSeconds: number,
+  signal?: AbortSignal,
+): Promise<void> {
   const { containers } = await runtime.listContainers({ filter: { pod_sandbox_id: sandboxId } });
-  await Promise.all(containers.map(({ id }) => runtime.stopContainer({ container_id: id, timeout: graceSeconds })));
+  await Promise.all(
+    containers.map(({ id }) =>
+      runtime.stopContainer({ container_id: id, timeout: graceSeconds }, signal && { signal }),
+    ),
+  );
+  signal?.throwIfAborted();
   await runtime.stopPodSandbox({ pod_sandbox_id: sandboxId });
 }

@@ -9,7 +9,15 @@
  * `DesiredState`.
  */
 import { setImmediate as yieldTurn } from 'node:timers/promises';
-import { isFinished, pods, stopTimeoutSeconds, type Container, type Pod, type PodStatus } from '@flotilla/api';
+import {
+  findCondition,
+  isFinished,
+  pods,
+  stopTimeoutSeconds,
+  type Container,
+  type Pod,
+  type PodStatus,
+} from '@flotilla/api';
 import { isConflict, isNotFound, type ApiClient } from '@flotilla/api-client';
 import {
   type Clock,
@@ -114,6 +122,7 @@ export class PodWorker {
   #state: PodState = { name: 'new' };
   #killRequest: KillRequest | undefined;
   #hasSynced = false;
+  #wasDeletedUnseen = false;
   /**
    * The monotonic time at which the worker first saw the pending pod, for the pod start duration metric. Undefined once
    * the pod has reached phase Running.
@@ -154,8 +163,10 @@ export class PodWorker {
 
   /**
    * Makes the worker terminate the pod, clean up and exit. Called when the pod has been deleted from the API server.
+   * @param finalStateUnknown true if the pod was deleted while the kubelet was out of touch
    */
-  forget(): void {
+  forget({ finalStateUnknown = false } = {}): void {
+    this.#wasDeletedUnseen = finalStateUnknown;
     this.#setDesired('forget');
   }
 
@@ -441,6 +452,11 @@ export class PodWorker {
   }
 
   #graceSeconds(): number {
+    // The control plane force-deletes the pods of a silent node in order to replace them, not to hurry them.
+    const isForced = this.#desired === 'forget' || this.#pod.metadata.deletionGracePeriodSeconds === 0;
+    const wasEvicted = findCondition(this.#pod, 'DisruptionTarget')?.reason === 'DeletionByTaintManager';
+    if (isForced && (wasEvicted || this.#wasDeletedUnseen))
+      return Math.min(graceSecondsOf(this.#pod), this.#killRequest?.graceSeconds ?? Infinity);
     if (this.#desired === 'forget') return forceDeletedGraceSeconds;
     // A pod may ask for a Docker stop timeout of 0. The API server then sets a grace period of 1 s, because 0 would
     // delete the Pod object immediately. Use the requested 0 to stop the containers.

@@ -13,7 +13,7 @@ import {
 } from '@flotilla/cri';
 import { hasStartGate } from '../../pod/docker-annotations.ts';
 import { sharedLimits } from '../../pod/pod-limits.ts';
-import { allContainers, expandVariables } from '../../pod/pod-spec.ts';
+import { allContainers, expandVariables, graceSecondsAnnotation, graceSecondsOf } from '../../pod/pod-spec.ts';
 import { execBudget } from '../../pod/size-budget.ts';
 import { normalizeSysctl } from '../../pod/sysctls.ts';
 import { type NodeDns, buildDnsConfig } from './dns-config.ts';
@@ -47,6 +47,7 @@ export function sandboxConfig({ pod, attempt, hostname, logDirectory, dns, users
     labels: { ...pod.metadata.labels, ...podLabels(identity) },
     annotations: {
       ...pod.metadata.annotations,
+      [graceSecondsAnnotation]: String(graceSecondsOf(pod)),
       ...(sharedLimits(pod).includes('memory') && { [sharedLimitsAnnotation]: 'true' }),
     },
     linux: {
