@@ -265,3 +265,28 @@ void t.test('unpackTree kills tar when its signal is aborted', { skip }, async (
   await tar.ended;
   await t.rejects(tar.finish(), { code: 'ARCHIVE_FAILED', message: 'the operation was interrupted' });
 });
+
+void t.test(
+  'checksumTree skips a hole of a terabyte, but notices the size of the hole and the data after it',
+  { skip },
+  async (t) => {
+    const volume = directories(t)('volume');
+    const file = join(volume, 'disk');
+    const checksums = new Set<string>();
+    for (const [offset, text, size] of [
+      [0, 'a', 9000],
+      [0, 'a', 9000],
+      [0, 'b', 9000],
+      [4096, 'a', 9000],
+      [0, 'a', 9001],
+    ] as const) {
+      writeFileSync(file, 'start');
+      truncateSync(file, 2 ** 40 + offset);
+      appendFileSync(file, text);
+      truncateSync(file, 2 ** 40 + size);
+      utimesSync(file, 1, 1);
+      checksums.add(await checksumTree(volume, signal));
+    }
+    t.equal(checksums.size, 4);
+  },
+);

@@ -3,10 +3,9 @@
  * and the host user were swapped as file owners (see `kept-ids.ts`). `tar` maps file owners itself, but copies the IDs
  * in ACLs and file capabilities unchanged from the disk.
  */
+import { readRecords, splitArchive } from './archive-parts.ts';
 import type { ExchangedIds } from './kept-ids.ts';
 
-const blockBytes = 512;
-const padded = (bytes: number): number => Math.ceil(bytes / blockBytes) * blockBytes;
 /**
  * The binary layout of a POSIX ACL attribute: a version field, followed by entries that each have a tag, permissions
  * and an ID.
@@ -23,53 +22,15 @@ const namespacedCapabilities = { bytes: 24, rootOffset: 20 };
  * back in ACLs and file capabilities. Every header and entry keeps its length.
  */
 export async function* restoreAttributeIds(archive: AsyncIterable<Buffer>, ids: ExchangedIds): AsyncGenerator<Buffer> {
-  /**
-   * The part of the archive that is being read, and its remaining bytes. File data is passed on as it arrives; headers
-   * and pax records are buffered until complete.
-   */
-  let part: { readonly type: 'header' | 'records' | 'data'; bytes: number } = { type: 'header', bytes: blockBytes };
-  let collected: Buffer[] = [];
-  /** The size of the next file, from its pax record, if it is too large for the regular tar header. */
-  let largeSize: number | undefined;
-  for await (const chunk of archive) {
-    const output: Buffer[] = [];
-    for (let rest = chunk; rest.length > 0;) {
-      const piece = rest.subarray(0, part.bytes);
-      rest = rest.subarray(piece.length);
-      (part.type === 'data' ? output : collected).push(piece);
-      part.bytes -= piece.length;
-      if (part.bytes > 0) continue;
-      const whole = Buffer.concat(collected);
-      collected = [];
-      output.push(whole);
-      if (part.type === 'records') largeSize = restoreInRecords(whole, ids);
-      if (part.type !== 'header') part = { type: 'header', bytes: blockBytes };
-      else {
-        const size = Number.parseInt(whole.toString('latin1', 124, 136), 8) || 0;
-        const isExtended = whole.toString('latin1', 156, 157) === 'x';
-        part = { type: isExtended ? 'records' : 'data', bytes: padded(largeSize ?? size) };
-        largeSize = undefined;
-      }
-    }
-    const bytes = Buffer.concat(output);
-    if (bytes.length > 0) yield bytes;
+  for await (const parts of splitArchive(archive)) {
+    for (const { type, bytes } of parts) if (type === 'records') restoreInRecords(bytes, ids);
+    yield Buffer.concat(parts.map(({ bytes }) => bytes));
   }
-  if (collected.length > 0) yield Buffer.concat(collected);
 }
 
-/**
- * Swaps the IDs of root and the host user, in place, in the ACL and file capability records of a pax extended header.
- * Each record is `LENGTH KEY=VALUE\n`. Returns the value of the `size` record, if there is one.
- */
-function restoreInRecords(records: Buffer, { user, group }: ExchangedIds): number | undefined {
-  let size: number | undefined;
-  for (let start = 0; ;) {
-    const length = Number.parseInt(records.toString('latin1', start, start + 20));
-    if (!(length > 0)) return size;
-    const record = records.subarray(start, start + length - 1);
-    const key = record.toString('latin1', record.indexOf(' ') + 1, record.indexOf('='));
-    const value = record.subarray(record.indexOf('=') + 1);
-    if (key === 'size') size = Number(value.toString());
+/** Swaps the IDs of root and the host user, in place, in the ACL and file capability records of a pax header. */
+function restoreInRecords(records: Buffer, { user, group }: ExchangedIds): void {
+  for (const { key, value } of readRecords(records)) {
     if (key === 'SCHILY.xattr.security.capability' && value.length === namespacedCapabilities.bytes)
       exchangeId(value, namespacedCapabilities.rootOffset, user.partner);
     const aclBytes = key.startsWith('SCHILY.xattr.system.posix_acl_') ? value.length : 0;
@@ -78,7 +39,6 @@ function restoreInRecords(records: Buffer, { user, group }: ExchangedIds): numbe
       if (tag === acl.userTag) exchangeId(value, entry + acl.idOffset, user.partner);
       if (tag === acl.groupTag) exchangeId(value, entry + acl.idOffset, group.partner);
     }
-    start += length;
   }
 }
 

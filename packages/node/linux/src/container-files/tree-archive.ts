@@ -15,6 +15,8 @@ import { spawn } from '@flotilla/base/child-process';
 import { toolEnvironment } from '../tools.ts';
 import { hasSubordinateIds, newUserNamespaceArgs } from '../user-namespace.ts';
 import { restoreAttributeIds } from './archive-attributes.ts';
+import { checksumArchive } from './archive-checksum.ts';
+import { blockBytes, isPaxHeader } from './archive-parts.ts';
 import { type ExchangedIds, exchangeOwners, readExchangeRecord } from './kept-ids.ts';
 
 const isLinux = process.platform === 'linux';
@@ -64,10 +66,8 @@ export function packTree(
  * in the size of holes and the order of attributes.
  * @throws OperatingError `ARCHIVE_FAILED` if the tree cannot be read
  */
-export async function checksumTree(directory: string, signal: AbortSignal): Promise<string> {
-  const hash = createHash('sha256');
-  for await (const chunk of pack(directory, isLinux ? `${walkFlags} --format=gnu` : '', signal)) hash.update(chunk);
-  return hash.digest('hex');
+export function checksumTree(directory: string, signal: AbortSignal): Promise<string> {
+  return checksumArchive(pack(directory, isLinux ? `${walkFlags} ${paxFlags}` : '', signal));
 }
 
 /**
@@ -245,15 +245,19 @@ export async function measureTree(
   return { bytes: Number(kibibytes) * 1024, hasFiles: firstLength !== '0' };
 }
 
-const blockBytes = 512;
+/** Returns the number of files and directories in a tree, including those that this user cannot read. */
+export async function countTreeEntries(directory: string, signal: AbortSignal): Promise<number> {
+  return Number((await runIn(directory, 'find . | wc -l', signal)).output);
+}
 
 /**
  * Returns true if an archive from `packTree` contains only its root directory.
  * @param start the first bytes of the archive, which must extend past the root directory's headers
  */
 export function isEmptyArchive(start: Buffer): boolean {
-  const hasPaxHeader = start.toString('latin1', 156, 157) === 'x';
-  const paxBlocks = hasPaxHeader ? 1 + Math.ceil(parseInt(start.toString('latin1', 124, 136), 8) / blockBytes) : 0;
+  const paxBlocks = isPaxHeader(start)
+    ? 1 + Math.ceil(parseInt(start.toString('latin1', 124, 136), 8) / blockBytes)
+    : 0;
   const afterRoot = start.subarray((paxBlocks + 1) * blockBytes);
   return afterRoot.length > 0 && afterRoot.every((byte) => byte === 0);
 }
