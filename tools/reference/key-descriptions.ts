@@ -22,6 +22,10 @@ const timings = {
     'The longest time in seconds until another replica takes over from a dead scheduler or controller manager.',
   'nodes.monitorGraceSeconds': 'The time in seconds that a node may miss heartbeats before it is marked NotReady.',
   'nodes.podEvictionSeconds': 'The time in seconds that pods stay on an unreachable node before they are evicted.',
+  'nodes.volumeTrashSeconds': [
+    'The time in seconds that the files of a deleted or replaced volume stay in the [trash](../volumes.md#the-trash).',
+    'three days',
+  ] as const,
 };
 
 export const clusterConfigDescriptions: KeyDescriptions = {

@@ -78,7 +78,7 @@ void t.test(
       snapshot: 'list, save, schedule',
       token: 'create, list, revoke|delete <token>',
       volume:
-        'list|ls, create <name>, export <claim>, import <claim> <file>, move <claim>, restore <claim>, reset <claim>',
+        'list|ls, create <name>, export <claim>, import <claim> <file>, move <claim>, restore <claim>, reset <claim>, undelete <claim>, purge <id...>, clean <claim> <command...>, resume <claim>',
     };
     for (const [name, expected] of Object.entries(families)) {
       const family = commands.get(name) as Command;

@@ -161,9 +161,9 @@ void t.test(
         await w.sh(`chattr -i ${volumes}`);
         t.match(await a.flotilla('volume', 'move', claim, '--to', 'a'), {
           code: 0,
-          stderr: /^deleted the old copy on node w/,
+          stderr: /^the old copy is in the trash of node w/,
         });
-        t.equal(await w.sh(`ls -A ${volumes}`), '');
+        t.equal(await w.sh(`ls ${volumes}`), '');
       },
     );
 
@@ -210,7 +210,7 @@ void t.test(
       async (t) => {
         await a.sh(`flotilla volume move ${claim} --to w`);
         await w.powerOff();
-        t.equal(await a.sh(`ls -A ${volumes}`), '');
+        t.equal(await a.sh(`ls ${volumes}`), '');
         await eventually('w is not Ready', async () => /NotReady/.test(await kubectl('get', 'node', 'w')));
         const refusal = { code: 1, stderr: /can't be reached: node w is not Ready.*flotilla node remove w/ };
         t.match(await a.flotilla('volume', 'move', claim, '--to', 'a'), refusal);
@@ -273,7 +273,7 @@ void t.test(
         worker = await join();
         await a.sh(`flotilla volume move ${claim} --to w`);
         await expectAllRowsOn('w');
-        t.match(await a.sh('flotilla volume list'), /has an unused copy on node w/);
+        t.match(await a.sh('flotilla volume list'), /data-db-0 +w +unreferenced/);
       },
     );
 

@@ -2,17 +2,31 @@
  * Tests node-pressure eviction for memory, disk space and process ids. The tests use real pods, a small real disk, and
  * thresholds that this machine is already past.
  */
-import { mkdtempSync, rmSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { type Container, type Node, type Pod, events, nodes } from '@flotilla/api';
+import {
+  type Container,
+  type Node,
+  type Pod,
+  cleansClaimAnnotation,
+  events,
+  localProvisioner,
+  nodes,
+  persistentVolumeClaims,
+  persistentVolumes,
+  provisionedByAnnotation,
+  resumeClaimAnnotation,
+} from '@flotilla/api';
 import { until } from '@flotilla/base/test/support/until';
 import { type EvictionSettings, evictionSettings } from '@flotilla/kubelet';
 import { type KubeletBench, isReady, main, openKubelet, sh } from '@flotilla/kubelet/test/support/kubelet-bench';
-import t from 'tap';
+import t, { type Test } from 'tap';
+import { mergePatch, patchStatus } from '@flotilla/api-client/test/support/objects';
+import { listTrash, moveToTrash } from '@flotilla/linux';
 import { mountSmallDisk, needsMount } from '../../chaos/testbed/small-disk.ts';
 
-t.jobs = 4;
+t.jobs = 7;
 const linux = { skip: process.platform !== 'linux' && 'needs Linux', buffered: true };
 
 function below(threshold: string): EvictionSettings {
@@ -144,5 +158,122 @@ t.test(
     t.equal(container.status?.message, 'Pod ephemeral local storage usage exceeds the total limit of containers 2Mi. ');
     const frugal = await bench.pod('frugal');
     t.ok(frugal && isReady(frugal));
+  },
+);
+
+const mebibytes = (count: number): Buffer => Buffer.alloc(count * 2 ** 20);
+const needsDisk = { ...linux, skip: needsMount() };
+
+/**
+ * Starts a kubelet on a disk of 128 MiB with a threshold of 64 MiB. The claim `hog` is empty, `db` has 30 MiB, and each
+ * has a running pod.
+ * @param trash maps the `NAMESPACE_CLAIM` of each entry, which has 5 MiB, to its age in hours
+ */
+async function openVolumeDisk(t: Test, trash: Readonly<Record<string, number>> = {}) {
+  const dataDirectory = mkdtempSync(join(tmpdir(), 'flotilla-node-pressure-'));
+  const disk = mountSmallDisk(dataDirectory, 128);
+  t.teardown(() => {
+    disk.unmount();
+    rmSync(dataDirectory, { recursive: true, force: true });
+  });
+  const root = join(dataDirectory, 'volumes');
+  const write = (directory: string, size: number, file = 'file'): string => {
+    mkdirSync(join(root, directory), { recursive: true });
+    writeFileSync(join(root, directory, file), mebibytes(size));
+    return join(root, directory);
+  };
+  for (const [claim, hours] of Object.entries(trash))
+    await moveToTrash(write(`pv_${claim}`, 5), '{}', Date.now() - hours * 3_600_000);
+  const paths = { db: write('db_default_db', 30), hog: write('hog_default_hog', 0) };
+  const bench = await openKubelet(t, {
+    dataDirectory,
+    sharedVolumeDirectory: root,
+    eviction: below('nodefs.available<50%'),
+  });
+  const using = (claimName: string, script = 'exec sleep 3600') => ({
+    volumes: [{ name: 'data', persistentVolumeClaim: { claimName } }],
+    containers: [main(sh(script), { volumeMounts: [{ name: 'data', mountPath: '/data' }] })],
+  });
+  for (const [name, path] of Object.entries(paths)) {
+    const [accessModes, capacity, metadata] = [['ReadWriteOnce'], { storage: '1Mi' }, { namespace: 'default', name }];
+    await bench.client.resource(persistentVolumes).create({
+      apiVersion: 'v1',
+      kind: 'PersistentVolume',
+      metadata: { name, annotations: { [provisionedByAnnotation]: localProvisioner } },
+      spec: { accessModes, capacity, hostPath: { path } },
+    });
+    await bench.client.resource(persistentVolumeClaims).create({
+      apiVersion: 'v1',
+      kind: 'PersistentVolumeClaim',
+      metadata,
+      spec: { accessModes, resources: { requests: capacity }, volumeName: name },
+    });
+    await patchStatus(bench.client, persistentVolumeClaims, metadata, { phase: 'Bound' });
+    await bench.createPod(name, using(name));
+    await bench.podUntil(name, isReady);
+  }
+  // The kubelet writes its reserve of 4 MiB after it has measured the volumes for the first time.
+  await until(() => existsSync(join(dataDirectory, 'cleanup-reserve')));
+  return { bench, root, write, using };
+}
+
+t.test(
+  'a short disk costs only as much trash as is needed: first that of the filling namespace, then the oldest',
+  needsDisk,
+  async (t) => {
+    const { bench, root, write } = await openVolumeDisk(t, {
+      shop_expired: 73,
+      shop_old: 71,
+      shop_new: 2,
+      default_own: 1,
+    });
+    const unreferenced = write('pv_default_unreferenced', 0);
+    write('hog_default_hog', 22);
+    const purged = await until(async () => {
+      const { items } = await bench.client.resource(events).list({ namespace: 'default' });
+      const purges = items
+        .filter(({ reason }) => reason === 'TrashPurged')
+        .sort((a, b) => Number(a.metadata.resourceVersion) - Number(b.metadata.resourceVersion));
+      return purges.length >= 3 && purges.map(({ message = '' }) => /claim (\S+)/.exec(message)?.[1]);
+    });
+    t.strictSame(purged, ['shop/expired', 'default/own', 'shop/old']);
+    t.match(listTrash(root), [{ directory: /shop_new$/ }]);
+    t.ok(existsSync(unreferenced));
+    await t.resolves(bench.podUntil('hog', isReady));
+  },
+);
+
+t.test('a claim that fills the disk stops only its own pods, until it is resumed', needsDisk, async (t) => {
+  const { bench, write, using } = await openVolumeDisk(t);
+  const path = write('hog_default_hog', 40);
+  t.match((await bench.podUntil('hog', isEvicted)).status?.message, /^Claim default\/hog has filled the disk/);
+  await bench.createPod('next', using('hog'));
+  await bench.podUntil('next', ({ status }) =>
+    status?.containerStatuses?.[0]?.state?.waiting?.message?.includes('volume resume hog'),
+  );
+  const resume = mergePatch({ metadata: { annotations: { [resumeClaimAnnotation]: '1' } } });
+  await bench.client.resource(persistentVolumeClaims).patch({ namespace: 'default', name: 'hog' }, resume);
+  for (const name of ['next', 'db']) await bench.podUntil(name, isReady);
+  await nodeUntil(bench, 'DiskPressure', 'False');
+  t.ok(existsSync(join(path, 'file')));
+});
+
+t.test(
+  'a cleanup pod can delete the files of a claim that has taken the last byte of the disk',
+  needsDisk,
+  async (t) => {
+    const { bench, root, write, using } = await openVolumeDisk(t);
+    t.throws(() => write('hog_default_hog', 100), { code: 'ENOSPC' });
+    await bench.podUntil('hog', isEvicted);
+    await nodeUntil(bench, 'DiskPressure', 'True');
+    t.throws(() => write('hog_default_hog', 1, 'rest'), { code: 'ENOSPC' });
+    await bench.createPod(
+      'clean',
+      { ...using('hog', 'rm data/file'), restartPolicy: 'Never' },
+      { annotations: { [cleansClaimAnnotation]: 'true' } },
+    );
+    await bench.podUntil('clean', ({ status }) => status?.phase === 'Succeeded');
+    await until(() => !existsSync(join(root, '.suspended_hog_default_hog')));
+    await t.resolves(bench.podUntil('db', isReady));
   },
 );

@@ -251,6 +251,8 @@ export interface Timings {
    * 300, as in the kubelet.
    */
   readonly pressureTransitionSeconds?: number;
+  /** How long the files of a deleted or replaced volume stay in the trash. Default: three days. */
+  readonly volumeTrashSeconds?: number | undefined;
   /** Grace period of pods when their kubelet shuts down. */
   readonly shutdownGraceSeconds: number;
 }

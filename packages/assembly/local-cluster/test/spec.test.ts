@@ -80,7 +80,13 @@ void t.test(
         },
         supervision: { processes: 'separate', restart: true, logFiles: true },
         controllers: ['*'],
-        timings: { monitorGraceSeconds: 10, podEvictionSeconds: 0, shutdownGraceSeconds: 0, electionTtlSeconds: 5 },
+        timings: {
+          monitorGraceSeconds: 10,
+          podEvictionSeconds: 0,
+          shutdownGraceSeconds: 0,
+          electionTtlSeconds: 5,
+          volumeTrashSeconds: undefined,
+        },
       },
     );
     t.strictSame(

@@ -1,9 +1,10 @@
 /** Implements `flotilla backup FILE`, `restore FILE`, `recover` and `snapshot`. */
 import { resolve } from 'node:path';
 import * as maintenance from '@flotilla/machines/maintenance';
+import { sizeText } from '@flotilla/base';
 import { readPassphrase } from '../terminal/passphrase.ts';
 import { textTable } from '../terminal/text-table.ts';
-import { sizeText, timeText } from '../terminal/units.ts';
+import { timeText } from '../terminal/units.ts';
 import {
   type ServiceFlags,
   type SetUpFlags,

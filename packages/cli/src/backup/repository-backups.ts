@@ -14,13 +14,13 @@ import {
   shortId,
   warnAbout,
 } from '@flotilla/backup';
-import { OperatingError } from '@flotilla/base';
+import { OperatingError, sizeText } from '@flotilla/base';
 import { tuneForBackup } from '@flotilla/cluster';
 import * as maintenance from '@flotilla/machines/maintenance';
 import { type BackupPolicy, changeBackupPolicy } from '@flotilla/volumes';
 import { askYesOrNo } from '../terminal/ask.ts';
 import { textTable } from '../terminal/text-table.ts';
-import { sizeText, timeText } from '../terminal/units.ts';
+import { timeText } from '../terminal/units.ts';
 import { describeLostChanges } from './backup.ts';
 import type { ProgramContext } from '../terminal/context.ts';
 import {

@@ -2,7 +2,14 @@
  * Implements `flotilla store restore` and `flotilla store snapshot status`, which are modeled on `etcdutl`, and
  * `flotilla store convert` and `flotilla store recover`. Each function returns the text to print.
  */
-import { OperatingError, type OptionTable, createLogger, describeOptions, parseOptions } from '@flotilla/base';
+import {
+  OperatingError,
+  type OptionTable,
+  createLogger,
+  describeOptions,
+  parseOptions,
+  sizeText,
+} from '@flotilla/base';
 import {
   type SnapshotFileStatus,
   storeOptionTable,
@@ -13,7 +20,6 @@ import {
   snapshotStatus,
 } from '@flotilla/store-server';
 import { textTable } from '../terminal/text-table.ts';
-import { sizeText } from '../terminal/units.ts';
 
 const environment = { env: process.env, envPrefix: 'ETCD_' };
 

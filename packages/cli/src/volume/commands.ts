@@ -6,18 +6,21 @@ import { type KubeFlags, withKube } from '../cluster-choice/cluster-flags.ts';
 
 type NodeFlags = KubeFlags & { node?: string };
 
+const load = () => import('./volume.ts');
+
 const targetNodeHelp =
   "node to put the data on (default: the claim's node or, if that was removed, a node that suits the claim's pods)";
 
 export function addVolumeCommands(program: Command, context: ProgramContext): void {
   const { screen, env, signal, waits } = context;
-  const load = () => import('./volume.ts');
   const group = program
     .command('volume')
     .description('create, list, export, import, move and restore the data of PersistentVolumeClaims');
   withKube(group.command('list'))
     .alias('ls')
-    .description('list PersistentVolumeClaims with their node, state, used size and last backup')
+    .description(
+      'list PersistentVolumeClaims with their node, state, used size and last backup, the trash, and unreferenced directories',
+    )
     .option('-A, --all-namespaces', 'list the claims of all namespaces')
     .addOption(new Option('-o, --output <format>', 'print JSON instead of a table').choices(['json']))
     .action(async (flags: KubeFlags & { allNamespaces?: boolean; output?: 'json' }) =>
@@ -40,7 +43,7 @@ export function addVolumeCommands(program: Command, context: ProgramContext): vo
     .description(
       "fill a PersistentVolumeClaim from a tar archive (- for standard input); the claim's pods are stopped during the import",
     )
-    .option('--replace', "discard the claim's existing files")
+    .option('--replace', "move the claim's existing files to the trash")
     .option('--node <name>', targetNodeHelp)
     .action(async (name: string, archive: string, flags: NodeFlags & { replace?: boolean }) =>
       (await load()).runImport({ ...flags, name, archive, env, signal, waits }),
@@ -60,4 +63,29 @@ export function addVolumeCommands(program: Command, context: ProgramContext): vo
     )
     .option('--node <name>', targetNodeHelp)
     .action(async (name: string, flags: NodeFlags) => (await load()).runReset({ ...flags, name, env, signal, waits }));
+  addDiskCommands(group, context);
+}
+
+function addDiskCommands(group: Command, { screen, env, signal, waits }: ProgramContext): void {
+  withKube(group.command('undelete <claim>'))
+    .description(
+      "bring back a claim's files from the trash or an unreferenced directory; give its name, or an ID from `volume list`",
+    )
+    .option('--as <name>', 'give the files to another claim of the same namespace')
+    .option('--replace', "move the claim's existing files to the trash")
+    .action(async (name: string, flags: KubeFlags & { as?: string; replace?: boolean }) =>
+      (await load()).runUndelete({ ...flags, name, env, signal, waits }),
+    );
+  withKube(group.command('purge <id...>'))
+    .description('delete entries of the trash or unreferenced directories for good, by their IDs from `volume list`')
+    .action(async (ids: string[], flags: KubeFlags) => (await load()).runPurge({ ...flags, env, signal, waits }, ids));
+  withKube(group.command('clean <claim> <command...>'))
+    .description("run a command, given after --, in a claim's directory, even if the claim has filled its disk")
+    .option('--image <name>', "image that has the command (default: the image of the claim's pods)")
+    .action(async (name: string, command: string[], flags: KubeFlags & { image?: string }) =>
+      (await load()).runClean({ ...flags, name, command, env, signal, waits }, (text) => screen.write(text)),
+    );
+  withKube(group.command('resume <claim>'))
+    .description('let the pods of a claim start again that were stopped because it filled its disk')
+    .action(async (name: string, flags: KubeFlags) => (await load()).runResume({ ...flags, name, env, signal, waits }));
 }

@@ -2,19 +2,28 @@
  * Implements the subcommands of `flotilla volume`. Messages go to standard error, because standard output may carry an
  * archive.
  */
-import { OperatingError, systemClock } from '@flotilla/base';
+import { StringDecoder } from 'node:string_decoder';
+import { OperatingError, sizeText, systemClock } from '@flotilla/base';
 import { createNamedVolume } from '@flotilla/compose/project';
 import {
   type ClaimInfo,
+  type DetachedDirectory,
   type VolumeContext,
+  cleanClaim,
   exportClaim,
   importClaim,
   listClaims,
+  listDetached,
   moveClaim,
+  purgeDetached,
   resetClaim,
+  resumeClaim,
+  undeleteClaim,
 } from '@flotilla/volumes';
+import { connectionTo } from '@flotilla/cluster/kube';
+import type { KubeconfigOptions } from '@flotilla/api-client';
 import { blankControlCharacters, textTable } from '../terminal/text-table.ts';
-import { sizeText, timeText } from '../terminal/units.ts';
+import { timeText } from '../terminal/units.ts';
 import { type KubeconfigChoice, chooseKubeconfig } from '../cluster-choice/choose-cluster.ts';
 import { withClient } from '../cluster-choice/with-client.ts';
 import { writeReport } from '../terminal/screen.ts';
@@ -38,9 +47,12 @@ interface ArchiveOptions extends ClaimOptions {
 const claimOf = ({ namespace, name }: ClaimOptions) => ({ namespace, name });
 const onNode = (node: string | undefined): string => (node === undefined ? '' : ` on node ${node}`);
 
-function withVolumes<T>(options: ClusterOptions, use: (context: VolumeContext) => Promise<T>): Promise<T> {
-  return withClient(chooseKubeconfig(options), (api) =>
-    use({ api, signal: options.signal, waits: options.waits, report: writeReport, clock: systemClock }),
+function withVolumes<T>(
+  options: ClusterOptions,
+  use: (context: VolumeContext, access: KubeconfigOptions) => Promise<T>,
+): Promise<T> {
+  return withClient(chooseKubeconfig(options), (api, access) =>
+    use({ api, signal: options.signal, waits: options.waits, report: writeReport, clock: systemClock }, access),
   );
 }
 
@@ -48,19 +60,74 @@ export async function listText(
   options: ClusterOptions & { readonly allNamespaces?: boolean; readonly output?: 'json' },
 ): Promise<string> {
   const namespace = options.allNamespaces === true ? undefined : options.namespace;
-  const claims = await withVolumes(options, (context) => listClaims(context, { namespace, measures: true }));
-  return formatClaims(claims, { namespace, output: options.output });
+  const isShown = ({ claim }: DetachedDirectory): boolean => namespace === undefined || claim?.namespace === namespace;
+  return withVolumes(options, async (context) => {
+    const claims = await listClaims(context, { namespace, measures: true });
+    const all = await listDetached(context, { measures: isShown });
+    const detached = all.filter(isShown);
+    return formatClaims(claims, {
+      namespace,
+      output: options.output,
+      detached,
+      hiddenCount: all.length - detached.length,
+    });
+  });
 }
 
-/**
- * Formats PersistentVolumeClaims as a table or as JSON.
- * @param options.namespace the namespace that was listed, or undefined if all namespaces were
- */
+interface ListFormat {
+  /** The namespace that was listed, or undefined if all namespaces were. */
+  readonly namespace?: string | undefined;
+  readonly output?: 'json' | undefined;
+  readonly detached?: readonly DetachedDirectory[];
+  /** The number of detached directories outside the namespace. */
+  readonly hiddenCount?: number;
+}
+
+/** Formats PersistentVolumeClaims and detached directories as tables or as JSON. */
 export function formatClaims(
   claims: readonly ClaimInfo[],
-  { namespace, output }: { readonly namespace?: string | undefined; readonly output?: 'json' | undefined },
+  { namespace, output, detached = [], hiddenCount = 0 }: ListFormat,
 ): string {
-  if (output === 'json') return JSON.stringify(claims.map(claimJson), undefined, 2);
+  if (output === 'json') return JSON.stringify([...claims.map(claimJson), ...detached.map(detachedJson)], undefined, 2);
+  return [
+    claimTable(claims, namespace),
+    ...(detached.length === 0 ? [] : [detachedTable(detached)]),
+    ...(hiddenCount === 0
+      ? []
+      : [`Trashed or unreferenced directories outside this namespace: ${hiddenCount}; -A lists them.`]),
+  ].join('\n\n');
+}
+
+function detachedTable(detached: readonly DetachedDirectory[]): string {
+  const rows = detached.map(({ id, claim, path, node, isShared, state, usedBytes, trashedAtMs, expiresAtMs }) => [
+    id,
+    claim?.namespace ?? '-',
+    claim?.name ?? path,
+    isShared ? '-' : node,
+    trashedAtMs === undefined ? state : `${state} ${timeText(trashedAtMs)}`,
+    usedBytes === undefined ? '-' : sizeText(usedBytes),
+    expiresAtMs === undefined ? 'never' : timeText(expiresAtMs),
+  ]);
+  const table = textTable([['ID', 'NAMESPACE', 'CLAIM', 'NODE', 'STATE', 'USED', 'EXPIRES'], ...rows]);
+  return `Trash and unreferenced directories (\`flotilla volume undelete ID\` brings one back):\n${table}`;
+}
+
+function detachedJson({
+  id,
+  claim,
+  state,
+  node,
+  isShared,
+  path,
+  usedBytes,
+  trashedAtMs,
+  expiresAtMs,
+}: DetachedDirectory): object {
+  const [trashedAt, expiresAt] = [trashedAtMs, expiresAtMs].map((ms) => ms && new Date(ms).toISOString());
+  return { id, claim, state, node: isShared ? undefined : node, path, usedBytes, trashedAt, expiresAt };
+}
+
+function claimTable(claims: readonly ClaimInfo[], namespace: string | undefined): string {
   if (claims.length === 0)
     return namespace === undefined
       ? 'There are no claims.'
@@ -73,13 +140,7 @@ export function formatClaims(
     usedBytes === undefined ? '-' : sizeText(usedBytes),
     lastBackupMs === undefined ? 'never' : timeText(lastBackupMs),
   ]);
-  const notes = claims.flatMap(({ namespace: own, name, problem, unusedCopies }) => [
-    ...(problem === undefined ? [] : [`! ${problem}`]),
-    ...unusedCopies.map(
-      ({ node, path }) =>
-        `Claim ${own}/${name} has an unused copy on node ${node}, which is kept until you delete it: ${path}`,
-    ),
-  ]);
+  const notes = claims.flatMap(({ problem }) => (problem === undefined ? [] : [`! ${problem}`]));
   const table = textTable([['NAMESPACE', 'CLAIM', 'NODE', 'STATE', 'USED', 'LAST BACKUP'], ...rows]);
   return [table, ...(notes.length === 0 ? [] : [notes.map(blankControlCharacters).join('\n')])].join('\n\n');
 }
@@ -124,4 +185,44 @@ export async function runMove(options: ClaimOptions & { readonly to: string }): 
 export async function runReset(options: ClaimOptions): Promise<void> {
   const result = await withVolumes(options, (context) => resetClaim(context, claimOf(options), { node: options.node }));
   writeReport(`claim ${options.name} starts empty${onNode(result.node)}`);
+}
+
+export async function runUndelete(
+  options: ClaimOptions & { readonly as?: string; readonly replace?: boolean },
+): Promise<void> {
+  const { as, replace = false } = options;
+  const { namespace, name } = await withVolumes(options, (context) =>
+    undeleteClaim(context, claimOf(options), { as, replace }),
+  );
+  writeReport(`the files are back in claim ${namespace}/${name}`);
+}
+
+export function runPurge(options: ClusterOptions, ids: readonly string[]): Promise<void> {
+  return withVolumes(options, (context) => purgeDetached(context, ids));
+}
+
+export function runClean(
+  options: ClaimOptions & { readonly command: readonly string[]; readonly image?: string },
+  write: (text: string) => void,
+): Promise<void> {
+  const { namespace, command, image, signal } = options;
+  return withVolumes(options, (context, access) => {
+    const showLog = async (pod: string): Promise<void> => {
+      const path = `/api/v1/namespaces/${namespace}/pods/${pod}/log`;
+      const connection = connectionTo(access);
+      try {
+        const decoder = new StringDecoder();
+        for await (const bytes of await connection.stream({ method: 'GET', path, accept: '*/*', signal }))
+          write(decoder.write(bytes));
+      } finally {
+        connection.close();
+      }
+    };
+    return cleanClaim(context, claimOf(options), { command, image, showLog });
+  });
+}
+
+export async function runResume(options: ClaimOptions): Promise<void> {
+  await withVolumes(options, (context) => resumeClaim(context, claimOf(options)));
+  writeReport(`the pods of claim ${options.name} may start again, unless its disk is almost completely full`);
 }

@@ -389,13 +389,20 @@ void t.test(
       usedBytes: 2500,
       lastBackupMs: 1000,
       problem: 'it is\x07lost',
-      unusedCopies: [{ node: 'b', path: '/old' }],
     };
-    t.strictSame(rows(formatClaims([claim as never], {})).slice(1), [
+    const detached = [
+      { id: 'a1', claim, node: 'b', state: 'deleted', usedBytes: 20, trashedAtMs: 1000, expiresAtMs: 2000 },
+      { id: 'b2', path: '/old', isShared: true, state: 'unreferenced' },
+    ] as never;
+    t.strictSame(rows(formatClaims([claim as never], { detached })).slice(1), [
       'shop | data | a | missing, held for a move | 2.5 kB | 1970-01-01T00:00:01Z',
       '',
       '! it is lost',
-      'Claim shop/data has an unused copy on node b, which is kept until you delete it: /old',
+      '',
+      'Trash and unreferenced directories (`flotilla volume undelete ID` brings one back):',
+      'ID | NAMESPACE | CLAIM | NODE | STATE | USED | EXPIRES',
+      'a1 | shop | data | b | deleted 1970-01-01T00:00:01Z | 20 B | 1970-01-01T00:00:02Z',
+      'b2 | - | /old | - | unreferenced | - | never',
     ]);
     t.match(JSON.parse(formatClaims([claim as never], { output: 'json' })), [
       { lastBackup: '1970-01-01T00:00:01.000Z', lastBackupMs: undefined },

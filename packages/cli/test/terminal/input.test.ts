@@ -4,7 +4,7 @@
  */
 import { type Options, withStreams } from '../support/flotilla.ts';
 import { EventEmitter, once } from 'node:events';
-import { OperatingError, createManualClock } from '@flotilla/base';
+import { OperatingError, createManualClock, sizeText } from '@flotilla/base';
 import { Command } from 'commander';
 import t from 'tap';
 import { home, write } from '../support/home.ts';
@@ -15,7 +15,7 @@ const { createInterrupts } = await import('../../dist/terminal/interrupts.js');
 const { readPassphrase } = await import('../../dist/terminal/passphrase.js');
 const { createPodWait, withPodTimeout } = await import('../../dist/terminal/pod-wait.js');
 const { createStreamScreen } = await import('../../dist/terminal/screen.js');
-const { sizeText, timeText } = await import('../../dist/terminal/units.js');
+const { timeText } = await import('../../dist/terminal/units.js');
 
 async function ask<T>(options: Options, use: () => Promise<T>): Promise<readonly [T, string]> {
   const output = { stderr: '' };

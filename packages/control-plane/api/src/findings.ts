@@ -5,6 +5,7 @@
 
 /** The codes of problems that the owner of a workload has to fix. All other problems are faults of the cluster. */
 const workloadCodes = [
+  'claim-suspended',
   'claim-overgrown',
   'workload-down',
   'pods-rejected',
@@ -53,6 +54,7 @@ export const findingCodes = [
   'claim-missing',
   'claim-unreachable',
   'claim-held',
+  'volume-unreferenced',
   'disk-low',
   'certificate-expiring',
   'snapshot-failing',

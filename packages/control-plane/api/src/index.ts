@@ -371,7 +371,17 @@ export {
   volumeDirectoryName,
   volumeNodeLabel,
   volumePerNodeAnnotation,
+  provisionerFinalizer,
 } from './volume/local-provisioner.ts';
+export {
+  type TrashRecord,
+  claimOfDirectory,
+  cleansClaimAnnotation,
+  encodeTrashRecord,
+  isCleanupPod,
+  resumeClaimAnnotation,
+  suspendedClaimRemedy,
+} from './volume/local-volume-disk.ts';
 export {
   type VolumeHold,
   createdVolumesAnnotation,

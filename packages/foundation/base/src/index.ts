@@ -48,6 +48,7 @@ export { crc32, crc32FromTables } from './disk/crc32.ts';
 export { followFile } from './disk/follow-file.ts';
 export { writeOutputFile } from './disk/output-file.ts';
 export { removeIfEmpty, removeOwnTree } from './disk/remove-tree.ts';
+export { sizeText } from './disk/size-text.ts';
 export { syncDirectory } from './disk/sync-directory.ts';
 export { OperatingError, errorCodeOf, markHandled, errorMessageOf } from './errors.ts';
 export { redact } from './observability/redact.ts';

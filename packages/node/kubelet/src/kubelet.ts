@@ -55,7 +55,7 @@ import { startKubeletServer, type KubeletServer, type KubeletTls } from './serve
 import { createUsage, type Usage } from './stats/usage.ts';
 import type { NodeCsi } from './volume/csi-volumes.ts';
 import type { LocalMounts } from './volume/local-mounts.ts';
-import { type LocalVolumes, createLocalVolumes } from './volume/local-volumes.ts';
+import { type LocalVolumes, createLocalVolumes } from './local-volumes.ts';
 import { type NodeDirectories, usualDirectories } from './volume/node-directories.ts';
 
 export interface KubeletOptions {
@@ -98,6 +98,8 @@ export interface KubeletOptions {
    * machine. Default: each volume is at the path in its PersistentVolume.
    */
   readonly sharedVolumeDirectory?: string | undefined;
+  /** How long the files of a deleted or replaced volume stay in the trash. Default: three days. */
+  readonly volumeTrashSeconds?: number;
   /** The directory for the sockets and mounts of CSI drivers. Default: `dataDirectory`. */
   readonly csiDirectory?: string | undefined;
   /**
@@ -212,6 +214,7 @@ export async function startKubelet(given: KubeletOptions): Promise<Kubelet> {
   claimDirectory(dataDirectory, { clusterId, nodeName });
   const node = await describeNode(runtime, nodeSettingsOf(options));
   const events = createEventRecorder({ client, component: 'kubelet', host: nodeName, clock, logger });
+  const record = nodeEventRecorder(events, nodeName);
   const currentNode = (): Node | undefined => nodeStatus.current();
   const changed = (): void => nodeStatus.resync();
   const group = createTaskGroup();
@@ -230,7 +233,7 @@ export async function startKubelet(given: KubeletOptions): Promise<Kubelet> {
     logger,
   });
   const devices = manageDevices(options, { group, changed, clock });
-  const localVolumes = createLocalVolumes({ ...options, runtime, pods: () => pods.list(), group, clock });
+  const localVolumes = createLocalVolumes({ ...options, runtime, pods: () => pods.list(), record, group, clock });
   const pods: PodManager = managePods(options, {
     node,
     csi,
@@ -243,7 +246,7 @@ export async function startKubelet(given: KubeletOptions): Promise<Kubelet> {
     pressureRejectionOf: (pod) => evictions.rejectionOf(pod),
     clock,
   });
-  const { usage, imageGc, evictions } = manageResources(options, { pods, csi, events, changed, clock });
+  const { usage, imageGc, evictions } = manageResources(options, { pods, csi, localVolumes, record, changed, clock });
   const shutdown = createNodeShutdown({
     periods: options.shutdownPeriods ?? [],
     pods,
@@ -298,6 +301,10 @@ export async function startKubelet(given: KubeletOptions): Promise<Kubelet> {
     stopped: group.stopped,
     close: () => (closing ??= close()),
   };
+}
+
+function nodeEventRecorder(events: EventRecorder, name: string): (event: EventDraft) => void {
+  return (event) => events.record({ apiVersion: 'v1', kind: 'Node', metadata: { name, uid: name } }, event);
 }
 
 function withMetrics(options: KubeletOptions): MeteredOptions {
@@ -396,7 +403,8 @@ function managePods(
 interface ResourceDependencies {
   readonly pods: PodManager;
   readonly csi: NodeCsi;
-  readonly events: EventRecorder;
+  readonly localVolumes: LocalVolumes;
+  readonly record: (event: EventDraft) => void;
   /** Called when the node's pressure conditions change. */
   readonly changed: () => void;
   readonly clock: Clock;
@@ -405,11 +413,12 @@ interface ResourceDependencies {
 /**
  * Creates the usage statistics and the two components that reclaim resources: image garbage collection and evictions.
  */
-function manageResources(options: MeteredOptions, { pods, csi, events, changed, clock }: ResourceDependencies) {
-  const { nodeName, dataDirectory, runtime, imageGc: limits = defaultImageGcLimits, logger } = options;
+function manageResources(
+  options: MeteredOptions,
+  { pods, csi, localVolumes, record, changed, clock }: ResourceDependencies,
+) {
+  const { dataDirectory, runtime, imageGc: limits = defaultImageGcLimits, logger } = options;
   const { containers, images, stats } = runtime;
-  const record = (event: EventDraft): void =>
-    events.record({ apiVersion: 'v1', kind: 'Node', metadata: { name: nodeName, uid: nodeName } }, event);
   const usage = createUsage({ runtime, directory: dataDirectory, volumesOf: csi.statsOf, clock });
   options.metrics.collect(async () => {
     const ofCsi = pods.list().flatMap((pod) => csi.statsOf(podIdentityOf(pod).uid));
@@ -423,6 +432,7 @@ function manageResources(options: MeteredOptions, { pods, csi, events, changed, 
     settings: options.eviction,
     usage,
     disk: { stats, ...directoriesOf(options) },
+    diskGuard: localVolumes.diskGuard,
     pods: pods.list,
     evict: pods.kill,
     onPressureEviction: (signal) => options.ownMetrics.evictions.with(signal).add(),

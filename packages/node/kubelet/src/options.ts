@@ -120,6 +120,12 @@ export const kubeletOptions = {
     placeholder: 'DIRECTORY',
     help: "Directory with the built-in provisioner's volumes, even those created at another path; matches the controller manager's flag",
   },
+  'volume-trash-seconds': {
+    kind: 'integer',
+    default: 259_200,
+    min: 0,
+    help: 'How long the files of a deleted or replaced volume stay in the trash',
+  },
   'csi-dir': {
     kind: 'string',
     placeholder: 'DIRECTORY',

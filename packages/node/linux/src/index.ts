@@ -77,6 +77,7 @@ export {
   checksumTree,
   findUnmatchedName,
   inspectTree,
+  countTreeEntries,
   isEmptyArchive,
   measureTree,
   packTree,
@@ -88,14 +89,21 @@ export {
   type KeptIds,
   exchangeOwners,
   findKeptIds,
-  forgetExchange,
   isMountedWithoutKeptIds,
   keptIdMap,
   readExchangeRecord,
   recordNewDirectory,
-  removeVolumeTree,
   toVisibleUid,
 } from './container-files/kept-ids.ts';
+export {
+  type TrashEntry,
+  listTrash,
+  listUnfinishedPurges,
+  moveToTrash,
+  purgeDirectory,
+  readTrashRecord,
+  recoverDirectory,
+} from './container-files/volume-trash.ts';
 export { type SubordinateFiles, visitSubordinateFiles } from './container-files/subordinate-files.ts';
 export { type UnlinkedFile, O_PATH, findUnlinkedFiles } from './unlinked-files.ts';
 export {

@@ -15,9 +15,11 @@ import {
   exchangeOwners,
   findKeptIds,
   keptIdMap,
+  moveToTrash,
   packTree,
+  purgeDirectory,
   readExchangeRecord,
-  removeVolumeTree,
+  recoverDirectory,
   unpackTree,
   visitSubordinateFiles,
 } from '@flotilla/linux';
@@ -98,7 +100,10 @@ t.test(
     const before = await list();
     await exchangeOwners(path, ids);
     t.equal(await list(), before);
-    await removeVolumeTree(path);
+    await moveToTrash(path, '{}', 1);
+    await recoverDirectory(join(directory, '.trash_1_v'), path);
+    t.equal(await list(), before, 'also after the volume was in the trash');
+    await purgeDirectory(path);
     t.equal(readExchangeRecord(path), undefined);
   },
 );

@@ -3,7 +3,7 @@
  * a local, optionally compressed tar archive.
  */
 import { once } from 'node:events';
-import { createReadStream, existsSync } from 'node:fs';
+import { createReadStream, existsSync, statSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { addAbortSignal } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
@@ -66,7 +66,9 @@ export function importClaim(
     throw new OperatingError('ARCHIVE_FAILED', `there is no file ${resolve(archive)}`);
   const read = (signal: AbortSignal): AsyncIterable<Uint8Array> =>
     decompressed(addAbortSignal(signal, archive === '-' ? process.stdin : createReadStream(archive)));
-  return replaceClaim(context, claim, { archive: read, node, replace });
+  // A compressed archive needs more than its own size. The kubelet then ends the upload at the eviction threshold.
+  const sizeBytes = archive === '-' ? undefined : statSync(archive).size;
+  return replaceClaim(context, claim, { archive: read, node, replace, sizeBytes });
 }
 
 async function* decompressed(input: AsyncIterable<Buffer>): AsyncGenerator<Uint8Array, void> {

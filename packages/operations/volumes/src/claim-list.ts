@@ -5,7 +5,6 @@
 import {
   type PersistentVolume,
   type PersistentVolumeClaim,
-  directoryOnNode,
   everyNode,
   nodeOfVolume,
   persistentVolumeClaims,
@@ -17,7 +16,7 @@ import {
 import { nameKey } from '@flotilla/api-client';
 import { errorMessageOf } from '@flotilla/base';
 import { type BackupPolicy, readBackupPolicy, readBackupRecords } from './backup-record.ts';
-import { type ClaimState, type Survey, findVolume, keepsVolumes, nodesWithData, surveyNodes } from './claim-state.ts';
+import { type ClaimState, type Survey, findVolume, nodesWithData, surveyNodes } from './claim-state.ts';
 import type { ClaimName, QuietContext } from './context.ts';
 import { askKubelet } from './kubelet-calls.ts';
 
@@ -48,11 +47,6 @@ export interface ClaimInfo extends ClaimName {
   readonly problem: string | undefined;
   /** The size of the claim's data. Set only if the `measures` option is true. */
   readonly usedBytes: number | undefined;
-  /**
-   * Earlier copies of the volume that are still on disk but are never mounted. Filled in only if the `measures` option
-   * is true.
-   */
-  readonly unusedCopies: readonly { readonly node: string; readonly path: string }[];
   readonly lastBackupMs: number | undefined;
   readonly backupPolicy?: BackupPolicy | undefined;
   /** If a command currently holds (locks) the claim, the purpose of that hold, such as "a backup". */
@@ -62,10 +56,7 @@ export interface ClaimInfo extends ClaimName {
 export interface ListOptions {
   /** The namespace whose claims are listed. Default: all namespaces. */
   readonly namespace?: string | undefined;
-  /**
-   * Whether to also report each claim's used size and its unused copies. Measuring the size walks all of the claim's
-   * directories. Default: false.
-   */
+  /** Whether to also report each claim's used size, which walks all of its directories. Default: false. */
   readonly measures?: boolean;
 }
 
@@ -115,7 +106,6 @@ async function describeClaim(
     state: 'unused',
     problem: undefined,
     usedBytes: undefined,
-    unusedCopies: [],
     lastBackupMs: undefined,
     backupPolicy: volume && readBackupPolicy(volume),
     heldFor: volume && readHold(volume)?.purpose,
@@ -132,17 +122,10 @@ async function describeClaim(
     const { state, problem, directory, node: asked } = await findVolume(survey, volume, node);
     const lastBackupMs = readBackupRecords(volume).find((record) => (record.node ?? node) === node)?.copiedMs;
     const found = { ...row, node, state, lastBackupMs, problem: problem && `claim ${nameKey(row)} ${problem}` };
-    if (!measures) return found;
-    const keepers = [...survey.nodes.values()].filter(keepsVolumes).map(({ metadata }) => metadata.name);
-    const unusedCopies = await findUnusedCopies(
-      survey,
-      volume,
-      node === undefined || row.isPerNode ? [asked] : keepers,
-    );
-    if (state !== 'present') return { ...found, unusedCopies };
+    if (!measures || state !== 'present') return found;
     try {
       const { bytes } = await askKubelet(context, { node: asked, operation: 'measure', query: { directory } });
-      return { ...found, unusedCopies, usedBytes: bytes };
+      return { ...found, usedBytes: bytes };
     } catch (error) {
       context.signal.throwIfAborted();
       return {
@@ -153,21 +136,4 @@ async function describeClaim(
     }
   };
   return places.length === 0 ? [row] : Promise.all(places.map(describePlace));
-}
-
-async function findUnusedCopies(
-  survey: Survey,
-  volume: PersistentVolume,
-  nodes: readonly string[],
-): Promise<ClaimInfo['unusedCopies']> {
-  const home = nodeOfVolume(volume) ?? everyNode;
-  const onNode = async (node: string): Promise<ClaimInfo['unusedCopies']> => {
-    const listing = await survey.listing(node);
-    if (typeof listing === 'string') return [];
-    const used = home === everyNode || home === node ? directoryOnNode(volume, node)?.name : undefined;
-    return listing.directories
-      .filter((name) => name.startsWith(`${volume.metadata.name}_`) && name !== used)
-      .map((name) => ({ node, path: `${listing.path}/${name}` }));
-  };
-  return (await Promise.all(nodes.map(onNode))).flat();
 }

@@ -19,7 +19,7 @@ import {
   volumeDirectoryName,
 } from '@flotilla/api';
 import { type VolumeAnswers, unlessNotFound } from '@flotilla/api-client';
-import { errorMessageOf } from '@flotilla/base';
+import { errorMessageOf, sizeText } from '@flotilla/base';
 import { type ClaimName, type QuietContext, unusableClaimError } from './context.ts';
 import { type Copy, askKubelet } from './kubelet-calls.ts';
 
@@ -68,13 +68,13 @@ export interface Survey {
  */
 const listingSilenceMs = 15_000;
 
-export async function surveyNodes(context: QuietContext): Promise<Survey> {
+export async function surveyNodes(context: QuietContext, silenceMs = listingSilenceMs): Promise<Survey> {
   const { items } = await context.api.resource(nodes).list({ signal: context.signal });
   const byName = new Map(items.map((node) => [node.metadata.name, node]));
   const listings = new Map<string, Promise<Listing>>();
   const ask = async (node: string): Promise<Listing> => {
     if (!isReady(byName.get(node))) return node === '' ? 'no node is Ready' : `node ${node} is not Ready`;
-    return askKubelet(context, { node, operation: 'list', silenceMs: listingSilenceMs }).catch((error: unknown) => {
+    return askKubelet(context, { node, operation: 'list', silenceMs }).catch((error: unknown) => {
       context.signal.throwIfAborted();
       return errorMessageOf(error);
     });
@@ -193,4 +193,32 @@ export function sourceNode(claim: ClaimName, volume: PersistentVolume, asked: st
   if (home !== everyNode) return home;
   if (asked === undefined) throw unusableClaimError(claim, 'has different files on each node: choose one with --node');
   return asked;
+}
+
+/** Returns one Ready node for each disk with volumes. In a local cluster, that is the first node that responds. */
+export async function nodesWithDisks(survey: Survey): Promise<readonly string[]> {
+  const keepers = [...survey.nodes.values()].filter(keepsVolumes);
+  if (keepers.length > 0) return keepers.filter(isReady).map(({ metadata }) => metadata.name);
+  for (const node of survey.running) if (typeof (await survey.listing(node)) !== 'string') return [node];
+  return [];
+}
+
+/**
+ * Checks that a node can take a new copy of a claim's data, without purging its trash or evicting pods.
+ * @throws OperatingError `VOLUME_UNUSABLE` if it cannot
+ */
+export async function checkSpace(
+  survey: Survey,
+  claim: ClaimName,
+  { node, bytes }: { readonly node: string; readonly bytes: number },
+): Promise<void> {
+  const listing = await survey.listing(node);
+  if (typeof listing === 'string') throw unusableClaimError(claim, `can't go to node ${node}: ${listing}`);
+  const { spareBytes = Infinity, path } = listing;
+  if (bytes <= spareBytes) return;
+  throw unusableClaimError(
+    claim,
+    `needs ${sizeText(bytes)} for a new copy, but node ${node} has only ${sizeText(spareBytes)} above its eviction threshold: ` +
+      `free space on the disk of ${path}, or choose another node. \`flotilla volume list -A\` shows what you can purge`,
+  );
 }

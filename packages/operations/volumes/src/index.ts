@@ -22,3 +22,6 @@ export { type Replacement, replaceClaim, resetClaim } from './replace-claim.ts';
 export { findStopObstacle } from './stop-obstacles.ts';
 export { type Confirm, claimsOnNode, confirmStranding } from './stranded-claims.ts';
 export { volumeFindings } from './volume-findings.ts';
+export { type DetachedDirectory, listDetached, purgeDetached } from './detached-directories.ts';
+export { cleanClaim, resumeClaim } from './suspended-claim.ts';
+export { undeleteClaim } from './undelete-claim.ts';

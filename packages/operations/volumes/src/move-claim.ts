@@ -7,13 +7,13 @@ import { nameKey } from '@flotilla/api-client';
 import { OperatingError, errorMessageOf } from '@flotilla/base';
 import { listClaims } from './claim-list.ts';
 import { listClaimPods, whyNotReplaceable, whyNotSchedulable } from './claim-pods.ts';
-import { type Finding, findVolume, getVolume, isDeclaredOff, surveyNodes } from './claim-state.ts';
+import { type Finding, checkSpace, findVolume, getVolume, isDeclaredOff, surveyNodes } from './claim-state.ts';
 import { type ClaimName, type VolumeContext, unusableClaimError } from './context.ts';
 import { checkNotShared } from './shared-claims.ts';
 import { acquireHold } from './hold-claim.ts';
-import { downloadVolume } from './kubelet-calls.ts';
+import { askKubelet, downloadVolume } from './kubelet-calls.ts';
 import { emptyArchive, requireTarget } from './replace-claim.ts';
-import { deleteReplacedCopy, replacedCopy, switchCopy } from './switch-copy.ts';
+import { trashReplacedCopy, replacedCopy, switchCopy } from './switch-copy.ts';
 
 interface Move {
   readonly claim: ClaimName;
@@ -21,7 +21,7 @@ interface Move {
 }
 
 /**
- * Moves a claim's data to the node `to`, and deletes the old copy.
+ * Moves a claim's data to the node `to`, and the old copy to the trash.
  * @throws OperatingError `VOLUME_UNUSABLE`, `VOLUME_HELD` or `VOLUME_TRANSFER_FAILED` if the move failed and the data
  *   is still on the old node
  * @throws OperatingError `VOLUME_UNCERTAIN` if it is unknown whether the claim has moved
@@ -32,11 +32,15 @@ export async function moveClaim(context: VolumeContext, claim: ClaimName, to: st
   const volume = await getVolume(context, claim);
   if (nodeOfVolume(volume) !== to) {
     // Run all checks before locking the claim, so that a rejected move does not stop any pod.
-    await findSource(context, move, volume);
+    const { state, node, directory } = await findSource(context, move, volume);
     await checkPods(context, move);
+    if (state === 'present') {
+      const { bytes } = await askKubelet(context, { node, operation: 'measure', query: { directory } });
+      await checkSpace(await surveyNodes(context), claim, { node: to, bytes });
+    }
     await copyAndSwitch(context, move);
   }
-  await deleteSource(context, move);
+  await trashSource(context, move);
 }
 
 async function findSource(context: VolumeContext, { claim, to }: Move, volume: PersistentVolume): Promise<Finding> {
@@ -92,15 +96,15 @@ async function copyAndSwitch(context: VolumeContext, move: Move): Promise<void> 
     };
     const original = source.state === 'present' ? source : undefined;
     const archive = original ? downloadVolume(hold.context, original, refuseChanges) : emptyArchive();
-    await switchCopy(hold, { claim, node: to, archive, original, replaced: source, needsFiles: false });
+    await switchCopy(hold, { claim, node: to, source: { archive, original }, replaced: source, needsFiles: false });
     context.report(`the copy is verified, and the claim's pods now start on node ${to}`);
   } finally {
     await hold.release();
   }
 }
 
-/** Deletes the old copy of a moved volume, but only after confirming that the new copy exists. */
-async function deleteSource(context: VolumeContext, { claim, to }: Move): Promise<void> {
+/** Trashes the old copy of a moved volume, but only after confirming that the new copy exists. */
+async function trashSource(context: VolumeContext, { claim, to }: Move): Promise<void> {
   const volume = await getVolume(context, claim);
   const survey = await surveyNodes(context);
   const { problem, state } = await findVolume(survey, volume, nodeOfVolume(volume));
@@ -108,8 +112,8 @@ async function deleteSource(context: VolumeContext, { claim, to }: Move): Promis
   const old = replacedCopy(volume);
   if (!old || state !== 'present' || isDeclaredOff(survey.nodes.get(old.node))) return;
   try {
-    await deleteReplacedCopy(context, volume.metadata.name, old);
-    context.report(`deleted the old copy on node ${old.node}`);
+    await trashReplacedCopy(context, volume, old);
+    context.report(`the old copy is in the trash of node ${old.node}`);
   } catch (error) {
     const text = `claim ${nameKey(claim)} has moved to node ${to}, but its old copy was not deleted (${errorMessageOf(error)})`;
     throw new OperatingError('VOLUME_COPY_LEFT', `${text}: repeat this command to delete it`, { cause: error });

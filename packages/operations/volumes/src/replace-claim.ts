@@ -26,6 +26,7 @@ import { listClaimPods, whyNotSchedulable } from './claim-pods.ts';
 import {
   type Finding,
   type Survey,
+  checkSpace,
   findVolume,
   getClaim,
   getVolume,
@@ -37,7 +38,7 @@ import { type ClaimName, type VolumeContext, unusableClaimError } from './contex
 import { checkNotShared } from './shared-claims.ts';
 import { acquireHold } from './hold-claim.ts';
 import { askKubelet } from './kubelet-calls.ts';
-import { deleteReplacedCopy, switchCopy } from './switch-copy.ts';
+import { trashReplacedCopy, switchCopy } from './switch-copy.ts';
 
 export interface Replacement {
   /**
@@ -50,8 +51,15 @@ export interface Replacement {
    * unbound, the default is a Ready node on which the claim's pods can run.
    */
   readonly node?: string | undefined;
-  /** Whether the claim's existing files may be discarded. */
+  /** Whether the claim's existing files may go to the trash. */
   readonly replace: boolean;
+  /** The size of the archive, if it is known. The node must have that much space before any pod is stopped. */
+  readonly sizeBytes?: number | undefined;
+}
+
+/** A replacement with a directory on `node` that no volume uses. It is renamed, and so needs no space. */
+export interface Recovery extends Omit<Replacement, 'archive'> {
+  readonly directory: string;
 }
 
 export interface Replaced {
@@ -72,13 +80,15 @@ export const emptyArchive = (): readonly Uint8Array[] => [new Uint8Array(1024)];
 export async function replaceClaim(
   context: VolumeContext,
   claim: ClaimName,
-  replacement: Replacement,
+  replacement: Replacement | Recovery,
 ): Promise<Replaced> {
   await provision(context, claim, replacement.node);
   // Run all checks before locking the claim, so that a rejected replacement does not stop any pod.
   const before = await getVolume(context, claim);
   await checkNotShared(context, claim, before.metadata.name);
-  await planReplacement(context, { claim, volume: before, replacement });
+  const { node } = await planReplacement(context, { claim, volume: before, replacement });
+  const { sizeBytes: bytes } = replacement;
+  if (bytes !== undefined) await checkSpace(await surveyNodes(context), claim, { node, bytes });
   const hold = await acquireHold(context, claim, 'the replacement of its data');
   const { volume } = hold;
   const home = nodeOfVolume(volume);
@@ -87,12 +97,13 @@ export async function replaceClaim(
     await hold.stopPods(home === everyNode ? replacement.node : undefined);
     // Plan again, because the pods may have written files since the first check.
     plan = await planReplacement(hold.context, { claim, volume, replacement });
-    await switchCopy(hold, { ...plan, claim, archive: replacement.archive(hold.context.signal) });
+    const source = 'archive' in replacement ? { archive: replacement.archive(hold.context.signal) } : replacement;
+    await switchCopy(hold, { ...plan, claim, source });
   } finally {
     await hold.release();
   }
   if (plan.replaced) {
-    await deleteReplacedCopy(context, volume.metadata.name, plan.replaced).catch((error: unknown) =>
+    await trashReplacedCopy(context, volume, plan.replaced).catch((error: unknown) =>
       context.report(
         `Warning: the previous files were not deleted (${errorMessageOf(error)}); \`flotilla volume list\` shows where they are`,
       ),
@@ -135,7 +146,7 @@ interface Plan {
 interface Planning {
   readonly claim: ClaimName;
   readonly volume: PersistentVolume;
-  readonly replacement: Replacement;
+  readonly replacement: Replacement | Recovery;
 }
 
 async function planReplacement(context: VolumeContext, { claim, volume, replacement }: Planning): Promise<Plan> {
@@ -150,7 +161,10 @@ async function planReplacement(context: VolumeContext, { claim, volume, replacem
     state === 'present'
       ? await askKubelet(context, { node: found.node, operation: 'measure', query: { directory } })
       : { hasFiles: false };
-  if (hasFiles && !replacement.replace) throw unusableClaimError(claim, 'has files: --replace discards them');
+  if (hasFiles && !replacement.replace) {
+    const alternative = 'directory' in replacement ? ', and --as NAME creates another claim' : '';
+    throw unusableClaimError(claim, `has files: --replace moves them to the trash${alternative}`);
+  }
   const plan = { replaced: state === 'present' ? found : undefined, needsFiles: hasFiles };
   if (home === undefined) {
     if (replacement.node !== undefined && !survey.nodes.has(replacement.node))

@@ -4,7 +4,7 @@
  *
  * The data is written to a new directory whose name is never reused. A single update of the PersistentVolume then
  * switches to that directory and releases the hold. Pods mount the old directory before that update and the new one
- * after it, so an interruption always leaves one complete copy in use. The old directory is deleted last. If that
+ * after it, so an interruption always leaves one complete copy in use. The old directory is trashed last. If that
  * fails, it stays on disk but is never mounted again.
  */
 import { randomBytes } from 'node:crypto';
@@ -13,6 +13,7 @@ import {
   type PersistentVolume,
   directoriesAnnotation,
   directoryOnNode,
+  encodeTrashRecord,
   everyNode,
   isReclaimable,
   movedFromAnnotation,
@@ -42,7 +43,9 @@ const replacedAnnotation = 'flotilla.dev/volume-replaced-copy' satisfies Annotat
 const cleanupTimeoutMs = 20_000;
 const progressMs = 5_000;
 
-export interface Switch extends Pick<Upload, 'archive' | 'original'> {
+export interface Switch {
+  /** An archive, or a directory on `node` that no volume uses. */
+  readonly source: Pick<Upload, 'archive' | 'original'> | Pick<Copy, 'directory'>;
   readonly claim: ClaimName;
   /** The node that gets the data. */
   readonly node: string;
@@ -82,10 +85,7 @@ function switchedTo(volume: PersistentVolume, copy: Copy, replaced: Copy | undef
  * are rethrown, and mean that the volume is unchanged.
  * @throws OperatingError `VOLUME_UNCERTAIN` if it is unknown whether the switch took effect
  */
-export async function switchCopy(
-  hold: Hold,
-  { claim, node, archive, original, replaced, needsFiles }: Switch,
-): Promise<void> {
+export async function switchCopy(hold: Hold, { claim, node, source, replaced, needsFiles }: Switch): Promise<void> {
   const { context, volume } = hold;
   // Truncate the directory name, because a file name can have at most 255 bytes.
   const directory = `${volume.metadata.name}_${randomBytes(6).toString('hex')}_${claim.namespace}_${claim.name}`.slice(
@@ -100,14 +100,18 @@ export async function switchCopy(
   };
   let mayBeApplied = false;
   try {
-    const { hasFiles, lostAttributes } = await uploadVolume(context, {
-      ...copy,
-      archive: withProgress(context, archive),
-      original,
-    });
-    if (needsFiles && !hasFiles) throw unusableClaimError(claim, 'has files, and the archive has none');
-    if (lostAttributes)
-      context.report(`Warning: some extended attributes or ACLs could not be set:\n${lostAttributes}`);
+    if ('directory' in source) {
+      await askKubelet(context, { node, operation: 'recover', query: { source: source.directory, directory } });
+    } else {
+      const { hasFiles, lostAttributes } = await uploadVolume(context, {
+        ...copy,
+        ...source,
+        archive: withProgress(context, source.archive),
+      });
+      if (needsFiles && !hasFiles) throw unusableClaimError(claim, 'has files, and the archive has none');
+      if (lostAttributes)
+        context.report(`Warning: some extended attributes or ACLs could not be set:\n${lostAttributes}`);
+    }
     mayBeApplied = true;
     await hold.commit({ apply, isApplied });
   } catch (error) {
@@ -117,6 +121,8 @@ export async function switchCopy(
       const text = `it is not known whether claim ${nameKey(claim)} has switched to its new copy, so both are kept: see \`flotilla volume list\``;
       throw new OperatingError('VOLUME_UNCERTAIN', `${text} (${errorMessageOf(error)})`, { cause: error });
     }
+    // A recovered directory is the only copy of its files. It stays, and is listed as unreferenced.
+    if ('directory' in source) throw error;
     const cleanup = { ...context, signal: timeoutSignal(cleanupTimeoutMs) };
     await askKubelet(cleanup, { node, operation: 'remove', query: { directory } }).catch((failure: unknown) =>
       context.report(`Warning: the new copy, which is not in use, could not be deleted (${errorMessageOf(failure)})`),
@@ -135,17 +141,18 @@ export function replacedCopy({ metadata }: PersistentVolume): Copy | undefined {
 }
 
 /**
- * Deletes the old copy of a volume's data after the volume was switched to a new copy. It also removes the annotation
+ * Trashes the old copy of a volume's data after the volume was switched to a new copy. It also removes the annotation
  * that records the old copy.
  * @throws OperatingError `VOLUME_TRANSFER_FAILED` if the kubelet fails to delete it
  */
-export async function deleteReplacedCopy(
+export async function trashReplacedCopy(
   context: VolumeContext,
-  volumeName: string,
+  volume: PersistentVolume,
   { node, directory }: Copy,
 ): Promise<void> {
-  await askKubelet(context, { node, operation: 'remove', query: { directory } });
-  await changeVolume(context, volumeName, (current) =>
+  const body = Buffer.from(encodeTrashRecord(volume, 'replaced'));
+  await askKubelet(context, { node, operation: 'discard', query: { directory }, body });
+  await changeVolume(context, volume.metadata.name, (current) =>
     replacedCopy(current)?.directory === directory
       ? withAnnotations(current, { [replacedAnnotation]: undefined })
       : undefined,

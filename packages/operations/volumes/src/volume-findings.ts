@@ -14,16 +14,19 @@ import { isForbidden, nameKey } from '@flotilla/api-client';
 import { type ClaimInfo, listClaims } from './claim-list.ts';
 import { judgeVolume, nodesWithData } from './claim-state.ts';
 import type { QuietContext } from './context.ts';
+import { diskFindings } from './disk-findings.ts';
 
 type ClaimProblem = Pick<ClaimInfo, 'namespace' | 'name' | 'state' | 'problem' | 'heldFor'>;
 
-/** Returns a finding for each claim that its pods can't use. Rejects if the claims can't be listed. */
+/** Returns the findings about claims and their directories. Rejects if the claims can't be listed. */
 export async function volumeFindings(context: QuietContext): Promise<readonly Finding[]> {
-  const claims = await listClaims(context).catch((error: unknown) => {
-    if (isForbidden(error)) return reportedProblems(context);
-    throw error;
-  });
-  return [...new Map(claims.flatMap(claimFindings).map((finding) => [finding.cause, finding])).values()];
+  const [claims, ofDisks] = await Promise.all([listClaims(context), diskFindings(context)]).catch(
+    async (error: unknown) => {
+      if (isForbidden(error)) return [await reportedProblems(context), []] as const;
+      throw error;
+    },
+  );
+  return [...new Map(claims.flatMap(claimFindings).map((finding) => [finding.cause, finding])).values(), ...ofDisks];
 }
 
 function claimFindings(claim: ClaimProblem): readonly Finding[] {

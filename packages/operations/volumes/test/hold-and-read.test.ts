@@ -207,7 +207,6 @@ void t.test(
     await c.addVolume('shared', 'shared');
     await c.addClaim('thief', { volumeName: 'pv-data' });
     await c.addVolume('unused', 'b', []);
-    for (const key of ['a/pv-data_0', 'b/pv-data_1', 'b/pv-each_0']) c.kubelets.disk.set(key, 'x');
     await recordBackup(
       c.context,
       { volume: 'pv-data', nodes: [] },
@@ -217,20 +216,17 @@ void t.test(
     const rows = await listClaims(c.context, { measures: true });
     t.strictSame(c.kubelets.calls.filter((call) => call.startsWith('list')).sort(), ['list on a', 'list on b']);
     t.strictSame(
-      rows.map(
-        (row) =>
-          `${row.name} ${row.volume} ${row.node} ${row.isPerNode} ${row.state} ${row.usedBytes} [${row.unusedCopies.map(({ node, path }) => node + path).join()}]`,
-      ),
+      rows.map((row) => `${row.name} ${row.volume} ${row.node} ${row.isPerNode} ${row.state} ${row.usedBytes}`),
       [
-        'data pv-data a false present 3 [a/disk/pv-data_0,b/disk/pv-data_1]',
-        'each pv-each a true present 3 []',
-        'each pv-each b true present 3 [b/disk/pv-each_0]',
-        'external pv-external undefined false external undefined []',
-        'fresh pv-fresh undefined true unused undefined []',
-        'lost undefined undefined false missing undefined []',
-        'shared pv-shared undefined false present 3 []',
-        'thief undefined undefined false unused undefined []',
-        'unused pv-unused b false unused undefined []',
+        'data pv-data a false present 3',
+        'each pv-each a true present 3',
+        'each pv-each b true present 3',
+        'external pv-external undefined false external undefined',
+        'fresh pv-fresh undefined true unused undefined',
+        'lost undefined undefined false missing undefined',
+        'shared pv-shared undefined false present 3',
+        'thief undefined undefined false unused undefined',
+        'unused pv-unused b false unused undefined',
       ],
     );
     t.has((await listClaims(c.context))[0], {

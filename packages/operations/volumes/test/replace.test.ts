@@ -27,7 +27,7 @@ const addClass = (c: VolumeCluster, provisioner: string) =>
     .create({ apiVersion: 'storage.k8s.io/v1', kind: 'StorageClass', metadata: { name: 'standard' }, provisioner });
 
 void t.test(
-  "moveClaim stops the claim's pods, switches to a verified copy on the new node, and deletes the old copy",
+  "moveClaim stops the claim's pods, switches to a verified copy on the new node, and trashes the old copy",
   async (t) => {
     const c = await createVolumeCluster('a');
     await c.addVolume('logs', 'a');
@@ -42,7 +42,7 @@ void t.test(
       'stopping pod db, which may take 30 s',
       'copying claim default/data from node a to node b',
       "the copy is verified, and the claim's pods now start on node b",
-      'deleted the old copy on node a',
+      'the old copy is in the trash of node a',
     ]);
     t.strictSame(
       c.files().filter((one) => one.includes('pv-data')),
@@ -64,6 +64,16 @@ void t.test(
   },
 );
 
+void t.test('a move or a replacement that does not fit on the disk is refused before any pod stops', async (t) => {
+  const c = await createVolumeCluster('a');
+  await c.addUser('db', 'a');
+  c.kubelets.before['list'] = () => ({ spareBytes: 2 });
+  t.match(await describeFailure(move(c)), `${unusable} needs 3 B for a new copy, but node b has only 2 B`);
+  t.match(await describeFailure(replace(c, { sizeBytes: 3 })), 'but node a has only 2 B');
+  t.strictSame(c.reports, []);
+  await t.resolves(replace(c, { sizeBytes: 2 }));
+});
+
 void t.test('moveClaim creates an empty directory on the new node for a claim that no pod has used yet', async (t) => {
   const c = await createVolumeCluster();
   await c.addVolume('data', 'a', []);
@@ -76,7 +86,7 @@ void t.test(
   async (t) => {
     for (const isGone of [false, true]) {
       const c = await createVolumeCluster('a');
-      c.kubelets.before['remove'] = failing('busy');
+      c.kubelets.before['discard'] = failing('busy');
       t.equal(
         await describeFailure(move(c)),
         'VOLUME_COPY_LEFT: claim default/data has moved to node b, but its old copy was not deleted (node a: busy): repeat this command to delete it',
@@ -209,7 +219,7 @@ const refusals: readonly (readonly [
     'a',
     (c) => c.addUser('p', 'a'),
     (c) => replace(c, { replace: false }),
-    `${unusable} has files: --replace discards them`,
+    `${unusable} has files: --replace moves them to the trash`,
   ],
   [
     "replacing a claim's files with an archive that has no files",
@@ -437,7 +447,7 @@ void t.test(
         yield Buffer.alloc(1_500_000, letter);
       }
     }
-    c.kubelets.before = { remove: failing('busy'), finish: () => ({ lostAttributes: 'user.x' }) };
+    c.kubelets.before = { discard: failing('busy'), finish: () => ({ lostAttributes: 'user.x' }) };
     await replace(c, { archive });
     t.ok([...c.kubelets.disk.values()][1] === ['x', 'y', 'z'].map((letter) => letter.repeat(1_500_000)).join(''));
     t.equal(c.kubelets.calls.filter((call) => call === 'write on a').length, 3);

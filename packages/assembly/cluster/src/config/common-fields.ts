@@ -16,6 +16,7 @@ export const timingSchemas = {
   electionTtlSeconds: integer(1, 3600),
   monitorGraceSeconds: integer(1, 3600),
   podEvictionSeconds: integer(0, 86_400),
+  volumeTrashSeconds: integer(0, 31_536_000),
 } as const;
 
 /**

@@ -28,7 +28,12 @@ export function planKubelet(input: PlanInput): readonly Planned<PlannedKubeletOp
   const { name, address, worker } = machine;
   if (!worker || !spec.runtime) return [];
   const { keepPods } = spec.runtime;
-  const { shutdownGraceSeconds, monitorGraceSeconds, pressureTransitionSeconds = 300 } = spec.timings;
+  const {
+    shutdownGraceSeconds,
+    monitorGraceSeconds,
+    pressureTransitionSeconds = 300,
+    volumeTrashSeconds,
+  } = spec.timings;
   const options: PlannedKubeletOptions = {
     'hostname-override': name,
     'root-dir': state.node(name),
@@ -43,6 +48,7 @@ export function planKubelet(input: PlanInput): readonly Planned<PlannedKubeletOp
     // pods needlessly.
     'eviction-hard': ['memory.available<100Mi', 'nodefs.available<100Mi'],
     'eviction-pressure-transition-period': `${pressureTransitionSeconds}s`,
+    ...(volumeTrashSeconds !== undefined && { 'volume-trash-seconds': volumeTrashSeconds }),
     'node-lease-duration-seconds': monitorGraceSeconds,
     // In a single-process cluster, a separate thread for renewing the node Lease would only waste memory, because the
     // API server and the controllers stall whenever the kubelet does.

@@ -168,6 +168,7 @@ export const clusterConfigSchema = mapping({
         monitorGraceSeconds: withDefault(timingSchemas.monitorGraceSeconds, 10),
         podEvictionSeconds: withDefault(timingSchemas.podEvictionSeconds, 0),
         shutdownGraceSeconds: withDefault(integer(0, 3600), 0),
+        volumeTrashSeconds: optional(timingSchemas.volumeTrashSeconds),
         /** If true, pods keep running after `flotilla up` exits, and the next `flotilla up` adopts them. */
         keepPods: withDefault(boolean, false),
       },

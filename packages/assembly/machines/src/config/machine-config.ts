@@ -76,6 +76,7 @@ export const machineConfigSchema = mapping({
       podEvictionSeconds: optional(timingSchemas.podEvictionSeconds),
       notReadyEvictionSeconds: optional(timingSchemas.podEvictionSeconds),
       pressureTransitionSeconds: optional(integer(0, 86_400)),
+      volumeTrashSeconds: optional(timingSchemas.volumeTrashSeconds),
     }),
     {},
   ),

@@ -161,7 +161,7 @@ await t.test(
       const restore = (name: string, replace: boolean) =>
         restoreClaim({ namespace: 'default', name, backup: undefined, node: undefined, to: undefined, replace }, one);
       for (const claim of ['db', 'each']) onOne.set(directoryName(claim), Buffer.from('damaged'));
-      t.match(await describeFailure(restore('db', false)), /--replace discards them/);
+      t.match(await describeFailure(restore('db', false)), /--replace moves them to the trash/);
       await restore('db', true);
       t.strictSame(one.said(), [
         'restoring claim default/db from backup 00000005 of 2026-06-01T12:00:05Z',

@@ -5,6 +5,7 @@
  * frame is a result or an error. A response that lacks such a final frame was truncated, even if a proxy ended the HTTP
  * stream cleanly.
  */
+import type { TrashRecord } from '@flotilla/api';
 import { OperatingError } from '@flotilla/base';
 
 /**
@@ -12,8 +13,20 @@ import { OperatingError } from '@flotilla/base';
  * parameter `directory` names one of the node's volume directories.
  */
 export interface VolumeAnswers {
-  /** Lists the volume directories that exist on the node. */
-  readonly list: { readonly path: string; readonly directories: readonly string[] };
+  /**
+   * Lists the volume directories that exist on the node. `spareBytes` can be written before the disk reaches an
+   * eviction threshold, without purging the trash. It is absent if the file system reports no size.
+   */
+  readonly list: {
+    readonly path: string;
+    readonly directories: readonly string[];
+    readonly spareBytes?: number | undefined;
+  };
+  /**
+   * Reports the size of each volume directory, and the directories whose pods are stopped because they filled the disk.
+   * A size that takes more than 2 s to measure comes from an earlier call, or is absent.
+   */
+  readonly usage: { readonly bytes: Readonly<Record<string, number>>; readonly suspended: readonly string[] };
   /** Measures the disk usage of `directory`. */
   readonly measure: { readonly bytes: number; readonly hasFiles: boolean };
   /**
@@ -45,7 +58,21 @@ export interface VolumeAnswers {
    * attributes that could not be set.
    */
   readonly finish: { readonly hasFiles: boolean; readonly lostAttributes: string };
-  /** Deletes `directory`, or the partial upload for that directory. */
+  /** Moves `directory` to the trash. The request's body is its `TrashRecord`. */
+  readonly discard: Record<string, never>;
+  /** Lists the trash, oldest first. Times are in milliseconds since the epoch. */
+  readonly trash: {
+    readonly entries: readonly {
+      readonly directory: string;
+      readonly trashedAtMs: number;
+      readonly expiresAtMs: number;
+      /** Absent if the disk was too full to write it. */
+      readonly record?: TrashRecord | undefined;
+    }[];
+  };
+  /** Renames the directory `source`, which may be in the trash, to a `directory` that does not exist yet. */
+  readonly recover: Record<string, never>;
+  /** Deletes `directory` for good, or the partial upload for that directory. */
   readonly remove: Record<string, never>;
 }
 

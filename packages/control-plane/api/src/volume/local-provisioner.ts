@@ -9,6 +9,8 @@ import type { PersistentVolume } from '../object.ts';
 export const localProvisioner = 'flotilla.dev/local-path' satisfies QualifiedName;
 /** PersistentVolume annotation: the provisioner that created the volume and is responsible for deleting it. */
 export const provisionedByAnnotation = 'pv.kubernetes.io/provisioned-by';
+/** Keeps a PersistentVolume until its directory is in the trash, regardless of who deletes the volume. */
+export const provisionerFinalizer = 'external-provisioner.volume.kubernetes.io/finalizer';
 
 /**
  * A path that is the same on every machine, and links to the directory in which that machine stores its volumes.

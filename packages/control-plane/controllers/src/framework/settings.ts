@@ -13,10 +13,8 @@ export interface ClusterCidr {
 export interface LocalVolumes {
   /** The absolute path of the directory that contains the volumes. */
   readonly directory: string;
-  /**
-   * Removes a volume's directory, regardless of which users own its files. Succeeds if the directory does not exist.
-   */
-  remove(path: string): Promise<void>;
+  /** Moves a volume's directory to the trash, with its `TrashRecord`. Succeeds if the directory does not exist. */
+  remove(path: string, record: string): Promise<void>;
 }
 
 /** Operator-configurable settings of the controllers. */

@@ -1,5 +1,5 @@
 /**
- * The built-in volume provisioner. It creates a directory for each PersistentVolumeClaim (see `places.ts`), and deletes
+ * The built-in volume provisioner. It creates a directory for each PersistentVolumeClaim (see `places.ts`), and trashes
  * the directory with the claim unless the StorageClass has the `Retain` policy. The requested size is not enforced.
  * While the `storage` add-on is disabled, no volumes are created.
  */
@@ -19,6 +19,7 @@ import {
   persistentVolumes,
   pods,
   provisionedByAnnotation,
+  provisionerFinalizer as finalizer,
   selectedNodeAnnotation,
   storageClassNameOf,
   storageClasses,
@@ -33,11 +34,6 @@ import { removeFinalizer } from '../ownership/finalizer.ts';
 import { type VolumeLocation, type VolumePlace, hostnameOf, selectedNode, sharedMachine } from './places.ts';
 import { registerUpkeep } from './upkeep.ts';
 
-/**
- * The finalizer that keeps a PersistentVolume until its directory has been removed, regardless of who deletes the
- * volume.
- */
-const finalizer = 'external-provisioner.volume.kubernetes.io/finalizer';
 const reclaimableByNode: Index<PersistentVolume> = {
   name: 'node of a reclaimable volume',
   valuesOf: (volume) => (isReclaimable(volume) ? [volume.metadata.labels?.[volumeNodeLabel] ?? ''] : []),

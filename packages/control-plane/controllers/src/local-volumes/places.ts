@@ -9,6 +9,7 @@ import {
   type PersistentVolume,
   type PersistentVolumeClaim,
   directoriesAnnotation,
+  encodeTrashRecord,
   everyNode,
   nodeVolumesPath,
   nodes,
@@ -37,7 +38,7 @@ export interface VolumePlace {
    */
   create(claim: PersistentVolumeClaim, directoryName: string): Promise<VolumeLocation>;
   /**
-   * Removes the volume's directory, or checks whether the kubelets have removed it.
+   * Moves the volume's directory to the trash, or checks whether the kubelets have done so.
    * @returns true if the directory no longer exists
    */
   remove(volume: PersistentVolume): Promise<boolean>;
@@ -61,7 +62,7 @@ export function sharedMachine({ directory, remove }: LocalVolumes): VolumePlace 
     },
     async remove(volume) {
       const name = volumeDirectoryName(volume);
-      if (name !== undefined) await remove(join(directory, name));
+      if (name !== undefined) await remove(join(directory, name), encodeTrashRecord(volume, 'deleted'));
       return true;
     },
   };

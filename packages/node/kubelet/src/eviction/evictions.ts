@@ -3,7 +3,7 @@
  * unused resources, and then evicts pods one by one until enough is free. A pod that exceeds its own storage limits is
  * evicted even without node pressure.
  */
-import { deepEqual, isFinished, tolerates, qosClassOf, type Pod } from '@flotilla/api';
+import { deepEqual, isCleanupPod, isFinished, tolerates, qosClassOf, type Pod } from '@flotilla/api';
 import type { EventDraft } from '@flotilla/api-client';
 import { errorMessageOf, sleep, type Clock, type Logger, type TaskGroup } from '@flotilla/base';
 import { isCritical } from '../pod/pod-source.ts';
@@ -11,8 +11,9 @@ import { podIdentityOf } from '../pod/pod-identity.ts';
 import type { KillRequest, PodFailure } from '../pod/pod-events.ts';
 import { measurePodDisk, type PodDisk, type PodDiskOptions } from '../stats/pod-disk.ts';
 import { podUsages, type ContainerUsage, type Usage } from '../stats/usage.ts';
+import type { DiskGuard, DiskRelief } from './disk-guard.ts';
 import { evictionMessage } from './message.ts';
-import { evictionOrder } from './order.ts';
+import { evictionOrder, isWorthEvicting } from './order.ts';
 import { Pressure } from './pressure.ts';
 import {
   observeEvictionSignals,
@@ -32,6 +33,8 @@ export interface EvictionsOptions {
   readonly settings: EvictionSettings | undefined;
   readonly usage: Usage;
   readonly disk: PodDiskOptions;
+  /** Undefined if the node stores no volumes. */
+  readonly diskGuard?: DiskGuard | undefined;
   readonly clock: Clock;
   /**
    * Called when a pod is evicted for node pressure, with the eviction signal that caused it, such as
@@ -91,6 +94,8 @@ const recheckMs = 1_000;
 const terminationTimeoutMs = 30_000;
 /** The termination grace period of a pod that is evicted for a hard threshold or a storage limit. */
 const hardGraceSeconds = 1;
+/** The pods of a claim that fills the disk get longer, because they have data to leave in order. */
+const claimGraceSeconds = 10;
 /**
  * After measuring the pods' storage use, the kubelet pauses before it measures again. The pause is this many times as
  * long as the measurement took.
@@ -103,7 +108,7 @@ const measuringPauseFactor = 20;
 const measuringPauseMaxMs = 30_000;
 
 export function createEvictions(options: EvictionsOptions): Evictions {
-  const { settings, usage, disk, clock, logger } = options;
+  const { settings, usage, disk, diskGuard, clock, logger } = options;
   const pressure = settings && new Pressure(settings);
   let conditions: ReadonlySet<PressureCondition> = new Set();
   let hasFreedDisk = false;
@@ -137,7 +142,8 @@ export function createEvictions(options: EvictionsOptions): Evictions {
     const candidates: MeasuredPod[] = [];
     for (const one of active.filter(({ pod }) => !isCritical(pod)))
       candidates.push(await measured(disk, one, resource));
-    const [victim] = evictionOrder(candidates, resource);
+    const shortage = { threshold, observations, hasBlamedClaim: diskGuard?.hasBlamedClaim === true };
+    const victim = evictionOrder(candidates, resource).find((use) => isWorthEvicting(use, shortage));
     if (!victim) {
       logger.warn('eviction threshold met, but no pod can be evicted', { resource });
       return monitoringIntervalMs;
@@ -161,7 +167,7 @@ export function createEvictions(options: EvictionsOptions): Evictions {
   };
 
   const synchronize = async (): Promise<number> => {
-    const observations = observeEvictionSignals(await usage.totals());
+    const observations = observeEvictionSignals(await usage.totals(), (one) => diskGuard?.handles(one) === true);
     const verdict = pressure?.observe(observations, clock.monotonicMs());
     if (verdict && !deepEqual([...conditions], [...verdict.conditions])) {
       ({ conditions } = verdict);
@@ -181,6 +187,8 @@ export function createEvictions(options: EvictionsOptions): Evictions {
       return conditions;
     },
     start(group) {
+      if (diskGuard)
+        group.run('volume disk', (signal) => diskGuard.run(diskRelief(options, activePods, evict), signal));
       group.run('evictions', async (signal) => {
         while (!signal.aborted) {
           const delayMs = await synchronize().catch((error: unknown) => {
@@ -191,7 +199,32 @@ export function createEvictions(options: EvictionsOptions): Evictions {
         }
       });
     },
-    rejectionOf: (pod) => rejectUnderPressure(pod, conditions),
+    rejectionOf(pod) {
+      if (!isCleanupPod(pod)) return rejectUnderPressure(pod, conditions);
+      diskGuard?.releaseReserve();
+      return rejectUnderPressure(pod, new Set([...conditions].filter((one) => one !== 'DiskPressure')));
+    },
+  };
+}
+
+function diskRelief(
+  { usage, disk, freeDisk, logger }: EvictionsOptions,
+  activePods: () => Promise<readonly ActivePod[]>,
+  evict: (eviction: Eviction) => Promise<void>,
+): DiskRelief {
+  return {
+    readImageDisk: async () => (await usage.totals()).imageDisk,
+    removeUnusedImages: () =>
+      freeDisk().catch((error: unknown) =>
+        logger.warn('failed to remove unused images', { reason: errorMessageOf(error) }),
+      ),
+    async findLargestPod(resource) {
+      const uses: MeasuredPod[] = [];
+      for (const one of await activePods())
+        uses.push(await measured(disk, one, resource === 'bytes' ? 'ephemeral-storage' : resource));
+      return uses.sort((a, b) => b.used - a.used)[0];
+    },
+    evict: (pod, message) => evict({ pod, message, graceSeconds: claimGraceSeconds, isDisruption: true }),
   };
 }
 
@@ -210,8 +243,13 @@ async function measured(disk: PodDiskOptions, active: ActivePod, resource: Starv
     case 'ephemeral-storage':
     case 'inodes': {
       const use: PodDisk = await measurePodDisk(disk, pod, containers);
-      if (resource === 'inodes') return { ...active, used: use.total.inodes, usedBy: () => undefined };
-      return { ...active, used: use.total.bytes, usedBy: (name) => use.containers.get(name)?.bytes };
+      if (resource === 'inodes')
+        return { ...active, used: Math.max(use.total.inodes, use.heldOpen.inodes), usedBy: () => undefined };
+      return {
+        ...active,
+        used: Math.max(use.total.bytes, use.heldOpen.bytes),
+        usedBy: (name) => use.containers.get(name)?.bytes,
+      };
     }
   }
 }

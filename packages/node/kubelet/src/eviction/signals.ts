@@ -40,15 +40,21 @@ export type Observations = Partial<Readonly<Record<Signal, Observation>>>;
 
 /**
  * Computes the current value of each eviction signal from the node's usage. Signals whose values are unknown are
- * omitted.
+ * omitted, and so are those of a disk for which `isExempt` returns true.
  */
-export function observeEvictionSignals({ machine, disk, imageDisk }: NodeTotals): Observations {
+export function observeEvictionSignals(
+  { machine, disk, imageDisk }: NodeTotals,
+  isExempt: (disk: DiskUsage) => boolean = () => false,
+): Observations {
   const { memory, processes } = machine;
   return {
     'memory.available': memory,
-    ...bytesOf('nodefs.available', disk),
-    ...filesOf('nodefs.inodesFree', disk),
-    ...(imageDisk && { ...bytesOf('imagefs.available', imageDisk), ...filesOf('imagefs.inodesFree', imageDisk) }),
+    ...(!isExempt(disk) && { ...bytesOf('nodefs.available', disk), ...filesOf('nodefs.inodesFree', disk) }),
+    ...(imageDisk &&
+      !isExempt(imageDisk) && {
+        ...bytesOf('imagefs.available', imageDisk),
+        ...filesOf('imagefs.inodesFree', imageDisk),
+      }),
     ...(processes && { 'pid.available': { available: processes.max - processes.current, capacity: processes.max } }),
   };
 }

@@ -24,12 +24,11 @@ import { cadvisorMetrics, resourceMetrics } from '../stats/exposition.ts';
 import { probeMetrics, type PodProbeCount } from '../stats/own-metrics.ts';
 import { buildStatsSummary } from '../stats/summary.ts';
 import type { Usage } from '../stats/usage.ts';
-import type { VolumeService } from '../volume/local-volumes.ts';
 import type { Access } from './access.ts';
 import { HttpProblem } from './http-problem.ts';
 import { serveLog } from './log-route.ts';
 import { answerUpgrade, refuseUpgrade, type Upgrade } from './upgrades.ts';
-import { serveVolumes } from './volume-routes.ts';
+import { type VolumeService, serveVolumes } from './volume-routes.ts';
 
 export interface KubeletServerOptions {
   readonly host: string;

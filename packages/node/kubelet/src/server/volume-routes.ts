@@ -11,8 +11,14 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { type VolumeAnswers, type VolumeFrame, encodeVolumeFrame, maxPieceBytes } from '@flotilla/api-client';
 import { type Clock, type Timer, errorMessageOf, readBytes } from '@flotilla/base';
 import { HttpProblem } from './http-problem.ts';
-import type { VolumeService } from '../volume/local-volumes.ts';
+import type { LocalMounts } from '../volume/local-mounts.ts';
 import type { VolumeFiles } from '../volume/volume-files.ts';
+
+/** The volume operations that the kubelet's HTTPS server exposes. */
+export interface VolumeService extends Pick<LocalMounts, 'usersOf'> {
+  /** Reads and writes the files of the node's volumes. Undefined if the node stores no volumes. */
+  readonly files: VolumeFiles | undefined;
+}
 
 interface VolumeCall extends Pick<VolumeService, 'usersOf'> {
   readonly files: VolumeFiles;
@@ -43,6 +49,16 @@ const operations: { readonly [Name in keyof VolumeAnswers]: (call: VolumeCall) =
       { sha256: query.get('sha256') ?? '', originalChecksum: query.get('verify') ?? undefined },
       signal,
     ),
+  usage: ({ files }) => files.usage(),
+  trash: ({ files }) => Promise.resolve(files.trash()),
+  async discard({ files, directory, body }) {
+    await files.discard(directory, body.toString());
+    return {};
+  },
+  async recover({ files, directory, query }) {
+    await files.recover({ source: query.get('source') ?? '', directory });
+    return {};
+  },
   async remove({ files, directory }) {
     await files.remove(directory);
     return {};

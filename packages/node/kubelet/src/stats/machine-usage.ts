@@ -2,7 +2,7 @@
  * Measures the machine's CPU, memory, process and disk usage from the operating system's counters. Nodes that share a
  * machine each report the usage of the whole machine.
  */
-import { readFileSync, statfsSync } from 'node:fs';
+import { readFileSync, statSync, statfsSync } from 'node:fs';
 import { cpus, freemem, totalmem } from 'node:os';
 
 export interface MachineUsage {
@@ -16,6 +16,7 @@ export interface MachineUsage {
 
 /** The size and usage of a filesystem, in bytes and in inodes. */
 export interface DiskUsage {
+  readonly device: number;
   readonly capacity: number;
   readonly available: number;
   readonly used: number;
@@ -36,6 +37,7 @@ export function machineUsage(): MachineUsage {
 export function diskUsage(path: string): DiskUsage {
   const { blocks, bfree, bavail, bsize, files, ffree } = statfsSync(path);
   return {
+    device: statSync(path).dev,
     capacity: blocks * bsize,
     available: bavail * bsize,
     used: (blocks - bfree) * bsize,

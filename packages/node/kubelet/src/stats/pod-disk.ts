@@ -28,6 +28,8 @@ export interface PodDisk {
   readonly emptyDirs: ReadonlyMap<string, DirectoryUsage>;
   /** The pod's total usage of the disk. Memory-backed volumes are not included. */
   readonly total: DirectoryUsage;
+  /** The deleted files that the pod holds open on any disk, including those in its claims. */
+  readonly heldOpen: DirectoryUsage;
 }
 
 export interface PodDiskOptions {
@@ -77,7 +79,12 @@ export async function measurePodDisk(
     emptyDirs.set(name, addUsage(await measureDirectoryUsage(realpathSync(path)), unlinkedUsage(inVolume)));
     if (isOnDisk) total = addUsage(total, unlinkedUsage(inVolume));
   }
-  return { containers, emptyDirs, total };
+  return {
+    containers,
+    emptyDirs,
+    total,
+    heldOpen: unlinkedUsage([...unlinked.values()].filter(({ isInMemory }) => !isInMemory)),
+  };
 }
 
 async function usageOf(directories: readonly string[]): Promise<DirectoryUsage> {

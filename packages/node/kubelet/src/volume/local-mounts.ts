@@ -24,10 +24,10 @@ import {
   readHold,
   sharedVolumeLabel,
 } from '@flotilla/api';
-import { type ApiClient, keyOf, nameKey } from '@flotilla/api-client';
-import { type Clock, OperatingError, sleep, syncDirectory } from '@flotilla/base';
-import type { RuntimeService } from '@flotilla/cri';
+import { keyOf, nameKey } from '@flotilla/api-client';
+import { OperatingError, sleep, syncDirectory } from '@flotilla/base';
 import { podIdentityOf, podUidLabel } from '../pod/pod-identity.ts';
+import { type DirectoryUsersOptions, awaitDeletedPods, trackDirectoryUsers } from './directory-users.ts';
 import type { BoundClaim, ClaimedPath } from './claims.ts';
 
 export interface LocalMounts {
@@ -49,16 +49,13 @@ export interface LocalMounts {
   release(pod: Pod): void;
   /** Returns the UIDs of the pods on this node that may be using the claim. */
   usersOf(claim: { readonly namespace: string; readonly name: string }): Promise<readonly string[]>;
+  /** Returns the pods that have mounted a volume's directory. */
+  podsUsing(directory: string, signal: AbortSignal): Promise<readonly Pod[]>;
 }
 
-export interface LocalMountsOptions {
-  readonly client: ApiClient;
-  readonly nodeName: string;
+export interface LocalMountsOptions extends DirectoryUsersOptions {
   /** The directory that contains the volumes' directories. Default: the path in each PersistentVolume is used. */
   readonly root: string | undefined;
-  readonly runtime: RuntimeService;
-  readonly clock: Clock;
-  pods(): readonly Pod[];
   /** Called after a volume's directory has been created, so that the creation can be reported to the provisioner. */
   created(): void;
 }
@@ -118,7 +115,9 @@ export function createLocalMounts(options: LocalMountsOptions): LocalMounts {
   const attempts = new Set<Promise<unknown>>();
   const exists = (path: string): boolean => statSync(path, { throwIfNoEntry: false })?.isDirectory() === true;
 
-  const grant = (pod: Pod, { claim }: BoundClaim): void => {
+  const users = trackDirectoryUsers(options);
+  const grant = (pod: Pod, { claim }: BoundClaim, path: string): void => {
+    users.admit(pod, claim, basename(path));
     const { uid } = podIdentityOf(pod);
     granted.set(uid, (granted.get(uid) ?? new Set<string>()).add(keyOf(claim)));
   };
@@ -133,20 +132,14 @@ export function createLocalMounts(options: LocalMountsOptions): LocalMounts {
     return running.finally(() => attempts.delete(running));
   };
 
-  const createDirectory = async (path: string): Promise<void> => {
-    mkdirSync(path);
-    // Make the directory world-writable, because containers may run as any user.
-    chmodSync(path, 0o777);
-    for (const directory of [path, dirname(path)]) await syncDirectory(directory);
-  };
-
   return {
     async mount(pod, bound, signal) {
+      await awaitDeletedPods(options, pod, signal);
       const deadlineMs = clock.monotonicMs() + recordTimeoutMs;
       while (clock.monotonicMs() < deadlineMs) {
         const decision = await attempt(bound, signal, (volume) => {
           const decided = decideMount(volume, { nodeName, root, exists });
-          if (decided.action === 'mount') grant(pod, bound);
+          if (decided.action === 'mount') grant(pod, bound, decided.path);
           return decided;
         });
         if (decision.action === 'refuse') throw new OperatingError('MOUNT_FAILED', decision.reason);
@@ -167,14 +160,18 @@ export function createLocalMounts(options: LocalMountsOptions): LocalMounts {
       return await attempt(bound, signal, (volume) => {
         const hold = readHold(volume);
         if (hold) throw new OperatingError('MOUNT_FAILED', `claim ${keyOf(bound.claim)} ${describeHold(hold)}`);
-        grant(pod, bound);
+        grant(pod, bound, volume.spec.hostPath?.path ?? '');
         return relocateSharedVolume(volume, root);
       });
     },
-    release: (pod) => void granted.delete(podIdentityOf(pod).uid),
+    release(pod) {
+      granted.delete(podIdentityOf(pod).uid);
+      users.release(pod);
+    },
+    podsUsing: users.podsUsing,
     async usersOf(claim) {
       await Promise.allSettled(attempts);
-      const users = new Set([...granted].flatMap(([uid, claims]) => (claims.has(nameKey(claim)) ? [uid] : [])));
+      const uids = new Set([...granted].flatMap(([uid, claims]) => (claims.has(nameKey(claim)) ? [uid] : [])));
       // Also check the running containers, which an earlier kubelet may have started. If a container's pod is unknown,
       // assume that it uses the claim.
       const { containers } = await runtime.listContainers({});
@@ -184,9 +181,16 @@ export function createLocalMounts(options: LocalMountsOptions): LocalMounts {
         if (uid === undefined || state !== 'CONTAINER_RUNNING') continue;
         const pod = known.get(uid);
         if (!pod || (pod.metadata.namespace === claim.namespace && claimNamesOf(pod).includes(claim.name)))
-          users.add(uid);
+          uids.add(uid);
       }
-      return [...users];
+      return [...uids];
     },
   };
+}
+
+async function createDirectory(path: string): Promise<void> {
+  mkdirSync(path);
+  // Make the directory world-writable, because containers may run as any user.
+  chmodSync(path, 0o777);
+  for (const directory of [path, dirname(path)]) await syncDirectory(directory);
 }

@@ -1,15 +1,17 @@
 /**
  * Implements the node's part of the built-in provisioner. It reports in Node annotations which volume directories it
  * has created for pods, so that the provisioner can record their creation. It reports missing directories in the same
- * way. It also removes the directories of released PersistentVolumes. A directory is removed only if its
+ * way. It also moves the directories of released PersistentVolumes to the trash. A directory goes there only if its
  * PersistentVolume calls for that, never just because no PersistentVolume refers to it.
  */
 import { existsSync, lstatSync, mkdirSync, renameSync, rmSync, symlinkSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import {
   type Node,
+  type PersistentVolume,
   createdVolumesAnnotation,
   directoryOnNode,
+  encodeTrashRecord,
   everyNode,
   isReclaimable,
   missingVolumesAnnotation,
@@ -21,7 +23,7 @@ import {
 } from '@flotilla/api';
 import { type ApiClient, createInformer, createWorkQueue, runWorkers } from '@flotilla/api-client';
 import { type Clock, type Logger, type TaskGroup, errorMessageOf } from '@flotilla/base';
-import { removeVolumeTree } from '@flotilla/linux';
+import { moveToTrash } from '@flotilla/linux';
 
 export interface NodeVolumesOptions {
   readonly client: ApiClient;
@@ -65,7 +67,7 @@ export function keepNodeVolumes(group: TaskGroup, options: NodeVolumesOptions): 
         if (own?.wasCreated === false && exists) created.push(own.name);
         if (own?.wasCreated === true && !exists) missing.push(own.name);
       } else if (volume.spec.persistentVolumeReclaimPolicy === 'Delete') {
-        if (!own || (await tryRemove(join(directory, own.name), logger))) removed.push(volume.metadata.name);
+        if (!own || (await tryDiscard(options, volume, join(directory, own.name)))) removed.push(volume.metadata.name);
       }
     }
     if (informer.list().length > 0) queue.addAfter('volumes', recheckMs);
@@ -91,13 +93,14 @@ export function keepNodeVolumes(group: TaskGroup, options: NodeVolumesOptions): 
   return enqueue;
 }
 
-/**
- * Removes a volume's directory, and returns false instead of throwing if that fails. A pod that still writes to a
- * deleted claim can make the removal fail, and that must not block the node's other volumes.
- */
-async function tryRemove(path: string, logger: Logger): Promise<boolean> {
+/** Moves a volume's directory to the trash. It returns false on failure, which must not block the other volumes. */
+async function tryDiscard(
+  { clock, logger }: NodeVolumesOptions,
+  volume: PersistentVolume,
+  path: string,
+): Promise<boolean> {
   try {
-    await removeVolumeTree(path);
+    await moveToTrash(path, encodeTrashRecord(volume, 'deleted'), clock.wallMs());
     return true;
   } catch (error) {
     logger.warn('failed to remove a released volume; trying again later', { path, reason: errorMessageOf(error) });

@@ -9,20 +9,34 @@
 import { createHash, randomBytes } from 'node:crypto';
 import { chmodSync, existsSync, mkdirSync, readdirSync, renameSync, statSync } from 'node:fs';
 import { join } from 'node:path';
+import type { TrashRecord } from '@flotilla/api';
 import type { VolumeAnswers } from '@flotilla/api-client';
-import { type Clock, type Logger, OperatingError, type Timer, errorMessageOf, syncDirectory } from '@flotilla/base';
+import {
+  type Clock,
+  type Logger,
+  OperatingError,
+  type Timer,
+  errorMessageOf,
+  sleep,
+  syncDirectory,
+} from '@flotilla/base';
 import {
   type Unpacking,
   checksumTree,
   findUnmatchedName,
-  forgetExchange,
   inspectTree,
+  listTrash,
   measureTree,
+  moveToTrash,
   packTree,
+  purgeDirectory,
+  readTrashRecord,
+  recoverDirectory,
   removeTree,
   syncTree,
   unpackTree,
 } from '@flotilla/linux';
+import type { Suspensions } from './suspensions.ts';
 
 export interface VolumeFiles {
   list(): VolumeAnswers['list'];
@@ -31,10 +45,14 @@ export interface VolumeFiles {
   read(directory: string, send: Send, signal: AbortSignal, subdirectory?: string): Promise<VolumeAnswers['read']>;
   write(directory: string, piece: { readonly offset: number; readonly bytes: Buffer }): Promise<void>;
   finish(directory: string, end: ArchiveEnd, signal: AbortSignal): Promise<VolumeAnswers['finish']>;
+  usage(): Promise<VolumeAnswers['usage']>;
+  discard(directory: string, record: string): Promise<void>;
+  trash(): VolumeAnswers['trash'];
+  recover(names: { readonly source: string; readonly directory: string }): Promise<void>;
   remove(directory: string): Promise<void>;
   /**
-   * Removes the temporary directories that an earlier kubelet of this node left behind while it was unpacking or
-   * deleting a volume.
+   * Removes the temporary directories that an earlier kubelet of this node left behind while it was unpacking a
+   * volume.
    */
   removeLeftovers(): Promise<void>;
 }
@@ -51,6 +69,10 @@ interface ArchiveEnd {
 export interface VolumeFilesOptions {
   readonly root: string;
   readonly nodeName: string;
+  readonly trashMs: number;
+  readonly suspensions: Pick<Suspensions, 'get'>;
+  /** Returns how much the disk can take before it reaches an eviction threshold. */
+  readonly readSpare: () => { readonly bytes: number; readonly inodes: number };
   /** Aborting this signal stops all uploads. */
   readonly signal: AbortSignal;
   readonly clock: Clock;
@@ -68,19 +90,29 @@ interface Upload {
 
 /** An upload that receives no data for this long is discarded. */
 const uploadIdleMs = 600_000;
+const usageWaitMs = 2_000;
+const volumeName = /^[a-z0-9][a-z0-9.-]*_[\w.-]*$/;
 
 const failure = (text: string): OperatingError => new OperatingError('VOLUME_TRANSFER_FAILED', text);
 
-export function createVolumeFiles({ root, nodeName, signal: closed, clock, logger }: VolumeFilesOptions): VolumeFiles {
+const listEntries = (root: string): readonly string[] => (existsSync(root) ? readdirSync(root) : []);
+
+/** Lists the directories that are named like volumes, whether or not a PersistentVolume refers to them. */
+export function listVolumeDirectories(root: string): readonly string[] {
+  return listEntries(root).filter((name) => volumeName.test(name));
+}
+
+export function createVolumeFiles(options: VolumeFilesOptions): VolumeFiles {
+  const { root, nodeName, signal: closed, readSpare, clock, logger } = options;
   // The names of temporary directories include the node's name, because all nodes of a local cluster share `root`.
   const scratchPrefix = `.scratch_${nodeName}_`;
   const ownPrefix = `${scratchPrefix}${randomBytes(4).toString('hex')}_`;
   let scratchCount = 0;
   const scratchPath = (): string => join(root, `${ownPrefix}${scratchCount++}`);
-  const entries = (): readonly string[] => (existsSync(root) ? readdirSync(root) : []);
 
   const pathOf = (directory: string): string => {
-    if (!/^[a-z0-9][a-z0-9.-]*_[\w.-]*$/.test(directory)) throw failure(`"${directory}" is not the name of a volume`);
+    if (!volumeName.test(directory.replace(/^\.trash_/, '')))
+      throw failure(`"${directory}" is not the name of a volume`);
     return join(root, directory);
   };
   const existingPath = (directory: string): string => {
@@ -92,13 +124,8 @@ export function createVolumeFiles({ root, nodeName, signal: closed, clock, logge
   const { uploads, begin, discard, advance } = trackUploads({ root, closed, pathOf, scratchPath });
 
   return {
-    list: () => ({
-      path: root,
-      directories: entries().filter(
-        (name) =>
-          !name.startsWith('.') && statSync(join(root, name), { throwIfNoEntry: false })?.isDirectory() === true,
-      ),
-    }),
+    list: () => listDisk(options),
+    usage: usageReporter(options),
     measure: (directory, signal) => measureTree(existingPath(directory), signal),
     checksum: async (directory, signal) => ({ sha256: await checksumTree(existingPath(directory), signal) }),
     async read(directory, send, signal, subdirectory) {
@@ -112,6 +139,10 @@ export function createVolumeFiles({ root, nodeName, signal: closed, clock, logge
       if (offset === 0 && !uploads.has(directory)) begin(directory);
       return advance(directory, async (upload) => {
         if (offset !== upload.receivedBytes) throw failure(`expected offset ${upload.receivedBytes}, not ${offset}`);
+        // An archive's size may be unknown in advance. The first piece is exempt, so that a reset always works.
+        const spare = readSpare();
+        if (offset > 0 && (spare.bytes < bytes.length || spare.inodes < 0))
+          throw failure("the files don't fit on the disk without crossing its eviction threshold");
         upload.receivedBytes += bytes.length;
         upload.hash.update(bytes);
         await upload.tar.write(bytes);
@@ -140,19 +171,69 @@ export function createVolumeFiles({ root, nodeName, signal: closed, clock, logge
         await syncDirectory(root);
         return { hasFiles, lostAttributes };
       }),
+    discard: (directory, record) => moveToTrash(pathOf(directory), record, clock.wallMs()),
+    trash: () => describeTrash(options),
+    async recover({ source, directory }) {
+      if (existsSync(pathOf(directory))) throw failure(`the directory ${directory} exists already`);
+      await recoverDirectory(existingPath(source), pathOf(directory));
+    },
     async remove(directory) {
       await discard(directory);
-      if (!existsSync(pathOf(directory))) return;
-      const scratch = scratchPath();
-      renameSync(pathOf(directory), scratch);
-      await syncDirectory(root);
-      forgetExchange(pathOf(directory));
-      await removeTree(scratch);
+      await purgeDirectory(pathOf(directory));
     },
     async removeLeftovers() {
-      for (const name of entries())
+      for (const name of listEntries(root))
         if (name.startsWith(scratchPrefix) && !name.startsWith(ownPrefix)) await removeTree(join(root, name));
     },
+  };
+}
+
+function listDisk({ root, readSpare }: VolumeFilesOptions): VolumeAnswers['list'] {
+  const { bytes } = readSpare();
+  const isDirectory = (name: string) => statSync(join(root, name), { throwIfNoEntry: false })?.isDirectory() === true;
+  return {
+    path: root,
+    directories: listEntries(root).filter(
+      (name) => !name.startsWith('.') && name !== 'lost+found' && isDirectory(name),
+    ),
+    spareBytes: bytes === Infinity ? undefined : Math.max(0, bytes),
+  };
+}
+
+function describeTrash({ root, trashMs }: VolumeFilesOptions): VolumeAnswers['trash'] {
+  const entries = listTrash(root).map((entry) => {
+    const text = readTrashRecord(join(root, entry.directory));
+    return {
+      ...entry,
+      expiresAtMs: entry.trashedAtMs + trashMs,
+      record: text ? (JSON.parse(text) as TrashRecord) : undefined,
+    };
+  });
+  return { entries };
+}
+
+/** Returns the operation `usage`. A slow measurement continues in the background, for the next call. */
+function usageReporter({ root, suspensions, signal, clock, logger }: VolumeFilesOptions): VolumeFiles['usage'] {
+  const sizes = new Map<string, number>();
+  let measuring: Promise<void> | undefined;
+  const measureAll = async (directories: readonly string[]): Promise<void> => {
+    for (const known of sizes.keys()) if (!directories.includes(known)) sizes.delete(known);
+    for (const directory of directories) {
+      await measureTree(join(root, directory), signal).then(
+        ({ bytes }) => sizes.set(directory, bytes),
+        (error: unknown) => logger.warn('failed to measure a volume', { directory, reason: errorMessageOf(error) }),
+      );
+    }
+  };
+  return async () => {
+    const [directories, waited] = [listVolumeDirectories(root), new AbortController()];
+    measuring ??= measureAll(directories).finally(() => (measuring = undefined));
+    await Promise.race([measuring, sleep(clock, usageWaitMs, waited.signal)]);
+    waited.abort();
+    return {
+      bytes: Object.fromEntries(sizes),
+      suspended: directories.filter((name) => suspensions.get(name) === 'suspended'),
+    };
   };
 }
 

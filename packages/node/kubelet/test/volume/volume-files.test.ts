@@ -10,12 +10,28 @@ import { createVolumeFiles } from '../../dist/volume/volume-files.js';
 
 const { signal } = new AbortController();
 
+function openFiles(root: string) {
+  const disk = { trashMs: 0, suspensions: { get: () => undefined }, readSpare: () => ({ bytes: 100, inodes: 100 }) };
+  return createVolumeFiles({ ...disk, root, nodeName: 'a', signal, clock: systemClock, logger: silentLogger });
+}
+
+void t.test(
+  'an upload ends before it takes the disk below its eviction threshold',
+  needs('Linux', 'GNU tar'),
+  async (t) => {
+    const files = openFiles(temporaryDirectory(t));
+    t.equal(files.list().spareBytes, 100);
+    await files.write('pv_new', { offset: 0, bytes: Buffer.alloc(512) });
+    await t.rejects(files.write('pv_new', { offset: 512, bytes: Buffer.alloc(512) }), /don't fit/);
+  },
+);
+
 void t.test(
   "a copy of a volume directory is renamed into place only if its checksum matches the original's",
   needs('Linux', 'GNU tar'),
   async (t) => {
     const root = temporaryDirectory(t);
-    const files = createVolumeFiles({ root, nodeName: 'a', signal, clock: systemClock, logger: silentLogger });
+    const files = openFiles(root);
     mkdirSync(join(root, 'pv_original'));
     writeFileSync(join(root, 'pv_original/rows'), 'old');
     const { sha256: originalChecksum } = await files.checksum('pv_original', signal);
@@ -34,7 +50,7 @@ void t.test(
 
 void t.test('reading a volume reports what would spoil a backup of it', needs('Linux', 'GNU tar'), async (t) => {
   const root = temporaryDirectory(t);
-  const files = createVolumeFiles({ root, nodeName: 'a', signal, clock: systemClock, logger: silentLogger });
+  const files = openFiles(root);
   const sh = (script: string) => void execFileSync('sh', ['-ec', script], { cwd: join(root, 'pv_db') });
   const read = (subdirectory?: string) => files.read('pv_db', () => Promise.resolve(), signal, subdirectory);
   mkdirSync(join(root, 'pv_db'));

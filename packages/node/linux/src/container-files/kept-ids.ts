@@ -11,14 +11,13 @@
  * The file owners in such a container's volumes must be swapped ("exchanged") in the same way, or the container would
  * see different owners. A record file next to the volume's directory marks a volume whose owners have been exchanged.
  */
-import { existsSync, mkdirSync, readFileSync, readlinkSync, realpathSync, rmSync } from 'node:fs';
+import { existsSync, linkSync, mkdirSync, readFileSync, readlinkSync, realpathSync, renameSync, rmSync } from 'node:fs';
 import { basename, dirname, join, relative } from 'node:path';
 import { OperatingError, errorCodeOf, writeFileAtomically } from '@flotilla/base';
 import { findContainingMount, isBelow, parseMounts } from '../machine-mounts.ts';
 import { isPrivilegedRoot } from '../user-namespace.ts';
 import { runOwnersAction } from './owners.ts';
 import { type ProcessIdentity, allPids } from '../process-table.ts';
-import { removeTree } from '../remove-tree.ts';
 
 /** A range of a uid_map or gid_map. */
 interface IdRange {
@@ -149,13 +148,12 @@ export function forgetExchange(directory: string): void {
   rmSync(recordOf(directory), { force: true });
 }
 
-/**
- * Removes a volume's directory, and the record of whether root and the host user were swapped as its files' owners.
- * File system errors are passed on unchanged.
- */
-export async function removeVolumeTree(directory: string): Promise<void> {
-  await removeTree(directory);
-  forgetExchange(directory);
+/** Renames a volume's directory within its parent, together with the record of its swapped owners. */
+export function renameVolumeTree(from: string, to: string): void {
+  // The record has both names for a moment, so that no crash can separate it from the directory.
+  if (existsSync(recordOf(from)) && !existsSync(recordOf(to))) linkSync(recordOf(from), recordOf(to));
+  renameSync(from, to);
+  forgetExchange(from);
 }
 
 /**

@@ -65,6 +65,8 @@ function createKubelets(users: (node: string, query: URLSearchParams) => Promise
   const kubelets = {
     /** The content of each volume directory, keyed by `NODE/DIRECTORY`. */
     disk: new Map<string, string>(),
+    /** The directories in the trash, keyed like `disk`. */
+    trash: new Map<string, { readonly content: string; readonly record: unknown }>(),
     /** A log of all kubelet calls, each as `OPERATION on NODE`. */
     calls: [] as string[],
     /**
@@ -88,24 +90,39 @@ function createKubelets(users: (node: string, query: URLSearchParams) => Promise
       }
     },
   };
-  const { disk } = kubelets;
+  const { disk, trash } = kubelets;
   function read(key: string): string {
-    const content = disk.get(key);
+    const content = disk.get(key) ?? trash.get(key)?.content;
     if (content === undefined) throw new Error(`no directory ${key}`);
     return content;
   }
   function perform(operation: string, key: string, query: URLSearchParams, body: Uint8Array): object {
     const draft = drafts.get(key) ?? '';
-    if (operation === 'list')
-      return {
-        path: '/disk',
-        directories: [...disk.keys()]
-          .filter((one) => one.startsWith(`${key.split('/')[0]}/`))
-          .map((one) => one.split('/')[1]),
-      };
+    const [node, directory] = key.split('/');
+    const onNode = <T>(all: ReadonlyMap<string, T>) =>
+      [...all].flatMap(([one, value]) =>
+        one.startsWith(`${node}/`) ? [[one.split('/')[1] ?? '', value] as const] : [],
+      );
+    if (operation === 'list') return { path: '/disk', directories: onNode(disk).map(([name]) => name) };
+    if (operation === 'usage') return { bytes: {}, suspended: [] };
+    if (operation === 'trash')
+      return { entries: onNode(trash).map(([name, { record }]) => ({ directory: name, trashedAtMs: 1000, record })) };
+    if (operation === 'discard') {
+      if (!disk.has(key)) return {};
+      trash.set(`${node}/.trash_${directory}`, {
+        content: read(key),
+        record: JSON.parse(Buffer.from(body).toString()),
+      });
+      return { isRemoved: disk.delete(key) };
+    }
+    if (operation === 'recover') {
+      const source = `${node}/${query.get('source')}`;
+      disk.set(key, read(source));
+      return perform('remove', source, query, body);
+    }
     if (operation === 'measure') return { bytes: read(key).length, hasFiles: hasFiles(read(key)) };
     if (operation === 'read' || operation === 'checksum') return { sha256: sha256(read(key)), changes: '' };
-    if (operation === 'remove') return { isRemoved: disk.delete(key) };
+    if (operation === 'remove') return { isRemoved: disk.delete(key) || trash.delete(key) };
     if (operation === 'write' && query.get('offset') === String(draft.length))
       return drafts.set(key, draft + Buffer.from(body).toString());
     if (operation !== 'finish' || query.get('sha256') !== sha256(draft)) throw new Error('bad request');

@@ -2,7 +2,7 @@
 import { resolve } from 'node:path';
 import { createServiceAccountClient } from '@flotilla/api-client';
 import { OperatingError, type OptionValues, durationMs } from '@flotilla/base';
-import { removeVolumeTree } from '@flotilla/linux';
+import { moveToTrash } from '@flotilla/linux';
 import {
   type ControllersOptions,
   parseClusterCidrs,
@@ -101,7 +101,7 @@ function cloudOf(flags: OptionValues<typeof table>): ControllersOptions['cloud']
 
 function localVolumesIn(directory: string | undefined): ControllersOptions['localVolumes'] {
   if (directory === undefined) return undefined;
-  return { directory: resolve(directory), remove: removeVolumeTree };
+  return { directory: resolve(directory), remove: (path, record) => moveToTrash(path, record, Date.now()) };
 }
 
 type Signer = 'cluster-signing' | 'cluster-signing-kubelet-serving';

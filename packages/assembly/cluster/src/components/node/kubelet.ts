@@ -195,6 +195,7 @@ async function runKubelet(flags: KubeletFlags, parts: KubeletParts): Promise<Sta
     podRoutes: network.routes && { ...network.routes, onRepairProblem: report?.set },
     sharedVolumeDirectory: flags['local-volume-directory'] && resolve(flags['local-volume-directory']),
     volumeDirectory: flags['volume-directory'] && resolve(flags['volume-directory']),
+    volumeTrashSeconds: flags['volume-trash-seconds'],
     csiDirectory: flags['csi-dir'],
     devicePluginDirectory: flags['device-plugin-dir'],
     dns: {

@@ -1,0 +1,218 @@
+/**
+ * Relieves the disk of the built-in provisioner's volumes before node-pressure eviction sees a shortage. It removes
+ * unused images, then purges the trash, and then suspends the claim whose growth has caused the shortage.
+ *
+ * Suspending a claim frees nothing, so the disk stays below its threshold. To keep the node usable for everybody else,
+ * only a fifth of the threshold applies until the shortage ends.
+ */
+import { randomBytes } from 'node:crypto';
+import { existsSync, rmSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import { type Pod, claimOfDirectory, isCleanupPod, suspendedClaimRemedy } from '@flotilla/api';
+import { nameKey } from '@flotilla/api-client';
+import { errorMessageOf, sleep, writeFileDurably } from '@flotilla/base';
+import { countTreeEntries, listTrash, measureTree } from '@flotilla/linux';
+import type { PodUse } from './order.ts';
+import type { Threshold } from './thresholds.ts';
+import { isCritical } from '../pod/pod-source.ts';
+import type { DiskUsage } from '../stats/machine-usage.ts';
+import { GrowthHistory, type Level } from './growth.ts';
+import { type DiskResource, type Levels, diskResources, findLevels, isSameDisk, isShort } from './levels.ts';
+import type { Suspensions } from '../volume/suspensions.ts';
+import { type TrashPurge, type TrashPurgeOptions, createTrashPurge } from './trash-purge.ts';
+
+/** The services of node-pressure eviction that the guard uses. */
+export interface DiskRelief {
+  readImageDisk(): Promise<DiskUsage | undefined>;
+  removeUnusedImages(): Promise<void>;
+  /** Returns the running pod that uses most ephemeral storage. */
+  findLargestPod(resource: DiskResource): Promise<PodUse | undefined>;
+  /** Resolves when the pod has terminated, or a timeout has passed. */
+  evict(pod: Pod, message: string): Promise<void>;
+}
+
+export interface DiskGuardOptions extends TrashPurgeOptions {
+  readonly thresholds: readonly Threshold[];
+  readonly suspensions: Suspensions;
+  /** A file on the kubelet's disk that holds the space which a cleanup pod needs to start on a full disk. */
+  readonly reserveFile: string;
+  readDisk(): DiskUsage;
+  listDirectories(): readonly string[];
+  podsUsing(directory: string, signal: AbortSignal): Promise<readonly Pod[]>;
+}
+
+const checkIntervalMs = 2_000;
+const idleIntervalMs = 10_000;
+const loweredFactor = 0.2;
+/** Suspensions end a little above the threshold, because the eviction of a claim's pods frees a little itself. */
+const recoveredFactor = 1.1;
+const reserveBytes = 4 * 2 ** 20;
+
+export class DiskGuard {
+  readonly #options: DiskGuardOptions;
+  readonly #trash: TrashPurge;
+  readonly #histories = { bytes: new GrowthHistory(), inodes: new GrowthHistory() };
+  /** The directories that are suspended or resumed. */
+  #marked: readonly string[] = [];
+  #hasImages = true;
+  #fillingNamespace: string | undefined;
+  /** The state in which the last check left the disk. If it is `short`, the guard has done all that it can. */
+  #outcome: 'relieved' | 'short' | 'failed' = 'relieved';
+
+  constructor(options: DiskGuardOptions) {
+    this.#options = options;
+    this.#trash = createTrashPurge(options);
+  }
+
+  get hasBlamedClaim(): boolean {
+    return this.#marked.length > 0;
+  }
+
+  /** Returns the amounts above the thresholds, which are negative in a shortage and infinite without a limit. */
+  readSpare(): Readonly<Record<DiskResource, number>> {
+    const { bytes, inodes } = this.#levels();
+    return { bytes: bytes.available - bytes.threshold, inodes: inodes.available - inodes.threshold };
+  }
+
+  #levels(disk = this.#options.readDisk()): Levels {
+    return findLevels(disk, this.#options.thresholds, { hasImages: this.#hasImages });
+  }
+
+  /** Returns true if this disk is short, but node-pressure eviction must leave the shortage to the guard. */
+  handles(disk: DiskUsage): boolean {
+    const levels = this.#levels(disk);
+    if (this.#outcome === 'failed' || !isShort(levels) || this.#isIdle()) return false;
+    if (!isSameDisk(this.#options.readDisk(), disk)) return false;
+    return this.#outcome === 'relieved' || !this.#trash.isEmpty() || !isShort(levels, this.#factor());
+  }
+
+  releaseReserve(): void {
+    rmSync(this.#options.reserveFile, { force: true });
+  }
+
+  async run(relief: DiskRelief, signal: AbortSignal): Promise<void> {
+    const { clock, logger } = this.#options;
+    while (!signal.aborted) {
+      let delayMs = idleIntervalMs;
+      try {
+        await this.check(relief, signal);
+        if (!this.#isIdle()) delayMs = checkIntervalMs;
+      } catch (error) {
+        this.#outcome = 'failed';
+        if (!signal.aborted) logger.warn('failed to check the disk of the volumes', { reason: errorMessageOf(error) });
+      }
+      await sleep(clock, delayMs, signal);
+    }
+  }
+
+  async check(relief: DiskRelief, signal: AbortSignal): Promise<void> {
+    const { suspensions, reserveFile } = this.#options;
+    await this.#trash.purgeExpired();
+    const hasRecovered = !isShort(this.#levels(), recoveredFactor);
+    if (hasRecovered) for (const directory of this.#marked) suspensions.set(directory, undefined);
+    this.#readMarks();
+    // A shortage that begins after this reading has not been investigated, and is left to the next check.
+    const levels = this.#levels();
+    const culprits = await this.#findCulprits(levels, relief, signal);
+    if (isShort(levels) && !this.#isIdle()) {
+      if (this.#hasImages && (culprits.length > 0 || !this.#trash.isEmpty())) await relief.removeUnusedImages();
+      await this.#trash.purgeWhile(() => !signal.aborted && isShort(this.#levels()), this.#fillingNamespace);
+    }
+    signal.throwIfAborted();
+    const isStillShort = (): boolean => isShort(levels, this.#factor()) && isShort(this.#levels(), this.#factor());
+    const blamed = isStillShort() ? culprits : [];
+    for (const directory of blamed) suspensions.set(directory, 'suspended');
+    await this.#stopSuspendedPods(blamed, relief, signal);
+    if (blamed.length > 0) this.#forgetGrowth();
+    this.#readMarks();
+    this.#outcome = isStillShort() ? 'short' : 'relieved';
+    if (hasRecovered && this.readSpare().bytes > 4 * reserveBytes && !existsSync(reserveFile) && !this.#isIdle())
+      await writeFileDurably(reserveFile, randomBytes(reserveBytes));
+  }
+
+  #isIdle(): boolean {
+    return this.#options.listDirectories().length === 0 && this.#trash.isEmpty();
+  }
+
+  #factor(): number {
+    return this.hasBlamedClaim ? loweredFactor : 1;
+  }
+
+  #readMarks(): void {
+    const { suspensions, listDirectories } = this.#options;
+    const marked = listDirectories().filter((directory) => suspensions.get(directory));
+    for (const directory of this.#marked) if (!marked.includes(directory)) suspensions.set(directory, undefined);
+    if (marked.some((directory) => !this.#marked.includes(directory))) this.#forgetGrowth();
+    this.#marked = marked;
+  }
+
+  /** Keeps a claim from being blamed twice for the same growth. */
+  #forgetGrowth(): void {
+    for (const resource of diskResources) this.#histories[resource].clear();
+  }
+
+  /** Takes the samples that are due, and returns the volume directories that they blame for a shortage. */
+  async #findCulprits(levels: Levels, relief: DiskRelief, signal: AbortSignal): Promise<readonly string[]> {
+    const culprits: (string | undefined)[] = [];
+    for (const resource of diskResources) {
+      const level = { ...levels[resource], threshold: levels[resource].threshold * this.#factor() };
+      const isBelow = level.available < level.threshold;
+      const isDue = this.#histories[resource].isSampleDue(level) || (isBelow && this.#outcome !== 'short');
+      if (level.threshold === 0 || !isDue) continue;
+      const imageDisk = await relief.readImageDisk();
+      this.#hasImages = isSameDisk(this.#options.readDisk(), imageDisk);
+      const { directory, loss } = await this.#sample(resource, level, signal);
+      if (!isBelow) continue;
+      culprits.push(directory);
+      const largest =
+        directory !== undefined || this.#trash.isEmpty() ? undefined : await relief.findLargestPod(resource);
+      const filler = largest && largest.used >= loss / 2 ? largest.pod.metadata : claimOfDirectory(directory ?? '');
+      this.#fillingNamespace = filler?.namespace;
+    }
+    return this.#options.listDirectories().filter((directory) => culprits.includes(directory));
+  }
+
+  /** Measures the trash too, so that a namespace is also blamed for files that it writes and then deletes. */
+  async #sample(resource: DiskResource, level: Level, signal: AbortSignal) {
+    const { root, listDirectories, logger } = this.#options;
+    const [sizes, names] = [new Map<string, number>(), new Map<string | undefined, string>()];
+    for (const name of [...listDirectories(), ...listTrash(root).map(({ directory }) => directory)]) {
+      const path = join(root, name);
+      try {
+        // The namespace keeps a reused inode from hiding another tenant's growth.
+        const id = `${statSync(path).ino} ${claimOfDirectory(name)?.namespace}`;
+        names.set(id, name);
+        sizes.set(
+          id,
+          resource === 'bytes' ? (await measureTree(path, signal)).bytes : await countTreeEntries(path, signal),
+        );
+      } catch (error) {
+        signal.throwIfAborted();
+        if (existsSync(path)) logger.warn('failed to measure a volume', { path, reason: errorMessageOf(error) });
+      }
+    }
+    // A later sample must not see a loss whose growth is already part of these sizes.
+    const available =
+      level.available < level.threshold
+        ? level.available
+        : Math.min(level.available, this.#levels()[resource].available);
+    const { id, loss } = this.#histories[resource].add({ ...level, available }, sizes);
+    return { directory: names.get(id), loss };
+  }
+
+  /** @param blamed the directories that have just grown, whose cleanup pods are stopped too */
+  async #stopSuspendedPods(blamed: readonly string[], relief: DiskRelief, signal: AbortSignal): Promise<void> {
+    const { suspensions, podsUsing, record } = this.#options;
+    for (const directory of new Set([...blamed, ...this.#marked])) {
+      if (suspensions.get(directory) !== 'suspended') continue;
+      const claim = claimOfDirectory(directory) ?? { name: directory };
+      const message = `Claim ${nameKey(claim)} has filled the disk. Its data is kept: ${suspendedClaimRemedy(claim)}`;
+      const hasGrown = blamed.includes(directory);
+      if (hasGrown) record({ type: 'Warning', reason: 'ClaimSuspended', message });
+      const pods = (await podsUsing(directory, signal)).filter(
+        (pod) => !isCritical(pod) && (hasGrown || !isCleanupPod(pod)),
+      );
+      await Promise.all(pods.map((pod) => relief.evict(pod, message)));
+    }
+  }
+}

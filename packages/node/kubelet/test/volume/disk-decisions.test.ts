@@ -1,0 +1,50 @@
+/** Tests who is blamed for a full disk, and which evictions are worthwhile. */
+import type { Pod } from '@flotilla/api';
+import t from 'tap';
+import { isWorthEvicting } from '../../dist/eviction/order.js';
+import { GrowthHistory } from '../../dist/eviction/growth.js';
+
+/** Each sample has the free amount, and the sizes of `db` and `log`. The threshold is 100. */
+const histories: readonly (readonly [title: string, samples: string, blamed: string | undefined])[] = [
+  ['the claim that grew, not the largest', '200 700 0, 90 700 110', 'log'],
+  ['the claim that grew, not the one that wrote last', '900 0 0, 101 0 799, 99 2 799', 'log'],
+  ['recent growth, not earlier growth', '900 0 0, 200 700 0, 90 700 110', 'log'],
+  ['no claim if something else filled the disk', '900 0 0, 90 20 0', undefined],
+  ['a claim that takes the rest of a disk that was already short', '900 0 0, 90 0 0, 60 0 30', 'log'],
+  ['no claim without an earlier sample', '90 700 0', undefined],
+];
+for (const [title, samples, blamed] of histories) {
+  void t.test(`a shortage is blamed on ${title}`, async (t) => {
+    const history = new GrowthHistory();
+    const blames = samples.split(', ').map((sample) => {
+      const [available = 0, db = 0, log = 0] = sample.split(' ').map(Number);
+      return history.add({ available, threshold: 100 }, new Map(Object.entries({ db, log })));
+    });
+    t.equal(blames.at(-1)?.id, blamed);
+  });
+}
+
+void t.test(
+  'disk pressure evicts no pod that would free next to nothing, unless it may be filling a hostPath',
+  async (t) => {
+    const judge = (used: number, { readOnly = true, hasBlamedClaim = false } = {}): boolean => {
+      const spec = {
+        volumes: [{ name: 'v', hostPath: { path: '/v' } }],
+        containers: [{ name: 'c', volumeMounts: [{ name: 'v', mountPath: '/v', readOnly }] }],
+      };
+      const pod: Pod = { apiVersion: 'v1', kind: 'Pod', metadata: { name: 'p' }, spec };
+      const threshold = {
+        signal: 'nodefs.available',
+        below: { units: 1000 },
+        graceMs: 0,
+        reclaim: { units: 0 },
+      } as const;
+      return isWorthEvicting(
+        { pod, used },
+        { threshold, observations: { 'nodefs.available': { available: 0, capacity: 9000 } }, hasBlamedClaim },
+      );
+    };
+    t.strictSame([judge(49), judge(50)], [false, true]);
+    t.strictSame([judge(0, { readOnly: false }), judge(0, { readOnly: false, hasBlamedClaim: true })], [true, false]);
+  },
+);

@@ -1,0 +1,82 @@
+/** Tests the commands for the trash and for unreferenced directories, and the findings about disks. */
+import { persistentVolumeClaims } from '@flotilla/api';
+import { mergePatch, patchStatus } from '@flotilla/api-client/test/support/objects';
+import { describeFailure } from '@flotilla/linux/test/support/bench';
+import t from 'tap';
+import { listDetached, purgeDetached, replaceClaim, undeleteClaim, volumeFindings } from '../dist/index.js';
+import { type VolumeCluster, createVolumeCluster, data, holdKey } from './support/volume-cluster.ts';
+
+const replace = (c: VolumeCluster, content: string) =>
+  replaceClaim(c.context, data, { archive: () => [Buffer.from(content)], replace: true });
+const trashed = (c: VolumeCluster) => [...c.kubelets.trash.values()].map(({ content }) => content);
+
+void t.test("undeleteClaim never guesses between directories, and never overwrites a claim's files", async (t) => {
+  const c = await createVolumeCluster('a');
+  for (const content of ['second', 'third']) await replace(c, content);
+  const choice = await describeFailure(undeleteClaim(c.context, data, { replace: true }));
+  const [, name = ''] = /(\w{8}) {2}replaced at 1970-01-01T00:00:01Z, 3 B\n.*6 B$/.exec(choice) ?? [];
+  t.match(
+    await describeFailure(undeleteClaim(c.context, { ...data, name }, { replace: false })),
+    /has files.*--as NAME/,
+  );
+  await undeleteClaim(c.context, { ...data, name }, { replace: true });
+  t.strictSame([c.files(), trashed(c)], [['a/pv-data_new: old'], ['second', 'third']]);
+});
+
+void t.test('an interrupted undeleteClaim keeps the files, and can be repeated', async (t) => {
+  const c = await createVolumeCluster('a');
+  await replace(c, 'new');
+  c.kubelets.before['recover'] = () => c.annotate(holdKey, null);
+  await t.rejects(undeleteClaim(c.context, data, { replace: true }), { code: 'VOLUME_HELD' });
+  c.kubelets.before = {};
+  await undeleteClaim(c.context, data, { replace: true });
+  t.strictSame([c.files(), trashed(c)], [['a/pv-data_new: old'], ['new']]);
+});
+
+void t.test('undeleteClaim creates a missing claim, with a volume that no other claim can bind', async (t) => {
+  const c = await createVolumeCluster('b');
+  await replace(c, 'new');
+  const copy = { ...data, name: 'copy' };
+  c.kubelets.before['recover'] = () => patchStatus(c.api, persistentVolumeClaims, copy, { phase: 'Bound' });
+  await undeleteClaim(c.context, data, { as: 'copy', replace: false });
+  const {
+    metadata,
+    spec: { volumeName: name = '' },
+  } = await c.claims.get(copy);
+  t.match(await c.volumes.get({ name }), { spec: { claimRef: { uid: metadata.uid } } });
+  t.equal(c.kubelets.disk.get(`b/${name}_default_copy`), 'old');
+  t.strictSame(await listDetached(c.context), []);
+});
+
+void t.test('every directory that no volume refers to is listed, and only a former volume can be purged', async (t) => {
+  const c = await createVolumeCluster('a');
+  for (const key of ['a/pv-lost_shop_db', 'a/backups', 'b/pv-data_1']) c.kubelets.disk.set(key, 'x');
+  const listed = await listDetached(c.context);
+  t.strictSame(
+    listed.map(({ node, directory }) => `${node}/${directory}`),
+    ['a/pv-lost_shop_db', 'a/backups', 'b/pv-data_1'],
+  );
+  const [lost = '', foreign = ''] = listed.map(({ id }) => id);
+  t.match(await volumeFindings(c.context), [{ code: 'volume-unreferenced', cause: 'claim shop/db', remedy: lost }]);
+  await t.rejects(purgeDetached(c.context, [lost, foreign]), /was never a volume/);
+  await purgeDetached(c.context, [lost]);
+  t.equal(c.kubelets.disk.size, 3);
+});
+
+void t.test('status names a suspended claim, and one that exceeds a request that its user wrote', async (t) => {
+  const c = await createVolumeCluster('a');
+  for (const name of ['compose', 'hog', 'modest']) await c.addVolume(name, 'a');
+  await c.claims.patch(
+    { ...data, name: 'compose' },
+    mergePatch({ metadata: { labels: { 'compose.flotilla.dev/project': 'p' } } }),
+  );
+  const bytes = { 'pv-data_1': 2e9, 'pv-compose_1': 2e9, 'pv-hog_1': 5e8, 'pv-modest_1': 2 ** 30 };
+  c.kubelets.before['usage'] = () => ({ bytes, suspended: ['pv-hog_1'] });
+  t.strictSame(
+    (await volumeFindings(c.context)).map(({ cause }) => cause),
+    [
+      'claim default/data uses 2.0 GB, but requests only 1Gi',
+      'claim default/hog has filled its disk with 500 MB, so its pods are stopped',
+    ],
+  );
+});
