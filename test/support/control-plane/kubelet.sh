@@ -1,12 +1,14 @@
 # Waits until kubeadm has written the kubelet's files, and then runs a kubelet in the same way as kubeadm's systemd
 # unit.
-# Argument: `flotilla` for Flotilla's kubelet, or the path of the real kubelet.
+# Arguments: `flotilla` for Flotilla's kubelet, or the path of the real kubelet, and then flags that override the others.
 set -e
+kubelet=$1
+shift
 until [ -e /var/lib/kubelet/kubeadm-flags.env ] && [ -e /var/lib/kubelet/config.yaml ]; do sleep 0.1; done
 . /var/lib/kubelet/kubeadm-flags.env
 flags="--bootstrap-kubeconfig=/etc/kubernetes/bootstrap-kubelet.conf --kubeconfig=/etc/kubernetes/kubelet.conf
   --config=/var/lib/kubelet/config.yaml $KUBELET_KUBEADM_ARGS"
-[ "$1" != flotilla ] || exec flotilla kubelet $flags
+[ "$kubelet" != flotilla ] || exec flotilla kubelet $flags "$@"
 
 # The real kubelet overwrites these machine-wide sysctls unless they already have the values that it expects. So
 # ordinary files with those values are mounted over them.
@@ -19,7 +21,7 @@ done
 
 # The extra flags adapt the kubelet to a test host, which has no systemd and shares its kernel and root file system with
 # the real machine.
-exec "$1" $flags \
+exec "$kubelet" $flags \
   --cgroup-driver=cgroupfs --cgroups-per-qos=false --enforce-node-allocatable=none --fail-swap-on=false \
   --oom-score-adj="$(cat /proc/self/oom_score_adj)" --volume-plugin-dir=/var/lib/kubelet/flex \
-  --image-gc-high-threshold=100 --eviction-hard='memory.available<1Mi'
+  --image-gc-high-threshold=100 --eviction-hard='memory.available<1Mi' "$@"

@@ -33,12 +33,22 @@ export interface Worker {
 
 const kubeletScript = fileURLToPath(new URL('../../../test/support/control-plane/kubelet.sh', import.meta.url));
 
+/** Starts a kubelet, which waits until the files that `kubeadm join` writes exist on the host. */
+export function startKubelet(host: Host, maker: Maker, flags: readonly string[] = []): Daemon {
+  const program = maker === 'real' ? kubernetesProgram('kubelet') : maker;
+  return host.start(['sh', kubeletScript, program, ...flags]);
+}
+
+export async function writeCniConfig(host: Host, podCidr: string): Promise<void> {
+  const ipam = { type: 'host-local', subnet: podCidr, routes: [{ dst: '0.0.0.0/0' }] };
+  const network = JSON.stringify({ cniVersion: '0.4.0', name: 'pods', plugins: [{ type: 'ptp', ipam }] });
+  await host.sh('mkdir -p /etc/cni/net.d; echo "$1" >/etc/cni/net.d/10-pods.conflist', network);
+}
+
 export async function joinWorker({ hosts, api, joinCommand, name, kubelet: maker }: WorkerOptions): Promise<Worker> {
   const host = await hosts.add(name, { diskMegabytes: 16_384 });
   await hosts.startContainerd(host);
-  const startKubelet = (): Daemon =>
-    host.start(['sh', kubeletScript, maker === 'real' ? kubernetesProgram('kubelet') : maker]);
-  let kubelet = startKubelet();
+  let kubelet = startKubelet(host, maker);
   // Ignore kubeadm's preflight errors, because they concern the underlying machine: systemd, kernel modules and swap.
   const joining = host.sh(
     `${joinCommand.replace('kubeadm', '"$1"')} --ignore-preflight-errors=all`,
@@ -49,9 +59,7 @@ export async function joinWorker({ hosts, api, joinCommand, name, kubelet: maker
 
   const podCidr = async () => (await unlessNotFound(api.resource(nodes).get({ name })))?.spec.podCIDR;
   await until('the node has a pod CIDR', async () => (await podCidr()) !== undefined);
-  const ipam = { type: 'host-local', subnet: await podCidr(), routes: [{ dst: '0.0.0.0/0' }] };
-  const network = JSON.stringify({ cniVersion: '0.4.0', name: 'pods', plugins: [{ type: 'ptp', ipam }] });
-  await host.sh('mkdir -p /etc/cni/net.d; echo "$1" >/etc/cni/net.d/10-pods.conflist', network);
+  await writeCniConfig(host, (await podCidr()) ?? '');
   return {
     host,
     joined,
@@ -61,7 +69,7 @@ export async function joinWorker({ hosts, api, joinCommand, name, kubelet: maker
     async restart(meanwhile) {
       await kubelet.stop();
       await meanwhile();
-      kubelet = startKubelet();
+      kubelet = startKubelet(host, maker);
     },
   };
 }

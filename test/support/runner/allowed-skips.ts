@@ -82,6 +82,10 @@ export const allowedSkips: readonly AllowedSkips[] = [
       'differential/histories/histories.long.test.ts': [
         'Flotilla and Kubernetes reach the same state after each step of random sequences of operations',
       ],
+      'differential/life-cycles/life-cycles.long.test.ts': [
+        'each accepted difference between the kubelets still exists',
+        'both kubelets agree on random life cycles',
+      ],
       'e2e/machines/addresses.long.test.ts': [
         'the virtual IP address moves when the Flotilla processes of its holder are killed',
         'the virtual IP address moves when only the control-plane process of its holder is frozen with SIGSTOP',

@@ -1,0 +1,47 @@
+/** The fixed life cycles. */
+import type { LifeCycle } from './life-cycle.ts';
+
+export const cases: Readonly<Record<string, LifeCycle>> = {
+  'an OnFailure container exits with 0 after a failed liveness probe': {
+    restartPolicy: 'OnFailure',
+    actors: [{ name: 'main', liveness: 'http' }],
+    actions: [{ type: 'failLiveness', container: 'main' }],
+  },
+  "a probe's program is missing": {
+    restartPolicy: 'Never',
+    actors: [{ name: 'main', liveness: 'missing' }],
+    actions: [{ type: 'evict' }],
+  },
+  'the readiness probe of a terminating pod fails': {
+    restartPolicy: 'Always',
+    actors: [
+      { name: 'sidecar', preStop: 'http' },
+      { name: 'main', readiness: 'http', onSigterm: 'ignore' },
+    ],
+    actions: [{ type: 'deleteSlowly' }, { type: 'toggleReadiness', container: 'main' }, { type: 'release' }],
+  },
+  'a pod is resized while the kubelet is down': {
+    restartPolicy: 'Always',
+    actors: [{ name: 'main' }],
+    actions: [{ type: 'resize', container: 'main', memory: '48Mi', restartsKubelet: true }],
+  },
+};
+
+/** These life cycles demonstrate the differences that docs/divergence/accepted.md accepts. */
+export const witnesses: Readonly<Record<string, LifeCycle>> = {
+  'the new image of an OnFailure container is absent': {
+    restartPolicy: 'OnFailure',
+    actors: [{ name: 'main' }],
+    actions: [{ type: 'changeImage', container: 'main', tag: 'absent' }],
+  },
+  'a sidecar that has not started gets a new image': {
+    restartPolicy: 'Always',
+    actors: [{ name: 'sidecar', startup: 'missing' }, { name: 'main' }],
+    actions: [{ type: 'changeImage', container: 'sidecar', tag: 'two' }],
+  },
+  "a sidecar's new image is absent": {
+    restartPolicy: 'Always',
+    actors: [{ name: 'sidecar' }, { name: 'main' }],
+    actions: [{ type: 'changeImage', container: 'sidecar', tag: 'absent' }],
+  },
+};
