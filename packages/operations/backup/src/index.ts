@@ -21,7 +21,7 @@ export {
 } from './repository/repository.ts';
 export { type Restic, withRestic } from './repository/restic.ts';
 export { planRetention } from './repository/retention.ts';
-export { type ClaimRestore, fillClaim, restoreClaimFiles } from './restore-claim.ts';
+export { type ClaimRestore, fillClaim, restoreClaimFiles } from './restore/claim.ts';
 export { claimSubject } from './run/claims.ts';
 export { findMissingImages, restoreImages } from './run/images.ts';
 export { type RunResult, cancelRun, readClusterId, runManualBackup, runScheduledWork } from './run/run.ts';

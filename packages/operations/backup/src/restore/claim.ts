@@ -1,12 +1,12 @@
 /** Implements `flotilla volume restore`, which restores one PersistentVolumeClaim from the backup repository. */
 import { type ClaimName, type Replacement, replaceClaim } from '@flotilla/volumes';
-import { type Backup, describeSubject, filterByCluster } from './repository/catalog.ts';
-import { chooseClaimBackup, describeBackup } from './repository/choice.ts';
-import { readBackup, readCatalog } from './repository/repository.ts';
-import { type Restic, withRestic } from './repository/restic.ts';
-import { readClusterId } from './run/run.ts';
-import { type BackupSession, requireSettings } from './run/session.ts';
-import { readRecords } from './schedule/records.ts';
+import { type Backup, describeSubject, filterByCluster } from '../repository/catalog.ts';
+import { chooseClaimBackup, describeBackup } from '../repository/choice.ts';
+import { readBackup, readCatalog } from '../repository/repository.ts';
+import { type Restic, withRestic } from '../repository/restic.ts';
+import { readClusterId } from '../run/run.ts';
+import { type BackupSession, requireSettings } from '../run/session.ts';
+import { readRecords } from '../schedule/records.ts';
 
 export interface ClaimRestore extends ClaimName {
   /** A prefix of the ID of the backup to restore. Default: the newest backup of a claim with this name. */
