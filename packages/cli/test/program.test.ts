@@ -68,7 +68,7 @@ void t.test(
   async (t) => {
     const families = {
       addons: 'list, enable <addons...>, disable <addons...>',
-      backup: 'schedule, now, cancel, accept <claim>, exclude <claim>, list, file [file]',
+      backup: 'schedule, now, cancel, accept <claim>, exclude <claim>, list, restore-namespace <name>, file [file]',
       compose:
         'up [services...], watch [services...], down [services...], stop [services...], start [services...], restart [services...], kill [services...], rm [services...], run <service> [command...], exec <service> <command...>, cp <source> <destination>, ls, ps [services...], volumes, logs [services...], build [services...], pull [services...], push [services...], config [services...], convert [services...]',
       files: 'rm <paths...>, chown <paths...>',

@@ -75,6 +75,7 @@ export function describeRecovery(
   const which = flags.snapshot === undefined ? 'that this server had not received' : 'after the snapshot';
   return [
     ...describeLostChanges(`${which} (after revision ${revision})`),
+    'The files of claims that were created since then stay on their disks: `flotilla volume list -A` shows them.',
     '',
     `The cluster is recovered, with this server alone.${keptIn === undefined ? '' : ` Its old data is in ${keptIn}.`}`,
   ];

@@ -8,6 +8,7 @@ import type {
   RestoreFlags,
   VolumeRestoreFlags,
 } from './repository-backups.ts';
+import type { NamespaceRestoreFlags } from './restore-namespace.ts';
 import { withMachineState, withSetUp } from '../machine/commands.ts';
 import type { StateFlags } from '../machine/machine.ts';
 import type { ProgramContext } from '../terminal/context.ts';
@@ -79,6 +80,15 @@ function addBackupGroup(program: Command, context: ProgramContext): void {
     )
     .addOption(new Option('-o, --output <format>', 'print JSON instead of a table').choices(['json']))
     .action(async (flags: BackupListFlags) => (await loadRepository()).list(flags, context));
+  withMachineState(backup.command('restore-namespace <name>'))
+    .description("restore a namespace's missing objects and claims into the running cluster, after showing the plan")
+    .option('--backup <id>', 'ID of the store backup, from `backup list` (default: the newest with this namespace)')
+    .option('--overwrite', 'also revert existing objects, except pods, Jobs and the files of claims')
+    .option('--dry-run', 'only show the plan')
+    .option('--yes', 'do not ask for confirmation')
+    .action(async (name: string, flags: NamespaceRestoreFlags) =>
+      (await import('./restore-namespace.ts')).runNamespaceRestore(name, flags, context),
+    );
   withMachineState(backup.command('file [file]', { isDefault: true }))
     .description("write only the store and the cluster's keys to one encrypted file; `backup FILE` is short for this")
     .option(...passphrase)
@@ -113,6 +123,7 @@ export function addVolumeRestore(volume: Command, context: ProgramContext): void
     .description("restore a PersistentVolumeClaim's files from the backup repository; run this on a server")
     .option('-n, --namespace <name>', 'namespace of the PersistentVolumeClaim', 'default')
     .option('--backup <id>', 'ID of the backup to restore, from `backup list` (default: the newest)')
+    .option('--as <name>', 'restore into a new claim with this name, and leave the original alone')
     .option(
       '--to <node>',
       "node to restore the files to (default: the claim's node, or another node if it was removed)",

@@ -63,6 +63,7 @@ export interface VolumeRestoreFlags extends StateFlags {
   readonly namespace: string;
   readonly backup?: string;
   readonly node?: string;
+  readonly as?: string;
   readonly to?: string;
   readonly replace?: boolean;
 }
@@ -221,7 +222,7 @@ export async function restore(flags: RestoreFlags, program: ProgramContext): Pro
 
 export function describeOutcome({ outcome }: maintenance.RepositoryRestoreResult): readonly string[] {
   if (!outcome) return [];
-  const { takenMs, areOldMachinesOff, leftOut, failures } = outcome;
+  const { takenMs, areOldMachinesOff, leftOut, failures, warnings } = outcome;
   const missing = [...failures, ...leftOut];
   return [
     ...describeLostChanges(`after ${timeText(takenMs)}`, { areOldNodesRemoved: areOldMachinesOff }),
@@ -235,10 +236,14 @@ export function describeOutcome({ outcome }: maintenance.RepositoryRestoreResult
     ...(missing.length === 0
       ? ['The store, the keys, the volumes and the shared images are restored.']
       : ['Not restored:', ...missing.map((line) => `  - ${line}`)]),
+    ...warnings.map((text) => `Warning: ${text}`),
   ];
 }
 
 export function restoreVolume(name: string, flags: VolumeRestoreFlags, program: ProgramContext): Promise<void> {
-  const { namespace, backup, node, to, replace = false } = flags;
-  return maintenance.restoreClaim({ namespace, name, backup, node, to, replace }, machineContext(flags, program));
+  const { namespace, backup, node, to, as: newName, replace = false } = flags;
+  return maintenance.restoreClaim(
+    { namespace, name, backup, node, to, newName, replace },
+    machineContext(flags, program),
+  );
 }

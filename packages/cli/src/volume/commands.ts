@@ -59,7 +59,7 @@ export function addVolumeCommands(program: Command, context: ProgramContext): vo
   addVolumeRestore(group, context);
   withKube(group.command('reset <claim>'))
     .description(
-      'give a PersistentVolumeClaim an empty volume if its data is missing or stranded on a lost node; no data is deleted',
+      'let a PersistentVolumeClaim start without data that is missing, stranded or not restored; no data is deleted',
     )
     .option('--node <name>', targetNodeHelp)
     .action(async (name: string, flags: NodeFlags) => (await load()).runReset({ ...flags, name, env, signal, waits }));

@@ -132,11 +132,11 @@ function claimTable(claims: readonly ClaimInfo[], namespace: string | undefined)
     return namespace === undefined
       ? 'There are no claims.'
       : `There are no claims in namespace ${namespace}; -A lists all namespaces.`;
-  const rows = claims.map(({ namespace: own, name, node, state, heldFor, usedBytes, lastBackupMs }) => [
+  const rows = claims.map(({ namespace: own, name, node, state, heldFor, awaitsData, usedBytes, lastBackupMs }) => [
     own,
     name,
     node ?? '-',
-    heldFor === undefined ? state : `${state}, held for ${heldFor}`,
+    heldFor === undefined ? `${state}${awaitsData ? ', awaits its data' : ''}` : `${state}, held for ${heldFor}`,
     usedBytes === undefined ? '-' : sizeText(usedBytes),
     lastBackupMs === undefined ? 'never' : timeText(lastBackupMs),
   ]);
@@ -184,7 +184,8 @@ export async function runMove(options: ClaimOptions & { readonly to: string }): 
 
 export async function runReset(options: ClaimOptions): Promise<void> {
   const result = await withVolumes(options, (context) => resetClaim(context, claimOf(options), { node: options.node }));
-  writeReport(`claim ${options.name} starts empty${onNode(result.node)}`);
+  const content = result ? `empty${onNode(result.node)}` : 'with whatever its volume contains';
+  writeReport(`claim ${options.name} starts ${content}`);
 }
 
 export async function runUndelete(

@@ -242,17 +242,19 @@ void t.test(
     t.match(describeRecovery({ revision: 7, keptIn: '/old' }, {}), [
       ...lost('that this server had not received (after revision 7)'),
       ...others,
+      /volume list/,
       /^$/,
       'with this server alone. Its old data is in /old.',
     ]);
     t.match(describeRecovery({ revision: 7, keptIn: undefined }, { snapshot: 'f' }), [
       ...lost('after the snapshot (after revision 7)'),
       ...others,
+      /volume list/,
       /^$/,
       /alone\.$/,
     ]);
     const outcome = (fields: object) =>
-      describeOutcome({ outcome: { takenMs: 0, leftOut: [], failures: [], ...fields } } as never);
+      describeOutcome({ outcome: { takenMs: 0, leftOut: [], failures: [], warnings: [], ...fields } } as never);
     const epoch = lost('after 1970-01-01T00:00:00Z');
     t.match(outcome({ areOldMachinesOff: true }), [
       ...epoch,

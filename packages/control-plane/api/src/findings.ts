@@ -50,6 +50,7 @@ export const findingCodes = [
   'port-unreachable',
   'virtual-address',
   'config-problem',
+  'claim-awaiting-data',
   'claim-stranded',
   'claim-missing',
   'claim-unreachable',

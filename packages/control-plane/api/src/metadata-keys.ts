@@ -5,6 +5,7 @@
  *
  * Declarations are types, so they add nothing to a running process. `tools/reference/metadata-keys.ts` reads them.
  */
+import type { KubeObject } from './object.ts';
 
 /** A name under `flotilla.dev`. Use this type itself for what is no label or annotation, such as a taint. */
 export type QualifiedName = `${string}flotilla.dev/${string}`;
@@ -105,3 +106,27 @@ export const nodeReport = {
     isPublic: false;
   }>,
 } as const;
+
+/**
+ * While a claim has this annotation, its pods are not scheduled and cannot mount it. Unlike a hold, it never expires,
+ * and it also works for an unbound claim and for any kind of volume.
+ */
+export const awaitingDataAnnotation = 'flotilla.dev/awaiting-data' satisfies Annotation<{
+  on: 'PersistentVolumeClaim';
+  value: 'boolean';
+  writer: 'tenant';
+  isPublic: false;
+}>;
+
+/** Marks a restored object that has not yet got back its owner references or its status. */
+export const restoringLabel = 'flotilla.dev/restoring' satisfies Label<{
+  on: 'any';
+  value: 'boolean';
+  writer: 'tenant';
+  isPublic: false;
+}>;
+
+export const awaitsData = (claim: KubeObject): boolean =>
+  claim.metadata.annotations?.[awaitingDataAnnotation] === 'true';
+
+export const isBeingRestored = ({ metadata }: KubeObject): boolean => metadata.labels?.[restoringLabel] === 'true';

@@ -141,3 +141,19 @@ t.test(
     t.equal(annotations?.['volume.kubernetes.io/selected-node'], 'a');
   },
 );
+
+t.test('a pod is not scheduled while its PVC awaits its data after a restore', async (t) => {
+  const { client, offer, use, bindTo, place, run } = await waitingClaim(t, noProvisioner);
+  const mark = (value: 'true' | null) => {
+    const body = { metadata: { annotations: { 'flotilla.dev/awaiting-data': value } } };
+    return client.resource(persistentVolumeClaims).patch(data, { type: 'application/merge-patch+json', body });
+  };
+  await mark('true');
+  await offer('a');
+  await bindTo('a');
+  await use('user');
+  t.not(await place('user'), 'a');
+  await mark(null);
+  await run(2000);
+  t.equal(await place('user'), 'a');
+});

@@ -22,6 +22,7 @@ export {
 export { type Restic, withRestic } from './repository/restic.ts';
 export { planRetention } from './repository/retention.ts';
 export { type ClaimRestore, fillClaim, restoreClaimFiles } from './restore/claim.ts';
+export { type NamespaceOutcome, type NamespaceRestore, restoreNamespaceContents } from './restore/namespace.ts';
 export { claimSubject } from './run/claims.ts';
 export { findMissingImages, restoreImages } from './run/images.ts';
 export { type RunResult, cancelRun, readClusterId, runManualBackup, runScheduledWork } from './run/run.ts';

@@ -94,7 +94,13 @@ void t.test(
     t.equal(choose('a1 a2 b3'), 'a2', "is the claim's newest");
     t.equal(choose('a1 a2', 'a1'), 'a1', 'is an older one if that is asked for');
     t.throws(() => choose('a1 b1', 'b1'), { code: 'BACKUP_NOT_FOUND' }, "is never another claim's");
-    t.throws(() => choose('a1 A2:0'), /A2, is empty.*backup a1/, 'is not silently an empty one');
+    t.throws(
+      () => choose('a1 a2:3400000 A3:20'),
+      /claim 1 of 2: backup a2 of 1970-01-01T00:00:00Z, 3.4 MB\n +claim 2 of 2: backup A3 of .*, 20 B$/,
+      'is not guessed among claims of one name',
+    );
+    t.equal(choose('a1 A2', 'a1'), 'a1');
+    t.throws(() => choose('a1 a2:0'), /a2, is empty.*backup a1/, 'is not silently an empty one');
 
     t.match(chooseClusterBackups(backups('i1 s1 a1 i2 a2')), { store: { id: 's1' } });
     t.equal(

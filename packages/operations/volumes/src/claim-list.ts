@@ -5,6 +5,7 @@
 import {
   type PersistentVolume,
   type PersistentVolumeClaim,
+  awaitsData,
   everyNode,
   nodeOfVolume,
   persistentVolumeClaims,
@@ -40,6 +41,8 @@ export interface ClaimInfo extends ClaimName {
    * claim.
    */
   readonly isLink?: true;
+  /** Set while the claim's pods wait for its data after a restore. */
+  readonly awaitsData?: true;
   /**
    * A sentence that describes the problem and its remedy, if the claim's state is `missing`, `stranded` or
    * `unreachable`.
@@ -104,6 +107,7 @@ async function describeClaim(
     node: undefined,
     isPerNode: volume !== undefined && nodeOfVolume(volume) === everyNode,
     state: 'unused',
+    ...(awaitsData(claim) && { awaitsData: true }),
     problem: undefined,
     usedBytes: undefined,
     lastBackupMs: undefined,

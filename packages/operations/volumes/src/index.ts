@@ -1,5 +1,6 @@
 /** Lists, reads, replaces and moves the data of PersistentVolumeClaims. */
 export { exportClaim, importClaim } from './archive-files.ts';
+export { blockUncoveredClaims, describeRelease, releaseClaim } from './awaited-data.ts';
 export {
   type BackupPolicy,
   type BackupRecord,

@@ -20,6 +20,7 @@ import {
 } from '@flotilla/api';
 import { nameKey, unlessNotFound } from '@flotilla/api-client';
 import { errorMessageOf, findLastingProblem } from '@flotilla/base';
+import { releaseClaim } from './awaited-data.ts';
 import { changeVolume } from './change-volume.ts';
 import { listClaims } from './claim-list.ts';
 import { listClaimPods, whyNotSchedulable } from './claim-pods.ts';
@@ -53,6 +54,8 @@ export interface Replacement {
   readonly node?: string | undefined;
   /** Whether the claim's existing files may go to the trash. */
   readonly replace: boolean;
+  /** If true, a claim that awaits its data goes on waiting afterwards. */
+  readonly awaitsMore?: boolean;
   /** The size of the archive, if it is known. The node must have that much space before any pod is stopped. */
   readonly sizeBytes?: number | undefined;
 }
@@ -102,6 +105,7 @@ export async function replaceClaim(
   } finally {
     await hold.release();
   }
+  if (replacement.awaitsMore !== true) await releaseClaim(context, claim);
   if (plan.replaced) {
     await trashReplacedCopy(context, volume, plan.replaced).catch((error: unknown) =>
       context.report(
@@ -115,13 +119,16 @@ export async function replaceClaim(
 /**
  * Gives an empty directory to a claim whose data is missing or stranded on a removed node. No data is deleted. Errors
  * from `replaceClaim` are rethrown.
+ * @returns undefined if the claim only awaited its data after a restore, and was released with its volume as it is
  * @throws OperatingError `VOLUME_UNUSABLE` if the claim's data is neither missing nor stranded
  */
 export async function resetClaim(
   context: VolumeContext,
   claim: ClaimName,
   { node }: Pick<Replacement, 'node'>,
-): Promise<Replaced> {
+): Promise<Replaced | undefined> {
+  const rows = (await listClaims(context, claim)).filter(({ name }) => name === claim.name);
+  if (rows.every(({ problem }) => problem === undefined) && (await releaseClaim(context, claim))) return undefined;
   const volume = await getVolume(context, claim);
   const found = await findVolume(await surveyNodes(context), volume, sourceNode(claim, volume, node));
   if (found.state !== 'missing' && found.state !== 'stranded')

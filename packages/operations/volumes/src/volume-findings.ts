@@ -11,12 +11,13 @@ import {
   readHold,
 } from '@flotilla/api';
 import { isForbidden, nameKey } from '@flotilla/api-client';
+import { describeRelease } from './awaited-data.ts';
 import { type ClaimInfo, listClaims } from './claim-list.ts';
 import { judgeVolume, nodesWithData } from './claim-state.ts';
 import type { QuietContext } from './context.ts';
 import { diskFindings } from './disk-findings.ts';
 
-type ClaimProblem = Pick<ClaimInfo, 'namespace' | 'name' | 'state' | 'problem' | 'heldFor'>;
+type ClaimProblem = Pick<ClaimInfo, 'namespace' | 'name' | 'state' | 'problem' | 'heldFor' | 'awaitsData'>;
 
 /** Returns the findings about claims and their directories. Rejects if the claims can't be listed. */
 export async function volumeFindings(context: QuietContext): Promise<readonly Finding[]> {
@@ -35,6 +36,11 @@ function claimFindings(claim: ClaimProblem): readonly Finding[] {
   if (heldFor !== undefined) {
     const remedy = `wait: its pods start again when that ends, or ${holdTimeoutMs / 1000} s after its command has died`;
     return [{ code: 'claim-held', subject, cause: `claim ${nameKey(claim)} is held for ${heldFor}`, remedy }];
+  }
+  if (claim.awaitsData) {
+    const cause = `claim ${nameKey(claim)} has not got its data back after a restore, so its pods wait`;
+    const remedy = `finish the restore, or put the files back yourself; ${describeRelease(claim)}`;
+    return [{ code: 'claim-awaiting-data', subject, cause, remedy }];
   }
   if (problem === undefined) return [];
   const code = state === 'stranded' || state === 'missing' ? (`claim-${state}` as const) : 'claim-unreachable';

@@ -48,7 +48,7 @@ export {
   protectiveFlags,
 } from './config/options.ts';
 export { recoverStore } from './recover.ts';
-export { restoreFromContent, restoreMember, saveKeys, saveSurvivor } from './restore.ts';
+export { readSnapshotEntries, restoreFromContent, restoreMember, saveKeys, saveSurvivor } from './restore.ts';
 export { type SnapshotFileStatus, convertSnapshotForEtcd, snapshotStatus } from './member/snapshot-file.ts';
 export { publishMemberAttributes } from './publishing.ts';
 export { authHandlers } from './services/auth.ts';

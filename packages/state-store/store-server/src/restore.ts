@@ -8,7 +8,9 @@
 import { createHash } from 'node:crypto';
 import {
   type Logger,
+  assert,
   atTurnEnd,
+  decodeUtf8,
   endAfter,
   endAll,
   systemClock,
@@ -198,6 +200,29 @@ export async function saveKeys(
       await state.flush();
     }
     await writeSnapshot(opened, file);
+  } finally {
+    await state.close();
+  }
+}
+
+/**
+ * Returns the selected keys of a snapshot file with their latest values. The whole state is loaded into memory.
+ * @param options.directory a scratch directory for the temporary state; the caller removes it
+ * @throws OperatingError `SNAPSHOT_DAMAGED` if the file is not a complete snapshot
+ */
+export async function readSnapshotEntries(
+  file: string,
+  { directory, selects }: { readonly directory: string; readonly selects: (key: string) => boolean },
+): Promise<readonly { readonly key: Uint8Array; readonly value: Uint8Array }[]> {
+  const place = { clusterId: 1n, memberId: 1n, directory };
+  await restoreState(place, snapshotContent(file, await checkSnapshotFile(file)));
+  const { store, state } = await openState({ ...place, clock: systemClock, onFailure: fail });
+  try {
+    const found = store.range({ key: Buffer.of(0), range_end: Buffer.of(0) });
+    assert(found.ok, 'the store of a cluster does not use authentication');
+    return (found.response.kvs ?? [])
+      .filter(({ key }) => selects(decodeUtf8(key)))
+      .map(({ key, value }) => ({ key: Buffer.from(key ?? []), value: Buffer.from(value ?? []) }));
   } finally {
     await state.close();
   }

@@ -14,6 +14,7 @@ import {
   controllerOf,
   controllerReference,
   deepEqual,
+  isBeingRestored,
   isTerminating,
   persistentVolumeClaims,
 } from '@flotilla/api';
@@ -64,7 +65,7 @@ export function createReconciler(options: ReconcilerOptions): Reconcile {
   const { caches, host, clock } = options;
   return async (key, signal) => {
     const cached = caches.stackServices.get(key);
-    if (!cached || isTerminating(cached)) return undefined;
+    if (!cached || isTerminating(cached) || isBeingRestored(cached)) return undefined;
     const view = (service: StackService) => observeService(caches, service, { host, nowMs: clock.wallMs() });
     const removalMs = findRemovalMs(cached, view(cached).pods);
     if (removalMs <= clock.wallMs()) {

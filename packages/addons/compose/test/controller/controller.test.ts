@@ -451,3 +451,11 @@ await t.test(
     );
   },
 );
+
+await t.test('the Compose controller leaves a StackService alone until its restore is complete', async (t) => {
+  const { create, patch, writes } = await startCell(t);
+  await create(stackServices, { name: 'web', labels: { 'flotilla.dev/restoring': 'true' } }, { spec: spec() });
+  t.strictSame(writes, []);
+  await patch(stackServices, 'web', { metadata: { labels: null } });
+  t.not(writes.length, 0);
+});

@@ -21,3 +21,4 @@ export { recoverCluster } from './recover.ts';
 export { restoreCluster } from './restore.ts';
 export { type ClusterStatus, clusterStatus, machineStatus } from './status.ts';
 export { type RepositoryRestoreResult, restoreFromRepository } from './restore-repository.ts';
+export { restoreNamespace } from './restore-namespace.ts';

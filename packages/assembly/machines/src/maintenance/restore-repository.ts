@@ -24,6 +24,7 @@ import {
   readCatalog,
   readClusterId,
   restoreImages,
+  warnAbout,
   withRestic,
   writeSettings,
 } from '@flotilla/backup';
@@ -31,7 +32,7 @@ import { defaultSchedule, readRecords, recordKeys } from '@flotilla/backup/sched
 import { errorMessageOf } from '@flotilla/base';
 import { readMachineRecord, waitUntil } from '@flotilla/cluster';
 import { deletePodsOn, revokeNode, whyNotReady } from '@flotilla/cluster/node-lifecycle';
-import { type ClaimInfo, listClaims } from '@flotilla/volumes';
+import { type ClaimInfo, describeRelease, listClaims, resetClaim } from '@flotilla/volumes';
 import { unpackMembers } from '../snapshots/archive.ts';
 import { type OpenedBackup, openBackup } from '../snapshots/backup-file.ts';
 import { withScratch } from '../snapshots/cluster-snapshot.ts';
@@ -63,6 +64,8 @@ interface Outcome {
   readonly leftOut: readonly string[];
   /** A message for each item that failed to be restored. Repeating the command retries these items. */
   readonly failures: readonly string[];
+  /** A message for each claim whose backup may be inconsistent, or is older than the store's. */
+  readonly warnings: readonly string[];
 }
 
 export interface RepositoryRestoreResult extends SetUpResult {
@@ -213,16 +216,23 @@ async function finishRestore(session: Restoring, chosen: ClusterBackups, request
       },
     );
   await attempt(describeSubject({ kind: 'images' }), completeImages(session, chosen));
+  const warnings: string[] = [];
   for (const claim of await listClaims(session)) {
     const subject = claimSubject(claim);
     const backup = chosen.others.findLast(
       ({ subject: one }) => one.kind === 'claim' && one.uid === subject.uid && one.node === subject.node,
     );
+    if (backup && claim.backupPolicy !== 'exclude') warnings.push(...listWarnings(backup, claim, chosen));
     await attempt(describeSubject(subject), restoreOrExplain(session, claim, { backup, areOldMachinesOff }));
   }
   if (failures.length === 0 && areOldMachinesOff) rmSync(state.restoreProgress);
   else writeRestoreProgress(state, { oldNodeUids, isFinished: failures.length === 0 });
-  return { takenMs: chosen.store.takenMs, areOldMachinesOff, leftOut, failures };
+  return { takenMs: chosen.store.takenMs, areOldMachinesOff, leftOut, failures, warnings };
+}
+
+function listWarnings(backup: Backup, claim: ClaimInfo, { store }: ClusterBackups): readonly string[] {
+  const older = `${describeSubject(backup.subject)} has only ${describeBackup(backup)}, which is older than the store's`;
+  return [warnAbout(backup, [claim]) ?? [], backup.run < store.run ? older : []].flat();
 }
 
 async function retireOldCluster(session: Restoring, names: readonly string[]): Promise<void> {
@@ -259,12 +269,19 @@ async function restoreOrExplain(
   const { server, report } = session;
   const { namespace, name, node = server, state, isPerNode } = claim;
   const words = `${name} -n ${namespace}${isPerNode ? ` --node ${node}` : ''}`;
-  if (state === 'external' || (state === 'unused' && !backup)) return undefined;
+  const isExcluded = claim.backupPolicy === 'exclude';
+  if (claim.awaitsData && !backup) return `has no backup, so its pods wait: ${describeRelease(claim)}`;
+  if (claim.isLink || (state === 'unused' && (isExcluded || !backup))) return undefined;
+  if (state === 'external') return "is in no backup, because its storage is not Flotilla's: its pods use what is there";
   if (state === 'present' && node === server) {
     report(`claim ${namespace}/${name} is on this machine, and keeps its files`);
     return undefined;
   }
-  if (!backup)
+  if (isExcluded && (state === 'missing' || (state === 'stranded' && areOldMachinesOff))) {
+    await resetClaim(session, { namespace, name }, { node: isPerNode ? node : server });
+    return 'is excluded from backups, and starts empty';
+  }
+  if (isExcluded || !backup)
     return `has no backup: if its machine does not return, \`flotilla volume reset ${words}\` starts it empty`;
   if (node !== server && isPerNode)
     return `belongs to that node: \`flotilla volume restore ${words} --to NODE\` restores it to another`;

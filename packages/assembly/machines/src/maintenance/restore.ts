@@ -2,11 +2,10 @@
 import { pauseBackups } from '@flotilla/backup';
 import { errorMessageOf } from '@flotilla/base';
 import { readMachineRecord, waitUntil } from '@flotilla/cluster';
-import { listClaims } from '@flotilla/volumes';
+import { describeRelease, listClaims, resetClaim } from '@flotilla/volumes';
 import { type OpenedBackup, backupId, openBackupFile } from '../snapshots/backup-file.ts';
 import { withScratch } from '../snapshots/cluster-snapshot.ts';
-import { withClients } from '../clients/clients.ts';
-import { type MachineContext, requireRecord } from '../context.ts';
+import type { MachineContext } from '../context.ts';
 import { restoreScratch } from '../set-up/clean.ts';
 import { privilegeProblems, throwOnProblems } from '../set-up/preflight.ts';
 import type { MachineFlags } from '../set-up/request.ts';
@@ -57,21 +56,29 @@ export async function restoreCluster(
       { type: 'init', ...flags, ...backup.settings, tlsSans, backup, restoreSteps },
       options,
     );
-    for (const problem of await missingVolumes(options)) report(problem);
+    for (const problem of await settleMissingVolumes(options)) report(problem);
     return { ...result, backup };
   });
 }
 
 /**
- * Returns a message for each volume that is missing after a restore, since a backup file contains no volumes. Volumes
+ * Resets the missing claims that are excluded from backups, and returns a message for each claim without data. Volumes
  * on other machines cannot be checked until those machines have reconnected.
  */
-async function missingVolumes(context: MachineContext): Promise<readonly string[]> {
+async function settleMissingVolumes(context: MachineContext): Promise<readonly string[]> {
   try {
-    const claims = await withClients(context, requireRecord(context.state), ({ api }) =>
-      listClaims({ ...context, api }),
-    );
-    return claims.flatMap(({ state, problem }) => (state === 'missing' && problem !== undefined ? [problem] : []));
+    return await withSession(context, async (session) => {
+      const messages: string[] = [];
+      for (const claim of await listClaims(session)) {
+        const { namespace, name, node, state, problem = '' } = claim;
+        if (claim.awaitsData) messages.push(`claim ${namespace}/${name} awaits its data: ${describeRelease(claim)}`);
+        if (state !== 'missing') continue;
+        const isExcluded = claim.backupPolicy === 'exclude';
+        if (isExcluded) await resetClaim(session, { namespace, name }, { node });
+        messages.push(isExcluded ? `claim ${namespace}/${name} is excluded from backups, and starts empty` : problem);
+      }
+      return messages;
+    });
   } catch (error) {
     return [`the volumes could not be checked (${errorMessageOf(error)}): see \`flotilla status\``];
   }

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { configMaps, nodeIdentityPlace, nodes } from '@flotilla/api';
 import { unlessNotFound } from '@flotilla/api-client';
 import { type MachineRecord, waitUntil, writeMachineRecord } from '@flotilla/cluster';
+import { blockUncoveredClaims } from '@flotilla/volumes';
 import { type OpenedBackup, installKeys, snapshotName } from '../snapshots/backup-file.ts';
 import { createStore, revokeRestoredCandidates } from '../snapshots/new-store.ts';
 import { withClients } from '../clients/clients.ts';
@@ -31,6 +32,10 @@ export async function startRestored(
   report(`restored revision ${backup.datastoreRevision ?? backup.revision} of ${backup.takenAt}`);
   await steps?.beforeStart?.();
   await service.start();
+  // This comes first because the kubelet can't take over the old node's pods before the name is free.
+  await waitUntil(context, () =>
+    withClients(context, record, ({ api }) => blockUncoveredClaims({ ...context, api })).then(() => undefined),
+  );
   await waitUntil(context, () => freeName(backup, record, context).then(() => undefined));
   await waitUntil(context, () => freeElections(backup, record, context).then(() => undefined));
   await steps?.afterStart();

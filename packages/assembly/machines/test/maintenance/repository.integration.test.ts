@@ -6,13 +6,14 @@ import { onOwnSystem } from '../support/own-system.ts';
 import { existsSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:https';
 import { buffer } from 'node:stream/consumers';
-import { nodes } from '@flotilla/api';
+import { nodes, secrets } from '@flotilla/api';
 import { describeSubject } from '@flotilla/backup';
 import { readRecords } from '@flotilla/backup/schedule';
 import { installRestic } from '@flotilla/backup/test/support/restic';
 import { addClaim, answerVolumeCall, directoryName } from '@flotilla/backup/test/support/volumes';
 import { requestCertificate, servingCertificate } from '@flotilla/kubelet';
 import { describeFailure } from '@flotilla/linux/test/support/bench';
+import { sh } from '@flotilla/linux/test/support/own-machine';
 import { packTar, writeImageArchive } from '@flotilla/oci/test/support/image-bench';
 import t, { type Test } from 'tap';
 import { withNodeClient } from '../../dist/clients/clients.js';
@@ -26,10 +27,17 @@ import {
   removeBackupSchedule,
   restoreClaim,
   restoreFromRepository,
+  restoreNamespace,
 } from '../../dist/maintenance/index.js';
 import { setReady, signal } from '../support/bench.ts';
 import { type TestMachine, createMachine, founder, kubelets } from '../support/machine.ts';
 
+const secret = {
+  apiVersion: 'v1',
+  kind: 'Secret',
+  metadata: { namespace: 'default', name: 'key' },
+  data: { a: 'YQ==' },
+} as const;
 const rows = Buffer.alloc(2048, 'rows');
 
 /**
@@ -133,6 +141,7 @@ await t.test(
 
     await t.test('a backup in the repository contains the claims, the shared images and the store', async (t) => {
       const { api } = founder();
+      await api.resource(secrets).create(secret);
       await addClaim(api, 'db', { node: 'one' });
       await addClaim(api, 'each', { node: 'one', isPerNode: true });
       await addClaim(api, 'lost', { node: 'gone' });
@@ -171,6 +180,33 @@ await t.test(
       t.strictSame([...onOne.values()].map(String), [rows, rows].map(String));
     });
 
+    await t.test('volume restore warns before it uses a copy whose files changed, and names the remedy', async (t) => {
+      const [sound, marked] = ['outcome=consistent', 'outcome=changed","caveat=files-changed'];
+      sh(`sed -i 's/${sound}/${marked}/' ${access.location}/data/*.json`);
+      one.said();
+      await restoreClaim(
+        { namespace: 'default', name: 'db', backup: undefined, node: undefined, to: undefined, replace: true },
+        one,
+      );
+      t.match(one.said(), [/^Warning: .* files changed during the copy: give its pods a backup hook/, /^restoring/]);
+      sh(`sed -i 's/${marked}/${sound}/' ${access.location}/data/*.json`);
+    });
+
+    await t.test('restore-namespace brings back a deleted Secret, but only once its plan is confirmed', async (t) => {
+      const resource = founder().api.resource(secrets);
+      const restore = (namespace: string, answer: boolean) =>
+        restoreNamespace(
+          { namespace, backup: undefined, overwrites: false, confirm: () => Promise.resolve(answer) },
+          one,
+        );
+      await resource.delete(secret.metadata);
+      t.match(await describeFailure(restore('unknown', true)), /^BACKUP_NOT_FOUND/);
+      await restore('default', false);
+      await t.rejects(resource.get(secret.metadata), /not found/);
+      t.strictSame(await restore('default', true), { problems: [] });
+      t.hasStrict(await resource.get(secret.metadata), secret);
+    });
+
     await t.test(
       'a restore from a repository skips the volumes of old machines that may still be running, and pauses scheduled backups',
       async (t) => {
@@ -191,7 +227,9 @@ await t.test(
             'claim default/db is on one: if that machine is off, run `flotilla node remove one --yes` and `flotilla volume restore db -n default`',
             'claim default/each on one belongs to that node: `flotilla volume restore each -n default --node one --to NODE` restores it to another',
             'claim default/lost has no backup: if its machine does not return, `flotilla volume reset lost -n default` starts it empty',
+            'claim default/nfs has no backup, so its pods wait: `flotilla volume reset nfs -n default` lets its pods start with whatever the volume contains',
           ],
+          warnings: [],
           failures: [],
         });
         t.match(two.said(), [
@@ -266,7 +304,7 @@ await t.test(
       async (t) => {
         rmSync(`${access.location}/fail-dump`);
         const { outcome } = await restoreFromRepository({ ...request, askIfOff: () => Promise.resolve(true) }, two);
-        t.strictSame([outcome?.areOldMachinesOff, outcome?.failures, outcome?.leftOut.length], [true, [], 2]);
+        t.strictSame([outcome?.areOldMachinesOff, outcome?.failures, outcome?.leftOut.length], [true, [], 3]);
         t.strictSame([...onTwo.values()].map(String), [String(rows)]);
         t.notOk(existsSync(two.state.restoreProgress));
         t.equal((await restoreFromRepository({ ...request, areOldMachinesOff: true }, two)).outcome, undefined);

@@ -134,7 +134,11 @@ function encrypt(provider: Provider, value: BytesLike, etcdKey: string): Uint8Ar
  * Decrypts a stored value with the first provider that accepts it. If none does, the value is left unreadable, even if
  * it is plaintext, so that decoding it fails with an error that names the missing provider.
  */
-function decrypt(chain: readonly Provider[], kv: KeyValue, etcdKey: string): DecryptedKeyValue {
+export function decrypt<Entry extends Pick<KeyValue, 'value'>>(
+  chain: readonly Provider[],
+  kv: Entry,
+  etcdKey: string,
+): Entry & Pick<DecryptedKeyValue, 'isOutdated'> {
   const value = Buffer.from(kv.value.buffer, kv.value.byteOffset, kv.value.byteLength);
   const head = value.subarray(0, 200).toString('latin1');
   const isPlain = !head.startsWith('k8s:enc:');

@@ -6,6 +6,7 @@ import {
   type PersistentVolumeClaim,
   type Pod,
   type Volume,
+  awaitsData,
   controllerOf,
   persistentVolumeClaims,
   persistentVolumes,
@@ -29,7 +30,7 @@ export interface BoundClaim {
 /**
  * Reads the claim of a `persistentVolumeClaim` or `ephemeral` volume, and its PersistentVolume. Returns undefined for
  * other kinds of volume.
- * @throws OperatingError `MOUNT_FAILED` if the claim is not bound, or if the pod does not own its ephemeral claim
+ * @throws OperatingError `MOUNT_FAILED` if the claim is unbound, awaits its data, or is another pod's ephemeral claim
  */
 export async function readClaim({ client, pod, volume, signal }: ClaimRequest): Promise<BoundClaim | undefined> {
   const { namespace, name: podName, uid } = podIdentityOf(pod);
@@ -39,6 +40,8 @@ export async function readClaim({ client, pod, volume, signal }: ClaimRequest): 
   if (volume.ephemeral && controllerOf(claim)?.uid !== uid) {
     throw new OperatingError('MOUNT_FAILED', `PVC ${namespace}/${name} was not created for the pod (pod is not owner)`);
   }
+  if (awaitsData(claim))
+    throw new OperatingError('MOUNT_FAILED', `PVC ${namespace}/${name} is waiting for its data after a restore`);
   const { volumeName = '' } = claim.spec;
   if (volumeName === '' || claim.status?.phase !== 'Bound') {
     throw new OperatingError('MOUNT_FAILED', `error processing PVC ${namespace}/${name}: PVC is not bound`);

@@ -2,7 +2,7 @@
  * Chooses which backup a restore uses. If a guess could restore the wrong data, the functions throw an error that asks
  * the user for `--backup ID`.
  */
-import { OperatingError } from '@flotilla/base';
+import { OperatingError, sizeText } from '@flotilla/base';
 import { type Backup, type ClaimSubject, describeSubject, shortId } from './catalog.ts';
 
 const notFound = (text: string): OperatingError => new OperatingError('BACKUP_NOT_FOUND', text);
@@ -19,6 +19,31 @@ function findById(backups: readonly Backup[], id: string, what: string): Backup 
   return found;
 }
 
+type ClaimBackup = Backup & { readonly subject: ClaimSubject };
+
+/** Returns the backups of all claims that have had the name. */
+export function listClaimBackups(
+  backups: readonly Backup[],
+  { namespace, name, node }: Pick<ClaimSubject, 'namespace' | 'name' | 'node'>,
+): readonly ClaimBackup[] {
+  return backups
+    .filter((one): one is ClaimBackup => one.subject.kind === 'claim')
+    .filter(({ subject }) => subject.namespace === namespace && subject.name === name)
+    .filter(({ subject }) => node === undefined || (subject.node ?? node) === node);
+}
+
+/** Describes the newest backup of each claim, each on a new line. */
+export function describeNamesakes(backups: readonly ClaimBackup[]): string {
+  const uids = [...new Set(backups.map(({ subject }) => subject.uid))];
+  const newest = new Map(backups.map((one) => [`${one.subject.uid}/${one.subject.node}`, one]));
+  const describe = (backup: ClaimBackup): string => {
+    const { uid, node } = backup.subject;
+    const which = `claim ${uids.indexOf(uid) + 1} of ${uids.length}${node === undefined ? '' : ` on ${node}`}`;
+    return `\n    ${which}: ${describeBackup(backup)}, ${backup.isEmpty ? 'empty' : sizeText(backup.sizeBytes)}`;
+  };
+  return [...newest.values()].map(describe).join('');
+}
+
 /**
  * Returns the backup from which to restore a claim: the one with the given `id`, or else the newest. Backups of earlier
  * claims with the same name are also considered.
@@ -31,18 +56,15 @@ export function chooseClaimBackup(
   id?: string,
 ): Backup {
   const title = describeSubject({ kind: 'claim', uid: '', ...claim });
-  const own = backups.filter(
-    ({ subject }) =>
-      subject.kind === 'claim' &&
-      subject.namespace === claim.namespace &&
-      subject.name === claim.name &&
-      (claim.node === undefined || (subject.node ?? claim.node) === claim.node),
-  );
+  const own = listClaimBackups(backups, claim);
   if (id !== undefined) return findById(own, id, title);
   const newest = own.at(-1);
   if (!newest) throw notFound(`${title} has no backup: see \`flotilla backup list\``);
-  const subjectOf = ({ subject }: Backup): Partial<ClaimSubject> => (subject.kind === 'claim' ? subject : {});
-  if (own.some((one) => subjectOf(one).node !== subjectOf(newest).node))
+  if (own.some(({ subject }) => subject.uid !== newest.subject.uid))
+    throw ambiguous(
+      `several claims have had the name of ${title}, so choose with --backup ID:${describeNamesakes(own)}`,
+    );
+  if (own.some(({ subject }) => subject.node !== newest.subject.node))
     throw ambiguous(`${title} has separate data on each node: choose one with --node`);
   const withData = own.findLast(({ isEmpty }) => !isEmpty);
   if (newest.isEmpty && withData) {

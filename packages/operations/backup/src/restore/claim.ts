@@ -1,6 +1,17 @@
 /** Implements `flotilla volume restore`, which restores one PersistentVolumeClaim from the backup repository. */
-import { type ClaimName, type Replacement, replaceClaim } from '@flotilla/volumes';
+import {
+  awaitingDataAnnotation,
+  awaitsData,
+  deepEqual,
+  localProvisioner,
+  persistentVolumeClaims,
+  storageClasses,
+} from '@flotilla/api';
+import { nameKey, unlessNotFound } from '@flotilla/api-client';
+import { OperatingError } from '@flotilla/base';
+import { type ClaimName, type Replacement, type VolumeContext, listClaims, replaceClaim } from '@flotilla/volumes';
 import { type Backup, describeSubject, filterByCluster } from '../repository/catalog.ts';
+import { warnAbout } from '../repository/caveats.ts';
 import { chooseClaimBackup, describeBackup } from '../repository/choice.ts';
 import { readBackup, readCatalog } from '../repository/repository.ts';
 import { type Restic, withRestic } from '../repository/restic.ts';
@@ -8,7 +19,13 @@ import { readClusterId } from '../run/run.ts';
 import { type BackupSession, requireSettings } from '../run/session.ts';
 import { readRecords } from '../schedule/records.ts';
 
+export interface RestoreContext extends VolumeContext {
+  readonly restic: Restic;
+}
+
 export interface ClaimRestore extends ClaimName {
+  /** The name of a new claim in the same namespace, which receives the files instead of the original. */
+  readonly newName?: string | undefined;
   /** A prefix of the ID of the backup to restore. Default: the newest backup of a claim with this name. */
   readonly backup: string | undefined;
   /**
@@ -30,27 +47,71 @@ export interface ClaimRestore extends ClaimName {
  * @throws OperatingError `NO_REPOSITORY`, and the errors of `chooseClaimBackup` and `replaceClaim`. The claim is then
  *   unchanged.
  */
-export async function restoreClaimFiles(session: BackupSession, request: ClaimRestore): Promise<void> {
-  const { namespace, name, node, to, replace } = request;
-  const { access } = requireSettings(await readRecords(session.etcd, session));
-  await withRestic(access, session, async (restic) => {
-    const { backups } = filterByCluster(await readCatalog(restic), readClusterId(session.state));
+export function restoreClaimFiles(session: BackupSession, request: ClaimRestore): Promise<void> {
+  const { namespace, name, node, to, replace, newName } = request;
+  return withOwnBackups(session, async (context, backups) => {
     const backup = chooseClaimBackup(backups, { namespace, name, node }, request.backup);
-    const ownNode = backup.subject.kind === 'claim' ? backup.subject.node : undefined;
-    await fillClaim({ ...session, restic }, { namespace, name }, { backup, node: to ?? node ?? ownNode, replace });
+    const warning = warnAbout(backup, await listClaims(context, { namespace }));
+    if (warning !== undefined) {
+      const sound = backups.findLast((one) => deepEqual(one.subject, backup.subject) && one.outcome === 'consistent');
+      const other =
+        sound && backup.outcome === 'changed' ? `. The last consistent copy is ${describeBackup(sound)}` : '';
+      context.report(`Warning: ${warning}${other}`);
+    }
+    const target = { namespace, name: newName ?? name };
+    if (newName !== undefined) await createTarget(context, target, { backup, replace });
+    const ownNode = backup.subject.kind === 'claim' && newName === undefined ? backup.subject.node : undefined;
+    await fillClaim(context, target, { backup, node: to ?? node ?? ownNode, replace });
   });
 }
 
+/** Calls `use` with the cluster's backups, oldest first. */
+export async function withOwnBackups<T>(
+  session: BackupSession,
+  use: (context: RestoreContext, backups: readonly Backup[]) => Promise<T>,
+): Promise<T> {
+  const { access } = requireSettings(await readRecords(session.etcd, session));
+  return await withRestic(access, session, async (restic) =>
+    use({ ...session, restic }, filterByCluster(await readCatalog(restic), readClusterId(session.state)).backups),
+  );
+}
+
+/** Creates the claim for a rehearsal. It has no labels or owners, so that nothing mistakes it for the original. */
+async function createTarget(
+  { api, signal }: RestoreContext,
+  claim: ClaimName,
+  { backup, replace }: { readonly backup: Backup; readonly replace: boolean },
+): Promise<void> {
+  const claims = api.resource(persistentVolumeClaims);
+  const existing = await unlessNotFound(claims.get(claim, { signal }));
+  if (existing && !awaitsData(existing) && !replace)
+    throw new OperatingError(
+      'VOLUME_UNUSABLE',
+      `claim ${nameKey(claim)} exists: choose another name, or pass --replace`,
+    );
+  if (existing) return;
+  const { items } = await api.resource(storageClasses).list({ signal });
+  const spec = {
+    accessModes: ['ReadWriteOnce'],
+    storageClassName: items.find(({ provisioner }) => provisioner === localProvisioner)?.metadata.name,
+    resources: { requests: { storage: `${Math.ceil((2 * backup.sizeBytes) / 2 ** 30)}Gi` } },
+  };
+  const metadata = { ...claim, annotations: { [awaitingDataAnnotation]: 'true' } };
+  await claims.create({ apiVersion: 'v1', kind: 'PersistentVolumeClaim', metadata, spec }, { signal });
+}
+
 export async function fillClaim(
-  session: BackupSession & { readonly restic: Restic },
+  context: RestoreContext,
   claim: ClaimName,
   { backup, ...placement }: Omit<Replacement, 'archive'> & { readonly backup: Backup },
 ): Promise<void> {
-  const title = describeSubject(backup.subject);
+  const { subject, sizeBytes } = backup;
+  const isRenamed = subject.kind === 'claim' && subject.name !== claim.name;
+  const title = `${describeSubject(subject)}${isRenamed ? ` as ${claim.name}` : ''}`;
   const archive = (): AsyncIterable<Uint8Array> => {
-    session.report(`restoring ${title} from ${describeBackup(backup)}`);
-    return readBackup(session.restic, backup);
+    context.report(`restoring ${title} from ${describeBackup(backup)}`);
+    return readBackup(context.restic, backup);
   };
-  const { node } = await replaceClaim(session, claim, { ...placement, archive });
-  session.report(`restored ${title}${node === undefined ? '' : ` to node ${node}`}`);
+  const { node } = await replaceClaim(context, claim, { ...placement, archive, sizeBytes });
+  context.report(`restored ${title}${node === undefined ? '' : ` to node ${node}`}`);
 }

@@ -66,7 +66,7 @@ export function answerVolumeCall(
     encodeVolumeFrame({ type: 'result', content: Buffer.from(JSON.stringify({ ...value, ...extra })) });
   const operation = pathname.split('/').at(-1);
   if (operation === 'write') archives.set(directory, Buffer.from(body));
-  if (operation === 'remove') archives.delete(directory);
+  if (operation === 'remove' || operation === 'discard') archives.delete(directory);
   if (operation === 'read') {
     const content = archives.get(directory);
     if (!content) return encodeVolumeFrame({ type: 'error', content: Buffer.from('no such directory') });

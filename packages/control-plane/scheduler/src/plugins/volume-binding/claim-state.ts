@@ -5,6 +5,7 @@
 import {
   type PersistentVolumeClaim,
   type Pod,
+  awaitsData,
   isBound,
   isControlledBy,
   persistentVolumeClaims,
@@ -45,6 +46,7 @@ export function computeClaimState(pod: Pod, { cache }: Pick<PluginContext, 'cach
     }
     if (claim.metadata.deletionTimestamp !== undefined)
       return blocked(`persistentvolumeclaim ${quoted} is being deleted`);
+    if (awaitsData(claim)) return blocked(`persistentvolumeclaim ${quoted} is waiting for its data after a restore`);
     if (isEphemeral && !isControlledBy(claim, pod)) {
       const { namespace } = pod.metadata;
       return blocked(

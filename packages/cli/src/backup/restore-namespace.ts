@@ -1,0 +1,34 @@
+/** Implements `flotilla backup restore-namespace`. */
+import { OperatingError } from '@flotilla/base';
+import { restoreNamespace } from '@flotilla/machines/maintenance';
+import { type StateFlags, machineContext } from '../machine/machine.ts';
+import { askYesOrNo } from '../terminal/ask.ts';
+import type { ProgramContext } from '../terminal/context.ts';
+import { blankControlCharacters } from '../terminal/text-table.ts';
+
+export interface NamespaceRestoreFlags extends StateFlags {
+  readonly backup?: string;
+  readonly overwrite?: boolean;
+  readonly dryRun?: boolean;
+  readonly yes?: boolean;
+}
+
+export async function runNamespaceRestore(
+  namespace: string,
+  flags: NamespaceRestoreFlags,
+  program: ProgramContext,
+): Promise<void> {
+  const { backup, overwrite: overwrites = false, dryRun = false, yes = false } = flags;
+  const confirm = async (plan: readonly string[]): Promise<boolean> => {
+    program.screen.write(`${plan.map(blankControlCharacters).join('\n')}\n`);
+    if (dryRun) return false;
+    if (yes || (process.stdin.isTTY && (await askYesOrNo('Carry out this plan?')))) return true;
+    throw new OperatingError('NOT_CONFIRMED', 'nothing was changed: --yes confirms the plan');
+  };
+  const outcome = await restoreNamespace({ namespace, backup, overwrites, confirm }, machineContext(flags, program));
+  if (!outcome) return;
+  const lines = outcome.problems.flatMap((text) => text.split('\n')).map(blankControlCharacters);
+  if (lines.length > 0)
+    throw new OperatingError('RESTORE_INCOMPLETE', ['not everything was restored:', ...lines].join('\n  '));
+  program.screen.write(`Namespace ${namespace} is restored.\n`);
+}
