@@ -144,7 +144,7 @@ chaos: build ## kill, pause and partition real store members under load (MINUTES
 
 # Runs three servers and two workers on test hosts, and needs root. If a round fails, it prints how to replay the round,
 # and keeps the machines' logs.
-chaos-cluster: build ## inject faults into a cluster of five machines (ROUNDS=19 SEED=1 RUNTIME=containerd)
+chaos-cluster: build ## inject faults into a cluster of five machines (ROUNDS=23 SEED=1 RUNTIME=containerd)
 	node dist-test/chaos/cluster/main.js
 
 # The differential tests need root, and the programs that `make tools` installs. docs/developing.md describes their

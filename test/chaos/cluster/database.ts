@@ -5,12 +5,11 @@
 import { chmodSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { until } from '@flotilla/base/test/support/until';
-import { kubectlOn } from '../../e2e/machines/web-workload.ts';
+import { kubectlOn, namespace } from '../../e2e/machines/web-workload.ts';
 import { postgresImageName, postgresStatefulSet, psqlArgs } from '../../e2e/workloads/postgres.ts';
 import type { Fleet } from './fleet.ts';
 import { instanceCommand } from './instances.ts';
 
-export const databasePod = 'pg-0';
 export const databaseClaim = 'data-pg-0';
 
 const start = '[ -e "$PGDATA/PG_VERSION" ] || echo "$NODE" >>/ledger/empty-starts; exec /entrypoint';
@@ -40,12 +39,14 @@ export function lostRows(
 
 export class Database {
   readonly #fleet: Fleet;
+  readonly #place: { readonly namespace: string; readonly name: string };
   readonly #ledger: string;
   readonly #mayBeLost = new Set<string>();
 
-  constructor(fleet: Fleet) {
+  constructor(fleet: Fleet, place = { namespace, name: 'pg' }) {
+    this.#place = place;
     this.#fleet = fleet;
-    this.#ledger = join(fleet.hosts.directory, 'ledger');
+    this.#ledger = join(fleet.hosts.directory, `ledger-${place.namespace}`);
     mkdirSync(this.#ledger);
     chmodSync(this.#ledger, 0o777);
     for (const name of ['rows', 'empty-starts']) writeFileSync(join(this.#ledger, name), '');
@@ -61,7 +62,9 @@ export class Database {
       { name: 'NODE', valueFrom: { fieldRef: { fieldPath: 'spec.nodeName' } } },
     ];
     const volumeMounts = [{ name: 'ledger', mountPath: '/ledger' }];
-    const set = postgresStatefulSet('pg', { claimAnnotations: { 'flotilla.dev/backup-stop-pods': 'true' } });
+    const set = postgresStatefulSet(this.#place.name, {
+      claimAnnotations: { 'flotilla.dev/backup-stop-pods': 'true' },
+    });
     const { template } = set.spec;
     const containers = [
       ...template.spec.containers.map((server) => ({
@@ -97,11 +100,18 @@ export class Database {
    * Waits for the next commit, and then compares the database with the ledger file that lists all acknowledged rows.
    */
   async lostRows(): Promise<readonly string[]> {
+    await this.awaitCommit();
+    return lostRows(this.acknowledged(), { stored: new Set(await this.readRows()), mayBeLost: this.#mayBeLost });
+  }
+
+  async awaitCommit(): Promise<void> {
     const before = this.acknowledged().length;
     await until('PostgreSQL commits a row', () => this.acknowledged().length > before, { pauseMs: 200 });
-    const acknowledged = this.acknowledged();
-    const rows = await kubectlOn(this.#fleet.machine('a').host)(...psqlArgs(databasePod, 'select id from rows'));
-    return lostRows(acknowledged, { stored: new Set(rows.split('\n')), mayBeLost: this.#mayBeLost });
+  }
+
+  async readRows(): Promise<readonly string[]> {
+    const kubectl = kubectlOn(this.#fleet.machine('a').host, this.#place.namespace);
+    return (await kubectl(...psqlArgs(`${this.#place.name}-0`, 'select id from rows'))).split('\n');
   }
 
   /** Returns one violation for each time that PostgreSQL started on an empty volume, except for its first start. */

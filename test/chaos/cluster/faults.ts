@@ -8,6 +8,7 @@ import { seededRandomness } from '@flotilla/base';
 import { until } from '@flotilla/base/test/support/until';
 import type { Daemon } from '../../support/hosts/commands.ts';
 import { type ChaosMachine, type Fleet, joinAll, tokenFor } from './fleet.ts';
+import { makeMistake } from './mistakes.ts';
 import { beginOutage, boot, cutPower } from './outages.ts';
 import { type Disaster, type Interruption, type Outage, type Plan, type Replacement, planRound } from './plan.ts';
 import { beginSickness, observeSickness, unnamedCauses } from './sickness.ts';
@@ -35,6 +36,7 @@ async function carryOut(
   plan: Exclude<Plan, { readonly kind: 'sickness' }>,
   { seed, fleet, workload }: { readonly seed: number; readonly fleet: Fleet; readonly workload: Workload },
 ): Promise<void> {
+  if (plan.kind === 'mistake') return await makeMistake(plan.mistake, seed, fleet);
   if ('fault' in plan) return await operateOnVolume(plan, fleet, workload.database);
   if (plan.kind !== 'outages') return await ('join' in plan ? replace(plan, fleet) : startOver(plan, fleet, workload));
   const suffer = async (outage: Outage, index: number): Promise<void> => {

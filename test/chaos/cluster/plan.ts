@@ -20,7 +20,9 @@ const volumeKinds = ['move', 'backup', 'destroy'] as const;
  */
 const sicknessKinds = ['slow', 'full', 'flush', 'port'] as const;
 
-export const faultKinds = [...outageKinds, ...operationKinds, ...volumeKinds, ...sicknessKinds];
+const mistakeKinds = ['delete-claim', 'delete-namespace', 'wrong-backup', 'fill-claim'] as const;
+
+export const faultKinds = [...outageKinds, ...operationKinds, ...volumeKinds, ...sicknessKinds, ...mistakeKinds];
 export type FaultKind = (typeof faultKinds)[number];
 
 export type Component = 'supervisor' | 'agent' | 'control-plane' | 'store';
@@ -93,22 +95,28 @@ export interface VolumeOperation {
   readonly afterMs: number;
 }
 
+export type Mistake = (typeof mistakeKinds)[number];
+
 export type Plan =
+  | { readonly kind: 'mistake'; readonly mistake: Mistake }
   | Replacement
   | Disaster
   | VolumeOperation
   | { readonly kind: 'sickness'; readonly sickness: Sickness & { readonly machine: MachineName } }
   | { readonly kind: 'outages'; readonly outages: readonly Outage[] };
 
+const isMistake = (kind: FaultKind): kind is Mistake => mistakeKinds.some((one) => one === kind);
+
 const day = 86_400;
 
 /**
- * Returns the plan of the round with the given seed. Consecutive seeds cycle through the kinds of fault, so nineteen
+ * Returns the plan of the round with the given seed. Consecutive seeds cycle through the kinds of fault, so 23
  * rounds cover all kinds.
  */
 export function planRound(seed: number): Plan {
   const random = seededRandomness(seed);
   const kind = faultKindForSeed(seed);
+  if (isMistake(kind)) return { kind: 'mistake', mistake: kind };
   if (kind === 'restore' || kind === 'recover') return { kind, machine: pick(random, serverNames) };
   if (kind === 'move' || kind === 'backup' || kind === 'destroy') return drawVolumeOperation(random, kind);
   const machine = pick(random, machineNames);
@@ -201,6 +209,7 @@ export function pick<T>(random: Randomness, choices: readonly T[]): T {
 
 export function planText(plan: Plan): string {
   if (plan.kind === 'outages') return plan.outages.map(outageText).join(' + ');
+  if (plan.kind === 'mistake') return plan.mistake;
   if (plan.kind === 'sickness') return Object.values(plan.sickness).join(' ');
   if ('fault' in plan) {
     const fault = plan.fault.startsWith('SIG')

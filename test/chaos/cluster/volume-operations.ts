@@ -63,7 +63,7 @@ async function listClaims(server: ChaosMachine): Promise<ReadonlyMap<string, str
  * Schedules the cluster's backups. The backup repository is a directory that all hosts share, like a network file
  * system.
  */
-async function scheduleBackups({ hosts }: Fleet, server: ChaosMachine): Promise<void> {
+export async function scheduleBackups({ hosts }: Fleet, server: ChaosMachine): Promise<void> {
   const password = `${hosts.directory}/repository-password`;
   writeFileSync(password, 'chaos\n', { mode: 0o600 });
   const repository = [`--repository=${hosts.directory}/repository`, `--password-file=${password}`];

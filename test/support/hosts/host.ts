@@ -61,7 +61,7 @@ export interface Host extends Commands {
    * the host.
    */
   pause(): Promise<Heal>;
-  fillDisk(): Promise<Heal>;
+  fillDisk(file?: string): Promise<Heal>;
   /** Limits the host to `cores` CPUs, which may be a fraction. `Infinity` removes the limit. */
   limitCpu(cores: number): void;
   /**
@@ -176,14 +176,14 @@ export async function createHost(place: HostPlace, options: HostOptions): Promis
         writeFileSync(join(unified(), 'cgroup.freeze'), '0');
       };
     },
-    async fillDisk() {
+    async fillDisk(file = '/var/lib/ballast') {
       await commands.sh(
         `for size in 268435456 16777216 1048576 65536 4096; do
         while fallocate --offset "$(stat -c %s "$1" || echo 0)" --length $size "$1"; do :; done
       done`,
-        '/var/lib/ballast',
+        file,
       );
-      return async () => void (await commands.sh('rm /var/lib/ballast'));
+      return async () => void (await commands.sh('rm "$1"', file));
     },
     limitCpu: (cores) => cgroups.forEach((cgroup) => setCpuLimit(cgroup, cores)),
     shiftClock(seconds) {
