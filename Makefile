@@ -6,6 +6,9 @@ FLOTILLA := node_modules/.bin/flotilla
 CONFIG ?= cluster-configs/local.yaml
 TSC := node_modules/.bin/tsc -b
 
+# With CDPATH, `cd` prints the directory into the output of scripts.
+unexport CDPATH
+
 .DEFAULT_GOAL := help
 .PHONY: help up down build check test test-all test-long tools mutation sim chaos chaos-cluster differential bench docs release clean
 # These are steps of the targets above.
@@ -22,7 +25,7 @@ INSTALLED := node_modules/.installed
 
 node_modules/.installed: $(MANIFESTS)
 	@echo 'make: installing the libraries and the tools for tests'
-	@npm ci --prefer-offline --no-audit --no-fund --loglevel=error
+	@npm ci --include=dev --prefer-offline --no-audit --no-fund --loglevel=error
 	@node_modules/.bin/tap build
 	@touch $@
 
@@ -30,7 +33,7 @@ node_modules/.installed: $(MANIFESTS)
 # linters and the client libraries that tests use. `--legacy-peer-deps` skips TypeScript, an optional peer of Valibot.
 node_modules/.installed-for-up: $(MANIFESTS)
 	@echo 'make: installing the libraries (the tools for tests are left out)'
-	@npm ci --workspaces --legacy-peer-deps --prefer-offline --no-audit --no-fund --loglevel=error
+	@npm ci --include=dev --workspaces --legacy-peer-deps --prefer-offline --no-audit --no-fund --loglevel=error
 	@touch $@
 
 WIRE := packages/foundation/wire
