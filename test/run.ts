@@ -23,7 +23,7 @@ import { type JobResult, formatFailure, formatFolder, formatSummary } from './su
 import { runDirectory, runVariable } from './support/runner/run-directory.ts';
 import { runFile } from './support/runner/run-file.ts';
 import { allTestFiles, folderOf, root, selectFiles, sizeAndSeed, suites } from './support/runner/suites.ts';
-import { testEnvironment, withStateHome } from './support/runner/test-environment.ts';
+import { testEnvironment, useUsualDefaults, withStateHome } from './support/runner/test-environment.ts';
 import { toolsNeededBy } from './support/programs.ts';
 
 const { BUDGET, CI, ONLY: only, RESUME, TAP_TIMEOUT } = process.env;
@@ -52,6 +52,7 @@ function installTools(tools: readonly string[]): void {
   if (status !== 0) refuse('a program that the tests need could not be installed; the output above says why');
 }
 
+useUsualDefaults();
 const chosenJobs = await chooseJobs().catch(refuse);
 const { SIZE, SEED: newSeed } = sizeAndSeed(suite, process.env);
 const budgetSeconds = parseBudget(suite && BUDGET);

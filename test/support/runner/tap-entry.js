@@ -22,9 +22,11 @@ make('testable');
 const { isShort, sizeAndSeed } = await import('../../../dist-test/support/runner/suites.js');
 if (!isShort(file)) make('build');
 const { commandFor } = await import('../../../dist-test/support/runner/command.js');
-const { testEnvironment, withStateHome } = await import('../../../dist-test/support/runner/test-environment.js');
+const { testEnvironment, useUsualDefaults, withStateHome } =
+  await import('../../../dist-test/support/runner/test-environment.js');
 const { collectInvalidWrites } = await import('../../../dist-test/support/runner/invalid-writes.js');
 
+useUsualDefaults();
 const invalidWrites = collectInvalidWrites();
 const environment = { ...testEnvironment(sizeAndSeed(undefined, process.env)), ...invalidWrites.env };
 const { status } = await withStateHome(environment, async (env) => run(commandFor([file]), { env, stdio: 'inherit' }));

@@ -2,6 +2,7 @@
 import { chmodSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
+import { findTemporaryDirectory } from '@flotilla/base';
 import { programPath } from '../programs.ts';
 
 /**
@@ -10,13 +11,31 @@ import { programPath } from '../programs.ts';
  */
 const clusterVariable = /^(KUBECONFIG$|ETCDCTL_(?!PATH$)|FLOTILLA_(API|STORE)_)/;
 
+/** Matches the variables that change what the programs under test print or install. */
+const shellPreference = /^(FORCE_COLOR|CDPATH|NODE_ENV)$/;
+
+/** The bytes that a temporary directory may take of a Unix socket's path, which has 104 on macOS. */
+const maxTemporaryPathBytes = 20;
+
+/** Gives this process and its children the usual umask, and a temporary directory with a short path. */
+export function useUsualDefaults(): void {
+  process.umask(0o022);
+  if (Buffer.byteLength(tmpdir()) > maxTemporaryPathBytes) process.env['TMPDIR'] = '/tmp';
+  const usable = findTemporaryDirectory();
+  if (usable !== tmpdir()) process.env['TMPDIR'] = usable;
+}
+
 /** Returns the environment variables that are the same for all files of a run. */
 export function testEnvironment({ SIZE, SEED }: { readonly SIZE: string; readonly SEED: string }): NodeJS.ProcessEnv {
   // Append the directory of `make tools` to the PATH, so that tests find its kubectl if the machine has none.
   const PATH = [process.env['PATH'], join(programPath('kubernetes'), 'bin')].join(delimiter);
-  const inherited = Object.entries(process.env).filter(([name]) => !clusterVariable.test(name));
+  const inherited = Object.entries(process.env).filter(
+    ([name]) => !clusterVariable.test(name) && !shellPreference.test(name),
+  );
+  // Some tests install packages through the user's proxy, but gRPC clients would also use it for loopback.
+  const no_grpc_proxy = 'localhost,127.0.0.0/8,127.0.0.1,::1';
   // Without GOGC, kubectl spends a third of its CPU time collecting garbage while it starts.
-  return { ...Object.fromEntries(inherited), SIZE, SEED, PATH, GOGC: '800' };
+  return { ...Object.fromEntries(inherited), SIZE, SEED, PATH, no_grpc_proxy, GOGC: '800' };
 }
 
 /**

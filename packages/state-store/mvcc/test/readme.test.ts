@@ -1,6 +1,7 @@
 /** Runs the code example in the store package's README. */
 import { execFile } from 'node:child_process';
 import { readFile, rm, writeFile } from 'node:fs/promises';
+import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import t from 'tap';
 
@@ -12,7 +13,7 @@ t.test("the example in the store package's README prints the output that its com
   const path = new URL('./readme-example.mjs', import.meta.url);
   await writeFile(path, example);
   t.teardown(() => rm(path));
-  const { stdout } = await promisify(execFile)(process.execPath, [path.pathname]);
+  const { stdout } = await promisify(execFile)(process.execPath, [fileURLToPath(path)]);
   t.same(stdout.trim().split('\n'), promised);
   t.ok(promised.length > 0);
 });

@@ -1,5 +1,6 @@
 /** Replays every golden transcript in `transcripts/` and checks that Raft produces exactly the recorded trace. */
 import { readdirSync } from 'node:fs';
+import { fileURLToPath } from 'node:url';
 import t from 'tap';
 import { Environment } from './support/environment.ts';
 import { replayFile } from './support/transcript.ts';
@@ -13,7 +14,9 @@ t.ok(files.length > 0, 'there are transcripts');
 for (const file of files) {
   await t.test(`replaying the Raft transcript ${file} produces exactly the recorded trace`, (t) => {
     const environment = new Environment();
-    const { recorded, observed } = replayFile(new URL(file, folder).pathname, (command) => environment.run(command));
+    const { recorded, observed } = replayFile(fileURLToPath(new URL(file, folder)), (command) =>
+      environment.run(command),
+    );
     t.equal(observed, recorded);
     t.end();
   });
