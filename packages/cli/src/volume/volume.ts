@@ -214,7 +214,7 @@ export function runClean(
       try {
         const decoder = new StringDecoder();
         for await (const bytes of await connection.stream({ method: 'GET', path, accept: '*/*', signal }))
-          write(decoder.write(bytes));
+          write(decoder.write(bytes as Buffer));
       } finally {
         connection.close();
       }

@@ -38,6 +38,7 @@ t.test(
       podEvictionSeconds: 99,
       notReadyEvictionSeconds: 99,
       pressureTransitionSeconds: 99,
+      volumeTrashSeconds: 99,
     };
     t.strictSame(
       differences({

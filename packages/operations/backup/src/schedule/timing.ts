@@ -34,7 +34,7 @@ export function checkSchedule({ interval, at, maxWait, keep, keepWeekly = 0, kee
     throw invalid(`with --at ${at}, the interval must be a divisor or a multiple of 24h; "--at any" lifts that`);
 }
 
-/** By default, a run waits for a namespace for half the interval, so that the next run can start on time. */
+/** A run waits for a namespace for half the interval by default, so that the next run can start on time. */
 export function maxWaitMs({ interval, maxWait = '' }: ScheduleOptions): number {
   const intervalMs = durationMs(interval) || Infinity;
   return durationMs(maxWait) ?? Math.min(60 * minuteMs, Math.max(minuteMs, intervalMs / 2));
