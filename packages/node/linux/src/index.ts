@@ -103,7 +103,9 @@ export {
   purgeDirectory,
   readTrashRecord,
   recoverDirectory,
+  trashName,
 } from './container-files/volume-trash.ts';
+export { readProgramActivity } from './container-files/program-activity.ts';
 export { type SubordinateFiles, visitSubordinateFiles } from './container-files/subordinate-files.ts';
 export { type UnlinkedFile, O_PATH, findUnlinkedFiles } from './unlinked-files.ts';
 export {

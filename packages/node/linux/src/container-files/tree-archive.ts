@@ -12,12 +12,15 @@ import { once } from 'node:events';
 import type { Readable, Writable } from 'node:stream';
 import { OperatingError, errorCodeOf, markHandled, readTail } from '@flotilla/base';
 import { spawn } from '@flotilla/base/child-process';
+import { listDescendants } from '../process-table.ts';
+import { sendSignal } from '../signals.ts';
 import { toolEnvironment } from '../tools.ts';
 import { hasSubordinateIds, newUserNamespaceArgs } from '../user-namespace.ts';
 import { restoreAttributeIds } from './archive-attributes.ts';
 import { checksumArchive } from './archive-checksum.ts';
 import { blockBytes, isPaxHeader } from './archive-parts.ts';
 import { type ExchangedIds, exchangeOwners, readExchangeRecord } from './kept-ids.ts';
+import { type ActivityProbe, createSyncProbe, trackActivity } from './program-activity.ts';
 
 const isLinux = process.platform === 'linux';
 /** How many bytes are kept from the end of a program's stderr. */
@@ -82,7 +85,7 @@ export async function inspectTree(
 ): Promise<{ readonly fingerprint: string; readonly hasOverlongPath: boolean }> {
   if (!isLinux) return { fingerprint: '', hasOverlongPath: false };
   const script = `${subdirectory === undefined ? '' : enterSubdirectory} LC_ALL=C exec find . -exec stat -c '%i %s %z' {} +`;
-  const { stdin, stdout, ended } = startIn(directory, script, signal, subdirectory);
+  const { stdin, stdout, ended } = startIn(directory, script, signal, { subdirectory });
   stdin.end();
   const hash = createHash('sha256');
   for await (const chunk of stdout as AsyncIterable<Buffer>) hash.update(chunk);
@@ -107,7 +110,7 @@ export async function findUnmatchedName(
     [ -f "./$name" ] || [ -d "./$name" ] || continue
     [ "$(stat -c %u "./$name")" = "$(stat -c %u "./$1/$name")" ] || { printf %s "$name"; exit; }
   done`;
-  const { stdin, stdout, ended } = startIn(directory, script, signal, subdirectory);
+  const { stdin, stdout, ended } = startIn(directory, script, signal, { subdirectory });
   stdin.end();
   const [name] = await Promise.all([readTail(stdout), ended]);
   return name || undefined;
@@ -121,7 +124,7 @@ async function* pack(
 ): AsyncGenerator<Buffer, string> {
   const owners = await prepareOwnerMaps(directory, signal);
   const script = `${subdirectory === undefined ? '' : enterSubdirectory} exec tar --numeric-owner ${flags} ${owners.flags} -cf - . ${owners.input}`;
-  const tar = startIn(directory, script, signal, subdirectory);
+  const tar = startIn(directory, script, signal, { subdirectory });
   try {
     tar.stdin.end();
     const archive = tar.stdout as AsyncIterable<Buffer>;
@@ -225,7 +228,8 @@ export function unpackTree(directory: string, signal: AbortSignal): Unpacking {
  * @throws OperatingError `ARCHIVE_FAILED` if `sync` fails
  */
 export async function syncTree(directory: string, signal: AbortSignal): Promise<void> {
-  const { code, messages } = await runIn(directory, isLinux ? 'exec sync -f .' : 'exec sync', signal);
+  const probe = createSyncProbe(directory);
+  const { code, messages } = await runIn(directory, isLinux ? 'exec sync -f .' : 'exec sync', signal, { probe });
   if (code !== 0) throw failure(`the files were not written to the disk: ${messages}`);
 }
 
@@ -279,16 +283,31 @@ interface Started {
   kill(): void;
 }
 
-function startIn(directory: string, script: string, signal: AbortSignal, argument = ''): Started {
+interface StartOptions {
+  /** The script's `$1`. */
+  readonly subdirectory?: string | undefined;
+  readonly probe?: ActivityProbe;
+}
+
+function startIn(
+  directory: string,
+  script: string,
+  signal: AbortSignal,
+  { subdirectory = '', probe }: StartOptions = {},
+): Started {
   signal.throwIfAborted();
   // Use `cd`, because `tar -C` would interpret backslashes in the path.
-  const shellArgs = ['-c', `cd "$0" || exit 2; ${script}`, directory, argument];
+  const shellArgs = ['-c', `cd "$0" || exit 2; ${script}`, directory, subdirectory];
   const program = hasSubordinateIds() ? 'unshare' : 'sh';
   const argv = hasSubordinateIds() ? [...newUserNamespaceArgs(), 'sh', ...shellArgs] : shellArgs;
   const child = spawn(program, argv, { env: toolEnvironment(), stdio: ['pipe', 'pipe', 'pipe'] });
   // An error on stdin needs no reporting here, because each write's callback receives it too.
   child.stdin.on('error', () => child.stdin.destroy());
-  const kill = (): void => void child.kill('SIGKILL');
+  trackActivity(child, signal, probe);
+  const kill = (): void => {
+    if (child.pid === undefined || child.exitCode !== null || child.signalCode !== null) return;
+    for (const pid of [child.pid, ...listDescendants(child.pid)]) sendSignal(pid, 'SIGKILL');
+  };
   signal.addEventListener('abort', kill);
   const ended = Promise.all([readTail(child.stderr, messageMaxBytes), once(child, 'exit')])
     .then(([messages]) => ({ code: child.exitCode, messages: messages.trim() }))
@@ -297,8 +316,13 @@ function startIn(directory: string, script: string, signal: AbortSignal, argumen
   return { stdin: child.stdin, stdout: child.stdout, ended, kill };
 }
 
-async function runIn(directory: string, script: string, signal: AbortSignal): Promise<Exit & { output: string }> {
-  const { stdin, stdout, ended } = startIn(directory, script, signal);
+async function runIn(
+  directory: string,
+  script: string,
+  signal: AbortSignal,
+  options?: StartOptions,
+): Promise<Exit & { output: string }> {
+  const { stdin, stdout, ended } = startIn(directory, script, signal, options);
   stdin.end();
   const [output, exit] = await Promise.all([readTail(stdout), ended]);
   return { ...exit, output };

@@ -24,6 +24,11 @@ const recordPath = (path: string): string => relatedPath(path, '.record');
 const listNames = (root: string): readonly string[] => (existsSync(root) ? readdirSync(root) : []);
 const isDiskFull = (error: unknown): boolean => ['ENOSPC', 'EDQUOT'].includes(errorCodeOf(error) ?? '');
 
+/** Returns the name that a directory has in the trash. */
+export function trashName(directory: string, trashedAtMs: number): string {
+  return `.trash_${Math.floor(trashedAtMs)}_${directory}`.slice(0, maxNameLength);
+}
+
 /**
  * Moves a directory to the trash. An empty directory is removed instead, and a missing one is not an error.
  * @param record a description of the volume. It is dropped if the disk is full, when a deletion is needed most.
@@ -31,7 +36,7 @@ const isDiskFull = (error: unknown): boolean => ['ENOSPC', 'EDQUOT'].includes(er
 export async function moveToTrash(path: string, record: string, nowMs: number): Promise<void> {
   removeIfEmpty(path);
   if (!existsSync(path)) return forgetExchange(path);
-  const target = join(dirname(path), `.trash_${Math.floor(nowMs)}_${basename(path)}`.slice(0, maxNameLength));
+  const target = join(dirname(path), trashName(basename(path), nowMs));
   renameVolumeTree(path, target);
   await writeFileDurably(recordPath(target), record).catch((error: unknown) => {
     if (!isDiskFull(error)) throw error;
