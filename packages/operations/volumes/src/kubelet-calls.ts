@@ -20,7 +20,7 @@ interface KubeletCall<Operation> {
   readonly body?: Uint8Array;
   /**
    * How long the kubelet may send nothing before the call times out. Default: 60 s. A working kubelet sends a keepalive
-   * every 5 s.
+   * every 5 s, and itself fails an operation that makes no progress.
    */
   readonly silenceMs?: number;
 }

@@ -9,7 +9,7 @@
 import { once } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { type VolumeAnswers, type VolumeFrame, encodeVolumeFrame, maxPieceBytes } from '@flotilla/api-client';
-import { type Clock, type Timer, errorMessageOf, readBytes } from '@flotilla/base';
+import { type Clock, errorMessageOf, readBytes, sleep } from '@flotilla/base';
 import { HttpProblem } from './http-problem.ts';
 import type { LocalMounts } from '../volume/local-mounts.ts';
 import type { VolumeFiles } from '../volume/volume-files.ts';
@@ -25,7 +25,7 @@ interface VolumeCall extends Pick<VolumeService, 'usersOf'> {
   readonly directory: string;
   readonly query: URLSearchParams;
   readonly body: Buffer;
-  /** Aborted when the client disconnects. */
+  /** Aborted when the client disconnects or the call ends. */
   readonly signal: AbortSignal;
   send(bytes: Buffer): Promise<void>;
 }
@@ -69,6 +69,8 @@ const isOperation = (name: string): name is keyof VolumeAnswers => Object.hasOwn
 
 /** The interval of keepalive frames, which let the client distinguish a slow disk from a lost connection. */
 const keepaliveMs = 5_000;
+/** An operation fails after this long without progress, because its caller may be keeping pods stopped. */
+const stallMs = 300_000;
 
 /**
  * Runs a volume operation and streams its result as frames. A failure after the response has started is sent as an
@@ -98,24 +100,31 @@ export async function serveVolumes(
   const send = async (bytes: Buffer): Promise<void> => {
     if (!write('data', bytes)) await once(response, 'drain', { signal });
   };
-  let keepalive: Timer;
-  const keepAlive = (): void => {
-    keepalive = clock.after(keepaliveMs, () => {
-      if (!response.writableNeedDrain) write('keepalive', Buffer.alloc(0));
-      keepAlive();
-    });
+  const { searchParams: query } = url;
+  const directory = query.get('directory') ?? '';
+  const keepAliveUntilStalled = async (): Promise<never> => {
+    for (let idleMs = 0, last = ''; idleMs < stallMs;) {
+      await sleep(clock, keepaliveMs, signal);
+      signal.throwIfAborted();
+      // The operation is waiting for a slow client.
+      if (response.writableNeedDrain) continue;
+      write('keepalive', Buffer.alloc(0));
+      const activity = files.readActivity(directory, signal);
+      // A removal shows no activity, and no pod waits for it.
+      idleMs = activity === last && name !== 'remove' ? idleMs + keepaliveMs : 0;
+      last = activity;
+    }
+    throw new Error(`the volume operation "${name}" made no progress for ${stallMs / 1000} s: check the node's disk`);
   };
-  const stopKeepalive = (): void => keepalive.cancel();
-  keepAlive();
   try {
-    const { searchParams: query } = url;
-    const directory = query.get('directory') ?? '';
-    const result = await operations[name]({ files, usersOf, directory, query, body, send, signal });
+    // A stalled operation is abandoned, because even SIGKILL does not end a program that waits for a dead disk.
+    const operation = operations[name]({ files, usersOf, directory, query, body, send, signal });
+    const result = await Promise.race([operation, keepAliveUntilStalled()]);
     write('result', Buffer.from(JSON.stringify(result)));
   } catch (error) {
     write('error', Buffer.from(errorMessageOf(error)));
   } finally {
-    stopKeepalive();
+    left.abort();
     response.end();
   }
 }

@@ -30,6 +30,7 @@ import {
   moveToTrash,
   packTree,
   purgeDirectory,
+  readProgramActivity,
   readTrashRecord,
   recoverDirectory,
   removeTree,
@@ -45,6 +46,8 @@ export interface VolumeFiles {
   read(directory: string, send: Send, signal: AbortSignal, subdirectory?: string): Promise<VolumeAnswers['read']>;
   write(directory: string, piece: { readonly offset: number; readonly bytes: Buffer }): Promise<void>;
   finish(directory: string, end: ArchiveEnd, signal: AbortSignal): Promise<VolumeAnswers['finish']>;
+  /** Returns a text that changes while the programs of a call, or of the upload to its directory, make progress. */
+  readActivity(directory: string, call: AbortSignal): string;
   usage(): Promise<VolumeAnswers['usage']>;
   discard(directory: string, record: string): Promise<void>;
   trash(): VolumeAnswers['trash'];
@@ -125,6 +128,7 @@ export function createVolumeFiles(options: VolumeFilesOptions): VolumeFiles {
 
   return {
     list: () => listDisk(options),
+    readActivity: (directory, call) => readProgramActivity(uploads.get(directory)?.abort.signal ?? call),
     usage: usageReporter(options),
     measure: (directory, signal) => measureTree(existingPath(directory), signal),
     checksum: async (directory, signal) => ({ sha256: await checksumTree(existingPath(directory), signal) }),
@@ -156,7 +160,9 @@ export function createVolumeFiles(options: VolumeFilesOptions): VolumeFiles {
     },
     finish: (directory, { sha256, originalChecksum }, caller) =>
       advance(directory, async ({ path, tar, hash, abort }) => {
-        const signal = AbortSignal.any([caller, abort.signal]);
+        const { signal } = abort;
+        caller.throwIfAborted();
+        caller.addEventListener('abort', () => abort.abort(), { once: true });
         if (hash.digest('hex') !== sha256) throw failure('the archive did not arrive as it was sent');
         const lostAttributes = await tar.finish();
         if (originalChecksum !== undefined && lostAttributes !== '')
