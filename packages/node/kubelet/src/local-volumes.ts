@@ -3,6 +3,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { EventDraft } from '@flotilla/api-client';
 import { type TaskGroup, type Logger, errorMessageOf } from '@flotilla/base';
+import { countTreeEntries, measureTree } from '@flotilla/linux';
 import type { EvictionSettings } from './eviction/thresholds.ts';
 import { kubeletOptions } from './options.ts';
 import type { VolumeService } from './server/volume-routes.ts';
@@ -74,6 +75,8 @@ function openDisk(options: LocalVolumesOptions, root: string, podsUsing: LocalMo
     // A local cluster creates `root` with its first volume.
     readDisk: () => diskUsage(existsSync(root) ? root : dataDirectory),
     listDirectories: () => listVolumeDirectories(root),
+    measure: async (path, resource, signal) =>
+      resource === 'bytes' ? (await measureTree(path, signal)).bytes : countTreeEntries(path, signal),
     podsUsing,
   });
   const files = createVolumeFiles({ ...shared, signal: group.signal, readSpare: () => diskGuard.readSpare() });

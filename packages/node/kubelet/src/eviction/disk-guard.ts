@@ -10,13 +10,13 @@ import { existsSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Pod, claimOfDirectory, isCleanupPod, suspendedClaimRemedy } from '@flotilla/api';
 import { nameKey } from '@flotilla/api-client';
-import { errorMessageOf, sleep, writeFileDurably } from '@flotilla/base';
-import { countTreeEntries, listTrash, measureTree } from '@flotilla/linux';
+import { errorMessageOf, sleep, unlessAborted, withAnySignal, writeFileDurably } from '@flotilla/base';
+import { listTrash } from '@flotilla/linux';
 import type { PodUse } from './order.ts';
 import type { Threshold } from './thresholds.ts';
 import { isCritical } from '../pod/pod-source.ts';
 import type { DiskUsage } from '../stats/machine-usage.ts';
-import { GrowthHistory, type Level } from './growth.ts';
+import { type DirectorySize, GrowthHistory, type Level } from './growth.ts';
 import { type DiskResource, type Levels, diskResources, findLevels, isSameDisk, isShort } from './levels.ts';
 import type { Suspensions } from '../volume/suspensions.ts';
 import { type TrashPurge, type TrashPurgeOptions, createTrashPurge } from './trash-purge.ts';
@@ -38,9 +38,18 @@ export interface DiskGuardOptions extends TrashPurgeOptions {
   readonly reserveFile: string;
   readDisk(): DiskUsage;
   listDirectories(): readonly string[];
+  measure(path: string, resource: DiskResource, signal: AbortSignal): Promise<number>;
   podsUsing(directory: string, signal: AbortSignal): Promise<readonly Pod[]>;
 }
 
+interface Investigation {
+  readonly levels: Levels;
+  readonly culprits: readonly string[];
+}
+
+const investigationWaitMs = 10_000;
+const sampleTimeoutMs = 120_000;
+const checkOverdueMs = 60_000;
 const checkIntervalMs = 2_000;
 const idleIntervalMs = 10_000;
 const loweredFactor = 0.2;
@@ -54,6 +63,11 @@ export class DiskGuard {
   readonly #histories = { bytes: new GrowthHistory(), inodes: new GrowthHistory() };
   /** The directories that are suspended or resumed. */
   #marked: readonly string[] = [];
+  /** The directories that were deleted while they were marked. The lowered threshold does not protect their trash. */
+  readonly #deletedCulprits: string[] = [];
+  #investigation: Promise<Investigation> | undefined;
+  #isShortageInvestigated = false;
+  #overdueAtMs = Infinity;
   #hasImages = true;
   #fillingNamespace: string | undefined;
   /** The state in which the last check left the disk. If it is `short`, the guard has done all that it can. */
@@ -83,7 +97,9 @@ export class DiskGuard {
     const levels = this.#levels(disk);
     if (this.#outcome === 'failed' || !isShort(levels) || this.#isIdle()) return false;
     if (!isSameDisk(this.#options.readDisk(), disk)) return false;
-    return this.#outcome === 'relieved' || !this.#trash.isEmpty() || !isShort(levels, this.#factor());
+    if (!isShort(levels, this.#factor())) return true;
+    if (this.#options.clock.monotonicMs() >= this.#overdueAtMs) return false;
+    return this.#outcome === 'relieved' || !this.#trash.isEmpty();
   }
 
   releaseReserve(): void {
@@ -99,6 +115,7 @@ export class DiskGuard {
         if (!this.#isIdle()) delayMs = checkIntervalMs;
       } catch (error) {
         this.#outcome = 'failed';
+        this.#isShortageInvestigated = false;
         if (!signal.aborted) logger.warn('failed to check the disk of the volumes', { reason: errorMessageOf(error) });
       }
       await sleep(clock, delayMs, signal);
@@ -106,26 +123,29 @@ export class DiskGuard {
   }
 
   async check(relief: DiskRelief, signal: AbortSignal): Promise<void> {
-    const { suspensions, reserveFile } = this.#options;
+    const { suspensions, reserveFile, clock } = this.#options;
+    this.#overdueAtMs = clock.monotonicMs() + checkOverdueMs;
     await this.#trash.purgeExpired();
     const hasRecovered = !isShort(this.#levels(), recoveredFactor);
     if (hasRecovered) for (const directory of this.#marked) suspensions.set(directory, undefined);
     this.#readMarks();
-    // A shortage that begins after this reading has not been investigated, and is left to the next check.
-    const levels = this.#levels();
-    const culprits = await this.#findCulprits(levels, relief, signal);
-    if (isShort(levels) && !this.#isIdle()) {
-      if (this.#hasImages && (culprits.length > 0 || !this.#trash.isEmpty())) await relief.removeUnusedImages();
-      await this.#trash.purgeWhile(() => !signal.aborted && isShort(this.#levels()), this.#fillingNamespace);
-    }
-    signal.throwIfAborted();
+    // A shortage that began after `levels` were read has not been investigated, and is left to the next check.
+    const investigation = await this.#investigate(relief, signal);
+    const { levels, culprits } = investigation ?? { levels: this.#levels(), culprits: [] };
     const isStillShort = (): boolean => isShort(levels, this.#factor()) && isShort(this.#levels(), this.#factor());
+    const deleted = this.#deletedCulprits.splice(0);
+    const hasDataAtStake = deleted.length > 0 || (isStillShort() && (culprits.length > 0 || !this.#trash.isEmpty()));
+    if (this.#hasImages && hasDataAtStake) await relief.removeUnusedImages();
+    if (deleted.length > 0) await this.#trash.purgeOnly(() => !signal.aborted && isShort(this.#levels()), deleted);
+    if (isStillShort()) await this.#trash.purgeWhile(() => !signal.aborted && isStillShort(), this.#fillingNamespace);
+    signal.throwIfAborted();
     const blamed = isStillShort() ? culprits : [];
     for (const directory of blamed) suspensions.set(directory, 'suspended');
     await this.#stopSuspendedPods(blamed, relief, signal);
     if (blamed.length > 0) this.#forgetGrowth();
     this.#readMarks();
     this.#outcome = isStillShort() ? 'short' : 'relieved';
+    this.#isShortageInvestigated = investigation !== undefined && this.#outcome === 'short';
     if (hasRecovered && this.readSpare().bytes > 4 * reserveBytes && !existsSync(reserveFile) && !this.#isIdle())
       await writeFileDurably(reserveFile, randomBytes(reserveBytes));
   }
@@ -141,7 +161,10 @@ export class DiskGuard {
   #readMarks(): void {
     const { suspensions, listDirectories } = this.#options;
     const marked = listDirectories().filter((directory) => suspensions.get(directory));
-    for (const directory of this.#marked) if (!marked.includes(directory)) suspensions.set(directory, undefined);
+    for (const directory of this.#marked.filter((one) => !marked.includes(one))) {
+      suspensions.set(directory, undefined);
+      if (!listDirectories().includes(directory)) this.#deletedCulprits.push(directory);
+    }
     if (marked.some((directory) => !this.#marked.includes(directory))) this.#forgetGrowth();
     this.#marked = marked;
   }
@@ -151,13 +174,25 @@ export class DiskGuard {
     for (const resource of diskResources) this.#histories[resource].clear();
   }
 
+  /** Returns undefined if measuring is slow. It then continues for a later check, so that purging need not wait. */
+  async #investigate(relief: DiskRelief, signal: AbortSignal): Promise<Investigation | undefined> {
+    const [levels, waited] = [this.#levels(), new AbortController()];
+    const running =
+      this.#investigation ?? this.#findCulprits(levels, relief, signal).then((culprits) => ({ levels, culprits }));
+    this.#investigation = undefined;
+    const timeout = sleep(this.#options.clock, investigationWaitMs, waited.signal).then(() => undefined);
+    const result = await Promise.race([running, timeout]).finally(() => waited.abort());
+    if (!result) this.#investigation = running;
+    return result;
+  }
+
   /** Takes the samples that are due, and returns the volume directories that they blame for a shortage. */
   async #findCulprits(levels: Levels, relief: DiskRelief, signal: AbortSignal): Promise<readonly string[]> {
     const culprits: (string | undefined)[] = [];
     for (const resource of diskResources) {
       const level = { ...levels[resource], threshold: levels[resource].threshold * this.#factor() };
       const isBelow = level.available < level.threshold;
-      const isDue = this.#histories[resource].isSampleDue(level) || (isBelow && this.#outcome !== 'short');
+      const isDue = this.#histories[resource].isSampleDue(level) || (isBelow && !this.#isShortageInvestigated);
       if (level.threshold === 0 || !isDue) continue;
       const imageDisk = await relief.readImageDisk();
       this.#hasImages = isSameDisk(this.#options.readDisk(), imageDisk);
@@ -172,32 +207,47 @@ export class DiskGuard {
     return this.#options.listDirectories().filter((directory) => culprits.includes(directory));
   }
 
-  /** Measures the trash too, so that a namespace is also blamed for files that it writes and then deletes. */
-  async #sample(resource: DiskResource, level: Level, signal: AbortSignal) {
-    const { root, listDirectories, logger } = this.#options;
-    const [sizes, names] = [new Map<string, number>(), new Map<string | undefined, string>()];
-    for (const name of [...listDirectories(), ...listTrash(root).map(({ directory }) => directory)]) {
-      const path = join(root, name);
-      try {
-        // The namespace keeps a reused inode from hiding another tenant's growth.
-        const id = `${statSync(path).ino} ${claimOfDirectory(name)?.namespace}`;
-        names.set(id, name);
-        sizes.set(
-          id,
-          resource === 'bytes' ? (await measureTree(path, signal)).bytes : await countTreeEntries(path, signal),
-        );
-      } catch (error) {
-        signal.throwIfAborted();
-        if (existsSync(path)) logger.warn('failed to measure a volume', { path, reason: errorMessageOf(error) });
+  /**
+   * Measures the trash too, so that a namespace is also blamed for files that it writes and then deletes. Namespaces
+   * are measured concurrently, so that none can use up the time of another.
+   */
+  async #measureAll(resource: DiskResource, signal: AbortSignal) {
+    const { root, listDirectories, measure, logger } = this.#options;
+    const sizes = new Map<string, DirectorySize & { readonly name: string }>();
+    const names = [...listDirectories(), ...listTrash(root).map(({ directory }) => directory)];
+    const measureNamespace = async (namespace: string | undefined, own: AbortSignal): Promise<void> => {
+      for (const name of names.filter((one) => claimOfDirectory(one)?.namespace === namespace)) {
+        const path = join(root, name);
+        try {
+          // The namespace keeps a reused inode from hiding another tenant's growth.
+          const id = `${statSync(path).ino} ${namespace}`;
+          sizes.set(id, { name, namespace, size: undefined });
+          sizes.set(id, { name, namespace, size: await unlessAborted(measure(path, resource, own), own) });
+        } catch (error) {
+          if (existsSync(path)) logger.warn('failed to measure a volume', { path, reason: errorMessageOf(error) });
+        }
       }
-    }
+    };
+    const namespaces = new Set(names.map((name) => claimOfDirectory(name)?.namespace));
+    // Node.js warns if many programs listen to one signal.
+    await Promise.all([...namespaces].map((namespace) => measureNamespace(namespace, AbortSignal.any([signal]))));
+    return sizes;
+  }
+
+  async #sample(resource: DiskResource, level: Level, signal: AbortSignal) {
+    const timeout = new AbortController();
+    const timer = this.#options.clock.after(sampleTimeoutMs, () => timeout.abort());
+    const sizes = await withAnySignal([signal, timeout.signal], (either) => this.#measureAll(resource, either)).finally(
+      () => timer.cancel(),
+    );
+    signal.throwIfAborted();
     // A later sample must not see a loss whose growth is already part of these sizes.
     const available =
       level.available < level.threshold
         ? level.available
         : Math.min(level.available, this.#levels()[resource].available);
     const { id, loss } = this.#histories[resource].add({ ...level, available }, sizes);
-    return { directory: names.get(id), loss };
+    return { directory: sizes.get(id ?? '')?.name, loss };
   }
 
   /** @param blamed the directories that have just grown, whose cleanup pods are stopped too */

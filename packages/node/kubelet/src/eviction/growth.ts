@@ -8,13 +8,22 @@ export interface Level {
   readonly threshold: number;
 }
 
+export interface DirectorySize {
+  readonly namespace: string | undefined;
+  /** Undefined if the directory could not be measured. */
+  readonly size: number | undefined;
+}
+
 /** The size of each directory, by an ID that survives a rename. */
-export type Sizes = ReadonlyMap<string, number>;
+type Sizes = ReadonlyMap<string, DirectorySize>;
 
 export interface Blame {
   /** The amount that the disk has lost recently. */
   readonly loss: number;
-  /** The directory that has grown most. Undefined unless the directories explain at least half of the loss. */
+  /**
+   * The directory that has grown most in the namespace that has grown most. Undefined if the directories explain less
+   * than half of the loss, or if another namespace may have grown more in a directory that was not measured.
+   */
   readonly id: string | undefined;
 }
 
@@ -38,15 +47,26 @@ export class GrowthHistory {
       -maxSamples,
     );
     const loss = Math.max((earlier?.available ?? 0) - available, threshold / 8);
-    if (!earlier) return { loss, id: undefined };
-    const growths = [...sizes]
-      .map(([id, size]) => ({ id, growth: Math.max(0, size - (earlier.sizes.get(id) ?? 0)) }))
-      .sort((a, b) => b.growth - a.growth);
-    const explained = growths.reduce((sum, { growth }) => sum + growth, 0);
-    return { loss, id: explained >= loss / 2 ? growths[0]?.id : undefined };
+    return { loss, id: earlier && findCulprit({ before: earlier.sizes, after: sizes }, loss) };
   }
 
   clear(): void {
     this.#samples = [];
   }
+}
+
+function findCulprit({ before, after }: Record<'before' | 'after', Sizes>, loss: number): string | undefined {
+  const growths = [...after].map(([id, { namespace, size }]) => {
+    const { size: earlier } = before.get(id) ?? { size: 0 };
+    const isKnown = size !== undefined && earlier !== undefined;
+    return { id, namespace, isKnown, growth: isKnown ? Math.max(0, size - earlier) : 0 };
+  });
+  const totals = new Map<string | undefined, number>();
+  for (const { namespace, growth } of growths) totals.set(namespace, (totals.get(namespace) ?? 0) + growth);
+  const total = ({ namespace }: Pick<DirectorySize, 'namespace'>): number => totals.get(namespace) ?? 0;
+  const [top] = growths.sort((a, b) => total(b) - total(a) || b.growth - a.growth);
+  const unexplained = growths.reduce((rest, { growth }) => rest - growth, loss);
+  if (!top || unexplained > loss / 2) return undefined;
+  const rivals = growths.filter(({ isKnown, namespace }) => !isKnown && namespace !== top.namespace);
+  return rivals.some((rival) => total(rival) + unexplained >= total(top)) ? undefined : top.id;
 }

@@ -4,7 +4,14 @@ import { join } from 'node:path';
 import { claimOfDirectory } from '@flotilla/api';
 import { type EventDraft, nameKey } from '@flotilla/api-client';
 import { type Clock, type Logger, errorMessageOf } from '@flotilla/base';
-import { type TrashEntry, listTrash, listUnfinishedPurges, purgeDirectory, removeTree } from '@flotilla/linux';
+import {
+  type TrashEntry,
+  trashName,
+  listTrash,
+  listUnfinishedPurges,
+  purgeDirectory,
+  removeTree,
+} from '@flotilla/linux';
 
 export interface TrashPurgeOptions {
   readonly root: string;
@@ -20,6 +27,8 @@ export interface TrashPurge {
   purgeExpired(): Promise<void>;
   /** Purges one entry after another while `isNeeded` holds: first those of the namespace, and then the oldest. */
   purgeWhile(isNeeded: () => boolean, namespace: string | undefined): Promise<void>;
+  /** Purges only the entries that were the given volume directories, while `isNeeded` holds. */
+  purgeOnly(isNeeded: () => boolean, directories: readonly string[]): Promise<void>;
 }
 
 /** How long a directory is left alone after its removal has failed, for example because something is mounted in it. */
@@ -65,6 +74,11 @@ export function createTrashPurge({ root, trashMs, clock, logger, record }: Trash
         'Normal',
         'they have expired',
       ),
+    purgeOnly(isNeeded, directories) {
+      const isChosen = ({ directory, trashedAtMs }: TrashEntry): boolean =>
+        directories.some((name) => trashName(name, trashedAtMs) === directory);
+      return purge(() => (isNeeded() ? listEntries().find(isChosen) : undefined), 'Warning', 'they filled the disk');
+    },
     purgeWhile(isNeeded, namespace) {
       const choose = (): TrashEntry | undefined => {
         const entries = isNeeded() ? listEntries() : [];

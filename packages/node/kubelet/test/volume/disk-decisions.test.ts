@@ -4,6 +4,15 @@ import t from 'tap';
 import { isWorthEvicting } from '../../dist/eviction/order.js';
 import { GrowthHistory } from '../../dist/eviction/growth.js';
 
+/** The namespace of a directory is its name without digits. NaN stands for a failed measurement. */
+const toSizes = (sizes: Record<string, number>) =>
+  new Map(
+    Object.entries(sizes).map(([id, size]) => [
+      id,
+      { namespace: id.replace(/\d+/, ''), size: Number.isNaN(size) ? undefined : size },
+    ]),
+  );
+
 /** Each sample has the free amount, and the sizes of `db` and `log`. The threshold is 100. */
 const histories: readonly (readonly [title: string, samples: string, blamed: string | undefined])[] = [
   ['the claim that grew, not the largest', '200 700 0, 90 700 110', 'log'],
@@ -11,6 +20,9 @@ const histories: readonly (readonly [title: string, samples: string, blamed: str
   ['recent growth, not earlier growth', '900 0 0, 200 700 0, 90 700 110', 'log'],
   ['no claim if something else filled the disk', '900 0 0, 90 20 0', undefined],
   ['a claim that takes the rest of a disk that was already short', '900 0 0, 90 0 0, 60 0 30', 'log'],
+  ['no claim for files that were not measured before', '200 ? 0, 90 700 110', 'log'],
+  ['no claim if an unmeasured one may have grown as much', '200 0 0, 90 55 ?', undefined],
+  ['no claim just for being unmeasured', '200 0 0, 90 ? 0', undefined],
   ['no claim without an earlier sample', '90 700 0', undefined],
 ];
 for (const [title, samples, blamed] of histories) {
@@ -18,11 +30,18 @@ for (const [title, samples, blamed] of histories) {
     const history = new GrowthHistory();
     const blames = samples.split(', ').map((sample) => {
       const [available = 0, db = 0, log = 0] = sample.split(' ').map(Number);
-      return history.add({ available, threshold: 100 }, new Map(Object.entries({ db, log })));
+      return history.add({ available, threshold: 100 }, toSizes({ db, log }));
     });
     t.equal(blames.at(-1)?.id, blamed);
   });
 }
+
+void t.test('a namespace cannot shift the blame by spreading its growth over many claims', async (t) => {
+  const history = new GrowthHistory();
+  const logs = Object.fromEntries(Array.from({ length: 30 }, (_, i) => [`log${i}`, 10]));
+  history.add({ available: 400, threshold: 100 }, new Map());
+  t.equal(history.add({ available: 84, threshold: 100 }, toSizes({ db: 15, ...logs, log7: 11 })).id, 'log7');
+});
 
 void t.test(
   'disk pressure evicts no pod that would free next to nothing, unless it may be filling a hostPath',
