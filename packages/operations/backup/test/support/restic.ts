@@ -25,7 +25,7 @@ case "$*" in
   for file in "$r"/data/*.json; do [ -f "$file" ] && read -r line < "$file" && printf '%s' "$separator$line"; separator=,; done
   echo ']' ;;
 'backup --json --quiet --stdin --stdin-filename '*' --host '*' --tag '*)
-  read -r count < "$r/count"; count=$((count + 1)); echo $count > "$r/count"
+  read -r count < "$r/count"; count=$((count + 1)); echo $count 1<> "$r/count" # A signal must not leave it empty.
   id=$(printf %08d%08d $count $count); size=$(tee "$r/data/$id-$6" | wc -c)
   printf '{"id":"%s","time":"2026-06-01T12:%02d:%02d.5Z","hostname":"%s","tags":["%s"]}\\n' $id $((count / 60)) $((count % 60)) $8 \\
     "$(echo "\${10}" | sed 's/,/","/g')" > "$r/data/$id.json"
