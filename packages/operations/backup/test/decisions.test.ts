@@ -297,3 +297,22 @@ void t.test('by default, a backup waits for a namespace for half the interval, b
     [60, 60, 5, 1],
   );
 });
+
+void t.test('planRetention lets no changed, partial, empty or small copy displace the last good one', async (t) => {
+  const [good, changed, partial] = [
+    { outcome: 'consistent' },
+    { outcome: 'changed', caveat: 'files-changed' },
+    { outcome: 'consistent', caveat: 'partial' },
+  ] as const;
+  const cases = [
+    ['a1 a2 a3 a4:0 a5:0', [good, good, changed, good, good]],
+    ['a1 a2 a3 a4', [good, good, partial, partial]],
+    ['a1:900 a2:900 a3:900 a4:40 a5:40', [good, good, changed, good, good]],
+    ['a1:900 a2:900 a3:40 a4:900 a5:900', [good, good, good, changed, changed]],
+  ] as const;
+  for (const [names, marks] of cases) {
+    const all = backups(names).map((one, index) => ({ ...one, ...marks[index] }));
+    const { forget } = planRetention({ backups: all, omissions: [], leftovers: [] }, { keep: 2, run: 9 });
+    t.strictSame(forget, ['a1', 'receipt-a1'], names);
+  }
+});

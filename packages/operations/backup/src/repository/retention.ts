@@ -15,12 +15,22 @@ const firstMondayMs = Date.UTC(1970, 0, 5);
 const weekOf = (ms: number): number => Math.floor((ms - firstMondayMs) / (7 * 86_400_000));
 const monthOf = (ms: number): number => 12 * new Date(ms).getUTCFullYear() + new Date(ms).getUTCMonth();
 
+/**
+ * Each grade keeps its last copy and its last large one, so that a worse copy never displaces them. A copy without a
+ * recorded outcome counts as consistent.
+ */
+const grades: readonly ((backup: Backup) => boolean)[] = [
+  () => true,
+  ({ outcome }) => outcome !== 'changed',
+  ({ outcome, caveat }) => outcome !== 'changed' && caveat === undefined,
+];
+
 export interface RetentionPlan {
   /** The IDs of the restic snapshots to remove. */
   readonly forget: readonly string[];
   /**
-   * Backups that are kept despite the retention limit, because all newer backups of the same claim are empty or much
-   * smaller.
+   * Backups that are kept despite the retention limit, because all newer backups of the same claim are empty, much
+   * smaller, or of a worse grade.
    */
   readonly spared: readonly Backup[];
 }
@@ -45,11 +55,18 @@ export function planRetention(
   const runStartMs = new Map(backups.toReversed().map((one) => [one.run, one.takenMs]));
   const lastOfEach = (all: readonly Backup[], periodOf: (ms: number) => number, count: number): readonly Backup[] =>
     [...new Map(all.map((one) => [periodOf(runStartMs.get(one.run) ?? 0), one])).values()].reverse().slice(0, count);
-  const spared = [...series.values()].flatMap((all) => findSpared(all.slice(0, -keep), all.slice(-keep)));
+  const graded = [...series.values()].flatMap((all) =>
+    grades.map((hasGrade) => {
+      const copies = all.filter(hasGrade);
+      const count = Math.max(1, all.slice(-keep).filter(hasGrade).length);
+      return { older: copies.slice(0, -count), newest: copies.slice(-count) };
+    }),
+  );
+  const spared = [...new Set(graded.flatMap(({ older, newest }) => findSpared(older, newest)))];
+  const kept = new Set([...spared, ...graded.flatMap(({ newest }) => newest)]);
   const expired = [...series.values()].flatMap((all) => {
     const periodic = [...lastOfEach(all, weekOf, keepWeekly), ...lastOfEach(all, monthOf, keepMonthly)];
-    const kept = [...spared, ...periodic, findLastConsistent(all)];
-    return all.slice(0, -keep).filter((one) => !kept.includes(one));
+    return all.filter((one) => !kept.has(one) && !periodic.includes(one));
   });
   const keptRuns = (series.get('cluster') ?? []).filter((one) => !expired.includes(one)).map((one) => one.run);
   const abandoned = [...leftovers, ...omissions.filter((one) => !keptRuns.includes(one.run))].filter(
@@ -59,11 +76,6 @@ export function planRetention(
     forget: [...expired.flatMap(({ id, receiptId }) => [id, receiptId]), ...new Set(abandoned.map(({ id }) => id))],
     spared,
   };
-}
-
-/** A copy without a recorded outcome may be consistent, so it stands in until one is known to be. */
-function findLastConsistent(all: readonly Backup[]): Backup | undefined {
-  return all.findLast(({ outcome }) => outcome !== 'changed');
 }
 
 /**
