@@ -59,9 +59,35 @@ t.test('a namespace is restored with claims first and dependents before owners, 
   t.equal(summarize([object('batch/v1 Job active', {}, cron)]), 'skip active');
   t.equal(summarize([object('v1 Service s', { spec: { selector: {} } }), object('v1 Endpoints s')]), 'create s');
   t.equal(plan([object('apps/v1 Deployment web', {}, set), set]).length, 2, 'a cycle of owners ends');
-  for (const status of [finished, {}])
-    t.match(buildManifest(object('batch/v1 Job j', { spec: jobSpec, status })), { spec: { suspend: true } });
+  for (const status of [finished, {}]) {
+    const [step] = plan([object('batch/v1 Job j', { spec: jobSpec, status })]);
+    t.match(step && buildManifest(step.saved), { spec: { suspend: true } });
+  }
 });
+
+t.test(
+  'an unfinished Job comes back suspended unless it runs a Compose service, and the plan says which',
+  async (t) => {
+    const service = (name: string, spec: object = {}) =>
+      object(`compose.flotilla.dev/v1 StackService ${name}`, { spec });
+    const dependsOn = [
+      { service: 'migrate', condition: 'completed' },
+      { service: 'db', condition: 'healthy' },
+    ];
+    const cases = [
+      [object('example.com/v1 Workflow flow'), true],
+      [service('batch', { mode: 'replicated-job' }), true],
+      [service('run', { oneOff: {} }), true],
+      [service('migrate'), true],
+      [service('db'), false],
+    ] as const;
+    for (const [owner, suspend] of cases) {
+      const [step] = plan([object('batch/v1 Job j', { spec: jobSpec }, owner), owner, service('web', { dependsOn })]);
+      t.hasStrict(step && buildManifest(step.saved), { spec: { suspend } }, owner.metadata.name);
+      t.match(step?.note, suspend ? /spec.suspend/ : /starts again/);
+    }
+  },
+);
 
 t.test('an existing object is reverted only on request, and never at the cost of data', async (t) => {
   const cases = [

@@ -9,7 +9,6 @@ import {
   type Service,
   type StatefulSet,
   type StringMap,
-  controllerOf,
   findCondition,
   parseApiVersion,
   restoringLabel,
@@ -21,12 +20,22 @@ export interface AnyObject extends KubeObject {
   readonly status?: object | undefined;
 }
 
+/** The fields of a Compose service that tell whether it is meant to finish. */
+interface StackService extends KubeObject {
+  readonly spec: {
+    readonly mode?: string;
+    readonly oneOff?: object;
+    readonly dependsOn?: readonly { readonly service: string; readonly condition: string }[];
+  };
+}
+
 interface KnownKinds {
   'Job.batch': Job;
   PersistentVolume: PersistentVolume;
   PersistentVolumeClaim: PersistentVolumeClaim;
   Pod: Pod;
   Service: Service;
+  'StackService.compose.flotilla.dev': StackService;
   'StatefulSet.apps': StatefulSet;
 }
 
@@ -97,7 +106,7 @@ function withoutAssignments(saved: AnyObject): AnyObject | Secret {
 }
 
 function prepareJob(job: Job): AnyObject {
-  const spec = { ...job.spec, suspend: job.spec.suspend === true || hasOutcome(job) || !controllerOf(job) };
+  const spec = { ...job.spec, suspend: job.spec.suspend === true || hasOutcome(job) };
   if (spec.manualSelector === true) return { ...job, spec };
   const uidLabels = /^(batch\.kubernetes\.io\/)?controller-uid$/;
   const { metadata } = spec.template;

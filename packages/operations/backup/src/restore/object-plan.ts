@@ -81,15 +81,15 @@ export function planObjects(objects: readonly AnyObject[], present: Present): re
     .sort((a, b) => rank(a) - rank(b) || measureDepth(b) - measureDepth(a))
     .map((saved) => {
       const current = present.live.get(describeObject(saved));
-      return { saved, ...(current ? planExisting(saved, current, present) : planMissing(saved, present)) };
+      return { saved, ...(current ? planExisting(saved, current, present) : planMissing(saved, present, objects)) };
     });
 }
 
-type Decision = Omit<ObjectStep, 'saved'>;
+type Decision = Omit<ObjectStep, 'saved'> & { readonly saved?: AnyObject };
 
 const isWorkload = (object: AnyObject): boolean => /^\w+\.(apps|batch)$/.test(groupKindOf(object));
 
-function planMissing(saved: AnyObject, { live }: Present): Decision {
+function planMissing(saved: AnyObject, { live }: Present, objects: readonly AnyObject[]): Decision {
   const controller = controllerOf(saved);
   if (controller && isWorkload(saved) && live.has(describeOwner(controller)))
     return { action: 'skip', note: `${describeOwner(controller)} exists, and manages it` };
@@ -100,8 +100,22 @@ function planMissing(saved: AnyObject, { live }: Present): Decision {
   if (!isKind(saved, 'Job.batch')) return { action: 'create' };
   if (hasOutcome(saved)) return { action: 'create', note: 'it has finished, and does not run again' };
   if (controller?.kind === 'CronJob') return { action: 'skip', note: 'it may have finished after the backup' };
+  if (controller && saved.spec.suspend !== true && isLongRunningService(controller, objects))
+    return {
+      action: 'create',
+      note: `it runs the Compose service ${controller.name}, and starts again even if it has exited since the backup`,
+    };
   const note = 'it may have finished after the backup, and runs only once you set spec.suspend to false';
-  return { action: 'create', note: controller ? undefined : note };
+  return { action: 'create', note, saved: { ...saved, spec: { ...saved.spec, suspend: true } } };
+}
+
+/** Compose runs even a server as a Job, unless it is always restarted. Returns false if it is declared to finish. */
+function isLongRunningService({ uid, name }: OwnerReference, objects: readonly AnyObject[]): boolean {
+  const services = objects.filter((object) => isKind(object, 'StackService.compose.flotilla.dev'));
+  const own = services.find(({ metadata }) => metadata.uid === uid)?.spec;
+  if (!own || own.oneOff || own.mode?.endsWith('-job')) return false;
+  const dependencies = services.flatMap(({ spec }) => spec.dependsOn ?? []);
+  return !dependencies.some(({ service, condition }) => service === name && condition === 'completed');
 }
 
 function planExisting(saved: AnyObject, current: AnyObject, { overwrites }: Present): Decision {
