@@ -34,7 +34,9 @@ import { describeSubject } from '../dist/repository/catalog.js';
 import { warnAbout } from '../dist/repository/caveats.js';
 import { openRepository, readCatalog } from '../dist/repository/repository.js';
 import { withRestic } from '../dist/repository/restic.js';
-import { showProgress } from '../dist/run/copy.js';
+import { backUpClaims } from '../dist/run/claims.js';
+import { type RunContext, showProgress } from '../dist/run/copy.js';
+import { limitGrowth } from '../dist/run/growth-limit.js';
 import { withHooks } from '../dist/run/pod-hooks.js';
 import { cancelRun, readClusterId, runManualBackup, runScheduledWork } from '../dist/run/run.js';
 import type { BackupHost, BackupSession } from '../dist/run/session.js';
@@ -484,7 +486,11 @@ t.test('a backup reports a partial or stale backup directory, and files that a r
     kubelet.answer = () => answer;
     return runManualBackup(session).then(findings);
   };
-  await addPod(api, 'app', {}, ['db']);
+  await addData('log');
+  await addPod(api, 'shell', {}, ['db', 'log']);
+  await addPod(api, 'logger', freezing, ['log']);
+  t.match(await backUp({}), [/default\/db may be outdated, .* no pre-backup hook/]);
+  await addPod(api, 'app', freezing, ['db']);
   t.match(await backUp({ unmatchedName: 'uploads' }), [/holds only its backup directory/]);
   t.match(await backUp({ whyNotRestorable: 'of a path' }), [/not backed up: a restore would reject it/]);
   await addPod(api, 'dumper', { 'pre/command': 'fail', 'pre/on-error': 'Continue' }, ['db']);
@@ -579,6 +585,43 @@ t.test("a namespace's endless hooks delay neither the store nor another namespac
   await clock.advance(hour / 2);
   t.match((await run).failures, [/default\/a .* used up the 1800 s/, /default\/b .* used up the 1800 s/]);
   t.strictSame(events, ['a: hang', 'read cart', 'a: thaw']);
+});
+
+t.test('a slow copy lets the next namespace start after a minute, up to four at a time', async (t) => {
+  const { session, api, archives } = await openCluster(t);
+  for (const name of ['a', 'b', 'c', 'd', 'e']) {
+    await addClaim(api, name, { node: 'one', namespace: name });
+    archives.set(directoryName(name), Buffer.from('rows'));
+  }
+  const [clock, copies] = [createManualClock(), [] as (() => void)[]];
+  const run = () => new Promise<string>((resolve) => copies.push(() => resolve('')));
+  const [stalling, log] = [
+    { ...session, clock, restic: { clock, run } },
+    { fail() {}, warn() {} },
+  ];
+  const running = backUpClaims(stalling as unknown as RunContext, await listClaims(session), { log, maxWaitMs: hour });
+  for (const count of [1, 2, 3, 4]) {
+    await until(() => copies.length, { equals: count });
+    await clock.advance(60_000);
+  }
+  await clock.advance(600_000);
+  t.equal(copies.length, 4);
+  stalling.restic.run = () => Promise.resolve('');
+  for (const end of copies) end();
+  await running;
+});
+
+t.test('limitGrowth fails a stream that far outgrows its claim, and measures only large claims', async (t) => {
+  const mebibyte = Buffer.alloc(2 ** 20);
+  const copy = (gibibytes: number, measure: () => Promise<number>) =>
+    describeFailure(
+      Readable.from(limitGrowth(Readable.from(Array(gibibytes * 1024).fill(mebibyte)), measure)).toArray(),
+    );
+  const unmeasurable = () => Promise.reject(new Error('no answer'));
+  t.equal(await copy(4, unmeasurable), 'no failure');
+  t.equal(await copy(6, async () => 2 ** 27), 'no failure');
+  t.match(await copy(7, async () => 2 ** 27), /^VOLUME_UNUSABLE: its archive grew to/);
+  t.match(await copy(5, unmeasurable), /could not be measured: no answer/);
 });
 
 t.test('cancelling a backup starts its post-backup hooks, but does not wait long for them', async (t) => {

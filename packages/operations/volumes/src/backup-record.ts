@@ -47,6 +47,10 @@ const caveats = {
     cause: 'may be outdated or inconsistent, because the hook that fills its backup directory failed',
     remedy: 'correct the pre-backup hook',
   },
+  'no-hook': {
+    cause: 'may be outdated, because it holds only its backup directory, which no pre-backup hook has filled',
+    remedy: "give its pods a pre-backup hook, or remove the claim's backup-directory annotation",
+  },
   partial: {
     cause: 'holds only its backup directory, where files of the volume are missing or have another owner',
     remedy: 'make the pre-backup hook copy all files with their owners',

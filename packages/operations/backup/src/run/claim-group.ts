@@ -16,6 +16,7 @@ import { type ClaimSubject, describeSubject } from '../repository/catalog.ts';
 import { openRepository } from '../repository/repository.ts';
 import { type ClaimBackupOptions, parseHook } from '../schedule/hooks.ts';
 import { type Copy, type RunContext, copyToRepository } from './copy.ts';
+import { limitGrowth, measureClaim } from './growth-limit.ts';
 import { withHooks } from './pod-hooks.ts';
 import type { WaitLimit } from './wait-limit.ts';
 
@@ -53,16 +54,23 @@ export async function listUsers(
   return users;
 }
 
+const hasPreHook = (users: ReadonlyMap<string, Pod>): boolean =>
+  [...users.values()].some((pod) => parseHook(pod, 'pre'));
+
 /** Returns a result for each claim, or throws an error that concerns them all. The copies are not confirmed yet. */
 export async function copyGroup(context: GroupContext, group: readonly PlannedClaim[]): Promise<readonly Result[]> {
   const subjects = group.map(({ subject }) => subject);
   const stopping = group.filter(({ stopsPods }) => stopsPods).map(({ subject }) => subject);
-  const hasHooks = [...(await listUsers(context, subjects)).values()].some((pod) => parseHook(pod, 'pre'));
-  const pausesPods = hasHooks || stopping.length > 0;
+  const pausesPods = hasPreHook(await listUsers(context, subjects)) || stopping.length > 0;
   // No application is disturbed for a repository that is locked or does not answer.
   if (pausesPods) await openRepository(context.restic);
   if (stopping.length > 0) await awaitBudgets(context, stopping);
-  const users = await listUsers(context, subjects);
+  const [users, hooked] = [new Map<string, Pod>(), new Set<ClaimSubject>()];
+  for (const subject of subjects) {
+    const own = await listUsers(context, [subject]);
+    for (const [uid, pod] of own) users.set(uid, pod);
+    if (hasPreHook(own)) hooked.add(subject);
+  }
 
   return await withHooks(context, [...users.values()], async ({ hasHookFailed }) => {
     const copyAll = async (signal: AbortSignal, whyNotStopped?: string): Promise<readonly Result[]> => {
@@ -74,6 +82,7 @@ export async function copyGroup(context: GroupContext, group: readonly PlannedCl
         const mark: Mark = {
           ...(whyNotStopped !== undefined && planned.stopsPods && { caveat: 'not-stopped', reason: whyNotStopped }),
           ...(hasHookFailed && directory !== undefined && { caveat: 'hook-failed', reason: undefined }),
+          ...(!hooked.has(planned.subject) && directory !== undefined && { caveat: 'no-hook', reason: undefined }),
         };
         results.push({ ...(await copyClaim(copying, { ...planned, directory })), ...mark });
       }
@@ -108,7 +117,9 @@ async function copyClaim(context: RunContext, { claim, subject, directory }: Pla
     // Claims are read by name. The files of a new claim must not displace the backups of the one that it replaced.
     const { metadata } = await context.api.resource(persistentVolumeClaims).get(claim, { signal: context.signal });
     if (metadata.uid !== claim.uid) throw new OperatingError('VOLUME_UNUSABLE', 'it was replaced during the backup');
-    const copy = await copyToRepository(context, subject, open);
+    const copy = await copyToRepository(context, subject, (signal) =>
+      limitGrowth(open(signal), () => measureClaim({ ...context, signal }, claim)),
+    );
     return { claim, copy, caveat };
   } catch (error) {
     return { claim, error };

@@ -3,7 +3,7 @@
  * retention and restores, and on its PersistentVolume for `flotilla status`.
  */
 import { persistentVolumeClaims } from '@flotilla/api';
-import { allEnded, errorMessageOf } from '@flotilla/base';
+import { type Timer, allEnded, errorMessageOf } from '@flotilla/base';
 import { type BackupRecord, type ClaimInfo, explainCaveat, recordBackup } from '@flotilla/volumes';
 import { type ClaimSubject, type Omitted, describeSubject } from '../repository/catalog.ts';
 import { recordOmissions } from '../repository/repository.ts';
@@ -23,6 +23,9 @@ interface NamespaceContext extends GroupContext {
 }
 
 const maxReasonCharacters = 1_000;
+const headStartMs = 60_000;
+/** Slow copies start no further namespace while this many are in progress. */
+const maxNamespaces = 4;
 
 export function claimSubject({ namespace, name, uid, node, isPerNode }: ClaimInfo): ClaimSubject {
   return { kind: 'claim', namespace, name, uid, node: isPerNode ? node : undefined };
@@ -30,7 +33,8 @@ export function claimSubject({ namespace, name, uid, node, isPerNode }: ClaimInf
 
 /**
  * Backs up one namespace after the other, because each restic process needs much memory. As soon as a namespace makes
- * the run wait, the next one starts beside it. A failure of one claim does not stop the others.
+ * the run wait, or has had its head start, the next one starts beside it. A failure of one claim does not stop the
+ * others.
  */
 export async function backUpClaims(
   context: RunContext,
@@ -44,15 +48,23 @@ export async function backUpClaims(
     return publishRecord(context, { claim, claims, log }, result);
   };
   const started: Promise<void>[] = [];
+  const running = new Set<string>();
   for (const namespace of new Set(claims.map((claim) => claim.namespace))) {
     if (context.signal.aborted) break;
+    let timer: Timer | undefined;
+    running.add(namespace);
     await new Promise<void>((startNext) => {
+      const scheduleNext = (): void => {
+        timer = context.clock.after(headStartMs, () => (running.size < maxNamespaces ? startNext() : scheduleNext()));
+      };
+      scheduleNext();
       const waitLimit = createWaitLimit(context.clock, maxWaitMs, startNext);
       const own = claims.filter((claim) => claim.namespace === namespace);
       const work = backUpNamespace({ ...context, waitLimit, record, onPostFailure: log.fail }, own);
       started.push(work);
-      work.then(startNext, () => startNext());
+      work.finally(() => running.delete(namespace)).then(startNext, () => startNext());
     });
+    timer?.cancel();
   }
   await allEnded(started);
   await recordOmissions(context.restic, context, omitted);
