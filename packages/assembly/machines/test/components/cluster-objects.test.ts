@@ -172,7 +172,46 @@ t.test('the join-objects component maintains the objects that machines need in o
       );
     },
   );
+
+  await t.test('a cluster with a virtual address publishes it instead of the address of a server', async (t) => {
+    const own = createSteppedClock();
+    await startKind(t, 'join-objects', { ...options, virtualAddress: '192.0.2.100' }, { clock: own, admin: { api } });
+    await own.asleep();
+    t.equal(readClusterInfo({ data: await read('cluster-info', 'kube-public') })?.server, 'https://192.0.2.100:6443');
+    t.equal((await read('flotilla-config'))['virtualAddress'], '192.0.2.100');
+  });
 });
+
+t.test(
+  "the ingress controller runs for any Ingress, but its LoadBalancer exists only for Flotilla's own",
+  async (t) => {
+    const [clock, demands] = [createManualClock(), [] as boolean[]];
+    const api = createMemoryServer({ clock }).client();
+    const web = { namespace: 'default', name: 'web' };
+    const after = async (ms: number) => {
+      for (let round = 0; round < 20; round++) await clock.advance(ms / 20);
+      return [demands.splice(0), (await api.resource(services).list()).items.map(({ metadata }) => metadata.name)];
+    };
+    await create(api, ingresses, {
+      metadata: web,
+      spec: { defaultBackend: { service: { name: 'web', port: { number: 80 } } } },
+    });
+    await startKind(
+      t,
+      'node-objects',
+      { dnsAddress: '10.96.0.10' },
+      { clock, admin: { api }, setDemand: ({ isNeeded }) => void demands.push(isNeeded) },
+    );
+    t.strictSame(await after(0), [[true], ['flotilla-ingress', 'kube-dns']]);
+    await api.resource(ingresses).patch(web, merge({ spec: { ingressClassName: 'other' } }));
+    t.strictSame(await after(0), [[], ['kube-dns']]);
+    await api.resource(ingresses).delete(web);
+    t.strictSame(await after(0), [[], ['kube-dns']]);
+    t.strictSame(await after(60_000), [[false], ['kube-dns']]);
+    await create(api, configMaps, { metadata: system('flotilla-addons'), data: { ingress: 'disabled' } });
+    t.strictSame(await after(0), [[false], ['kube-dns']]);
+  },
+);
 
 t.test('the node-objects component maintains the Services, classes and RBAC rules of the data plane', async (t) => {
   const clock = createManualClock();

@@ -191,3 +191,19 @@ t.test("a machine without a config file uses Kubernetes' default eviction thresh
   const { 'eviction-hard': thresholds } = parseOptions(kubeletOptions, { argv: [], env: {} });
   t.hasStrict(planOptions(undefined)('kubelet')?.options, { 'eviction-hard': thresholds });
 });
+
+t.test(
+  'the audit log may be standard output, an existing file or in a new directory, and its check changes nothing',
+  async (t) => {
+    const { directory, check } = createConfigDirectory(t);
+    const { state } = createContext(t);
+    const checkLog = (path: string) =>
+      check(`apiServerFlags: [--audit-log-path=${path}, --audit-policy-file=@/policy]`);
+    for (const path of ['-', `${directory}/anonymous`, `${directory}/new/deeper/log`]) {
+      acceptConfig(state, await checkLog(path));
+      t.equal(readAcceptedConfig(state).apiServerFlags[0], `--audit-log-path=${path}`);
+    }
+    t.strictSame([readFileSync(`${directory}/anonymous`, 'utf8'), existsSync(`${directory}/new`)], [anonymous, false]);
+    t.match(await describeFailure(checkLog('@')), /is not a regular file$/);
+  },
+);

@@ -3,8 +3,9 @@ import { hostname } from 'node:os';
 import { noon } from '@flotilla/base/test/support/clocks';
 import { type FileTable, createDirectory } from '@flotilla/linux/test/support/bench';
 import t from 'tap';
+import { externalAddressProblems } from '../../dist/set-up/addresses.js';
 import * as preflight from '../../dist/set-up/preflight.js';
-import { chooseNodeName } from '../../dist/set-up/request.js';
+import { chooseNodeName, initialClusterSettings } from '../../dist/set-up/request.js';
 import { contextAt } from '../support/bench.ts';
 
 t.test('the preflight check requires a node name to be a DNS name of at most 63 characters', async (t) => {
@@ -97,3 +98,23 @@ t.test('requiredMachinePorts lists the documented ports for servers and workers'
   ]);
   t.strictSame(list(preflight.memberPorts), ["2379/tcp the store's clients", "2380/tcp the store's peers"]);
 });
+
+t.test('the preflight check accepts up to 16 external addresses that clients can reach', async (t) => {
+  const addresses = Array.from({ length: 17 }, (_, i) => `203.0.113.${i + 1}`);
+  t.strictSame(externalAddressProblems(addresses.slice(1)), []);
+  t.strictSame(externalAddressProblems(addresses), ['--external-address may be given at most 16 times']);
+  t.match(externalAddressProblems(['203.0.113.1', '127.0.0.1', 'web']), ['127.0.0.1 is not', 'web is not']);
+});
+
+t.test(
+  "a restored cluster keeps the backup's virtual address, unless --virtual-ip replaces or removes it",
+  async (t) => {
+    const backup = { settings: { virtualAddress: '192.0.2.100' } } as never;
+    t.strictSame(
+      [undefined, '192.0.2.101', 'none'].map(
+        (virtualIp) => initialClusterSettings({ type: 'init', backup, virtualIp }).virtualAddress,
+      ),
+      ['192.0.2.100', '192.0.2.101', undefined],
+    );
+  },
+);

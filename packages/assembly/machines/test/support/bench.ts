@@ -8,6 +8,7 @@ import type { Clock } from '@flotilla/base';
 import { createPollingClock } from '@flotilla/base/test/support/clocks';
 import {
   type AdminClients,
+  type ComponentContext,
   type MachineRecord,
   ensureClusterCertificates,
   loadComponent,
@@ -108,16 +109,16 @@ export async function setReady(api: ApiClient, name: string, status: 'True' | 'F
   await api.resource(nodes).patch({ name }, patch, { subresource: 'status' });
 }
 
-interface Surroundings {
+interface Surroundings extends Pick<ComponentContext, 'setDemand'> {
   readonly clock: Clock;
   readonly admin?: Partial<AdminClients>;
   readonly env?: MachineContext['env'];
 }
 
 /** Starts a component from the machine catalog, and closes it when the test ends. */
-export async function startKind(t: Test, kind: string, options: object, { clock, admin, env = {} }: Surroundings) {
+export async function startKind(t: Test, kind: string, options: object, { admin, env = {}, ...rest }: Surroundings) {
   const logger = createRecordingLogger();
-  const context = { env, clock, logger: () => logger, shared: { admin: admin as AdminClients } };
+  const context = { ...rest, env, logger: () => logger, shared: { admin: admin as AdminClients } };
   const started = await startComponent(await loadComponent(machineCatalog, kind), { options, argv: [] }, context);
   const close = async (): Promise<void> => await started.close?.();
   t.teardown(close);
