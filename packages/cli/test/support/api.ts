@@ -114,8 +114,15 @@ async function makeCertificates() {
 let certificates: ReturnType<typeof makeCertificates> | undefined;
 
 /** Starts the test API server, and points `$KUBECONFIG` at it until the test ends. */
-export async function serveApi(t: Test, { customKinds = [] as readonly Kind[], hasTls = false, namespace = '' } = {}) {
-  const memory = createMemoryServer({ customKinds });
+export async function serveApi(
+  t: Test,
+  {
+    customKinds = [] as readonly Kind[],
+    hasTls = false,
+    namespace = '',
+    memory = createMemoryServer({ customKinds }),
+  } = {},
+) {
   const client = memory.client();
   /** Stubbed responses, which take precedence over the in-memory server. The key is `PATH` or `METHOD PATH`. */
   const routes = new Map<string, Route>();

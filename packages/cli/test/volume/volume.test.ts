@@ -1,0 +1,101 @@
+/** Tests the `volume` subcommands that work on a claim's files, against fake kubelets. */
+import { failure, flotilla, output, rows } from '../support/flotilla.ts';
+import { buffer } from 'node:stream/consumers';
+import { persistentVolumeClaims, pods, resumeClaimAnnotation } from '@flotilla/api';
+import { patchStatus } from '@flotilla/api-client/test/support/objects';
+import { until } from '@flotilla/base/test/support/until';
+import { createVolumeCluster, data } from '@flotilla/volumes/test/support/volume-cluster';
+import type { ServerResponse } from 'node:http';
+import t, { type Test } from 'tap';
+import { type Sent, serveApi } from '../support/api.ts';
+
+const { formatClaims } = await import('../../dist/volume/volume.js');
+
+/** Serves a cluster whose claim `data` has the content `old` on node `a`. */
+async function serveVolumes(t: Test) {
+  const cluster = await createVolumeCluster('a');
+  const { routes } = await serveApi(t, { memory: cluster.server });
+  const askKubelet = async ({ path, query, body }: Sent, response: ServerResponse) => {
+    const url = `${path}?${new URLSearchParams(query).toString()}`;
+    response.end(await buffer(cluster.kubelets.post(url, Buffer.from(JSON.stringify(body) ?? ''), {})));
+  };
+  for (const node of ['a', 'b'])
+    for (const operation of ['list', 'usage', 'users', 'trash', 'measure', 'discard', 'recover', 'remove'])
+      routes.set(`/api/v1/nodes/${node}/proxy/volumes/${operation}`, askKubelet);
+  return { ...cluster, routes };
+}
+
+void t.test(
+  "volume list only counts other namespaces' directories, and volume purge deletes one by its ID",
+  async (t) => {
+    const { kubelets, files } = await serveVolumes(t);
+    for (const name of ['pv-1_default_db', 'pv-2_shop_db', 'backups']) kubelets.disk.set(`a/${name}`, 'lost');
+    const lines = rows(await output('volume list'));
+    const id = lines[5]?.slice(0, 8);
+    t.match(lines[1], /^default \| data \| a \| \w+ \| 3 B \| never$/);
+    t.strictSame(lines.slice(5), [
+      `${id} | default | db | a | unreferenced | 4 B | never`,
+      '',
+      'Trashed or unreferenced directories outside this namespace: 2; -A lists them.',
+    ]);
+    t.match(rows(await output('volume list -A')).slice(6), { length: 2, 0: 'shop | db', 1: '/disk/backups' });
+    t.strictSame(await flotilla(`volume purge ${id}`), { code: 0, stdout: '', stderr: `purged ${id}\n` });
+    t.strictSame(files(), ['a/backups: lost', 'a/pv-2_shop_db: lost', 'a/pv-data_1: old']);
+  },
+);
+
+void t.test("volume list gives the trash's times in JSON, and marks a claim that awaits its data", async (t) => {
+  const common = { id: 'a1', claim: data, state: 'deleted', path: '/old', usedBytes: 3 } as const;
+  const shared = { ...common, node: 'a', directory: 'old', isShared: true };
+  const detached = [shared, { ...shared, isShared: false, trashedAtMs: 1000, expiresAtMs: 2000 }];
+  t.strictSame(JSON.parse(formatClaims([], { output: 'json', detached })), [
+    common,
+    { ...common, node: 'a', trashedAt: '1970-01-01T00:00:01.000Z', expiresAt: '1970-01-01T00:00:02.000Z' },
+  ]);
+  t.strictSame(rows(formatClaims([{ ...data, state: 'unused', awaitsData: true } as never], {})).slice(1), [
+    'default | data | - | unused, awaits its data | - | never',
+  ]);
+});
+
+void t.test('volume undelete needs --replace or --as if the claim has files', async (t) => {
+  const { api, kubelets, files } = await serveVolumes(t);
+  kubelets.disk.set('a/pv-1_default_data', 'lost');
+  t.match(await failure('volume undelete data'), /has files.*--as NAME/);
+  t.match(await flotilla('volume undelete data --replace'), {
+    code: 0,
+    stderr: /the files are back in claim default\/data\n$/,
+  });
+  t.strictSame(files(), ['a/pv-data_new: lost']);
+  kubelets.before['recover'] = () =>
+    patchStatus(api, persistentVolumeClaims, { ...data, name: 'copy' }, { phase: 'Bound' });
+  t.match(await flotilla('volume undelete data --as copy'), { code: 0, stderr: /back in claim default\/copy\n$/ });
+  t.match(files(), ['a/pv-data_new: lost', /_default_copy: old$/]);
+});
+
+void t.test("volume clean prints its command's output, reports a failure, and deletes its pod", async (t) => {
+  const { api, routes } = await serveVolumes(t);
+  const listPods = async () => (await api.resource(pods).list()).items;
+  t.match(await failure('volume clean data -- true'), 'give --image');
+  for (const [phase, exitCode, expected] of [
+    ['Succeeded', 0, { code: 0 }],
+    ['Failed', 3, { code: 1, stderr: 'the command exited with 3' }],
+  ] as const) {
+    const cleaning = flotilla('volume clean data --image tools -- rm -v é');
+    const { metadata, spec } = await until(async () => (await listPods())[0]);
+    t.hasStrict(spec.containers, [{ image: 'tools', command: ['rm', '-v', 'é'] }]);
+    routes.set(`GET /api/v1/namespaces/default/pods/${metadata.name}/log`, 'removed é\n');
+    await patchStatus(api, pods, metadata, {
+      phase,
+      containerStatuses: [{ name: 'clean', state: { terminated: { exitCode } } }],
+    });
+    t.match(await cleaning, { ...expected, stdout: /^removed é\n$/ });
+    t.strictSame(await listPods(), []);
+  }
+});
+
+void t.test('volume resume annotates the claim, so that its pods may start again', async (t) => {
+  const { claims } = await serveVolumes(t);
+  t.match(await failure('volume resume data -n shop'), 'shop/data does not exist');
+  t.match(await flotilla('volume resume data'), { code: 0, stderr: /^the pods of claim data may start again/ });
+  t.ok((await claims.get(data)).metadata.annotations?.[resumeClaimAnnotation]);
+});
