@@ -2,6 +2,7 @@
  * Runs health checks concurrently under one shared timeout. A check that fails or times out produces a `not-checked`
  * finding, so it is never mistaken for a passed check.
  */
+import { setMaxListeners } from 'node:events';
 import { type Finding, type KubeObject, type StatusReport, findingCodes } from '@flotilla/api';
 import { type ApiClient, type ApiClientOptions, isForbidden } from '@flotilla/api-client';
 import { type Clock, errorMessageOf, unlessAborted } from '@flotilla/base';
@@ -46,6 +47,7 @@ export async function runChecks(
   const timer = clock.after(timeoutMs, () => late.abort());
   const run = async ([what, check]: [string, Checks[string]]): Promise<StatusReport> => {
     const limit = AbortSignal.any([signal, late.signal]);
+    setMaxListeners(0, limit);
     try {
       const result = await unlessAborted(check(limit), limit);
       return 'findings' in result ? result : { findings: result, checked: [what] };

@@ -5,13 +5,16 @@
 import {
   type Finding,
   type KubeObject,
+  type Service,
   type StatusReport,
   controllerOf,
+  findCondition,
   isFinished,
   kinds,
   pods,
   servedSubresources,
 } from '@flotilla/api';
+import { portsErrorCondition, servedCondition, serviceUrls } from '@flotilla/api/urls';
 import { findingAbout } from './checks.ts';
 import { type FindWarning, type Visit, groupBy } from './inventory.ts';
 
@@ -115,10 +118,17 @@ function isFailure(
     status === 'True' ? badIfTrue.test(type) : status === 'False' && (badIfFalse.test(type) || reason === 'SyncFailed');
   // A Deployment is unavailable while it scales up, and an autoscaler is inactive while its target is scaled to zero.
   if (!isBad || reason === 'MinimumReplicasUnavailable' || reason === 'ScalingDisabled') return false;
+  if (object.kind === 'Service' && type === portsErrorCondition && isServedElsewhere(object as Service)) return false;
   const ageMs = nowMs - Date.parse(lastTransitionTime ?? object.metadata.creationTimestamp ?? '');
   if (type === 'Failed') return ageMs < historyMs || controllerOf(object)?.kind === 'CronJob';
   if (reason.endsWith('ResourceMetric') && !message.includes('missing request')) return ageMs > graceMs.metrics;
   return status === 'True' || ageMs > graceMs.condition;
+}
+
+/** A local cluster that can't listen at a Service's own address, as on macOS, serves its ports at another one. */
+function isServedElsewhere(service: Service): boolean {
+  const hasLocalUrls = findCondition(service, servedCondition) !== undefined;
+  return hasLocalUrls && serviceUrls(service).length >= (service.spec.ports?.length ?? 0);
 }
 
 function judgeDeletion(object: Inspected, { nowMs, draining }: Circumstances): Finding | undefined {
@@ -126,7 +136,7 @@ function judgeDeletion(object: Inspected, { nowMs, draining }: Circumstances): F
   if (object.kind !== 'Pod' && draining.has(namespace)) return undefined;
   const ageMs = nowMs - Date.parse(deletionTimestamp);
   if (finalizers.includes('kubernetes.io/pvc-protection') && ageMs > 2_000) {
-    const remedy = `to keep its data, run \`flotilla volume export ${name} -n ${namespace}\` before that pod stops`;
+    const remedy = `to keep its data, run \`flotilla volume export ${name} -n ${namespace}\` before that pod stops, or \`flotilla volume undelete\` afterwards`;
     return findingAbout(object, 'object-failing', 'has been deleted, and exists only as long as a pod uses it', remedy);
   }
   if (ageMs <= graceMs.deletion) return undefined;

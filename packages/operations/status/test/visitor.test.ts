@@ -128,8 +128,15 @@ void t.test('objectFindings reads the conditions, phase and deletion of any kind
     deletionTimestamp: ago(seconds),
     finalizers: [finalizer],
   });
+  const remapped = (ports: readonly object[]) => {
+    const served = { type: 'flotilla.dev/Served', status: 'True', message: 'http://127.0.0.1:8080/' };
+    const conditions = [served, { type: 'LoadBalancerPortsError', status: 'True' }];
+    return object('Service', { spec: { ports }, status: { conditions } });
+  };
   const pending = { status: { phase: 'Pending' } };
   expectFindings(t, [
+    ['a port is served at another address', judge(remapped([{}])), healthy],
+    ['a second port is not served', judge(remapped([{}, {}])), /LoadBalancerPortsError/],
     ['a stalled rollout', judge(object('Deployment', having('Progressing', 'False'))), /Progressing=False/],
     ['scaling up', judge(object('Deployment', having('Available', 'False', 'MinimumReplicasUnavailable'))), healthy],
     ['a dead APIService', judge(object('APIService', having('Available', 'False'))), /^extension-failing/],
