@@ -6,14 +6,11 @@ import { ApiError } from '@flotilla/api';
 import type { Clock } from '@flotilla/base';
 import type { ResourceRef, Transport, Write } from './transport.ts';
 
-interface Request {
+export type CallObserver = (call: {
   /** The HTTP method. */
   readonly method: string;
   readonly ref: ResourceRef;
   readonly dryRun?: boolean | undefined;
-}
-
-interface Call extends Request {
   /**
    * The HTTP status code, or undefined if there was no response. A success is reported as 201 for a create, and as 200
    * otherwise.
@@ -22,9 +19,9 @@ interface Call extends Request {
   readonly seconds: number;
   /** The error of a call that failed. */
   readonly error?: unknown;
-}
+}) => void;
 
-export type CallObserver = (call: Call) => void;
+type Request = Pick<Parameters<CallObserver>[0], 'method' | 'ref' | 'dryRun'>;
 
 const methods = { create: 'POST', update: 'PUT', patch: 'PATCH', delete: 'DELETE' };
 const successOf = (method: string): number => (method === 'POST' ? 201 : 200);
