@@ -132,7 +132,7 @@ export function addVolumeRestore(volume: Command, context: ProgramContext): void
       '--node <node>',
       'for a claim with separate files on each node, the node whose backup is restored; for other claims, the same as --to',
     )
-    .option('--replace', "discard the claim's existing files")
+    .option('--replace', "move the claim's existing files to the trash")
     .action(async (name: string, flags: VolumeRestoreFlags) =>
       (await loadRepository()).restoreVolume(name, flags, context),
     );
