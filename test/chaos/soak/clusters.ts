@@ -3,11 +3,13 @@
  * cluster runs on a simulated host, so that its mounts, cgroups, network interfaces and files can be counted apart from
  * those of other programs, and so that nothing of it outlives the test.
  */
+import { join } from 'node:path';
 import { type ApiClient, createApiClient, loadKubeconfig } from '@flotilla/api-client';
 import type { DialTarget } from '@flotilla/base';
 import { createSocketFactory } from '@flotilla/linux';
 import { createToken, stateDirectory } from '../../e2e/machines/machines.ts';
 import type { Teardown } from '../../support/cluster.ts';
+import { root } from '../../support/readme.ts';
 import { missingTools } from '../../support/tools.ts';
 import type { Daemon } from '../../support/hosts/commands.ts';
 import type { Host } from '../../support/hosts/host.ts';
@@ -40,6 +42,9 @@ export interface SoakCluster {
 /** Test hosts share `/tmp` with the real machine. Temporary files go to the host's own disk instead, where they are counted. */
 export const hostEnvironment = { TMPDIR: '/var/lib/tmp' };
 
+/** The only setting that is not the default. Three days of deleted volumes would look like a leak. */
+const briefTrash = 'nodes: { volumeTrashSeconds: 1 }';
+
 /** Returns the value of tap's `skip`: false, or the reason why the soak test cannot run on this machine. */
 export function soakMissing(): string | false {
   return hostsMissing() || missingTools('kubectl', 'etcdctl');
@@ -49,7 +54,8 @@ export function soakMissing(): string | false {
 export async function startLaptop(t: Teardown, hosts: Hosts, nodeOptions = ''): Promise<SoakCluster> {
   const host = await addHost(hosts, 'laptop');
   const env = { ...hostEnvironment, FLOTILLA_NODE_OPTIONS: nodeOptions };
-  const daemon = host.start(['sh', '-c', 'cd && exec flotilla up'], { env });
+  await host.sh('{ cat "$1"; echo "$2"; } >~/single.yaml', join(root, 'cluster-configs/single.yaml'), briefTrash);
+  const daemon = host.start(['sh', '-c', 'cd && exec flotilla up --config ./single.yaml'], { env });
   await daemon.printed(/KUBECONFIG=/);
   const state = await host.sh('echo ~/.local/state/flotilla/projects/*/single');
   return await describeCluster(t, hosts, 'laptop', [{ host, daemon, state }]);
@@ -59,6 +65,7 @@ export async function startLaptop(t: Teardown, hosts: Hosts, nodeOptions = ''): 
 export async function startServers(t: Teardown, hosts: Hosts, nodeOptions: string): Promise<SoakCluster> {
   const start = async (name: string, ...args: readonly string[]): Promise<SoakMachine> => {
     const host = await addHost(hosts, name);
+    await host.sh('mkdir -p /etc/flotilla; echo "$1" >/etc/flotilla/config.yaml', briefTrash);
     const env = { ...hostEnvironment, NODE_OPTIONS: nodeOptions };
     const daemon = host.start(['flotilla', ...args, '--foreground'], { env });
     await daemon.printed(/^This machine is /m);

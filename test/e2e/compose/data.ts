@@ -28,9 +28,9 @@ export async function testData(t: Test, cluster: Cluster): Promise<void> {
   );
 }
 
-/** Returns the paths of the files with this name anywhere in the cluster's state directory. */
+/** Returns the paths of the files with this name anywhere in the cluster's state directory, outside the trash. */
 function findFiles({ state }: Cluster, name: string): string {
-  const script = 'find "$1" -name "$2" 2>/dev/null; true';
+  const script = 'find "$1" -name ".trash_*" -prune -o -name "$2" -print 2>/dev/null; true';
   return execFileSync('sh', ['-c', script, 'sh', state, name], { encoding: 'utf8' });
 }
 

@@ -26,5 +26,5 @@ export async function testLeaderFailover(t: Test, cluster: Cluster): Promise<voi
   await Promise.all(Object.entries(elections).map(failOver));
   await kubectlOutput(cluster, 'scale', 'deploy/web', '--replicas=4');
   await untilReady(cluster, 4);
-  await kubectlOutput(cluster, 'delete', 'deploy/web');
+  await kubectlOutput(cluster, 'delete', '-f', exampleManifest);
 }

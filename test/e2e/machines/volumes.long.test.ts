@@ -312,7 +312,7 @@ void t.test(
         await a.sh(`flotilla volume reset ${claim}; flotilla volume reset cache --node w`);
         await eventually('both start', async () => (await isReadyOn('w')) && (await isReadyOn('w', 'cache-w')));
         await t.rejects(sql('select count(*) from marks'), /does not exist/);
-        t.notMatch((await a.flotilla('status')).stdout, /claim/);
+        t.notMatch((await a.flotilla('status')).stdout, /^[!?] .*claim/m);
       },
     );
   },

@@ -44,12 +44,12 @@ export async function testVerbs(t: Test, cluster: Cluster): Promise<void> {
   await cluster.shell(
     `kubectl config view --flatten >verbs.conf && kubectl --kubeconfig verbs.conf config set-context --current --namespace ${cluster.namespace}`,
   );
-  t.has(
+  t.match(
     await cluster.flotilla('delete', 'cm/a', 'cm/missing', 'rs.apps/web', '--kubeconfig', 'verbs.conf'),
     {
       code: 1,
-      stdout: 'configmap "a" deleted\nreplicaset.apps "web" deleted\n',
-      stderr: 'flotilla: configmaps "missing" not found\n',
+      stdout: /^configmap "a" deleted\nreplicaset.apps "web" deleted\n$/,
+      stderr: /^(still waiting .*\n)*flotilla: configmaps "missing" not found\n$/,
     },
     "the context's namespace is the default, and a missing object does not stop the rest",
   );

@@ -23,8 +23,9 @@ const trials = {
   Linux: () => isLinux,
   /** Giving files to other users, and starting processes as them. */
   'other users': () =>
-    succeeds('file=$(mktemp) && chown 65532 "$file" && chown 65533:65533 "$file"; code=$?; rm -f "$file"; exit $code') &&
-    succeeds('true', { uid: 65_533, gid: 65_533, cwd: '/' }),
+    succeeds(
+      'file=$(mktemp) && chown 65532 "$file" && chown 65533:65533 "$file"; code=$?; rm -f "$file"; exit $code',
+    ) && succeeds('true', { uid: 65_533, gid: 65_533, cwd: '/' }),
   /** Mounting in a new mount namespace, without a new user namespace. */
   'the right to mount': () => canMountAfter(''),
   /** Mounting as root of a new user namespace. */

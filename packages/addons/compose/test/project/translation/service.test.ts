@@ -126,9 +126,9 @@ const taskCases: Readonly<Record<string, readonly TaskCase[]>> = {
     ['runtime: nvidia', {}, 'runtime: ignored: the service gets no GPU'],
     ['devices: ["/dev/null:/dev/a"]', { mounts: [{ type: 'device', source: '/dev/null', target: '/dev/a' }] }],
     [
-      'security_opt: ["label=no-new-privileges"]',
+      'security_opt: ["unmask=no-new-privileges"]',
       {},
-      'security_opt: label=no-new-privileges is ignored: not supported',
+      'security_opt: unmask=no-new-privileges is ignored: not supported',
     ],
   ],
   'the health check': [

@@ -246,7 +246,7 @@ configs: {linked: {file: linked.conf}}`,
     const project = loadProject({ cwd: join(home, 'shop'), env: { HOME: home }, warn: (message) => t.fail(message) });
     const { warnings } = translate(project, { sharesFiles: false });
     t.same(
-      warnings.map((warning) => /: ([\w.]+): \S+id_rsa is outside the project/.exec(warning)?.[1]),
+      warnings.map((warning) => /: ([\w.]+): \/.+id_rsa is outside the project/.exec(warning)?.[1]),
       ['services.web.volumes', 'secrets.key', 'configs.linked'],
     );
     t.same(translate(project, { sharesFiles: true }).warnings, [], 'a local cluster sees the files, as Docker does');
