@@ -38,7 +38,7 @@ export interface NamespaceRestore {
   readonly confirm: (plan: readonly string[]) => Promise<boolean>;
 }
 
-/** What is still missing after the restore, with the remedies. Undefined if the plan was declined. */
+/** The things that are still missing, with the remedies. Undefined if the plan was declined. */
 export type NamespaceOutcome = { readonly problems: readonly string[] } | undefined;
 
 /**
