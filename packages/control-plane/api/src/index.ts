@@ -360,7 +360,13 @@ export {
   readRegistryHost,
 } from './addons.ts';
 export type { AddonSwitch } from './addons.ts';
-export { awaitingDataAnnotation, awaitsData, isBeingRestored, restoringLabel } from './metadata-keys.ts';
+export {
+  awaitingDataAnnotation,
+  awaitsData,
+  isBeingRestored,
+  restoringLabel,
+  stopPodsAnnotation,
+} from './metadata-keys.ts';
 export { defaultClassAmong, storageClassMarks } from './default-class.ts';
 export {
   isReclaimable,

@@ -118,6 +118,14 @@ export const awaitingDataAnnotation = 'flotilla.dev/awaiting-data' satisfies Ann
   isPublic: false;
 }>;
 
+/** If `true`, a backup stops the pods that use the claim while it copies the files. Default: `false`. */
+export const stopPodsAnnotation = 'flotilla.dev/backup-stop-pods' satisfies Annotation<{
+  on: 'PersistentVolumeClaim';
+  value: 'boolean';
+  writer: 'tenant';
+  isPublic: true;
+}>;
+
 /** Marks a restored object that has not yet got back its owner references or its status. */
 export const restoringLabel = 'flotilla.dev/restoring' satisfies Label<{
   on: 'any';

@@ -2,7 +2,13 @@
  * Keeps the outcome of each claim's last backup, and the administrator's backup policy for the claim. Both are
  * annotations of the PersistentVolume, which neither tenants nor nodes can write.
  */
-import { type Annotation, type Finding, type PersistentVolume, withAnnotations } from '@flotilla/api';
+import {
+  type Annotation,
+  type Finding,
+  type PersistentVolume,
+  stopPodsAnnotation,
+  withAnnotations,
+} from '@flotilla/api';
 import { nameKey } from '@flotilla/api-client';
 import { changeVolume } from './change-volume.ts';
 import { getClaim } from './claim-state.ts';
@@ -22,14 +28,6 @@ const policyAnnotation = 'flotilla.dev/backup-policy' satisfies Annotation<{
   writer: 'administrator';
   isPublic: true;
 }>;
-/** If `true`, a backup stops the pods that use the claim while it copies the files. Default: `false`. */
-export const stopPodsAnnotation = 'flotilla.dev/backup-stop-pods' satisfies Annotation<{
-  on: 'PersistentVolumeClaim';
-  value: 'boolean';
-  writer: 'tenant';
-  isPublic: true;
-}>;
-
 /** `exclude` leaves a claim out of backups, and `accept` silences the caveats of its copies. */
 export type BackupPolicy = 'exclude' | 'accept';
 

@@ -11,7 +11,6 @@ export {
   isCaveat,
   readBackupPolicy,
   recordBackup,
-  stopPodsAnnotation,
 } from './backup-record.ts';
 export { type ClaimInfo, listClaims } from './claim-list.ts';
 export { listDirectoryPods } from './claim-pods.ts';

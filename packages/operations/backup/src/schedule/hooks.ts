@@ -2,9 +2,8 @@
  * Parses the annotations that control how a claim is backed up: Velero's hook annotations on its pods, and two Flotilla
  * annotations on the claim.
  */
-import type { Annotation, PersistentVolumeClaim, Pod } from '@flotilla/api';
+import { type Annotation, type PersistentVolumeClaim, type Pod, stopPodsAnnotation } from '@flotilla/api';
 import { OperatingError, durationMs } from '@flotilla/base';
-import { stopPodsAnnotation } from '@flotilla/volumes';
 
 export interface PodHook {
   readonly phase: 'pre' | 'post';
