@@ -22,14 +22,14 @@ const unexpectedTicks = 40;
 /** A pod that never settles is compared as it is after this time. */
 const maxTicks = 400;
 
-export interface Patience {
+export interface SettleOptions {
   /** The time for which a pod must be unchanged if nothing suggests a further change. */
   readonly quietSeconds: number;
   readonly isExpected: (snapshot: Snapshot) => boolean;
 }
 
 /** Time is counted in ticks, so that a stall of the whole machine doesn't count. */
-export async function settle(read: () => Snapshot, { quietSeconds, isExpected }: Patience): Promise<Snapshot> {
+export async function settle(read: () => Snapshot, { quietSeconds, isExpected }: SettleOptions): Promise<Snapshot> {
   const quietTicks = (quietSeconds * 1000) / tickMs;
   const ticksFor = (one: Snapshot): number => {
     if (looksBusy(one)) return busyTicks;
