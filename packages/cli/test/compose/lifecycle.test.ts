@@ -2,6 +2,7 @@
 import { failure, flotilla, output, rows, start } from '../support/flotilla.ts';
 import { copyFileSync } from 'node:fs';
 import { serviceLabel } from '@flotilla/api';
+import { needs } from '@flotilla/base/test/support/machine-abilities';
 import { loadProject } from '@flotilla/compose/project';
 import { reservePort } from '@flotilla/wire/test/support/reserve-ports';
 import t from 'tap';
@@ -73,6 +74,10 @@ void t.test('compose up checks a published port at the address that the file nam
   t.match(await failure('compose up -d'), "at 203.0.113.77, where this machine can't listen");
   writeFile({ web: { ports: [`0.0.0.0:${api.port}:80`] }, admin: { ports: [`${api.port}:80`] } });
   t.match(await failure('compose up -d'), 'is also published by service');
+});
+
+void t.test('two services may publish one port at different addresses', needs('all of 127.0.0.0/8'), async (t) => {
+  const { api, writeFile } = await serveProject(t, { web: {} });
   writeFile({ web: { ports: [`127.0.0.2:${api.port}:80`] }, admin: { ports: [`127.0.0.3:${api.port}:80`] } });
   t.match((await reports('up -d')).join(), `Service web  127.0.0.2:${api.port}->80/tcp`);
 });

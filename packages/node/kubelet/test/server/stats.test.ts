@@ -34,7 +34,7 @@ t.test('CpuRates needs two samples for a container that started before the kubel
 
 t.test(
   '/stats/summary reports the resource usage of the node, its pods and their containers',
-  { skip: process.platform !== 'linux' },
+  { skip: process.platform !== 'linux' && 'needs Linux' },
   async (t) => {
     const bench = await openKubelet(t);
     const busy = sh('while true; do i=0; while [ $i -lt 20000 ]; do i=$((i+1)); done; sleep 0.1; done');

@@ -295,9 +295,9 @@ t.test('the directories that the kubelet creates for a subPath get the mode of t
   await bench.createPod('modes', {
     restartPolicy: 'Never',
     volumes: [{ name: 'files', emptyDir: {} }],
-    containers: [reader('stat -c %a files/one files/one/two', { volumeMounts })],
+    containers: [reader('ls -ld files/one files/one/two | cut -c 2-10', { volumeMounts })],
   });
-  t.equal(await output(bench, 'modes'), '777\n777\n');
+  t.equal(await output(bench, 'modes'), 'rwxrwxrwx\nrwxrwxrwx\n');
 });
 
 t.test(

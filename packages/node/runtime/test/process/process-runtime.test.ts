@@ -136,7 +136,7 @@ t.test(
 
 t.test(
   "the process runtime kills all of a container's processes, including daemons, when the container ends",
-  { skip: process.platform !== 'linux' },
+  { skip: process.platform !== 'linux' && 'needs Linux' },
   async (t) => {
     const { runtime, ...rest } = bench(t);
     const { pod_sandbox_id: pod } = await runtime.runPodSandbox({ config: sandboxConfig(rest) });
@@ -245,7 +245,7 @@ t.test(
 
 t.test(
   'the containers of a killed process runtime keep running, and the next runtime adopts them',
-  { skip: process.platform !== 'linux' },
+  { skip: process.platform !== 'linux' && 'needs Linux' },
   async (t) => {
     const opened = bench(t);
     await opened.detach();
@@ -273,7 +273,7 @@ t.test(
 
 t.test(
   'at startup, the process runtime kills the processes of a container whose record is corrupt',
-  { skip: process.platform !== 'linux' },
+  { skip: process.platform !== 'linux' && 'needs Linux' },
   async (t) => {
     const opened = bench(t);
     const { pod_sandbox_id: pod } = await opened.runtime.runPodSandbox({ config: sandboxConfig(opened) });

@@ -348,14 +348,14 @@ t.test('the disk database can read from more value files than it keeps open at o
   for (const [name, version] of Object.entries(versions)) {
     await database.batch([...puts({ [name]: version }), ...puts({ [`other ${name}`]: version })], { sync: false });
   }
-  const openFiles = (): number => readdirSync('/proc/self/fd').length;
+  const openFiles = (): number => readdirSync('/dev/fd').length;
   const before = openFiles();
   for (const round of [1, 2]) {
     for (const [name, version] of Object.entries(versions)) {
       if (describe(database.get(bytes(name))) !== `${name}@${version}`) t.fail(`${name}, round ${round}`);
     }
   }
-  if (process.platform === 'linux') t.ok(openFiles() - before <= 16);
+  t.ok(openFiles() - before <= 16);
   t.equal(Object.keys(await readDatabaseContent(database)).length, 120);
   await database.close();
 });
