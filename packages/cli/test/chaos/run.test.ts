@@ -14,6 +14,7 @@ import { startProcess } from '../support/clusters.ts';
 import { createMemoryKv } from '../support/register.ts';
 
 const { Recording } = await import('../../dist/chaos/recording.js');
+const { startWorkload } = await import('../../dist/chaos/workload.js');
 const { runInNamespace } = await import('../../dist/chaos/run.js');
 const { refuseIfDegraded } = await import('../../dist/chaos/chaos.js');
 const { claimNamespace, deleteNamespace } = await import('../../dist/chaos/namespace.js');
@@ -125,6 +126,7 @@ async function createCluster(t: Test) {
     void (cluster.said.push(line) && line.includes('the leader,') && cluster.onFault());
   const guard = { update: async (change: object) => void cluster.guarded.push(change) };
   return Object.assign(cluster, {
+    startWorkload: () => startWorkload(subject.admin as never, clock, () => undefined),
     check: () => refuseIfDegraded(subject as never, interrupt.signal),
     run: (more: object = {}) =>
       runInNamespace({
@@ -401,3 +403,13 @@ void t.test(
     await t.rejects(deleteNamespace(api, second, limit.signal), { message: /not deleted yet \(no answer\)/ });
   },
 );
+
+void t.test('a write belongs to only one batch, even if it has not been deleted yet', async (t) => {
+  const cluster = await createCluster(t);
+  const [workload, { signal }] = [cluster.startWorkload(), cluster.interrupt];
+  t.teardown(() => workload.close());
+  await new Promise<void>((resolve) => cluster.clock.after(200, resolve));
+  const batches = [await workload.takeBatch(signal), await workload.finish(signal)];
+  t.ok(batches[0]?.stored.length);
+  for (const { stored, acknowledged } of batches) t.equal(stored.length, acknowledged.length);
+});

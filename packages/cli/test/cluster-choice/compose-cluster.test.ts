@@ -206,3 +206,12 @@ void t.test('a start of the shared cluster passes on only warnings and problems'
   t.ok(await startSharedCluster({ signal: new AbortController().signal, report: (line) => said.push(line) }));
   t.strictSame(said, ['Warning: a', '0.25 s  ! b']);
 });
+
+void t.test('the shared cluster counts as a running cluster only if no kubeconfig is named', async (t) => {
+  const { runningClusters } = await import('../../dist/cluster-choice/choose-cluster.js');
+  markUp(addShared());
+  t.strictSame(
+    [{}, { KUBECONFIG: '/far' }].map((env) => runningClusters({ stateDir: '.flotilla', env }).length),
+    [1, 0],
+  );
+});

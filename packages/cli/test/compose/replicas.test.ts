@@ -112,6 +112,8 @@ void t.test('a container of compose run serves exec, keeps its volume, and outli
   await output('compose exec -d web work', { piped: 'unread' });
   t.match(executions, [{ pod: `${job}-p1`, command: ['sh', '-c', /&$/, 'sh', 'work'], input: { length: 0 } }]);
   t.match(await failure('compose exec --index 1 web work'), 'is not running');
+  t.match(await failure('compose cp web:/a .'), 'service web has no container');
+  t.match(await failure('compose cp --all web:/a .'), `the shell of ${job}-p1`);
   t.equal(await reported('down db'), '');
   t.equal(
     await reported('down -v'),
