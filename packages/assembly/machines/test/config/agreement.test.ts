@@ -121,8 +121,12 @@ t.test(
     await Promise.all([start('a'), start('c')]);
     await untilValue('new');
     const { resourceVersion } = (await read())?.metadata ?? {};
-    await start('b');
+    const { logger } = await start('b');
     await until(async () => (await problems()).length > 0);
+    t.match(
+      logger.lines.findLast(([, message]) => message === 'failed to apply the manifests'),
+      { 0: 'warn', 2: { reason: 'a newer file' } },
+    );
     t.strictSame(await problems(), [
       `b can't apply its manifests: ${folders.b}/map.json: ConfigMap shared: server a has applied a newer file: copy that file to this server, or touch this one to apply it`,
     ]);
