@@ -6,7 +6,7 @@ import { onOwnSystem } from '../support/own-system.ts';
 import { existsSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:https';
 import { buffer } from 'node:stream/consumers';
-import { nodes, persistentVolumes, secrets } from '@flotilla/api';
+import { directoriesAnnotation, nodes, persistentVolumes, secrets } from '@flotilla/api';
 import { describeSubject } from '@flotilla/backup';
 import { readRecords } from '@flotilla/backup/schedule';
 import { installRestic } from '@flotilla/backup/test/support/restic';
@@ -351,6 +351,15 @@ await t.test(
         'share is in no backup',
       ]);
       t.match(await leftOut(true), ['lost is excluded from backups, and starts empty', 'share is in no backup']);
+    });
+
+    await t.test('a restore fills a claim that has a backup, even if its volume is recorded as unused', async (t) => {
+      const unused = merge({ metadata: { annotations: { [directoriesAnnotation]: '{}' } } });
+      await founder().api.resource(persistentVolumes).patch({ name: 'pvc-db' }, unused);
+      onTwo.clear();
+      writeFileSync(two.state.restoreProgress, '{"oldNodeUids":[],"isFinished":false}');
+      await restoreFromRepository(request, two);
+      t.ok([...onTwo.values()].some((archive) => archive.equals(rows)));
     });
   },
 );
