@@ -49,6 +49,7 @@ t.test('loadKubeconfig rejects an invalid kubeconfig with an error that names th
   await fails('{}', /config: no context is set/);
   await fails('- list', /not a YAML or JSON object/);
   await fails(kubeconfig('', 'exec: { command: aws }'), /"exec" credentials are not supported/);
+  await fails(kubeconfig('', 'as: jane'), /impersonation with "as" is not supported/);
   await fails(kubeconfig('', 'client-certificate: nowhere.crt'), /nowhere\.crt/);
   await fails(kubeconfig('', 'token: x'), /context "other" not found/, 'other');
   await t.rejects(loadKubeconfig(join(directory, 'absent')), { code: 'INVALID_KUBECONFIG' });

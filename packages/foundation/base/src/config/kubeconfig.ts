@@ -189,6 +189,7 @@ function optionsOf(config: Section, { contextName, directory }: Selection): Kube
   for (const unsupported of ['exec', 'auth-provider', 'username']) {
     if (unsupported in user) throw new Error(`"${unsupported}" credentials are not supported`);
   }
+  if (text(user, 'as') !== undefined) throw new Error('impersonation with "as" is not supported');
   const pem = (fields: Section, field: string) => readInlineOrFile({ fields, directory }, field);
   const ca = pem(cluster, 'certificate-authority');
   const [cert, key, tokenFile] = ['client-certificate', 'client-key', 'tokenFile'].map((field) => pem(user, field));
