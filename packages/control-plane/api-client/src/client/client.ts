@@ -162,6 +162,8 @@ export interface ApiClientOptions extends RestOnlyOptions {
   readonly token?: BearerToken | undefined;
   /** Supplies the token or the client certificate, instead of `token` and `tls`. */
   readonly credentialPlugin?: CredentialPlugin | undefined;
+  /** The user with whose rights every call runs, as with `kubectl --as`. Default: the authenticated user. */
+  readonly impersonatedUser?: string | undefined;
   /**
    * The name under which this client's writes appear in `managedFields`. It is also the user agent. Default:
    * `flotilla`.
@@ -220,8 +222,11 @@ function transportOf(options: ApiClientOptions): Transport {
   const checkedTls = secure ? tls : undefined;
   if (secure && !tls)
     throw new OperatingError('INVALID_SERVER', `${server} needs a certificate authority to verify it`);
+  const { impersonatedUser } = options;
+  const metadata = impersonatedUser === undefined ? undefined : { 'impersonate-user': impersonatedUser };
+  const headers = { ...options.headers, ...metadata };
   const openRest = (): Transport =>
-    restTransport({ ...options, tls: checkedTls, userAgent: fieldManager ?? 'flotilla', timeoutMs });
+    restTransport({ ...options, headers, tls: checkedTls, userAgent: fieldManager ?? 'flotilla', timeoutMs });
   const restOnly = findRestOnlyFeature(url, options);
   if (restOnly !== undefined && transport === 'grpc')
     throw new OperatingError('INVALID_SERVER', `gRPC does not support ${restOnly}: use the transport "auto" or "rest"`);
@@ -236,6 +241,7 @@ function transportOf(options: ApiClientOptions): Transport {
         engine,
         tls: checkedTls && channelTls(checkedTls),
         token,
+        metadata,
         timeoutMs,
       });
       return aggregatedTransport(grpc, openRest, { fallsBack: transport === 'auto' });

@@ -40,6 +40,8 @@ export interface GrpcTransportOptions {
   readonly tls?: ChannelTls | undefined;
   readonly token?: BearerToken | undefined;
   readonly credentialPlugin?: CredentialPlugin | undefined;
+  /** Metadata for every call. */
+  readonly metadata?: Readonly<Record<string, string>> | undefined;
   /** Timeout of unary calls, in milliseconds. */
   readonly timeoutMs: number;
 }
@@ -57,14 +59,19 @@ const initialEvents = {
 type WireEvent = flotilla.v1.IWatchEvent;
 type WireWrite = flotilla.v1.ICreateRequest & flotilla.v1.IPatchRequest & flotilla.v1.IDeleteRequest;
 
+function callCredentials(settings: GrpcTransportOptions): Pick<RpcOptions, 'metadata'> {
+  const { credentialPlugin, metadata } = settings;
+  const token = credentialPlugin ? (credentialPlugin.current().token ?? '') : settings.token;
+  if (token === undefined) return metadata ? { metadata } : {};
+  return { metadata: { ...metadata, ...authorizationHeader(token) } };
+}
+
 export function grpcTransport(settings: GrpcTransportOptions): Transport {
-  const { target, engine, tls, credentialPlugin } = settings;
-  const token = credentialPlugin ? () => credentialPlugin.current().token ?? '' : settings.token;
+  const { target, engine, tls } = settings;
   const channel = openChannel({ target, engine, maxReceiveBytes: largestMessageBytes, ...(tls && { tls }) });
   const resources = connectService(channel, resourcesService);
   const scope = createCallScope();
-  const credentials = (): Pick<RpcOptions, 'metadata'> =>
-    token === undefined ? {} : { metadata: authorizationHeader(token) };
+  const credentials = () => callCredentials(settings);
 
   const calls = scopedCalls(settings, scope, credentials);
   const alone = async (write: Write): Promise<unknown> => {
