@@ -209,8 +209,10 @@ export class FilteredRequest<Info extends RequestInfo> {
     const impersonator = user === caller ? undefined : caller;
     if (impersonator) audited?.impersonated(user);
     if (isHeartbeat(info.attributes)) await flow.heartbeats.gather();
-    if (!info.isLongRunning && info.width > 0 && !call.seat) await call.takeSeat(user, info);
-    if (nodeNameOf(user) !== undefined) await flow.pacer.paceNodeRequest();
+    // A node's requests count against that node, even those of its proxy and DNS server, whose users all nodes share.
+    const charged = nodeNameOf(caller) === undefined ? user : caller;
+    if (!info.isLongRunning && info.width > 0 && !call.seat) await call.takeSeat(charged, info);
+    if (nodeNameOf(charged) !== undefined) await flow.pacer.paceNodeRequest();
     return { user, impersonator, info, audited };
   }
 

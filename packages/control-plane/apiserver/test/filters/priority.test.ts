@@ -129,6 +129,20 @@ t.test(
   },
 );
 
+t.test("a node's request stays in the node's flow when the node impersonates another user", async (t) => {
+  const apiGroup = 'rbac.authorization.k8s.io';
+  await admin.create(`/apis/${apiGroup}/v1/clusterrolebindings`, {
+    metadata: { name: 'impersonator' },
+    roleRef: { apiGroup, kind: 'ClusterRole', name: 'cluster-admin' },
+    subjects: [{ apiGroup, kind: 'User', name: 'system:node:n3' }],
+  });
+  const client = cluster.client(await authority.client('system:node:n3', ['system:nodes']));
+  const list = () => client.send('/api/v1/services', { headers: { 'impersonate-user': 'system:kube-dns' } });
+  await until(async () => (await list()).code, { equals: 200 });
+  const { json } = await admin.get('/apis/flowcontrol.apiserver.k8s.io/v1/flowschemas/system-nodes');
+  t.equal((await list()).headers['x-kubernetes-pf-flowschema-uid'], json.metadata.uid);
+});
+
 t.test(
   'an anonymous request with Expect: 100-continue is rejected before the API server asks for its body',
   async (t) => {
