@@ -18,6 +18,7 @@ import {
   volumeAttachments,
 } from '@flotilla/api';
 import { type ResourceType, createServiceAccountClient, unlessNotFound } from '@flotilla/api-client';
+import { until } from '@flotilla/base/test/support/until';
 import { startControllers } from '@flotilla/controllers';
 import t from 'tap';
 import { selfSigned, startTestApiServer } from './api-server.ts';
@@ -54,18 +55,14 @@ function create<T extends KubeObject>(type: ResourceType<T>, metadata: object, r
 }
 
 /** Waits until the list of all objects of a kind satisfies `holds`, and returns that list. */
-async function until<T extends KubeObject>(
+function untilListed<T extends KubeObject>(
   type: ResourceType<T>,
   holds: (objects: readonly T[]) => boolean,
 ): Promise<readonly T[]> {
-  const resource = admin.resource(type);
-  for (;;) {
-    const { items, resourceVersion } = await resource.list();
-    if (holds(items)) return items;
-    const changes = resource.watch({ resourceVersion })[Symbol.asyncIterator]();
-    await changes.next();
-    await changes.return?.();
-  }
+  return until(async () => {
+    const { items } = await admin.resource(type).list();
+    return holds(items) && items;
+  });
 }
 
 t.test(
@@ -83,12 +80,12 @@ t.test(
     const volumes = [{ name: 'data', persistentVolumeClaim: { claimName: 'data' } }];
     await create(pods, at('db'), { spec: { nodeName: 'n1', containers, volumes } });
 
-    for (const attachment of await until(volumeAttachments, (all) => all.length > 0)) {
+    for (const attachment of await untilListed(volumeAttachments, (all) => all.length > 0)) {
       await admin.resource(volumeAttachments).updateStatus({ ...attachment, status: { attached: true } });
     }
-    await until(nodes, ([node]) => node?.status?.volumesAttached?.length === 1);
+    await untilListed(nodes, ([node]) => node?.status?.volumesAttached?.length === 1);
     await admin.resource(pods).delete(at('db'), { gracePeriodSeconds: 0 });
-    await until(volumeAttachments, (all) => all.length === 0);
+    await untilListed(volumeAttachments, (all) => all.length === 0);
     t.same((await admin.resource(nodes).get({ name: 'n1' })).status?.volumesAttached ?? [], []);
   },
 );
@@ -104,23 +101,23 @@ t.test(
     const kept = { ...at('web'), finalizers: ['example.com/keep'] };
     await create(pods, kept, { spec: { nodeName: 'n1', containers, resourceClaims: entries } });
     const driver = 'gpu.example.com';
-    for (const claim of await until(resourceClaims, (all) => all.length > 0)) {
+    for (const claim of await untilListed(resourceClaims, (all) => all.length > 0)) {
       const metadata = { ...claim.metadata, finalizers: ['resource.kubernetes.io/delete-protection'] };
       const held = await admin.resource(resourceClaims).update({ ...claim, metadata });
       const results = [{ request: 'gpu', driver, pool: 'n1', device: 'gpu-0' }];
       await admin.resource(resourceClaims).updateStatus({ ...held, status: { allocation: { devices: { results } } } });
     }
-    await until(resourceClaims, ([claim]) => claim?.status?.reservedFor?.length === 1);
+    await untilListed(resourceClaims, ([claim]) => claim?.status?.reservedFor?.length === 1);
 
     const pool = { name: 'n1', generation: 1, resourceSliceCount: 1 };
     const tainted = { name: 'gpu-0', taints: [{ key: 'broken', effect: 'NoExecute' }] };
     await create(resourceSlices, { name: 'n1' }, { spec: { driver, pool, nodeName: 'n1', devices: [tainted] } });
-    for (const pod of await until(pods, (all) => all.some(isTerminating))) {
+    for (const pod of await untilListed(pods, (all) => all.some(isTerminating))) {
       t.equal(pod.status?.conditions?.at(-1)?.reason, 'DeletionByDeviceTaintManager');
       const metadata = { ...pod.metadata, resourceVersion: undefined };
       await admin.resource(pods).updateStatus({ ...pod, metadata, status: { ...pod.status, phase: 'Failed' } });
     }
-    await until(resourceClaims, (all) => all.length === 0);
+    await untilListed(resourceClaims, (all) => all.length === 0);
   },
 );
 
@@ -130,7 +127,7 @@ t.test(
     const resourceRules = [{ operations: ['CREATE'], apiGroups: [''], apiVersions: ['v1'], resources: ['pods'] }];
     const spec = { matchConstraints: { resourceRules }, validations: [{ expression: 'object.size == 1' }] };
     await create(validatingAdmissionPolicies, { name: 'policy' }, { spec });
-    const [policy] = await until(validatingAdmissionPolicies, ([one]) => one?.status?.observedGeneration === 1);
+    const [policy] = await untilListed(validatingAdmissionPolicies, ([one]) => one?.status?.observedGeneration === 1);
     t.match(policy?.status?.typeChecking, { expressionWarnings: [{ warning: "undefined field 'size'" }] });
   },
 );
