@@ -26,7 +26,8 @@ kubelet:
   kubeReserved: { memory: 100Mi }
   systemReserved: { memory: 20Mi }
   evictionHard: { memory.available: 3Mi }`;
-const policy = `{ apiVersion: audit.k8s.io/v1, kind: Policy, rules: [{ level: Metadata, users: ["${issuer}#ann", "${issuer}#bob"] }] }`;
+const policy = `{ apiVersion: audit.k8s.io/v1, kind: Policy, rules: [{ level: Metadata, users: ["${issuer}#ann", "${issuer}#bob"] },
+  { level: Metadata, userGroups: ["system:nodes"], verbs: [watch] }] }`;
 const manifest = `
 apiVersion: v1
 kind: Pod
@@ -94,6 +95,17 @@ void t.test(
 
     await t.test('a user authenticates with an OIDC token, and the request appears in the audit log', async (t) => {
       t.match(await logIn('ann'), `${issuer}#ann`);
+    });
+
+    await t.test("the DNS server and the proxy act as users of their own, who lack the kubelet's rights", async (t) => {
+      for (const user of ['system:kube-dns', 'system:kube-proxy']) {
+        await eventually(`${user} is in the audit log`, async () =>
+          (await host.sh('cat /var/lib/audit/a.log')).includes(`"impersonatedUser":{"username":"${user}"`),
+        );
+        const ask = 'kubectl --kubeconfig "$1/kubeconfigs/node" --as "$2" auth can-i $3 || true';
+        for (const action of ['get secrets', 'delete pods', 'patch nodes/a'])
+          t.match(await host.sh(ask, stateDirectory, user, action), /^no/, `${user} can't ${action}`);
+      }
     });
 
     await t.test(

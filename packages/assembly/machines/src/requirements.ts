@@ -70,3 +70,9 @@ export const nodeLogDirectory = '/var/log';
 
 /** The directory in which device plugins look for the kubelet's socket. */
 export const devicePluginDirectory = '/var/lib/kubelet/device-plugins';
+
+/**
+ * The users whom a machine's DNS server and proxy impersonate, so that their requests have only the rights that they
+ * need. They authenticate with the node's certificate, so removing a node still revokes all of its access.
+ */
+export const dataPlaneUsers = { dns: 'system:kube-dns', proxy: 'system:kube-proxy' } as const;

@@ -26,6 +26,11 @@ export const clientFlags = {
   'log-level': logLevelOption,
 } as const satisfies OptionTable;
 
+/** The `--as` flag of the proxy and the DNS server. */
+export const impersonationFlag = {
+  as: { kind: 'string', placeholder: 'USER', help: "Use this user's rights instead of those of the kubeconfig's user" },
+} as const satisfies OptionTable;
+
 /**
  * The `--grpc-engine` flag of the scheduler and the controller manager. Other daemons always use the built-in gRPC
  * engine.
@@ -59,6 +64,7 @@ export function parseLeaseSeconds(flags: OptionValues<typeof leaseDurationFlag>)
 
 export interface ClientOptions {
   readonly kubeconfig: string | undefined;
+  readonly impersonatedUser?: string | undefined;
   readonly transport: string;
   /** The gRPC implementation to use: `grpc-js` or `builtin`. Default: `builtin`. */
   readonly grpcEngine?: string;
@@ -78,13 +84,14 @@ export interface ClientOptions {
  * @throws OperatingError `INVALID_OPTIONS` if no kubeconfig is given
  */
 export async function startWithClient(
-  { kubeconfig, transport, grpcEngine, fieldManager, campaigns, metrics }: ClientOptions,
+  { kubeconfig, impersonatedUser, transport, grpcEngine, fieldManager, campaigns, metrics }: ClientOptions,
   start: (client: ApiClient, options: ApiClientOptions) => Promise<StartedDaemon>,
 ): Promise<StartedDaemon> {
   const file = requiredKubeconfig(kubeconfig);
   const server = await loadKubeconfig(file);
   const options = {
     ...server,
+    impersonatedUser,
     transport: transportNamed(transport),
     grpcEngine: grpcEngine === 'grpc-js' ? grpcEngine : 'builtin',
     fieldManager,

@@ -27,6 +27,7 @@ import { configuredKubeletOptions } from '../config/kubelet-config.ts';
 import {
   csiDirectory,
   dataPlanePorts,
+  dataPlaneUsers,
   devicePluginDirectory,
   ingressService,
   nodeLogDirectory,
@@ -123,6 +124,7 @@ export function extendKubelet(input: MachineInput): Addition<PlannedKubeletOptio
 export function extendProxy(input: MachineInput): Addition<PlannedProxyOptions> {
   const options: PlannedProxyOptions = {
     kubeconfig: nodeKubeconfig(input),
+    as: dataPlaneUsers.proxy,
     'proxy-mode': 'nftables',
     'node-load-balancers': true,
     'further-addresses': true,
@@ -148,6 +150,7 @@ export function planDns(input: MachineInput): readonly Planned<PlannedDnsOptions
   const { address } = input.machine;
   const options = {
     kubeconfig: nodeKubeconfig(input),
+    as: dataPlaneUsers.dns,
     address,
     port: dataPlanePorts.dns,
     ...monitoringOptions(input, { name: 'dns', address }),

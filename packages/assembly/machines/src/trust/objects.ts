@@ -24,6 +24,7 @@ import {
   userSubject,
 } from '@flotilla/cluster/objects';
 import { sharedImagesMap } from '@flotilla/oci/shared-images';
+import { dataPlaneUsers } from '../requirements.ts';
 import { type ClusterInfo, clusterInfo, clusterInfoKubeconfig, flotillaConfig } from './cluster-info.ts';
 import { workerTokenGroup } from './tokens.ts';
 
@@ -38,6 +39,7 @@ export interface JoinSettings {
 
 const apiGroup = 'rbac.authorization.k8s.io';
 const [workerTokens, allNodes] = [groupSubject(workerTokenGroup), groupSubject('system:nodes')];
+const [dns, proxy] = [userSubject(dataPlaneUsers.dns), userSubject(dataPlaneUsers.proxy)];
 const certificateRole = 'system:certificates.k8s.io:certificatesigningrequests';
 
 /** Returns a Role and a RoleBinding that allow the subjects to read one ConfigMap. */
@@ -72,8 +74,8 @@ const rights: readonly WantedObject[] = [
   ...grantClusterRole('flotilla:read-findings', allNodes, [{ verbs: ['get'], nonResourceURLs: [statusPath] }]),
   ...readers('flotilla:snapshots', snapshotSchedule, [allNodes]),
   ...readers('flotilla:addons', addonSettings, [allNodes], ['get', 'list', 'watch']),
-  ...readers('flotilla:external-ips', externalIpAllowList, [allNodes], ['get', 'list', 'watch']),
-  ...readers('flotilla:addresses', addressSettings, [allNodes], ['get', 'list', 'watch']),
+  ...readers('flotilla:external-ips', externalIpAllowList, [allNodes, proxy], ['get', 'list', 'watch']),
+  ...readers('flotilla:addresses', addressSettings, [allNodes, proxy], ['get', 'list', 'watch']),
   ...grantClusterRole('kubeadm:get-nodes', workerTokens, [{ verbs: ['get'], apiGroups: [''], resources: ['nodes'] }]),
   bindClusterRole('kubeadm:kubelet-bootstrap', 'system:node-bootstrapper', workerTokens),
   bindClusterRole('kubeadm:node-autoapprove-bootstrap', `${certificateRole}:nodeclient`, workerTokens),
@@ -90,8 +92,13 @@ const rights: readonly WantedObject[] = [
   ...grantClusterRole('flotilla:shared-images', allNodes, [
     { verbs: ['get'], nonResourceURLs: ['/flotilla/images/*'] },
   ]),
-  // Nodes get these permissions because their proxy and DNS server use the node's certificate. That way, removing a
-  // node revokes all of its access.
+  ...grantClusterRole('flotilla:data-plane-users', allNodes, [
+    { verbs: ['impersonate'], apiGroups: [''], resources: ['users'], resourceNames: [dns.name, proxy.name] },
+  ]),
+  // Both check the tokens of those who read their metrics.
+  bindClusterRole('flotilla:dns-metrics', 'system:auth-delegator', dns),
+  bindClusterRole('flotilla:proxy-metrics', 'system:auth-delegator', proxy),
+  // The pod network, the kubelet and the commands on a worker read these with the node's certificate.
   ...grantClusterRole('flotilla:node-network', allNodes, [
     {
       verbs: ['list', 'watch'],

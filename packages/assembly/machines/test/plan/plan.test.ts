@@ -117,6 +117,7 @@ t.test('machine-specific components are planned with their files, addresses and 
       node,
       {
         kubeconfig,
+        as: 'system:kube-dns',
         address: '192.0.2.1',
         port: 10053,
         'secure-port': 9153,
@@ -210,6 +211,7 @@ t.test('the standard components are planned with the options that a cluster of m
     },
     proxy: {
       kubeconfig,
+      as: 'system:kube-proxy',
       'proxy-mode': 'nftables',
       'node-load-balancers': true,
       'probe-nodes': true,

@@ -2,11 +2,16 @@
 import type { OptionTable } from '@flotilla/base';
 import { dnsOptions, hostResolver, startDns } from '@flotilla/dns';
 import { metricsPorts } from '../../spec.ts';
-import { clientFlags, startWithClient } from '../api-client.ts';
+import { clientFlags, impersonationFlag, startWithClient } from '../api-client.ts';
 import { type Daemon, parseLogLevel } from '../../manager/component.ts';
 import { monitoringFlags, parseMonitoringFlags, syncedCheck } from '../monitoring.ts';
 
-const table = { ...dnsOptions, ...clientFlags, ...monitoringFlags } as const satisfies OptionTable;
+const table = {
+  ...dnsOptions,
+  ...clientFlags,
+  ...impersonationFlag,
+  ...monitoringFlags,
+} as const satisfies OptionTable;
 
 export const dns: Daemon<typeof table> = {
   flags: table,
@@ -15,6 +20,7 @@ export const dns: Daemon<typeof table> = {
     const log = logger(parseLogLevel(flags['log-level']));
     const clientOptions = {
       kubeconfig: flags.kubeconfig,
+      impersonatedUser: flags.as,
       transport: flags['api-transport'],
       fieldManager: 'kube-dns',
       metrics,

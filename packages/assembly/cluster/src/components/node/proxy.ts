@@ -3,16 +3,22 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { dirname } from 'node:path';
 import { networkReport } from '@flotilla/api';
+import type { ApiClient } from '@flotilla/api-client';
 import { type OptionTable, endAfter, endAll } from '@flotilla/base';
 import { parseProxyMode, proxyOptions, startProxy } from '@flotilla/proxy';
 import { type Daemon, parseLogLevel } from '../../manager/component.ts';
 import { metricsPorts } from '../../spec.ts';
-import { clientFlags, startWithClient } from '../api-client.ts';
+import { clientFlags, impersonationFlag, startWithClient } from '../api-client.ts';
 import { monitoringFlags, parseMonitoringFlags, syncedCheck } from '../monitoring.ts';
 import { startNetworkReport } from './network-report.ts';
 import { withSuspects } from './suspects.ts';
 
-const table = { ...proxyOptions, ...clientFlags, ...monitoringFlags } as const satisfies OptionTable;
+const table = {
+  ...proxyOptions,
+  ...clientFlags,
+  ...impersonationFlag,
+  ...monitoringFlags,
+} as const satisfies OptionTable;
 
 export const proxy: Daemon<typeof table> = {
   flags: table,
@@ -27,13 +33,14 @@ export const proxy: Daemon<typeof table> = {
       fieldManager: 'kube-proxy',
       metrics,
     };
-    return startWithClient(clientOptions, (client) =>
+    /** @param nodeClient has the kubeconfig's own user, because only a node may annotate its Node */
+    const start = (client: ApiClient, nodeClient: ApiClient) =>
       withSuspects({ ...probing, client }, async (suspects) => {
         // Report problems on the Node only in nftables mode. In other modes the proxy may lack permission to patch its
         // Node, so it only logs them.
         const report =
           flags['proxy-mode'] === 'nftables'
-            ? startNetworkReport({ client, nodeName, annotation: networkReport.proxy, clock, logger: log })
+            ? startNetworkReport({ client: nodeClient, nodeName, annotation: networkReport.proxy, clock, logger: log })
             : undefined;
         const running = await startProxy({
           nodeName,
@@ -58,7 +65,11 @@ export const proxy: Daemon<typeof table> = {
         const close = (): Promise<void> => endAll([() => running.close(), () => report?.close()]);
         const daemon = { stopped: running.stopped, ready: running.synced, close };
         return serve(daemon, { client, logger: log, readiness: syncedCheck(running.synced) });
-      }),
+      });
+    return startWithClient({ ...clientOptions, impersonatedUser: flags.as }, (client) =>
+      flags.as === undefined
+        ? start(client, client)
+        : startWithClient({ ...clientOptions, metrics: undefined }, (nodeClient) => start(client, nodeClient)),
     );
   },
 };
