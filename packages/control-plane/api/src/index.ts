@@ -449,7 +449,12 @@ export {
 } from './docker/options.ts';
 export { dockerAnnotation } from './docker/annotation.ts';
 export { type DockerCommand, encodeDockerCommand, parseDockerCommand, replicaLogParameter } from './docker/commands.ts';
-export { imageHealthcheckCondition, missingBindSource, missingImageVolumes } from './docker/reports.ts';
+export {
+  healthcheckPendingCondition,
+  imageHealthcheckCondition,
+  missingBindSource,
+  missingImageVolumes,
+} from './docker/reports.ts';
 export {
   type DockerServiceOptions,
   dockerServiceOptionsOf,

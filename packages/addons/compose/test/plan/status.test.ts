@@ -80,6 +80,12 @@ await t.test(
       ['it is ready', ready(60), { state: 'ready', atMs: nowMs - 60_000 }],
       ['it is ready after a crash', readyAfterCrash(60), { state: 'ready', failure: crash, atMs: nowMs - 60_000 }],
       ['its checks may still pass', unready(26), { state: 'running', atMs: nowMs + 1000 }, checked],
+      [
+        'a slow check has not finished',
+        { ...unready(28), conditions: [{ type: 'HealthcheckPending', status: 'True' }] },
+        { state: 'running', atMs: nowMs - 1000 },
+        checked,
+      ],
       ['all its checks have failed', unready(27), failing('unhealthy', sick), checked],
       [
         "its image's checks get five minutes",

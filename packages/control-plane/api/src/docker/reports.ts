@@ -29,5 +29,11 @@ export const missingImageVolumes = {
  */
 export const imageHealthcheckCondition = 'ImageHasHealthcheck';
 
+/**
+ * The type of the pod condition that is true until a replica's own health check has passed, or has finished `retries`
+ * times. Until then the replica is not unhealthy, however long its checks take.
+ */
+export const healthcheckPendingCondition = 'HealthcheckPending';
+
 /** Part of a container's waiting message if the source of a mount with `mustExist` is missing. The words are Docker's. */
 export const missingBindSource = 'bind source path does not exist';

@@ -5,6 +5,7 @@ import {
   type Pod,
   type Probes,
   dockerOptionsOf,
+  healthcheckPendingCondition,
   healthcheckProbes,
   imageHealthcheckCondition,
 } from '@flotilla/api';
@@ -101,8 +102,16 @@ function hasProbes({ startupProbe, livenessProbe, readinessProbe }: Probes): boo
 }
 
 /** Returns the type and verdict of each pod condition that answers the pod's Docker options. */
-export function dockerConditions(pod: Pod, view: PodView): readonly (readonly [string, { readonly holds: boolean }])[] {
+export function dockerConditions(
+  pod: Pod,
+  view: PodView,
+  isReadinessPending: (containerId: string) => boolean,
+): readonly (readonly [string, { readonly holds: boolean }])[] {
   const [first] = pod.spec.containers;
+  if (dockerOptionsOf(pod).replica && first?.readinessProbe) {
+    const [latest] = containerAttempts(view, first.name);
+    return [[healthcheckPendingCondition, { holds: !latest || isReadinessPending(latest.id) }]];
+  }
   if (!dockerOptionsOf(pod).healthcheck || !first || hasProbes(first)) return [];
   const created = containerAttempts(view, first.name)[0]?.createdFrom;
   return created ? [[imageHealthcheckCondition, { holds: hasProbes(created.probes ?? {}) }]] : [];

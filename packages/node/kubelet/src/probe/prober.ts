@@ -29,6 +29,8 @@ export interface Prober {
   endFatalProbes(): void;
   healthOf(containerId: string): ContainerHealth;
   isReady(containerId: string): boolean;
+  /** Returns true until the readiness probe of a started container has succeeded, or has run `failureThreshold` times. */
+  isReadinessPending(containerId: string): boolean;
   /** Returns the number of probe results so far, summed over the restarts of each container. */
   counts(): readonly ProbeCount[];
   /** Stops all probes, and resolves when none is running anymore. */
@@ -73,6 +75,7 @@ export interface ProbeCount {
 interface ProbeState {
   started: boolean;
   ready: boolean;
+  isReadinessPending: boolean;
   failure: FatalProbe | undefined;
   /** True if the container has no readiness probe, and so becomes ready as soon as it has started. */
   readonly readyOnceStarted: boolean;
@@ -97,10 +100,6 @@ export function createProber({ runtime, dial, targets, clock, changed, failed, w
   let isTerminating = false;
   const loops = new Set<Promise<void>>();
   const counts = new Map<string, ProbeCount>();
-  const count = (tried: Omit<ProbeCount, 'count'>): void => {
-    const key = `${tried.container} ${tried.kind} ${tried.result}`;
-    counts.set(key, { ...tried, count: (counts.get(key)?.count ?? 0) + 1 });
-  };
 
   const loop = async (
     kind: ProbeKind,
@@ -120,26 +119,28 @@ export function createProber({ runtime, dial, targets, clock, changed, failed, w
     // Readiness failures during the first period are not reported, because a container needs a moment to start serving.
     let toldAtMs = kind === 'Readiness' ? clock.monotonicMs() : -Infinity;
     const isWanted = (): boolean => !signal.aborted && (kind === 'Readiness' || !isTerminating);
-    while (isWanted()) {
+    for (let runs = 1; isWanted(); runs++) {
       const timeoutMs = timeoutSeconds * 1000;
       const target = { runtime, dial, targets, clock, pod, container, containerId, podAddress, timeoutMs, signal };
       const result = await runProbeAction(probe, target);
       if (!isWanted()) return;
+      if (kind === 'Readiness' && state.isReadinessPending && (result.success || runs >= failureThreshold)) {
+        state.isReadinessPending = false;
+        if (!result.success && pod && dockerOptionsOf(pod).replica) changed();
+      }
       const isIgnored = isInconclusive(result, pod);
       // Report a failure at most once per period, even though a new container's readiness probe runs more often than
       // that.
       if (!result.success && clock.monotonicMs() - toldAtMs >= periodSeconds * 1000) {
         toldAtMs = clock.monotonicMs();
-        failed(
-          container,
-          `${kind} probe ${isIgnored ? 'errored and resulted in unknown state' : 'failed'}: ${result.message}`,
-        );
+        const outcome = isIgnored ? 'errored and resulted in unknown state' : 'failed';
+        failed(container, `${kind} probe ${outcome}: ${result.message}`);
       }
       if (isIgnored) {
         await sleep(clock, periodSeconds * 1000, signal);
         continue;
       }
-      count({ container: container.name, kind, result: result.success ? 'successful' : 'failed' });
+      addCount(counts, { container: container.name, kind, result: result.success ? 'successful' : 'failed' });
       successes = result.success ? successes + 1 : 0;
       failures = result.success ? 0 : failures + 1;
       if (result.success && result.warning !== undefined) warned(container, kind, result.warning);
@@ -184,6 +185,7 @@ export function createProber({ runtime, dial, targets, clock, changed, failed, w
     endFatalProbes: () => void (isTerminating = true),
     healthOf: (id) => states.get(id) ?? { started: false, failure: undefined },
     isReady: (id) => states.get(id)?.ready ?? false,
+    isReadinessPending: (id) => isReadinessPending(states.get(id)),
     counts: () => [...counts.values()],
     async close() {
       for (const state of states.values()) state.controller.abort();
@@ -191,6 +193,13 @@ export function createProber({ runtime, dial, targets, clock, changed, failed, w
       await Promise.all(loops);
     },
   };
+}
+
+const isReadinessPending = (state?: ProbeState): boolean => !state || (state.started && state.isReadinessPending);
+
+function addCount(counts: Map<string, ProbeCount>, tried: Omit<ProbeCount, 'count'>): void {
+  const key = `${tried.container} ${tried.kind} ${tried.result}`;
+  counts.set(key, { ...tried, count: (counts.get(key)?.count ?? 0) + 1 });
 }
 
 /** A container that an earlier kubelet has probed keeps its results, so that a restart of the kubelet drops no traffic. */
@@ -201,7 +210,14 @@ function initialState({ pod, container, containerId }: ProbedContainer): ProbeSt
   const wasReady = known?.ready === true && findCondition(pod, 'Ready')?.status === 'True';
   const readyOnceStarted = !container.readinessProbe;
   const ready = started && (readyOnceStarted || wasReady);
-  return { started, ready, failure: undefined, readyOnceStarted, controller: new AbortController() };
+  return {
+    started,
+    ready,
+    isReadinessPending: !ready,
+    failure: undefined,
+    readyOnceStarted,
+    controller: new AbortController(),
+  };
 }
 
 /** Kubernetes ignores a probe that could not run, whereas Docker counts such a health check as failed. */

@@ -34,6 +34,7 @@ export interface StatusSources {
   /** Returns true if the container was stopped in order to be restarted. */
   isReplaced(containerId: string): boolean;
   isReady(containerId: string): boolean;
+  isReadinessPending(containerId: string): boolean;
   isStarted(containerId: string): boolean;
   /** Returns a container's current resources. */
   resourcesOf(view: ContainerView): ResourceRequirements;

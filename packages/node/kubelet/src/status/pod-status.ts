@@ -135,7 +135,7 @@ function conditionsOf(input: PodStatusInput, findings: Findings): PodCondition[]
     ['PodScheduled', holds],
     ...(input.resize ? [[input.resize.type, { holds: true, ...input.resize }] as const] : []),
     ...(failure?.isDisruption ? [disruption(failure)] : []),
-    ...dockerConditions(pod, input.view),
+    ...dockerConditions(pod, input.view, input.isReadinessPending),
   ];
   return verdicts.map(([type, { holds: isTrue, reason, message }]) => {
     const status = isTrue ? 'True' : 'False';

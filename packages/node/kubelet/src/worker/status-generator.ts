@@ -34,6 +34,7 @@ export function statusGenerator(options: StatusGeneratorOptions): (progress: Pod
       waitingOf: sync.waitingOf,
       isReplaced: sync.isReplaced,
       isReady: prober.isReady,
+      isReadinessPending: prober.isReadinessPending,
       isStarted: (id) => prober.healthOf(id).started,
       resourcesOf: resizer.resourcesOf,
       resize: resizer.condition,

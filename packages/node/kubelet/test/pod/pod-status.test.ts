@@ -58,6 +58,7 @@ function statusOf(
     waitingOf: () => undefined,
     isReplaced: () => false,
     isReady: () => true,
+    isReadinessPending: () => false,
     isStarted: () => true,
     resourcesOf: () => resources,
     ...more,

@@ -34,6 +34,7 @@ function statusOf({ runs = [], input, ...sketch }: Case) {
       waitingOf: () => undefined,
       isReplaced: () => false,
       isReady: () => true,
+      isReadinessPending: () => false,
       isStarted: () => true,
       resourcesOf: () => ({ requests: { cpu: '1' } }),
       ...input,

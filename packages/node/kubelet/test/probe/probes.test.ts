@@ -196,6 +196,14 @@ t.test("a liveness probe that can't run restarts nothing, unless it is a Docker 
   }
 });
 
+t.test('readiness is pending until the probe has run failureThreshold times, even without a result', async (t) => {
+  const { clock, prober } = watchFailing(t, 'EXEC_FAILED', ['readinessProbe']);
+  await clock.advance(15_000);
+  t.ok(prober.isReadinessPending('main'));
+  await clock.advance(10_000);
+  t.notOk(prober.isReadinessPending('main'));
+});
+
 t.test('only readiness probes go on while a pod terminates', async (t) => {
   const { clock, prober, messages } = watchFailing(t, 'EXEC_TIMEOUT', ['livenessProbe', 'readinessProbe']);
   prober.endFatalProbes();
