@@ -85,7 +85,7 @@ export async function settleOrphans(session: Session, flags: OrphanFlags, follow
 function namedVolumeFilter({ project, services }: Session, state: ProjectState): (volume: ProjectVolume) => boolean {
   if (project.files.length > 0) {
     const selected = selectServices(project, services, { dependencies: false });
-    const claims = namedClaims(services.length > 0 ? withoutUnusedResources(selected) : selected);
+    const claims = namedClaims(withoutUnusedResources(selected));
     return ({ claim }) => claims.includes(claim);
   }
   // Without a compose file, select the named volumes that `up` created for this project.
