@@ -179,8 +179,11 @@ async function create(session: Session, flags: RunFlags, images: Images): Promis
     const upFlags = { ...(flags.build && { build: true }), quietBuild: builds.quiet };
     // Do not prune unused Secrets and ConfigMaps, because a concurrent `compose run` may have created one that no
     // service uses yet.
-    const { goals } = await start(session, needed, { flags: upFlags, images, followed, prunes: false });
-    await awaitServices(session, goals, { followed, toleratesExits: true });
+    const { goals, cancelBlocked } = await start(session, needed, { flags: upFlags, images, followed, prunes: false });
+    await awaitServices(session, goals, { followed, toleratesExits: true }).catch(async (error: unknown) => {
+      if (!session.signal.aborted) await cancelBlocked();
+      throw error;
+    });
   }
   session.signal.throwIfAborted();
   const unforced = { imageIds: new Map(), recreates: true, forced: [], renewsVolumes: false };

@@ -1,6 +1,12 @@
 /** Selects the services and one-off containers of a project that a compose command acts on. */
 import { isFinished } from '@flotilla/api';
-import { type Project, type ProjectState, type ServiceState, selectServices } from '@flotilla/compose/project';
+import {
+  type Project,
+  type ProjectState,
+  type ServiceState,
+  hasExited,
+  selectServices,
+} from '@flotilla/compose/project';
 import type { Session } from './session.ts';
 
 /** Returns the services named on the command line, or all enabled services if none is named. */
@@ -29,6 +35,7 @@ export function oneOffsIn(state: ProjectState, services?: readonly string[]): re
  * Returns true if none of the service's containers is running, and none will start until the user runs another command.
  */
 export function isStopped(service: ServiceState | undefined): boolean {
+  if (service && hasExited(service)) return true;
   const phase = service?.object.status?.phase;
   return (
     (phase === 'Stopped' || phase === 'Completed' || phase === 'Failed') && service?.pods.every(isFinished) === true

@@ -41,7 +41,9 @@ export async function fetchServiceImages(
   for (const [name, { spec }] of services) {
     const { image, pullPolicy } = spec.task;
     const isPresent = usesStore ? await isStored(image) : !recreated.has(name) && runsImage(state.get(name), image);
-    if (spec.replicas !== 0 && (pullPolicy === 'Always' || !isPresent) && pulls.get(image)?.pullPolicy !== 'Always')
+    // On other clusters, a service without replicas may have no node that could pull its image.
+    const isWanted = usesStore || spec.replicas !== 0;
+    if (isWanted && (pullPolicy === 'Always' || !isPresent) && pulls.get(image)?.pullPolicy !== 'Always')
       pulls.set(image, spec.task);
     for (const hook of session.project.services[name]?.pre_start ?? [])
       if (hook.image && !pulls.has(hook.image) && (pullPolicy === 'Always' || !(await isStored(hook.image))))

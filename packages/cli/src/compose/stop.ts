@@ -6,7 +6,6 @@ import { OperatingError, timeoutSignal, unlessAborted } from '@flotilla/base';
 import { toObjectName } from '@flotilla/compose';
 import {
   type FollowedState,
-  type ProjectState,
   type RestartOptions,
   type ServiceState,
   followState,
@@ -15,12 +14,14 @@ import {
   restartServices,
   selectServices,
   stopServices,
+  withServices,
 } from '@flotilla/compose/project';
 import { checkLocalPorts, withPortsReleased } from './local-machine.ts';
 import { startAfterHooks } from './pre-start.ts';
 import { reportPorts } from './ps.ts';
 import { chosenServices, isStopped } from './selection.ts';
 import { type Session, awaitServices, reportService } from './session.ts';
+import { checkDependenciesExist, startInOrder } from './start-order.ts';
 
 export interface StopFlags {
   /** The seconds between the stop signal and SIGKILL. Default: each service's `stop_grace_period`. */
@@ -60,79 +61,67 @@ export function limitWait({ signal }: Session, { waitTimeout }: WaitFlags): Abor
 export async function start(session: Session, flags: WaitFlags): Promise<void> {
   const state = await readState(session);
   const project = selectServices(session.project, session.services, { dependencies: true });
-  const existing = inDependencyOrder(project).flatMap(([name]) => {
-    const service = state.get(name);
-    return service ? [[name, service] as const] : [];
-  });
-  if (state.size === 0) throw new OperatingError('COMPOSE_NOT_UP', 'there is no service to start: run `compose up`');
+  const needsReplicas = Object.values(project.services).some(({ scale, deploy }) => (scale ?? deploy?.replicas) !== 0);
+  if (
+    [...state.values()].every(({ object }) => object.spec.replicas === 0) &&
+    (needsReplicas || project.files.length === 0)
+  )
+    throw new OperatingError('COMPOSE_NOT_UP', 'there is no service to start: run `compose up`');
   for (const name of session.services)
     if (!state.has(name)) session.report(`warning: service ${name} has not been created: run \`compose up\``);
-  const ended = new Map(existing.filter(([, service]) => service.object.spec.stopped === true || isStopped(service)));
-  const waives: Waiver = ({ service, condition }) => condition === 'started' && !hasObject(state, service);
-  checkDependenciesExist(new Map(existing), state, waives);
-  const objects = new Map([...ended].map(([name, { object }]) => [name, object]));
-  if (session.isLocal) await checkLocalPorts(objects, state);
+  if (state.size === 0) return checkDependenciesExist(project, state);
+  const ended = new Map(
+    [...state]
+      .filter(([name, service]) => name in project.services && (service.object.spec.stopped || isStopped(service)))
+      .map(([name, { object }]) => [name, object]),
+  );
+  if (session.isLocal) await checkLocalPorts(ended, state);
   const followed = await followState(session, session.group);
-  const started = await startAfterHooks({ ...session, project }, [...ended.keys()], followed, { waives });
-  const others = existing.map(([name, { object }]) => [name, object] as const);
-  const until = flags.wait ? 'healthy' : 'started';
-  const goals = new Map([...others, ...started].map(([name, written]) => [name, { written, until }] as const));
-  await awaitServices(session, goals, { followed, signal: limitWait(session, flags) });
+  const selected = [...state.keys()].filter((name) => name in project.services).map((name) => toObjectName(name));
+  const options: RestartOptions = {
+    waives: ({ service, condition }) => condition !== 'started' || !selected.includes(service),
+  };
+  await startInOrder(session, project, {
+    followed,
+    signal: limitWait(session, flags),
+    until: flags.wait ? 'healthy' : 'started',
+    start: (name) => startAfterHooks({ ...session, project }, ended.has(name) ? [name] : [], followed, options),
+  });
   await reportPorts(session, followed.current());
 }
 
 export async function restart(session: Session, flags: StopFlags & { readonly deps: boolean }): Promise<void> {
   const state = await readState(session);
-  const chosen = new Map<string, ServiceState>();
-  for (const [name, { depends_on: dependencies = {} }] of inDependencyOrder(session.project)) {
-    const follows = Object.entries(dependencies).some(([other, one]) => one.restart && chosen.has(other));
-    const isWanted = session.services.length === 0 || session.services.includes(name) || (flags.deps && follows);
-    const service = state.get(name);
-    if (service && isWanted) chosen.set(name, service);
-  }
-  if (chosen.size === 0) return session.report('warning: nothing to restart: `compose up` starts the services');
   // As in Docker Compose, a restart requires only the dependencies that have `restart: true` and are selected too.
-  const isSelected = (name: string): boolean => session.services.length === 0 || chosen.has(name);
-  const waives: Waiver = ({ service, condition }, name) =>
-    condition === 'started' ||
-    !Object.entries(session.project.services[name]?.depends_on ?? {}).some(
-      ([other, one]) => one.restart && isSelected(other) && toObjectName(other) === service,
-    );
-  checkDependenciesExist(chosen, state, waives);
-  await restartAndWait(session, chosen, await followState(session, session.group), {
-    timeoutSeconds: flags.timeout,
-    waives,
-  });
-}
-
-type Waiver = NonNullable<RestartOptions['waives']>;
-
-const hasObject = (state: ProjectState, objectName: string): boolean =>
-  [...state.values()].some(({ object }) => object.metadata.name === objectName);
-
-/**
- * Checks that the services' required dependencies still exist. Otherwise a service would wait forever for a dependency
- * that `rm` or `down` has removed.
- * @throws OperatingError `COMPOSE_NOT_UP` if a dependency is missing
- */
-function checkDependenciesExist(services: ProjectState, state: ProjectState, waives: Waiver): void {
-  for (const [name, { object }] of services) {
-    const needs = (one: Parameters<Waiver>[0]): boolean =>
-      one.service === object.spec.task.networkService || !(one.optional || waives(one, name));
-    const missing = object.spec.dependsOn?.find((one) => needs(one) && !hasObject(state, one.service));
-    if (!missing) continue;
-    const message = `service ${name} depends on ${missing.service}, which has been removed: run \`compose up ${name}\``;
-    throw new OperatingError('COMPOSE_NOT_UP', message);
+  const linked = withServices(session.project, (service) => ({
+    ...service,
+    depends_on: Object.fromEntries(Object.entries(service.depends_on ?? {}).filter(([, one]) => one.restart)),
+  }));
+  const names = [...session.services];
+  for (const [name, { depends_on: dependencies = {} }] of inDependencyOrder(linked))
+    if (flags.deps && Object.keys(dependencies).some((other) => names.includes(other))) names.push(name);
+  const project = selectServices(linked, names, { dependencies: false });
+  const chosen = new Map([...state].filter(([name]) => name in project.services));
+  if (chosen.size === 0) {
+    checkDependenciesExist(project, state);
+    return session.report('warning: nothing to restart: `compose up` starts the services');
   }
+  if (session.isLocal) await checkLocalPorts(new Map([...chosen].map(([name, { object }]) => [name, object])), state);
+  const options = { timeoutSeconds: flags.timeout, waives: () => true };
+  await startInOrder(session, project, {
+    followed: await followState(session, session.group),
+    signal: session.signal,
+    until: 'started',
+    start: (name, service) => restartServices(session, new Map([[name, service]]), options),
+  });
 }
 
 export async function restartAndWait(
   session: Session,
   services: ReadonlyMap<string, ServiceState>,
   followed: FollowedState,
-  options?: RestartOptions,
 ): Promise<void> {
-  const stored = await restartServices(session, services, options);
+  const stored = await restartServices(session, services);
   const goals = new Map([...stored].map(([name, written]) => [name, { written, until: 'started' }] as const));
   await awaitServices(session, goals, { followed });
 }

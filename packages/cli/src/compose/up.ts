@@ -8,6 +8,7 @@ import {
   type ServiceState,
   applyProject,
   assessServiceProgress,
+  cancelBlockedStarts,
   findFinalExitCode,
   followState,
   isBlocked,
@@ -63,13 +64,14 @@ const interrupted = 130;
 export async function up(session: Session, flags: UpFlags, images: Images): Promise<number> {
   const project = chosenProject(session, flags);
   const isDetached = flags.detach ?? flags.wait ?? false;
-  const { followed, goals, before } = await start(session, project, { flags, images });
+  const { followed, goals, before, cancelBlocked } = await start(session, project, { flags, images });
   if (flags.start === false) return 0;
   if (isDetached) {
     try {
       await awaitServices(session, goals, { followed, signal: limitWait(session, flags) });
     } catch (error) {
       if (session.signal.aborted) return interrupted;
+      await cancelBlocked();
       throw error;
     }
     await reportPorts(session, followed.current());
@@ -113,6 +115,7 @@ export async function up(session: Session, flags: UpFlags, images: Images): Prom
   await unlessAborted(Promise.race([ended, started]), session.signal).catch(async (error: unknown) => {
     if (session.signal.aborted) return;
     await logs.drainFinished();
+    await cancelBlocked();
     throw error;
   });
 
@@ -123,6 +126,7 @@ export async function up(session: Session, flags: UpFlags, images: Images): Prom
   }
   await logs.drained(awaited);
   if (session.signal.aborted) return interrupted;
+  await cancelBlocked();
   // As in Docker Compose, `up` returns a service's exit code only with `--exit-code-from` or an
   // `--abort-on-container-*` flag. Otherwise it returns 1 if a service never ran, and 0 if all did.
   if (flags.exitCodeFrom === undefined) return exits.find(stops)?.code ?? Number(exits.some(({ hasRun }) => !hasRun));
@@ -255,18 +259,21 @@ export async function start(
     warn,
   });
   if (prunes) await pruneFiles(session);
+  async function keepImage(name: string): Promise<void> {
+    const created = followed.current().get(name);
+    if (!session.isLocal || !fetched.has(name) || !created) return;
+    await pinImage(session, created, session.signal).catch((error: unknown) => {
+      session.signal.throwIfAborted();
+      warn(`service ${name} gets its image at its first start: ${blankControlCharacters(errorMessageOf(error))}`);
+    });
+  }
   const held = [...stored].filter(([, { spec }]) => spec.stopped);
   for (const [name, written] of held) {
     const isCreated = (state: ProjectState): boolean =>
       assessServiceProgress(state, name, { written, until: 'started' }).text !== '' &&
       (!state.get(name)?.object.spec.stopped || state.get(name)?.pods.length === 0);
     await unlessAborted(followed.until(isCreated), session.signal);
-    const created = followed.current().get(name);
-    if (flags.start === false && session.isLocal && fetched.has(name) && created)
-      await pinImage(session, created, session.signal).catch((error: unknown) => {
-        session.signal.throwIfAborted();
-        warn(`service ${name} gets its image at its first start: ${blankControlCharacters(errorMessageOf(error))}`);
-      });
+    if (flags.start === false) await keepImage(name);
     reportService(session, name, 'Created');
   }
   const released = flags.start === false ? [] : held.map(([name]) => name);
@@ -276,6 +283,10 @@ export async function start(
     followed,
     before,
     goals: new Map([...stored, ...started].map(([name, written]) => [name, { written, until }] as const)),
+    async cancelBlocked(): Promise<void> {
+      const canceling = cancelBlockedStarts(session, [...stored.keys()], { followed, onProgress: () => undefined });
+      for (const name of await unlessAborted(canceling, session.signal)) await keepImage(name);
+    },
   };
 }
 

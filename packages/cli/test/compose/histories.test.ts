@@ -77,3 +77,68 @@ void t.test('compose ps shows the exit code of a stopped replica, and never an u
   for (const line of ['stop', 'stop', 'create']) await output(`compose ${line}`);
   t.strictSame(await listStates(), ['shop-web-1,exited,137']);
 });
+
+const failed = { phase: 'Failed', message: 'why', hasStarted: true };
+const blocked = { phase: 'Failed', message: 'dependency migrate has failed', acceptedGeneration: 0 };
+const chained = { ...migrated(), proxy: { depends_on: ['web'] } };
+
+for (const line of ['up -d', 'up', 'run proxy'])
+  void t.test(`compose ${line} leaves no service that would start once its failed dependency changes`, async (t) => {
+    const { statuses, service } = await serveProject(t, chained);
+    Object.assign(statuses, { migrate: failed, web: blocked, proxy: blocked });
+    t.match(await flotilla(`compose ${line}`), { code: 1 });
+    t.ok((await service('web')).spec.stopped);
+    if (line !== 'run proxy') t.ok((await service('proxy')).spec.stopped);
+  });
+
+void t.test('a service waits for the migration of a dependency that keeps running', async (t) => {
+  const { statuses, service, started, exit } = await serveProject(t, chained);
+  for (const line of ['up -d', 'stop proxy']) await output(`compose ${line}`);
+  await exit('migrate', 0);
+  statuses['migrate'] = failed;
+  t.match(await failure('compose start'), 'service web could not start');
+  t.strictSame(started.slice(3), ['migrate']);
+  await flotilla('compose up -d');
+  t.match((await service('proxy')).spec.dependsOn, [{ service: 'web' }, { service: 'migrate' }]);
+});
+
+void t.test('compose start takes the dependencies from the current file', async (t) => {
+  const { writeFile } = await serveProject(t, migrated());
+  await output('compose up -d --no-deps web');
+  t.match(await failure('compose start'), 'service web depends on migrate');
+  for (const line of ['up -d', 'down migrate']) await output(`compose ${line}`);
+  writeFile({ web: {} });
+  t.match(await flotilla('compose start'), { code: 0 });
+});
+
+void t.test('a failed dependency also fails the command for a service without replicas', async (t) => {
+  const { statuses } = await serveProject(t, migrated({ restart: true }));
+  t.match(await failure('compose restart'), 'service web depends on migrate');
+  statuses['migrate'] = failed;
+  t.match(await failure('compose scale web=0'), 'service web could not start');
+});
+
+void t.test('a service that is scaled to 0 has nothing to start or to keep', async (t) => {
+  const { writeFile, service } = await serveProject(t, { web: {} });
+  await output('compose scale web=0');
+  t.match(await failure('compose start'), 'there is no service to start');
+  writeFile({ web: { image: 'web:2' } });
+  await output('compose create --no-recreate');
+  t.match((await service('web')).spec, { stopped: true, task: { image: 'web:2' } });
+});
+
+void t.test('compose up recreates a service after any change of its restart policy', async (t) => {
+  const { writeFile, started } = await serveProject(t, { a: {}, b: { restart: 'always' } });
+  await output('compose up -d');
+  writeFile({ a: { restart: 'no' }, b: { restart: 'unless-stopped' } });
+  await output('compose up -d');
+  t.strictSame(started, ['a', 'b', 'a', 'b']);
+});
+
+void t.test('compose down -v keeps a declared volume that no service of the file uses', async (t) => {
+  const { writeFile } = await serveProject(t, { db: { volumes: ['data:/data'] } }, { volumes: { data: {} } });
+  await output('compose up -d');
+  writeFile({ db: {} });
+  await output('compose down -v');
+  t.match(await output('compose volumes'), 'data');
+});

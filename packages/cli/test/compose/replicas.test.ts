@@ -161,7 +161,7 @@ void t.test('nodes pull only the images that their runtime needs and lacks, unle
   const up = 'up -d --image-dir images';
   t.strictSame(await listPulls(api, up), []);
   await api.setStatus('Node', { name: 'n' }, running('sandbox'));
-  t.strictSame(await listPulls(api, up), ['absent:1 IfNotPresent']);
+  t.strictSame(await listPulls(api, up), ['absent:1 IfNotPresent', 'idle:1 IfNotPresent']);
   writeFile({ stored: { pull_policy: 'always' }, absent: { pull_policy: 'always' }, twin: { image: 'absent:1' } });
   t.strictSame(await listPulls(api, up), ['absent:1 Always', 'stored:1 Always']);
 

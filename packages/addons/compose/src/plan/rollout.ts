@@ -83,18 +83,18 @@ export function findRolloutObstacle(observed: Observed): Obstacle | undefined {
   if (problems.length > 0) return { phase: 'Failed', message: problems.join('; ') };
   const starts =
     !currentSpec ||
-    currentSpec.replicas === 0 ||
+    (currentSpec.replicas ?? 1) < (spec.replicas ?? 1) ||
     currentSpec.stopped === true ||
     replacesReplicas(observed, currentSpec);
   if (!starts || spec.replicas === 0 || spec.stopped) return undefined;
   const obstacles = (spec.dependsOn ?? []).flatMap(
-    (one) => dependencyObstacle(one.isWaived ? { ...one, optional: true } : one, observed.sibling(one.service)) ?? [],
+    (one) => dependencyObstacle(one, observed.sibling(one.service)) ?? [],
   );
   return obstacles.find(({ phase }) => phase === 'Failed') ?? obstacles[0];
 }
 
 export function dependencyObstacle(
-  { service: name, condition, optional }: Dependency,
+  { service: name, condition, optional, isWaived }: Dependency,
   other: StackService | undefined,
 ): Obstacle | undefined {
   const waiting = {
@@ -102,13 +102,13 @@ export function dependencyObstacle(
     message: `waiting for ${name} to ${condition === 'healthy' ? 'be healthy' : condition === 'started' ? 'start' : 'complete'}`,
   } as const;
   const failed = (why: string) =>
-    optional ? undefined : ({ phase: 'Failed', message: `dependency ${name} ${why}` } as const);
-  if (!other) return optional ? undefined : waiting;
+    optional || isWaived ? undefined : ({ phase: 'Failed', message: `dependency ${name} ${why}` } as const);
+  if (!other) return optional || isWaived ? undefined : waiting;
   const { phase, message, observedGeneration } = other.status ?? {};
   if (observedGeneration !== other.metadata.generation) return waiting;
   // A stopped dependency does not block the service, because `compose restart` must restart a service even if the user
   // has stopped one of its dependencies.
-  if (phase === 'Stopped') return undefined;
+  if (phase === 'Stopped' || other.spec.replicas === 0) return undefined;
   if (condition === 'started' && other.status?.hasStarted) return undefined;
   if (phase === 'Failed') return failed(`has failed: ${message}`);
   if (condition === 'started') return phase === 'Waiting' || phase === 'Starting' ? waiting : undefined;

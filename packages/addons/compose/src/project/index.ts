@@ -5,12 +5,20 @@
 export { applyProject, planServices, pruneFiles } from './cluster/apply.ts';
 export { buildFilesPod, isAtRest, releaseFiles } from './cluster/file-access.ts';
 export { findRecordedExitCode } from './cluster/exit-codes.ts';
-export { type RestartOptions, hasExited, removeServices, restartServices, stopServices } from './cluster/lifecycle.ts';
+export {
+  type RestartOptions,
+  cancelBlockedStarts,
+  removeServices,
+  restartServices,
+  stopServices,
+} from './cluster/lifecycle.ts';
 export {
   type Goal,
   findFinalExitCode,
+  assessConditions,
   assessDependencies,
   assessServiceProgress,
+  hasExited,
   isBlocked,
 } from './cluster/progress.ts';
 export {
@@ -55,6 +63,7 @@ export {
   toOneOff,
   withPreStartHook,
 } from './translation/one-off.ts';
+export { translateDependencies } from './translation/service.ts';
 export { buildWarnings, translate } from './translation/translate.ts';
 export { releaseSharedResources } from './cluster/shared-resources.ts';
 export { createNamedVolume } from './cluster/shared-volumes.ts';

@@ -77,6 +77,7 @@ await t.test(
       t.strictSame(verdicts(status), [start, health, end]);
     for (const status of ['absent', inPhase('Failed')] as const)
       t.strictSame(verdicts(status, true), ['starts', 'starts', 'starts']);
+    t.equal(verdict({ condition: 'completed' }, inPhase('Ready'), { ...once, replicas: 0 }), 'starts');
     t.equal(verdict({ condition: 'completed', isWaived: true }, inPhase('Failed')), 'starts');
     t.strictSame(
       verdicts(inPhase('Starting'), true),
@@ -96,7 +97,8 @@ await t.test("a spec change waits for the service's dependencies only if the cha
     ['a new image', v1, v2, 'Waiting'],
     ['scaling up from zero', { ...v1, replicas: 0 }, v1, 'Waiting'],
     ['starting', { ...v1, stopped: true }, v1, 'Waiting'],
-    ['scaling', v1, { ...v1, replicas: 3 }, undefined],
+    ['scaling up', v1, { ...v1, replicas: 3 }, 'Waiting'],
+    ['scaling down', { ...v1, replicas: 3 }, v1, undefined],
     ['a new image without replicas', v1, { ...v2, replicas: 0 }, undefined],
     ['stopping with a new image', v1, { ...v2, stopped: true }, undefined],
   ];

@@ -11,7 +11,7 @@ import {
 } from '@flotilla/api';
 import { type ResourceType, isAlreadyExists, unlessNotFound } from '@flotilla/api-client';
 import { type Clock, OperatingError, errorCodeOf, sleep, systemClock } from '@flotilla/base';
-import { type StackService, type Task, stackServices } from '../../stack-service/stack-service.ts';
+import { type Dependency, type StackService, type Task, stackServices } from '../../stack-service/stack-service.ts';
 import type { Project } from '../loader/project.ts';
 import { type External, projectLabel } from '../translation/context.ts';
 import { contentKey } from '../translation/storage.ts';
@@ -36,6 +36,17 @@ const types: Readonly<Record<External['kind'], ResourceType>> = {
  * the same tag thus changes the pod template and replaces the pods.
  */
 const imageIdAnnotation = 'compose.flotilla.dev/image-id' satisfies Annotation<{
+  on: 'Pod';
+  value: 'text';
+  writer: 'tenant';
+  isPublic: false;
+}>;
+
+/**
+ * A pod annotation with a `restart` value that the task can't tell from another: `no` from none, and `unless-stopped`
+ * from `always`. As in Docker Compose, a change between them recreates the service.
+ */
+const restartAnnotation = 'compose.flotilla.dev/restart' satisfies Annotation<{
   on: 'Pod';
   value: 'text';
   writer: 'tenant';
@@ -156,13 +167,17 @@ export function planServices(
    * namespace must restart too.
    */
   const renewed = new Set<string | undefined>();
+  const conditionsOfKept = new Map<string, readonly Dependency[]>();
   for (const [name, wanted] of translation.services) {
     const present = state.get(name);
     const imageId = imageIds.get(name) ?? present?.object.spec.task.labels?.[imageIdAnnotation];
-    const task: Task = {
-      ...wanted.spec.task,
-      ...(imageId && { labels: { ...wanted.spec.task.labels, [imageIdAnnotation]: imageId } }),
+    const policy = project.services[name]?.restart;
+    const labels = {
+      ...wanted.spec.task.labels,
+      ...(imageId && { [imageIdAnnotation]: imageId }),
+      ...((policy === 'no' || policy === 'unless-stopped') && { [restartAnnotation]: policy }),
     };
+    const task: Task = { ...wanted.spec.task, ...(Object.keys(labels).length > 0 && { labels }) };
     const dependencies = Object.entries(project.services[name]?.depends_on ?? {});
     const spec = specAfterUp({ ...wanted.spec, task }, present, {
       recreate: forced.includes(name) ? 'always' : recreates ? 'changed' : 'never',
@@ -174,19 +189,35 @@ export function planServices(
     if (present && spec.task.retention?.containerId !== present.object.spec.task.retention?.containerId)
       recreated.add(name);
     if (!present || replacesReplicas(spec, present)) renewed.add(wanted.metadata.name);
+    const dependsOn = inheritConditions(spec.dependsOn ?? [], conditionsOfKept);
+    if (!renewed.has(wanted.metadata.name)) conditionsOfKept.set(wanted.metadata.name, dependsOn);
+    const gated = spec.dependsOn && renewed.has(wanted.metadata.name) ? { ...spec, dependsOn } : spec;
     const isHeld = options.held?.includes(name) && renewed.has(wanted.metadata.name);
     const annotations = {
       ...wanted.metadata.annotations,
       ...projectRecord(project, name),
-      ...(isHeld && present && recordExitCodes(present)),
+      ...(present && (isHeld || present.object.spec.stopped) && recordExitCodes(present)),
     };
     services.set(name, {
       ...wanted,
       metadata: { ...wanted.metadata, annotations },
-      spec: isHeld ? { ...spec, stopped: true } : spec,
+      spec: isHeld ? { ...spec, stopped: true } : gated,
     });
   }
   return { services, recreated };
+}
+
+/**
+ * Adds the conditions of the dependencies that keep running. For example, `web` needs the running `api`, whose migration
+ * runs again. Nothing holds `api` back, so `web` itself must wait for that migration.
+ */
+function inheritConditions(
+  own: readonly Dependency[],
+  conditionsOfKept: ReadonlyMap<string, readonly Dependency[]>,
+): readonly Dependency[] {
+  const inherited = own.flatMap(({ service }) => conditionsOfKept.get(service) ?? []);
+  const all = [...own, ...inherited.filter(({ condition }) => condition !== 'started')];
+  return all.filter((one, index) => index === all.findIndex(({ service }) => service === one.service));
 }
 
 export function writeService({ api }: Site, object: StackService): Promise<StackService> {

@@ -1,6 +1,7 @@
 /** Stops, restarts and removes the services of a Compose project. None of these operations deletes a volume. */
-import { type Pod, type StringMap, isFinished } from '@flotilla/api';
+import type { Pod, StringMap } from '@flotilla/api';
 import { unlessNotFound } from '@flotilla/api-client';
+import { dependencyObstacle } from '../../plan/rollout.ts';
 import {
   type Dependency,
   type StackService,
@@ -10,9 +11,10 @@ import {
 import { writeService } from './apply.ts';
 import { recordExitCodes } from './exit-codes.ts';
 import { isAtRest, releaseFiles } from './file-access.ts';
-import type { FollowedState, ServiceState, Site } from './project-state.ts';
+import { hasExited, isCurrent } from './progress.ts';
+import { type FollowedState, type ProjectState, type ServiceState, type Site, readState } from './project-state.ts';
 import { recordLastImage } from './pulled-images.ts';
-import { restartedSpec, runningSpec, stoppedSpec } from './recreation.ts';
+import { findSpecToKeep, restartedSpec, runningSpec, stoppedSpec } from './recreation.ts';
 import { withStopTimeout } from './stop-timeout.ts';
 
 export interface EndOptions {
@@ -36,8 +38,8 @@ function writeSpec(
 }
 
 export interface RestartOptions extends Pick<EndOptions, 'timeoutSeconds'> {
-  /** Returns true if the named service starts even if this dependency is missing or has failed. Default: never. */
-  readonly waives?: ((dependency: Dependency, name: string) => boolean) | undefined;
+  /** Returns true if a service starts even if this dependency is missing or has failed. Default: never. */
+  readonly waives?: ((dependency: Dependency) => boolean) | undefined;
 }
 
 /**
@@ -54,16 +56,52 @@ export async function restartServices(
   for (const [name, service] of services) {
     if (isAtRest(service)) await releaseFiles(site, service.object);
     const running = runningSpec(service.object);
-    const dependsOn = running.dependsOn?.map((one) => ({ ...one, isWaived: waives?.(one, name) || undefined }));
+    const dependsOn = running.dependsOn?.map((one) => ({ ...one, isWaived: waives?.(one) || undefined }));
     const spec = restartedSpec({ ...running, dependsOn }, service);
     stored.set(name, await withStopTimeout(site, { service, seconds }, () => writeSpec(site, service.object, spec)));
   }
   return stored;
 }
 
-/** Returns true if all replicas of the service have exited without being stopped, and none will be restarted. */
-export function hasExited({ object: { status }, pods }: ServiceState): boolean {
-  return (status?.phase === 'Completed' || status?.phase === 'Failed') && pods.length > 0 && pods.every(isFinished);
+/**
+ * Cancels the starts that wait for a failed dependency, which would otherwise happen whenever that dependency is next
+ * started or stopped. A service keeps the replicas that were to be recreated.
+ * @param names the services that a command has written, each after its dependencies
+ * @returns the services that are left stopped
+ */
+export async function cancelBlockedStarts(
+  site: Site,
+  names: readonly string[],
+  options: EndOptions,
+): Promise<readonly string[]> {
+  const stopped: string[] = [];
+  for (const [name, service] of findBlockedStarts(await readState(site), names).toReversed()) {
+    const kept = findSpecToKeep(service);
+    const written = kept ? await writeSpec(site, service.object, kept) : service.object;
+    await options.followed.until((state) => isCurrent(state.get(name), written));
+    if (kept) continue;
+    await stopServices(site, [name], options);
+    stopped.push(name);
+  }
+  return stopped;
+}
+
+function findBlockedStarts(
+  state: ProjectState,
+  names: readonly string[],
+): readonly (readonly [string, ServiceState])[] {
+  const objects = new Map([...state.values()].map(({ object }) => [object.metadata.name, object]));
+  const blocked = new Set<string>();
+  const blocks = (one: Dependency): boolean =>
+    (!one.optional && blocked.has(one.service)) ||
+    dependencyObstacle(one, objects.get(one.service))?.phase === 'Failed';
+  return names.flatMap((name) => {
+    const service = state.get(name);
+    if (!service?.object.spec.dependsOn?.some(blocks)) return [];
+    const { metadata, spec, status } = service.object;
+    blocked.add(metadata.name);
+    return status?.acceptedGeneration === metadata.generation || spec.replicas === 0 ? [] : [[name, service] as const];
+  });
 }
 
 /**

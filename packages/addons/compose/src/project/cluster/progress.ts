@@ -3,9 +3,10 @@
  * its spec.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { isFinished, isTerminating, missingBindSource } from '@flotilla/api';
+import { type Pod, findCondition, isFinished, isTerminating, missingBindSource } from '@flotilla/api';
 import { dependencyObstacle } from '../../plan/rollout.ts';
-import type { StackService } from '../../stack-service/stack-service.ts';
+import { revisionLabel } from '../../stack-service/names.ts';
+import type { Dependency, StackService } from '../../stack-service/stack-service.ts';
 import type { ProjectState, ServiceState } from './project-state.ts';
 
 export interface Progress {
@@ -72,7 +73,7 @@ export function isBlocked({ object: { status } }: ServiceState): boolean {
 }
 
 /**
- * Checks the dependencies of a service whose replicas a command has left running. The controller checks them only
+ * Checks the dependencies of a service for which a command starts no replica. The controller checks them only
  * before it starts replicas, but Docker Compose waits for them at every `up`. Returns undefined if they are satisfied.
  * @param goals the services that the command has written; other dependencies are ignored
  */
@@ -82,17 +83,46 @@ export function assessDependencies(
   goals: ReadonlyMap<string, Goal>,
 ): Progress | undefined {
   const [service, written] = [state.get(name), goals.get(name)?.written];
-  if (!written?.status?.revision || !isCurrent(service, written) || written.spec.replicas === 0) return undefined;
-  if (service.object.status?.revision !== written.status.revision) return undefined;
+  if (!written || !isCurrent(service, written)) return undefined;
+  const isKept = written.status?.revision && service.object.status?.revision === written.status.revision;
+  return isKept || written.spec.replicas === 0
+    ? assessConditions(state, written.spec.dependsOn ?? [], goals)
+    : undefined;
+}
+
+/** Returns undefined if those of the `dependencies` that are among the `goals` are healthy or complete, as required. */
+export function assessConditions(
+  state: ProjectState,
+  dependencies: readonly Dependency[],
+  goals: ReadonlyMap<string, Goal>,
+): Progress | undefined {
   const obstacles = [...goals].flatMap(([key, goal]) => {
-    const dependency = written.spec.dependsOn?.find((one) => one.service === goal.written.metadata.name);
+    const dependency = dependencies.find((one) => one.service === goal.written.metadata.name);
     if (!dependency || dependency.condition === 'started') return [];
     const other = state.get(key);
-    return dependencyObstacle(dependency, isCurrent(other, goal.written) ? other.object : undefined) ?? [];
+    return dependencyObstacle(dependency, isCurrent(other, goal.written) ? other.object : goal.written) ?? [];
   });
   const failed = obstacles.find(({ phase }) => phase === 'Failed');
   if (failed) return { outcome: 'failed', text: `Failed: ${failed.message}`, isBlocked: true };
   return obstacles[0] && { outcome: 'pending', text: `Waiting: ${obstacles[0].message}` };
+}
+
+/** Returns true if all replicas of the service have exited without being stopped, and none will be restarted. */
+export function hasExited({ object: { metadata, spec, status }, pods }: ServiceState): boolean {
+  if (!status || pods.length === 0 || !pods.every(isFinished)) return false;
+  if (status.phase === 'Completed' || status.phase === 'Failed') return true;
+  // `ps` shows an exit before the Job and then the service report it, and the next command may come in between.
+  const { condition } = spec.task.restart ?? {};
+  const isFinal = (pod: Pod): boolean =>
+    pod.metadata.labels?.[revisionLabel] === status.revision &&
+    !isTerminating(pod) &&
+    !findCondition(pod, 'DisruptionTarget') &&
+    (condition === 'none' || (condition === 'on-failure' && pod.status?.phase === 'Succeeded'));
+  return (
+    status.observedGeneration === metadata.generation &&
+    status.acceptedGeneration === metadata.generation &&
+    pods.filter(isFinal).length === status.replicas?.desired
+  );
 }
 
 const hasHealthcheck = ({ spec }: StackService): boolean => (spec.task.healthcheck?.test?.[0] ?? 'NONE') !== 'NONE';
@@ -149,7 +179,7 @@ export function findFinalExitCode(
  * Returns true if the service's status reflects the given write: it has the same UID, and has observed at least that
  * generation.
  */
-function isCurrent(service: ServiceState | undefined, { metadata }: StackService): service is ServiceState {
+export function isCurrent(service: ServiceState | undefined, { metadata }: StackService): service is ServiceState {
   const { metadata: found, status } = service?.object ?? {};
   return found?.uid === metadata.uid && (status?.observedGeneration ?? 0) >= (metadata.generation ?? 0);
 }

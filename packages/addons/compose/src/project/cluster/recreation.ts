@@ -1,6 +1,7 @@
 /**
  * Decides what `up`, `start` and `restart` do to an existing service. The outcomes are those of Docker Compose:
- * * | outcome   | pods     | hostname, image, files and log | anonymous volumes             |
+ *
+ * | outcome   | pods     | hostname, image, files and log | anonymous volumes             |
  * | --------- | -------- | ------------------------------ | ----------------------------- |
  * | unchanged | kept     | kept                           | kept                          |
  * | restarted | replaced | kept                           | kept                          |
@@ -10,7 +11,7 @@ import { randomBytes } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
 import { isFinished, keepIdAnnotation } from '@flotilla/api';
 import type { StackService, StackServiceSpec, Task } from '../../stack-service/stack-service.ts';
-import { isStuck } from './progress.ts';
+import { hasExited, isStuck } from './progress.ts';
 import type { ServiceState } from './project-state.ts';
 import { listReplicasOf } from './replicas.ts';
 
@@ -46,11 +47,10 @@ export function specAfterUp(
   });
   if (!present) return recreated(0);
   const { spec: old } = present.object;
-  if (recreate === 'never') {
+  const getsFirstReplicas = old.replicas === 0 && wanted.replicas !== 0;
+  if (recreate === 'never' && !getsFirstReplicas) {
     const kept = { ...old, replicas: wanted.replicas, dependsOn: wanted.dependsOn };
-    return old.stopped || (hasEnded(present.object) && present.pods.every(isFinished))
-      ? restartedSpec(kept, present)
-      : kept;
+    return old.stopped || (hasEnded(present) && present.pods.every(isFinished)) ? restartedSpec(kept, present) : kept;
   }
   const { retention, forceUpdate = 0 } = old.task;
   const hasChanged = !isDeepStrictEqual(containerSettings(wanted), containerSettings(old));
@@ -61,7 +61,12 @@ export function specAfterUp(
     );
   const same = { ...wanted, task: { ...wanted.task, forceUpdate, ...(retention && { retention }) } };
   const restarts =
-    hasChanged || followsDependency || old.stopped === true || needsAnotherRun(present.object) || isStuck(present);
+    hasChanged ||
+    followsDependency ||
+    old.stopped === true ||
+    getsFirstReplicas ||
+    needsAnotherRun(present) ||
+    isStuck(present);
   return restarts ? restartedSpec(same, present) : same;
 }
 
@@ -83,10 +88,13 @@ function hasUserChanged(wanted: StackServiceSpec, present: StackService): boolea
   return !isDeepStrictEqual(next, last);
 }
 
-const hasEnded = ({ status }: StackService): boolean => status?.phase === 'Completed' || status?.phase === 'Failed';
+function hasEnded(service: ServiceState): boolean {
+  const phase = service.object.status?.phase;
+  return phase === 'Completed' || phase === 'Failed' || hasExited(service);
+}
 
-function needsAnotherRun(service: StackService): boolean {
-  const { status = {}, spec } = service;
+function needsAnotherRun(service: ServiceState): boolean {
+  const { status = {}, spec } = service.object;
   const isRolledBack =
     status.update?.state.startsWith('rollback') && !isDeepStrictEqual(status.currentSpec?.task, spec.task);
   return hasEnded(service) || status.update?.state === 'paused' || isRolledBack === true;
@@ -108,6 +116,21 @@ export function restartedSpec(spec: StackServiceSpec, present: ServiceState): St
   const { stopped: _, ...running } = spec;
   const forceUpdate = (present.object.spec.task.forceUpdate ?? 0) + 1;
   return { ...running, task: { ...withLastNodes(spec.task, present), forceUpdate } };
+}
+
+/**
+ * Returns the spec to which a service goes back if a failed dependency blocks its new spec. Returns undefined if the
+ * service is stopped instead, as in Docker Compose: it has never run, or was only to restart with its dependency.
+ */
+export function findSpecToKeep(service: ServiceState): StackServiceSpec | undefined {
+  const {
+    spec: { task },
+    status: { currentSpec } = {},
+  } = service.object;
+  const { retention, forceUpdate } = currentSpec?.task ?? {};
+  if (service.pods.length === 0 && !(currentSpec?.stopped && retention?.nodes)) return undefined;
+  const restarts = task.retention?.containerId === retention?.containerId && task.forceUpdate !== forceUpdate;
+  return restarts && !service.pods.some(isFinished) && !isStuck(service) ? undefined : currentSpec;
 }
 
 export function stoppedSpec(present: ServiceState): StackServiceSpec {

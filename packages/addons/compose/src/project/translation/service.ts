@@ -2,13 +2,14 @@
 import type { Annotation } from '@flotilla/api';
 import { toObjectName } from '../../stack-service/names.ts';
 import {
+  type Dependency,
   type RestartPolicy,
   type StackService,
   type Task,
   type UpdatePolicy,
   stackServices,
 } from '../../stack-service/stack-service.ts';
-import { resolveServiceImage } from '../loader/project.ts';
+import { type Project, resolveServiceImage } from '../loader/project.ts';
 import type { Service } from '../loader/schema.ts';
 import { isMachinePlatform, machineArchitecture } from './build.ts';
 import { type Context, labelsToAnnotations, projectObjectMetadata } from './context.ts';
@@ -51,13 +52,7 @@ export function translateService(name: string, service: Service, context: Contex
   // Add a dependency on the service that owns the network namespace. The loader adds it for
   // `network_mode: service:NAME`, but not for `container:NAME`.
   const implied = owner === name ? {} : { [owner]: { condition: 'service_started', required: true } as const };
-  const dependsOn = Object.entries({ ...implied, ...service.depends_on })
-    .filter(([other]) => other in project.services)
-    .map(([other, { condition = 'service_started', required }]) => ({
-      service: toObjectName(other),
-      condition: conditions[condition],
-      optional: !required || undefined,
-    }));
+  const dependsOn = translateDependencies(project, { ...service, depends_on: { ...implied, ...service.depends_on } });
   const annotations = {
     ...labelsToAnnotations(deploy.labels, ['services', name, 'deploy', 'labels'], context),
     [nameAnnotation]: name,
@@ -81,6 +76,18 @@ export function translateService(name: string, service: Service, context: Contex
       rollback: policyOf('rollback_config', subject),
     },
   };
+}
+
+/** Returns the enabled dependencies. As in Docker Compose, a service that `deploy.replicas` disables waits for none. */
+export function translateDependencies(project: Project, service: Service): readonly Dependency[] {
+  if (service.deploy?.replicas === 0 && !service.scale) return [];
+  return Object.entries(service.depends_on ?? {})
+    .filter(([other]) => other in project.services)
+    .map(([other, { condition = 'service_started', required }]) => ({
+      service: toObjectName(other),
+      condition: conditions[condition],
+      optional: !required || undefined,
+    }));
 }
 
 function modeOf({ service, choose }: Subject): StackService['spec']['mode'] {

@@ -7,6 +7,7 @@ import type { PodStatus } from '@flotilla/api';
 import type { StackServiceStatus, UpdateStatus } from '@flotilla/compose';
 import { type ServiceState, findFinalExitCode, hasExited, assessServiceProgress } from '@flotilla/compose/project';
 import { isStuck } from '../../../dist/project/cluster/progress.js';
+import { revisionLabel } from '../../../dist/stack-service/names.js';
 import { container, pod, podStatus, spec, stackService } from '../../support/objects.ts';
 
 const { creating, crashing, exited, ready, readyAfterCrash, unpullable } = podStatus;
@@ -170,3 +171,21 @@ await t.test(
     for (const [title, state, expected] of cases) t.equal(isStuck(state), expected, title);
   },
 );
+
+await t.test("hasExited does not wait for the service's status to report a final exit", async (t) => {
+  const evicted = { ...exited(137), conditions: [{ type: 'DisruptionTarget', status: 'True' }] };
+  const revision = pod(undefined).metadata.labels?.[revisionLabel];
+  const replicas = { desired: 1, running: 0, ready: 0, completed: 0 };
+  const lagging = { observedGeneration: 2, acceptedGeneration: 2, phase: 'Starting', revision, replicas } as const;
+  for (const [title, condition, ended, status, expected] of [
+    ['it never restarts', 'none', exited(3), {}, true],
+    ['it has succeeded', 'on-failure', exited(0), {}, true],
+    ['it gets another attempt', 'on-failure', exited(3), {}, false],
+    ['it was evicted', 'none', evicted, {}, false],
+    ['the pod is from an earlier run', 'none', exited(0), { revision: 'next' }, false],
+    ['another run is waiting', 'none', exited(0), { acceptedGeneration: 1 }, false],
+  ] as const) {
+    const object = stackService(spec({ restart: { condition } }), { ...lagging, ...status });
+    t.equal(hasExited({ object, pods: [pod(ended)] }), expected, title);
+  }
+});

@@ -5,6 +5,7 @@ import type { StackServiceSpec, StackServiceStatus, UpdateStatus } from '@flotil
 import type { ServiceState } from '@flotilla/compose/project';
 import {
   type RecreationOptions,
+  findSpecToKeep,
   runningSpec,
   specAfterUp,
   stoppedSpec,
@@ -126,3 +127,18 @@ await t.test(
     t.match(stoppedSpec(stateOf(file)).task.retention, { containerId: /^\w{10}$/, volumesId: /^\w{10}$/ });
   },
 );
+
+await t.test('a service whose dependency fails keeps the replicas that `up` was to recreate', async (t) => {
+  const recreated = withTask({ forceUpdate: 1, retention: { ...retention, containerId: 'new' } });
+  const restarted = withTask({ forceUpdate: 1, retention });
+  for (const [title, next, currentSpec, phases, isKept] of [
+    ['it is new', stored, undefined, [], false],
+    ['it has never run', recreated, stopped, [], false],
+    ['it is stopped', recreated, stoppedSpec(running), [], true],
+    ['it is running', recreated, stored, ['Running'], true],
+    ['it is scaled up', { ...stored, replicas: 2 }, stored, ['Running'], true],
+    ['it has exited', restarted, stored, ['Succeeded'], true],
+    ['it restarts with its dependency', restarted, stored, ['Running'], false],
+  ] as const)
+    t.equal(findSpecToKeep(stateOf(next, { currentSpec }, [...phases])), isKept ? currentSpec : undefined, title);
+});
