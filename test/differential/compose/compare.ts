@@ -18,11 +18,15 @@ export interface Verdict {
   readonly played: History;
   readonly differences: readonly Difference[];
   readonly messages: Readonly<Record<'docker' | 'flotilla', string | undefined>>;
-  /** True if a difference did not count, because two runs on Docker disagree about it. */
+  /** True if a difference did not count, because the runs on Docker disagree about it. */
   readonly isRace: boolean;
 }
 
-function askOracle(histories: readonly History[], run: 'first' | 'second', { testbed, cacheDirectory }: Comparison) {
+function askOracle(
+  histories: readonly History[],
+  run: 'first' | 'second' | 'third',
+  { testbed, cacheDirectory }: Comparison,
+) {
   const programs = [programPath('debian-docker'), programPath('docker-compose'), readFileSync(actorSource, 'utf8')];
   return readOrRecord<History, Trace>(histories, {
     directory: cacheDirectory,
@@ -39,7 +43,7 @@ function askOracle(histories: readonly History[], run: 'first' | 'second', { tes
 const compareTraces = (history: History, docker: readonly Trace[], flotilla: Trace): readonly Difference[] =>
   flotilla.flatMap((snapshot, step) => compareStep(history, docker, { snapshot, step }));
 
-/** Returns a verdict for each history. Flotilla gets one try, and Docker runs again to confirm a difference. */
+/** Returns a verdict for each history. Flotilla gets one try, and Docker runs twice more to confirm a difference. */
 export async function compareHistories(
   histories: readonly History[],
   comparison: Comparison,
@@ -54,13 +58,10 @@ export async function compareHistories(
     const played = { ...history, steps: history.steps.slice(0, trace.length) };
     return { played, expected, trace, differs: !compareTraces(played, [expected], trace).every(isAccepted) };
   });
-  const second = await askOracle(
-    runs.filter((one) => one.differs).map((one) => one.played),
-    'second',
-    comparison,
-  );
+  const differing = runs.filter((one) => one.differs).map((one) => one.played);
+  const later = [await askOracle(differing, 'second', comparison), await askOracle(differing, 'third', comparison)];
   return runs.map(({ played, expected, trace, differs }) => {
-    const differences = compareTraces(played, [expected, second.get(played) ?? expected], trace);
+    const differences = compareTraces(played, [expected, ...later.map((run) => run.get(played) ?? expected)], trace);
     const messages = { docker: expected[trace.length - 1]?.messages, flotilla: trace.at(-1)?.messages };
     return { played, differences, messages, isRace: differs && differences.every(isAccepted) };
   });

@@ -57,7 +57,7 @@ t.test('Compose projects have the same histories on Flotilla as on Docker', { sk
         messages: verdict.messages,
       };
       if (!t.ok(differences.length === 0, name, report)) failed.push({ ...verdict, differences });
-      else if (verdict.isRace) t.comment('Docker differed between its two runs');
+      else if (verdict.isRace) t.comment('Docker differed between its runs');
       else t.comment(`${report.steps.length} steps, ${verdict.differences.length} accepted differences`);
     }
     for (const one of failed.slice(0, maxShrunk))

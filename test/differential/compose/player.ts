@@ -13,11 +13,13 @@ import {
   type Trace,
   acceptedHeading,
   compareStep,
+  hasLostNetwork,
   isAcceptable,
   isFork,
 } from './view.ts';
 
-const concurrency = 6;
+const concurrency = 8;
+const maxPauseMs = 8000;
 const { engine, plays, firstNumber, patienceMs } = JSON.parse(readFileSync(process.argv[2] ?? '', 'utf8')) as Batch;
 const observing = engine === 'docker' ? docker : await loadFlotilla();
 const patterns = readPatterns(acceptedHeading);
@@ -30,15 +32,20 @@ async function observeDocker(project: Project, name: string, result: Output): Pr
   return project.observe(result);
 }
 
+/** A failure of `ps` or `logs` is a difference of its history, and does not end the other histories. */
+function toFailedSnapshot(error: unknown): Snapshot {
+  return { status: -1, messages: String(error), ps: '', logs: '', ports: [], starts: [], running: [] };
+}
+
 /** Flotilla is observed until it agrees with Docker. If it starts a replica even later, the next snapshot shows that. */
 async function observeFlotilla(
   project: Project,
   result: Output,
   compare: (snapshot: Snapshot) => readonly Difference[],
 ): Promise<Snapshot> {
-  for (let waitedMs = 0, pauseMs = 500; ; waitedMs += pauseMs, pauseMs *= 2) {
+  for (let waitedMs = 0, pauseMs = 500; ; waitedMs += pauseMs, pauseMs = Math.min(2 * pauseMs, maxPauseMs)) {
     await delay(pauseMs);
-    const snapshot = await project.observe(result);
+    const snapshot = await project.observe(result).catch(toFailedSnapshot);
     const differences = compare(snapshot);
     const isFinal = waitedMs + pauseMs >= patienceMs || differences.some(({ path }) => path === 'status');
     if (differences.every(isAccepted) || isFinal) return snapshot;
@@ -52,6 +59,7 @@ async function play({ history, expected, usesExecutable }: Play, number: number)
   const project = await createProject(history.services, place, { acting, observing });
   const trace: (Snapshot | null)[] = [];
   for (const [index, step] of history.steps.entries()) {
+    if (hasLostNetwork(expected ? expected[index] : trace.at(-1))) break;
     const hang = delay(timeoutMs, { code: -1, stdout: '', stderr: 'the command did not end' });
     const result = await Promise.race([project.take(step, index), hang]);
     const compare = (snapshot: Snapshot | null) =>

@@ -83,6 +83,13 @@ function toView(snapshot: Snapshot): ReadonlyMap<string, string> {
 /** Returns true if a service is in another state than on Docker, after which later steps can't be compared. */
 export const isFork = ({ path }: Pick<Difference, 'path'>): boolean => path.endsWith('.state');
 
+/**
+ * Returns true if Docker could not start a stopped container, because `down SERVICE` has deleted the project's network.
+ * That is a fault of Docker, so it is no oracle for this step and the later ones.
+ */
+export const hasLostNetwork = (snapshot: Snapshot | null | undefined): boolean =>
+  /network [\da-f]{64} not found/.test(snapshot?.messages ?? '');
+
 /** Returns true if a difference in the field `path` follows from one in the field `cause`. */
 function causes(cause: string, path: string): boolean {
   // Only `db` publishes ports.
