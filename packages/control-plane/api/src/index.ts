@@ -446,6 +446,7 @@ export {
   readDockerOptions,
   replicaCreatedReason,
   ulimitNames,
+  toShortContainerId,
 } from './docker/options.ts';
 export { dockerAnnotation } from './docker/annotation.ts';
 export { type DockerCommand, encodeDockerCommand, parseDockerCommand, replicaLogParameter } from './docker/commands.ts';

@@ -16,6 +16,7 @@ import {
   type Pod,
   missingImageVolumes,
   serviceLabel,
+  toShortContainerId,
   volumePerNodeAnnotation,
 } from '@flotilla/api';
 import { memoizedWeakly } from '@flotilla/base';
@@ -206,7 +207,9 @@ export function hashReplicaId(
   slot = everyNodeSlot,
 ): string | undefined {
   const retention = decideRetention(spec);
-  return retention && shortHash([name, retention.containerId, slot, volumes?.slotRemovals?.[slot] ?? 0].join(), 12);
+  if (!retention) return undefined;
+  const identity = [name, retention.containerId, slot, volumes?.slotRemovals?.[slot] ?? 0].join();
+  return toShortContainerId(shortHash(identity, 12));
 }
 
 /** Returns `slotRemovals` for the moment at which `next` becomes the current spec. */

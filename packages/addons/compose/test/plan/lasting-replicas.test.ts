@@ -7,6 +7,7 @@ import { planStackService } from '../../dist/plan/plan.js';
 import { buildPodTemplate } from '../../dist/plan/pod-template.js';
 import { describeReplica } from '../../dist/plan/replicas.js';
 import { advanceRollout, dependencyObstacle } from '../../dist/plan/rollout.js';
+import { listReplicaIds } from '../../dist/plan/workloads.js';
 import { container, observed, pod, podStatus, retention, spec, stackService, subject } from '../support/objects.ts';
 
 const scaled = (replicas: number, more: Partial<StackServiceSpec> = {}) => spec({ retention }, { replicas, ...more });
@@ -115,4 +116,11 @@ await t.test(
 await t.test('a task whose bind source is missing has failed', async (t) => {
   const waiting = { reason: 'ContainerCreating', message: `${missingBindSource}: /mnt` };
   t.equal(describeReplica(pod(container({ state: { waiting } })), spec().task, 0).failure, waiting.message);
+});
+
+await t.test("a replica's ID, which is its hostname, never consists of digits alone", async (t) => {
+  t.strictSame(
+    listReplicaIds(subject(scaled(2000))).filter((id) => /^\d+$/.test(id)),
+    [],
+  );
 });

@@ -247,3 +247,11 @@ export function readDockerOptions(pod: Pod): DockerOptions {
   if (typeof options === 'string') throw new OperatingError('CONTAINER_CONFIG', options);
   return options;
 }
+
+/**
+ * Shortens a hexadecimal hash to the form of a short Docker container ID. As in Docker, it never consists of digits alone,
+ * because glibc takes such a hostname for a malformed address and does not look it up.
+ */
+export function toShortContainerId(hash: string): string {
+  return hash.slice(0, 12).replace(/^\d(?=\d*$)/, 'a');
+}

@@ -7,6 +7,7 @@ import {
   dockerServiceOptionsOf,
   hostGateway,
   readDockerOptions,
+  toShortContainerId,
 } from '@flotilla/api';
 import { createWorkQueue, keyOf, runWorkers } from '@flotilla/api-client';
 import type { Clock, Logger } from '@flotilla/base';
@@ -28,7 +29,7 @@ function replicaHostname(pod: Pod): string | undefined {
   const { replica } = dockerOptionsOf(pod);
   if (!replica || pod.spec.hostname) return undefined;
   const { id, isPerNode } = replica;
-  return isPerNode ? createHash('sha256').update(`${id} ${pod.spec.nodeName}`).digest('hex').slice(0, id.length) : id;
+  return isPerNode ? toShortContainerId(createHash('sha256').update(`${id} ${pod.spec.nodeName}`).digest('hex')) : id;
 }
 
 interface HostsSources {
