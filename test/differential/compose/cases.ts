@@ -23,6 +23,10 @@ export const cases: Readonly<Record<string, History>> = {
     services: { migrate: {}, db: { dependsOn: 'migrate' } },
     steps: [compose('restart'), up, compose('rm -f'), compose('restart'), compose('start'), compose('start migrate')],
   },
+  'scale recreates a changed service': {
+    services: { web: { anonymous: true } },
+    steps: [up, { type: 'edit', service: 'web', change: { value: 'x' } }, compose('scale web=2')],
+  },
   'a second up fails if a dependency fails': {
     services: { migrate: {}, check: { dependsOn: 'migrate' } },
     steps: [compose('up'), { type: 'edit', service: 'migrate', change: { exitCode: 3 } }, compose('up')],

@@ -10,6 +10,7 @@ const history: History = {
 };
 const plain: Snapshot = { status: 0, messages: '', ps: '', logs: '', ports: [], starts: [], running: [] };
 const reporting = (fields: string): Partial<Snapshot> => ({ running: [`SERVICE=db\n${fields}`] });
+const starting = (marks: string): Partial<Snapshot> => ({ starts: [`SERVICE=db\nanonymous=${marks}`] });
 const named = (now: string, first: string) => reporting(`hostname=${now}\nHOSTNAME=${now}\nfirstHostname=${first}`);
 
 const cases: readonly [string, docker: readonly Partial<Snapshot>[], flotilla: Partial<Snapshot>, string][] = [
@@ -21,6 +22,8 @@ const cases: readonly [string, docker: readonly Partial<Snapshot>[], flotilla: P
   ['a missing replica counts once', [reporting('started=0\nlayer=db@0')], {}, 'running[db].started'],
   ['a false success is unacceptable', [{ status: 1 }], {}, 'unacceptable status'],
   ['a lost file is unacceptable', [reporting('named=db@0')], reporting('named='), 'unacceptable running[db].named'],
+  ['only Docker may lose a volume', [starting('image')], starting('image db@0'), 'starts[db].anonymous'],
+  ['a lost volume is unacceptable', [starting('image db@0')], starting('image'), 'unacceptable starts[db].anonymous'],
 ];
 
 for (const [title, docker, flotilla, expected] of cases) {

@@ -80,8 +80,8 @@ function toView(snapshot: Snapshot): ReadonlyMap<string, string> {
   return new Map(fields.map(([path]) => [path, JSON.stringify(valuesAt(path).sort().join(', '))]));
 }
 
-/** Returns true if a service is in another state than on Docker, after which later steps can't be compared. */
-export const isFork = ({ path }: Pick<Difference, 'path'>): boolean => path.endsWith('.state');
+/** Returns true if a service has another state or volume than on Docker, after which later steps can't be compared. */
+export const isFork = ({ path }: Difference): boolean => /\.(state|anonymous)$/.test(path);
 
 /**
  * Returns true if Docker could not start a stopped container, because `down SERVICE` has deleted the project's network.
@@ -94,7 +94,8 @@ export const hasLostNetwork = (snapshot: Snapshot | null | undefined): boolean =
 function causes(cause: string, path: string): boolean {
   // Only `db` publishes ports.
   const serviceOf = (field: string) => (field.startsWith('ports') ? 'db' : /\[([a-z]+)/.exec(field)?.[1]);
-  if (isFork({ path: cause })) return serviceOf(cause) === serviceOf(path) || path.endsWith('.reaches');
+  if (cause.endsWith('.state')) return serviceOf(cause) === serviceOf(path) || path.endsWith('.reaches');
+  if (path.endsWith('.anonymous') && cause === path.replace('running', 'starts')) return true;
   return cause === path.replace(/\.\w+$/, '.started');
 }
 
@@ -122,8 +123,12 @@ export function compareStep(
     }));
 }
 
-/** Returns false for a difference in lasting files, and for a success where Docker fails. No pattern can accept these. */
+/**
+ * Returns false for a success where Docker fails, and for a difference in lasting files, unless only Docker has lost
+ * them. No pattern can accept these.
+ */
 export function isAcceptable({ difference }: Observation): boolean {
+  if (/^starts\S+\.anonymous: Docker "image(, image)*", Flotilla "image/.test(difference)) return true;
   return !/^status: .* Flotilla "0"$|^\S+\.(layer|anonymous|named|bind):/.test(difference);
 }
 
