@@ -282,6 +282,8 @@ export interface ContainerConfig {
    * addition to CRI.
    */
   readonly max_pids?: number;
+  /** The names of the image's environment variables that the container does not inherit. This is our addition to CRI. */
+  readonly unset_envs?: readonly string[];
   /** A network namespace that the container uses instead of the sandbox's. This is our addition to CRI. */
   readonly network?: ContainerNetwork;
 }

@@ -67,6 +67,7 @@ function lossesOf(subject: Subject, unnamed: readonly string[]): readonly string
     init: options.init,
     stop_signal: options.stopSignal,
     ulimits: options.ulimits,
+    'variables without a value': options.unsetVariables,
     pids_limit: options.maxPids,
     'tmpfs options': task.mounts?.find(({ flags, mode, owner }) => flags ?? mode ?? owner),
     'owners of secrets and configs': task.files?.find(({ owner }) => owner),

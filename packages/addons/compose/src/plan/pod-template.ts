@@ -151,6 +151,7 @@ export function buildDockerOptions(subject: Subject): DockerOptions {
     stopSignal: task.stopSignal,
     ulimits: task.ulimits,
     maxPids: task.maxPids,
+    unsetVariables: task.unsetVariables,
     mounts: mountOptions(task),
     devices: devices.length > 0 ? devices : undefined,
     anySysctl: task.sysctls && true,

@@ -78,6 +78,7 @@ const task = objectOf<types.Task>(
     entrypoint: listOf(text),
     command: listOf(text),
     environment: textMap,
+    unsetVariables: listOf(text),
     workingDir: text,
     user: text,
     groups: listOf(count),

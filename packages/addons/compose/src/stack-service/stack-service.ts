@@ -114,6 +114,8 @@ export interface Task {
   /** Replaces the image's CMD. */
   readonly command?: readonly string[] | undefined;
   readonly environment?: StringMap | undefined;
+  /** The names of the image's environment variables that the container does not inherit. */
+  readonly unsetVariables?: readonly string[] | undefined;
   readonly workingDir?: string | undefined;
   /**
    * The user that the container runs as, in the form `USER[:GROUP]`. Each part is a numeric ID or a name defined in the

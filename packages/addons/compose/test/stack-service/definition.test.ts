@@ -17,6 +17,7 @@ const task: Required<Task> = {
   entrypoint: ['a'],
   command: ['b'],
   environment: { A: '1' },
+  unsetVariables: ['UNSET'],
   workingDir: '/w',
   user: 'u',
   groups: [0, 2_147_483_647],

@@ -112,6 +112,8 @@ export interface DockerOptions {
   readonly ulimits?: readonly Ulimit[] | undefined;
   /** The maximum number of processes and threads in the first container. The node's per-pod limit also applies. */
   readonly maxPids?: number | undefined;
+  /** The names of the image's environment variables that the first container does not inherit. */
+  readonly unsetVariables?: readonly string[] | undefined;
   /** The options of the first container's mounts, by mount path. */
   readonly mounts?: Readonly<Record<string, DockerMountOptions>> | undefined;
   /**
@@ -211,6 +213,7 @@ const parse = createParser<DockerOptions>({
   stopSignal: (value) => typeof value === 'string' && /^[A-Z0-9+]{1,12}$/.test(value),
   ulimits: listOf(isUlimit, ulimitNames.length),
   maxPids: (value) => Number.isInteger(value) && Number(value) >= 1 && Number(value) <= kernelMaxPids,
+  unsetVariables: listOf(isText),
   mounts: (value) => isRecord(value) && Object.values(value).every(isMountOptions),
   devices: listOf(isText, 256),
   anySysctl: isFlag,

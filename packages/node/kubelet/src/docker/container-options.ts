@@ -103,7 +103,7 @@ interface OptionsRequest {
 }
 
 /**
- * Applies the Docker options for the init process, stop signal, ulimits, PID limit, mounts and devices to a
+ * Applies the Docker options for the init process, stop signal, ulimits, PID limit, variables, mounts and devices to a
  * container's config.
  * @throws OperatingError `CONTAINER_CONFIG` if an option is invalid
  */
@@ -113,7 +113,7 @@ export async function withProcessOptions(
   context: DockerOptionsContext,
 ): Promise<ContainerConfig> {
   if (!isFirst(pod, container)) return config;
-  const { init, stopSignal, ulimits = [], maxPids, startGate, devices = [] } = readDockerOptions(pod);
+  const { init, stopSignal, ulimits = [], maxPids, unsetVariables, startGate, devices = [] } = readDockerOptions(pod);
   const rlimits = ulimits.length > 0 ? await grantLimits(ulimits, { pod, container, signal }, context) : undefined;
   const mounted = { ...config, mounts: withMountOptions(config.mounts, pod) };
   return {
@@ -123,6 +123,7 @@ export async function withProcessOptions(
     ...(stopSignal !== undefined && { stop_signal: stopSignal }),
     ...(rlimits && { rlimits }),
     ...(maxPids !== undefined && { max_pids: maxPids }),
+    ...(unsetVariables && { unset_envs: unsetVariables }),
   };
 }
 

@@ -108,7 +108,11 @@ export function applyImage(config: ContainerConfig, image: ImageConfig, accounts
     command,
     args,
     working_dir: config.working_dir || image.workingDirectory,
-    envs: [{ key: 'HOME', value: user.home }, ...variables, ...config.envs],
+    envs: [
+      { key: 'HOME', value: user.home },
+      ...variables.filter(({ key }) => !config.unset_envs?.includes(key)),
+      ...config.envs,
+    ],
     ...(image.stopSignal !== '' && { stop_signal: config.stop_signal ?? image.stopSignal }),
     linux: {
       ...config.linux,

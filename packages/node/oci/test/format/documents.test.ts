@@ -233,6 +233,11 @@ const bare = { command: [], args: [], envs: [], working_dir: '' };
 const apply = (container: object, image: object) =>
   applyImage({ ...bare, ...container } as unknown as ContainerConfig, parseConfig(image), accounts);
 
+t.test('a container does not inherit the variables of its image that it unsets', async (t) => {
+  const { envs } = apply({ unset_envs: ['A'] }, { Cmd: ['a'], Env: ['A=1', 'AB=2'] });
+  t.strictSame(envs.slice(1), [{ key: 'AB', value: '2' }]);
+});
+
 t.test("a pod's command and args replace the image's ENTRYPOINT and CMD as in Kubernetes", async (t) => {
   const cases = [
     [{}, [['entry'], ['cmd']]],

@@ -15,7 +15,7 @@ import { stopSignalAnnotation } from './to-wire.ts';
 
 /** The fields of an OCI runtime spec that this file reads or changes. */
 interface OciSpec {
-  process: { rlimits?: { type: string; soft: number; hard: number }[] };
+  process: { env?: string[]; rlimits?: { type: string; soft: number; hard: number }[] };
   mounts: { destination: string; type?: string; source?: string; options?: string[] }[];
   linux: {
     namespaces: { type: string; path?: string }[];
@@ -36,8 +36,8 @@ const exitPollMs = 100;
 export async function completeSpec({ native }: CriClient, id: string, config: ContainerConfig): Promise<void> {
   const { rlimits = [], max_pids: maxPids, mounts, network } = config;
   for (const { host_path: path, owner, tmpfs } of mounts) if (owner && !tmpfs) lchownSync(path, owner.uid, owner.gid);
-  if (rlimits.length === 0 && maxPids === undefined && !mounts.some(({ flags, tmpfs }) => flags ?? tmpfs) && !network)
-    return;
+  const editsProcess = rlimits.length > 0 || maxPids !== undefined || config.unset_envs !== undefined;
+  if (!editsProcess && !mounts.some(({ flags, tmpfs }) => flags ?? tmpfs) && !network) return;
   const read = (containerId: string): Promise<string> =>
     withRuntimeErrors(native.readSpec(containerId), 'INVALID_CONTAINER');
   const ownerSpec = network?.type === 'container' ? await read(network.container_id) : undefined;
@@ -45,7 +45,7 @@ export async function completeSpec({ native }: CriClient, id: string, config: Co
 }
 
 /**
- * Returns the OCI spec `text` with the config's limits, mount flags and network applied. All specs are JSON text.
+ * Returns the OCI spec `text` with the config's limits, variables, mount flags and network applied. All specs are JSON text.
  * @param ownerText the OCI spec of the container whose network namespace this container joins
  * @throws OperatingError `INVALID_CONTAINER` if that container has no network namespace to join
  */
@@ -57,6 +57,9 @@ export function editSpec(text: string, config: ContainerConfig, ownerText?: stri
     ...(spec.process.rlimits ?? []).filter(({ type }) => rlimits.every((wanted) => wanted.type !== type)),
     ...rlimits.map(({ type, soft, hard }) => ({ type, soft: amount(soft), hard: amount(hard) })),
   ];
+  const unset = new Set(config.unset_envs);
+  for (const { key } of config.envs) unset.delete(key);
+  if (spec.process.env) spec.process.env = spec.process.env.filter((one) => !unset.has(one.replace(/=.*/s, '')));
   if (maxPids !== undefined) spec.linux.resources = { ...spec.linux.resources, pids: { limit: maxPids } };
   const byPath = new Map(mounts.map((mount) => [mount.container_path, mount]));
   spec.mounts = spec.mounts.map((mount) => {

@@ -210,6 +210,9 @@ t.test(
       mounts: [{ options: ['noexec'] }],
       linux: { resources: { pids: { limit: 9 } } },
     });
+    const unsetting = containerConfig([], { unset_envs: ['A', 'B'], envs: [{ key: 'B', value: 'own' }] });
+    const withVariables = specOf('own').replace('"rlimits"', '"env":["A=1=2","AB=3","B=own"],$&');
+    t.match(editSpec(withVariables, unsetting), '"env":["AB=3","B=own"]');
     const joining = containerConfig([], { network: { type: 'container', container_id: 'c2' } });
     t.hasStrict(JSON.parse(editSpec(specOf('own'), joining, specOf('vpn'))), {
       mounts: [{ source: 'vpn', options: ['rbind', 'rprivate', 'ro'] }],

@@ -101,6 +101,7 @@ function taskOf(subject: Subject): Task {
   const environment = Object.entries(service.environment ?? {}).filter(
     (one): one is [string, string] => one[1] !== null,
   );
+  const unset = Object.entries(service.environment ?? {}).flatMap(([key, value]) => (value === null ? key : []));
   const { cpu_quota: quota = 0, cpu_period: period } = service;
   const cpus = limits?.cpus || service.cpus || quota / (period || defaultCpuPeriod);
   if (service.cpu_shares)
@@ -110,6 +111,7 @@ function taskOf(subject: Subject): Task {
     image: resolveServiceImage(context.project, name),
     pullPolicy: pullPolicyOf(subject),
     environment: unlessEmpty(Object.fromEntries(environment)),
+    unsetVariables: unlessEmpty(unset.sort()),
     labels: unlessEmpty({
       ...labelsToAnnotations(service.annotations, ['services', name, 'annotations'], context),
       ...labelsToAnnotations(service.labels, ['services', name, 'labels'], context),

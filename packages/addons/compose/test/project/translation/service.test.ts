@@ -34,7 +34,7 @@ const taskCases: Readonly<Record<string, readonly TaskCase[]>> = {
   'the process': [
     ['entrypoint: a b, command: [c], working_dir: /w', { entrypoint: ['a', 'b'], command: ['c'], workingDir: '/w' }],
     ['entrypoint: [], command: [c]', { entrypoint: [], command: ['c'] }],
-    ['environment: [A=1, B=, UNSET]', { environment: { A: '1', B: '' } }],
+    ['environment: [A=1, B=, UNSET]', { environment: { A: '1', B: '' }, unsetVariables: ['UNSET'] }],
     ['tty: true, stdin_open: true, attach: false', { tty: true, stdin: true }],
     ['working_dir: "", user: "", hostname: ""', {}],
     ['entrypoint: [""], command: [c]', { entrypoint: [], command: ['c'] }],
