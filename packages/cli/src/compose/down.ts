@@ -22,6 +22,7 @@ import { meansTrue } from './booleans.ts';
 import { removeServiceImages } from './images.ts';
 import type { RegistryImages } from './registry.ts';
 import { withPortsReleased } from './local-machine.ts';
+import { runPreStop } from './pre-stop.ts';
 import { awaitsRemoval, chosenServices, findOrphanServices, isStopped, oneOffsIn } from './selection.ts';
 import { type Session, reportService } from './session.ts';
 import { type StopFlags, stop } from './stop.ts';
@@ -114,7 +115,12 @@ async function remove(
 ): Promise<void> {
   const onProgress = (name: string, text: string): void => reportService(session, name, text);
   await withPortsReleased(session, followed, () =>
-    removeServices(session, names, { followed, onProgress, timeoutSeconds }),
+    removeServices(session, names, {
+      followed,
+      onProgress,
+      timeoutSeconds,
+      runPreStop: (name, service) => runPreStop(session, name, service),
+    }),
   );
   await pruneFiles(session);
 }

@@ -18,6 +18,7 @@ import {
 } from '@flotilla/compose/project';
 import { checkLocalPorts, withPortsReleased } from './local-machine.ts';
 import { startAfterHooks } from './pre-start.ts';
+import { runPreStop } from './pre-stop.ts';
 import { reportPorts } from './ps.ts';
 import { chosenServices, isStopped } from './selection.ts';
 import { type Session, awaitServices, reportService } from './session.ts';
@@ -42,7 +43,12 @@ export function stopAndReport(
 ): Promise<void> {
   const onProgress = (name: string, text: string): void => reportService(session, name, text);
   return withPortsReleased(session, followed, () =>
-    stopServices(session, names, { followed, onProgress, timeoutSeconds }),
+    stopServices(session, names, {
+      followed,
+      onProgress,
+      timeoutSeconds,
+      runPreStop: (name, service) => runPreStop(session, name, service),
+    }),
   );
 }
 

@@ -11,7 +11,6 @@ import {
   cancelBlockedStarts,
   findFinalExitCode,
   followState,
-  isBlocked,
   pinImage,
   planServices,
   pruneFiles,
@@ -95,7 +94,7 @@ export async function up(session: Session, flags: UpFlags, images: Images): Prom
       const code = findFinalExitCode(service, goal);
       return !service || code === undefined
         ? []
-        : [{ name, code, hasRun: service.pods.length > 0 && !isBlocked(service) }];
+        : [{ name, code, hasRun: service.pods.length > 0 && !assessServiceProgress(state, name, goal).isBlocked }];
     });
   const ended = followed.until((state) => {
     const exits = exitsIn(state);

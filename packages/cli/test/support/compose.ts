@@ -84,6 +84,7 @@ export async function serveProject(t: Test, services: Record<string, object>, mo
     if (isGone) return;
     const given = spec.stopped ? { phase: 'Stopped' } : cluster.statuses[name];
     if (!spec.stopped) cluster.started.push(name);
+    const hooks = spec.task.preStop && { lifecycle: { preStop: { exec: { command: spec.task.preStop } } } };
     for (let slot = 1; !given && slot <= (spec.replicas ?? 1); slot++) {
       const running = { phase: 'Running', ...container({ running: {} }, { containerID: `${cluster.runtime}://1` }) };
       api.routes.set(
@@ -93,7 +94,7 @@ export async function serveProject(t: Test, services: Record<string, object>, mo
       await api.put(
         pod(`${name}-p${slot}`, {
           metadata: { namespace, labels: { [serviceLabel]: name } },
-          spec: { nodeName: 'n', containers: [{ name: 'app', image: spec.task.image }] },
+          spec: { nodeName: 'n', containers: [{ name: 'app', image: spec.task.image, ...hooks }] },
           status: running,
         }),
       );

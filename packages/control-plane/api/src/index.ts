@@ -451,6 +451,7 @@ export {
 export { dockerAnnotation } from './docker/annotation.ts';
 export { type DockerCommand, encodeDockerCommand, parseDockerCommand, replicaLogParameter } from './docker/commands.ts';
 export {
+  failedPostStartHook,
   healthcheckPendingCondition,
   imageHealthcheckCondition,
   missingBindSource,

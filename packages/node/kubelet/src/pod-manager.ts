@@ -11,6 +11,7 @@ import type { PodAdmission } from './admission/admission.ts';
 import { portClashes } from './admission/port-clash.ts';
 import { createFieldChecks } from './admission/unsupported-fields.ts';
 import type { NodeDns } from './container/config/dns-config.ts';
+import { createHookFailures } from './docker/hook-failures.ts';
 import { followHosts } from './docker/names.ts';
 import { createRuntimeConfigs } from './container/config/runtime-configs.ts';
 import { createServiceCache } from './container/config/service-variables.ts';
@@ -259,6 +260,7 @@ function podPartsFactory(options: PodManagerOptions, shared: SharedParts) {
       recordEvent,
       clock,
     });
+    const hookFailures = createHookFailures();
     const startContainer = containerStarter({
       runtime,
       configs,
@@ -268,6 +270,7 @@ function podPartsFactory(options: PodManagerOptions, shared: SharedParts) {
       stops,
       runHook,
       recordEvent,
+      onHookFailure: hookFailures.record,
       portClashes: clashesOf,
     });
     const fieldChecks = createFieldChecks({
@@ -289,7 +292,7 @@ function podPartsFactory(options: PodManagerOptions, shared: SharedParts) {
       wake,
       reportStatus,
     });
-    const statusOf = statusGenerator({ node, podsDirectory, prober, sync, resizer, clock });
+    const statusOf = statusGenerator({ node, podsDirectory, prober, sync, resizer, hookFailures, clock });
     return { prober, stops, volumes, sync, statusOf };
   };
 }

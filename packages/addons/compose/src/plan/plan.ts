@@ -6,7 +6,7 @@ import { findUnservedAddresses, networkObjects, publishedPorts, publishedSuffix 
 import { withoutPortsOfEndedOneOff } from './one-off.ts';
 import { hashReplicaRevision } from './pod-template.ts';
 import { planReplacement } from './replacement.ts';
-import { type Census, countReplicas, haveAllStarted, lacksHealthcheck } from './replicas.ts';
+import { type Census, countReplicas, findHookFailure, haveAllStarted, lacksHealthcheck } from './replicas.ts';
 import { anonymousClaims } from './retention.ts';
 import {
   type Observed,
@@ -125,7 +125,10 @@ function phaseOf(
   const balancer = input.services.find(({ metadata }) => metadata.name === subject.name + publishedSuffix);
   const taken = balancer?.spec.ports?.map(({ port, protocol }) => `${port}/${protocol}`).find(input.isPortTaken);
   const failure =
-    input.writeFailure ?? census.rejection ?? (taken && `port ${taken} is already published by another service`);
+    input.writeFailure ??
+    census.rejection ??
+    findHookFailure(census) ??
+    (taken && `port ${taken} is already published by another service`);
   if (failure !== undefined) return { phase: 'Failed', message: failure };
   const [unserved] = findUnservedAddresses(subject);
   if (unserved !== undefined)

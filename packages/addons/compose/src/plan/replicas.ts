@@ -3,6 +3,7 @@ import {
   type Event,
   type Job,
   type Pod,
+  failedPostStartHook,
   findCondition,
   healthcheckPendingCondition,
   imageHealthcheckCondition,
@@ -13,7 +14,7 @@ import {
   missingImageVolumes,
   secondsToBecomeHealthy,
 } from '@flotilla/api';
-import { revisionLabel } from '../stack-service/names.ts';
+import { revisionLabel, slotLabel } from '../stack-service/names.ts';
 import type { Task } from '../stack-service/stack-service.ts';
 import { hashReplicaRevision, usesImageHealthcheck } from './pod-template.ts';
 import { type Subject, canEndForGood, isGlobal } from './subject.ts';
@@ -111,6 +112,18 @@ export function haveAllStarted({ desired = Infinity, replicas }: Census): boolea
     return state?.running ?? (exit?.containerID && exit.reason !== 'StartError');
   });
   return started.length >= desired;
+}
+
+/** Returns the message of a replica that is not running because its `post_start` hook has failed. */
+export function findHookFailure({ replicas }: Census): string | undefined {
+  // With `max_attempts`, the failed pod remains beside that of the next attempt.
+  const slotOf = ({ pod }: Replica) => pod.metadata.labels?.[slotLabel];
+  const retried = new Set(replicas.filter(({ state }) => state !== 'exited').map(slotOf));
+  return replicas
+    .filter((replica) => replica.state !== 'exited' || !retried.has(slotOf(replica)))
+    .flatMap(({ pod }) => pod.status?.containerStatuses ?? [])
+    .map(({ state, lastState }) => (state?.waiting ? lastState : state)?.terminated?.message)
+    .find((message) => message?.startsWith(failedPostStartHook));
 }
 
 export function lacksHealthcheck({ spec }: Subject, { replicas }: Census): boolean {

@@ -19,7 +19,6 @@ export {
   assessDependencies,
   assessServiceProgress,
   hasExited,
-  isBlocked,
 } from './cluster/progress.ts';
 export {
   type FollowedState,

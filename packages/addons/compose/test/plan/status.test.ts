@@ -476,3 +476,13 @@ await t.test(
     for (const [title, found, expected] of cases) t.equal(found, expected, title);
   },
 );
+
+await t.test('a failed post_start hook fails its service whatever the exit code, until the replica runs', async (t) => {
+  const stopped = { terminated: { exitCode: 0, message: 'the post_start hook failed: why' } };
+  const ended = container({ state: stopped });
+  const phaseWith = (...statuses: PodStatus[]) => plan(once, running(once, ...statuses)).status.phase;
+  t.equal(phaseWith({ ...ended, phase: 'Succeeded' }), 'Failed');
+  t.equal(phaseWith(container({ state: { waiting: {} }, lastState: stopped })), 'Failed');
+  t.not(phaseWith(container({ state: { running: {} }, lastState: stopped })), 'Failed');
+  t.not(phaseWith({ ...ended, phase: 'Failed' }, ready()), 'Failed');
+});

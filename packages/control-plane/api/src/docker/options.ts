@@ -94,6 +94,8 @@ export interface DockerOptions {
   readonly startGate?: boolean | undefined;
   /** The grace period of a delete request that specifies none. With 0, the containers are killed without a stop signal. */
   readonly stopTimeoutSeconds?: number | undefined;
+  /** True if a client has run the preStop hook before it deletes the pod, so that the node does not run it again. */
+  readonly hasRunPreStop?: boolean | undefined;
   /** With `restartPolicy: Never`, how many times the first container is restarted, regardless of its exit code. */
   readonly maxRestarts?: number | undefined;
   /** The Docker networks on which DNS aliases are looked up, in order. */
@@ -207,6 +209,7 @@ const parse = createParser<DockerOptions>({
   protectedClaims: listOf(isText),
   startGate: isFlag,
   stopTimeoutSeconds: isCount,
+  hasRunPreStop: isFlag,
   maxRestarts: isCount,
   searchedNetworks: listOf(isDnsLabel),
   init: isFlag,

@@ -37,3 +37,6 @@ export const healthcheckPendingCondition = 'HealthcheckPending';
 
 /** Part of a container's waiting message if the source of a mount with `mustExist` is missing. The words are Docker's. */
 export const missingBindSource = 'bind source path does not exist';
+
+/** Part of the termination message of a container with Docker options that was stopped because its postStart hook failed. */
+export const failedPostStartHook = 'the post_start hook failed';

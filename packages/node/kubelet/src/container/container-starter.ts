@@ -84,6 +84,7 @@ export interface ContainerStarterOptions {
   readonly logs: Pick<PodLogs, 'link'>;
   readonly stops: ContainerStops;
   readonly runHook: RunHook;
+  readonly onHookFailure: (containerId: string, output: string) => void;
   readonly recordEvent: RecordPodEvent;
   /** Returns a warning for each of the container's ports on which a Service already listens on the host. */
   portClashes(pod: Pod, container: Container): readonly string[];
@@ -146,6 +147,7 @@ export function containerStarter(options: ContainerStarterOptions): StartContain
     const target = { pod, container, containerId, podAddress: sandbox.address };
     const result = await runHook(hook, { ...target, timeoutMs: postStartTimeoutMs, signal });
     if (result.success || signal.aborted) return;
+    options.onHookFailure(containerId, result.message);
     const message = `PostStartHook failed: ${result.message}`;
     recordEvent(pod, { type: 'Warning', reason: 'FailedPostStartHook', message });
     await stops.stop({ ...target, graceSeconds: graceSecondsOf(pod), message: 'FailedPostStartHook' });

@@ -3,7 +3,7 @@
  * hook, and then sends SIGTERM and SIGKILL. The hook and SIGTERM share the grace period. Two requests to stop the same
  * container are merged, and the earlier deadline applies.
  */
-import type { Container, Pod } from '@flotilla/api';
+import { type Container, type Pod, dockerOptionsOf } from '@flotilla/api';
 import { errorMessageOf, sleep, type Clock, type Logger } from '@flotilla/base';
 import type { RuntimeService } from '@flotilla/cri';
 import type { RecordPodEvent } from '../pod/pod-events.ts';
@@ -80,7 +80,7 @@ export function createContainerStops(options: ContainerStopsOptions, signal: Abo
 function beginStop(options: ContainerStopsOptions, request: StopRequest, signal: AbortSignal): Stop {
   const { runtime, runHook, recordEvent, clock, logger } = options;
   const { pod, container, containerId } = request;
-  const hook = container.lifecycle?.preStop;
+  const hook = dockerOptionsOf(pod).hasRunPreStop ? undefined : container.lifecycle?.preStop;
   const shortened = new AbortController();
   let { graceSeconds } = request;
   let deadlineMs = clock.monotonicMs() + graceSeconds * 1000;

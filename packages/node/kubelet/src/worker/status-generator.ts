@@ -5,6 +5,7 @@
 import type { PodStatus } from '@flotilla/api';
 import type { Clock } from '@flotilla/base';
 import type { Resizer } from '../container/resizer.ts';
+import type { HookFailures } from '../docker/hook-failures.ts';
 import type { NodeDescription } from '../node/node-description.ts';
 import { withTerminationMessage } from '../pod/termination-message.ts';
 import type { Prober } from '../probe/prober.ts';
@@ -17,14 +18,17 @@ export interface StatusGeneratorOptions {
   readonly prober: Prober;
   readonly sync: ContainerSync;
   readonly resizer: Resizer;
+  readonly hookFailures: HookFailures;
   readonly clock: Clock;
 }
 
 export function statusGenerator(options: StatusGeneratorOptions): (progress: PodProgress) => PodStatus {
-  const { node, podsDirectory, prober, sync, resizer, clock } = options;
+  const { node, podsDirectory, prober, sync, resizer, hookFailures, clock } = options;
   return (progress) => {
     const { pod, view } = progress;
-    const containers = view.containers.map((container) => withTerminationMessage(podsDirectory, pod, container));
+    const containers = view.containers.map((container) =>
+      withTerminationMessage(podsDirectory, pod, hookFailures.explain(pod, container)),
+    );
     return computePodStatus({
       ...progress,
       view: { ...view, containers },

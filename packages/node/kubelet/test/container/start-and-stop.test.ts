@@ -203,6 +203,7 @@ test('each step of a container start has its Event, and each failure its waiting
         startContainer: s.spy('start'),
       },
       runHook: (hook, { timeoutMs }) => ({ success: !hook.exec, message: `no answer in ${timeoutMs} ms` }),
+      onHookFailure: () => undefined,
       portClashes: (_, { ports }) => (ports ? ['the port is taken'] : []),
     }),
   );

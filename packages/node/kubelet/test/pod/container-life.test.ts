@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { until } from '@flotilla/base/test/support/until';
 import { reservePort } from '@flotilla/wire/test/support/reserve-ports';
 import t from 'tap';
-import { configMaps, events, pods, secrets, type Pod } from '@flotilla/api';
+import { configMaps, encodeDockerOptions, events, pods, secrets, type Pod } from '@flotilla/api';
 import { isReady, main, openKubelet, sh, readContainerLog } from '../support/kubelet-bench.ts';
 
 const linux = { skip: process.platform !== 'linux' && 'needs Linux' };
@@ -232,6 +232,26 @@ t.test('the postStart hook runs after a container starts, and the preStop hook b
   await bench.deletePod('hooks');
   await bench.podGone('hooks');
   t.ok(existsSync(mark('before-stop')));
+});
+
+t.test('a pod with Docker options reports its failed postStart hook in the termination message', async (t) => {
+  const bench = await openKubelet(t);
+  const lifecycle = { postStart: { exec: { command: sh('echo broken; exit 1') } } };
+  const containers = [main(sh('exec sleep 3600'), { lifecycle })];
+  await bench.createPod('hook', { restartPolicy: 'Never', containers }, { annotations: encodeDockerOptions({}) });
+  const { status } = await bench.podUntil('hook', (pod) => pod.status?.phase === 'Failed');
+  t.match(status?.containerStatuses?.[0]?.state?.terminated?.message, 'the post_start hook failed: broken');
+});
+
+t.test('the kubelet does not repeat a preStop hook that a client has run', async (t) => {
+  const bench = await openKubelet(t);
+  const mark = join(bench.directory, 'ran');
+  const containers = [main(sh('exec sleep 3600'), { lifecycle: { preStop: { exec: { command: ['touch', mark] } } } })];
+  await bench.createPod('hook', { containers }, { annotations: encodeDockerOptions({ hasRunPreStop: true }) });
+  await bench.podUntil('hook', isReady);
+  await bench.deletePod('hook');
+  await bench.podGone('hook');
+  t.notOk(existsSync(mark));
 });
 
 t.test('the pod IP appears in the status while a postStart hook is still running', async (t) => {

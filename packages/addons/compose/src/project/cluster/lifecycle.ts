@@ -1,6 +1,7 @@
 /** Stops, restarts and removes the services of a Compose project. None of these operations deletes a volume. */
 import type { Pod, StringMap } from '@flotilla/api';
 import { unlessNotFound } from '@flotilla/api-client';
+import { allEnded } from '@flotilla/base';
 import { dependencyObstacle } from '../../plan/rollout.ts';
 import {
   type Dependency,
@@ -21,6 +22,11 @@ export interface EndOptions {
   readonly followed: FollowedState;
   /** The seconds between the stop signal and SIGKILL. Default: each service's configured grace period. */
   readonly timeoutSeconds?: number | undefined;
+  /**
+   * Runs a service's `pre_stop` hook, and returns the pods in which it ran. If it throws, the service and its
+   * dependencies keep running. Default: the nodes run the hook.
+   */
+  readonly runPreStop?: (name: string, service: ServiceState) => Promise<readonly Pod[]>;
   /** Called to report progress, with the service's name in the Compose file and a status such as `Stopped`. */
   readonly onProgress: (name: string, text: string) => void;
 }
@@ -113,11 +119,12 @@ export async function stopServices(site: Site, names: readonly string[], options
   const running = [...followed.current()].filter(([name, service]) => names.includes(name) && !hasExited(service));
   await dependentsFirst(running, async (name, service) => {
     onProgress(name, 'Stopping');
+    const hooked = await options.runPreStop?.(name, service);
     const pods: Pod[] = [];
     const stopListening = followed.onPodDeleted((pod) => {
       if (service.pods.some(({ metadata }) => metadata.uid === pod.metadata.uid)) pods.push(pod);
     });
-    const { metadata } = await withStopTimeout(site, { service, seconds }, () =>
+    const { metadata } = await withStopTimeout(site, { service, seconds, hooked }, () =>
       writeSpec(site, service.object, stoppedSpec(service), {
         ...recordLastImage(service),
         ...recordExitCodes(service),
@@ -145,7 +152,8 @@ export async function removeServices(site: Site, names: readonly string[], optio
   const present = [...followed.current()].filter(([name]) => names.includes(name));
   await dependentsFirst(present, async (name, service) => {
     const { metadata } = service.object;
-    await withStopTimeout(site, { service, seconds }, () =>
+    const hooked = await options.runPreStop?.(name, service);
+    await withStopTimeout(site, { service, seconds, hooked }, () =>
       unlessNotFound(site.api.resource(stackServices).delete(metadata, { propagationPolicy: 'Background' })),
     );
     await followed.until((state) => !state.has(name) && !followed.hasPods(metadata.name));
@@ -169,5 +177,5 @@ async function dependentsFirst(
     await end(name, service);
   }
   for (const [name, service] of services) endings.set(name, endAfterDependents(name, service));
-  await Promise.all(endings.values());
+  await allEnded([...endings.values()]);
 }

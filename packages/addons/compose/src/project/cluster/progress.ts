@@ -3,7 +3,14 @@
  * its spec.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { type Pod, findCondition, isFinished, isTerminating, missingBindSource } from '@flotilla/api';
+import {
+  type Pod,
+  failedPostStartHook,
+  findCondition,
+  isFinished,
+  isTerminating,
+  missingBindSource,
+} from '@flotilla/api';
 import { dependencyObstacle } from '../../plan/rollout.ts';
 import { revisionLabel } from '../../stack-service/names.ts';
 import type { Dependency, StackService } from '../../stack-service/stack-service.ts';
@@ -13,7 +20,7 @@ export interface Progress {
   readonly outcome: 'pending' | 'done' | 'failed';
   /** The status text to show to the user, such as `Healthy` or `Waiting: …`. */
   readonly text: string;
-  /** True if the service has failed because of a dependency or an invalid spec, and not by running. */
+  /** True if the service has failed because of a dependency, a hook or an invalid spec, and not by running. */
   readonly isBlocked?: true;
 }
 
@@ -49,6 +56,7 @@ export function assessServiceProgress(state: ProjectState, name: string, { writt
   }
   switch (phase) {
     case 'Failed':
+      if (message?.startsWith(failedPostStartHook)) return { outcome: 'failed', text: described, isBlocked: true };
       return { outcome: hasStarted && until === 'started' ? 'done' : 'failed', text: described };
     case 'Completed':
       return { outcome: 'done', text: 'Exited' };
@@ -68,7 +76,7 @@ export function assessServiceProgress(state: ProjectState, name: string, { writt
 }
 
 /** Returns true if the controller will not start the service's newest spec. Any pods are those of an earlier spec. */
-export function isBlocked({ object: { status } }: ServiceState): boolean {
+function isBlocked({ object: { status } }: ServiceState): boolean {
   return status?.phase === 'Failed' && status.acceptedGeneration !== status.observedGeneration;
 }
 

@@ -2,50 +2,65 @@
  * Implements the `--timeout` option of the commands that stop services. Workload controllers delete pods without
  * specifying a grace period, so the timeout is stored in an annotation on the pods beforehand.
  */
-import { type Pod, dockerOptionsOf, encodeDockerOptions, isFinished, isTerminating, pods } from '@flotilla/api';
+import {
+  type DockerOptions,
+  type Pod,
+  dockerOptionsOf,
+  encodeDockerOptions,
+  isFinished,
+  isTerminating,
+  pods,
+} from '@flotilla/api';
 import { unlessNotFound } from '@flotilla/api-client';
 import { OperatingError, isRecord } from '@flotilla/base';
 import type { ServiceState, Site } from './project-state.ts';
 
+type StopOptions = Pick<DockerOptions, 'stopTimeoutSeconds' | 'hasRunPreStop'>;
+
+interface Stop {
+  readonly service: ServiceState;
+  /** The time between the stop signal and SIGKILL. If undefined, the pods use their configured grace period. */
+  readonly seconds: number | undefined;
+  /** The service's pods whose `pre_stop` hook has run already. Default: none. */
+  readonly hooked?: readonly Pod[] | undefined;
+}
+
 /**
  * Sets the stop timeout on a service's pods, and then calls `stop`, which must cause those pods to be deleted.
- * @param seconds the time between the stop signal and SIGKILL; if undefined, the pods use their configured grace period
  * @throws OperatingError `COMPOSE_UNSUPPORTED` if the API server would ignore the timeout; nothing is stopped in that
  *   case
  */
 export async function withStopTimeout<T>(
   site: Site,
-  { service, seconds }: { readonly service: ServiceState; readonly seconds: number | undefined },
+  { service, seconds, hooked = [] }: Stop,
   stop: () => Promise<T>,
 ): Promise<T> {
   const running = service.pods.filter((pod) => !isFinished(pod));
-  if (seconds === undefined) {
-    // Remove any stale timeout annotation. A restart that was interrupted while it waited for a dependency may have
-    // left one on the pods.
-    const marked = running.filter(
-      (pod) => !isTerminating(pod) && dockerOptionsOf(pod).stopTimeoutSeconds !== undefined,
-    );
-    await Promise.all(marked.map((pod) => unlessNotFound(annotate(site, pod, undefined))));
-    return stop();
+  async function prepare(pod: Pod): Promise<void> {
+    const hook = { hasRunPreStop: hooked.includes(pod) || undefined };
+    if (seconds !== undefined) return setTimeoutOf(site, pod, seconds, hook);
+    // A restart that was interrupted while it waited for a dependency may have left stale options on the pod.
+    const { stopTimeoutSeconds, hasRunPreStop } = dockerOptionsOf(pod);
+    if (!isTerminating(pod) && (stopTimeoutSeconds !== undefined || hasRunPreStop !== hook.hasRunPreStop))
+      await annotate(site, pod, hook);
   }
   try {
-    await Promise.all(running.map((pod) => unlessNotFound(setTimeoutOf(site, pod, seconds))));
+    await Promise.all(running.map((pod) => unlessNotFound(prepare(pod))));
     return await stop();
   } catch (error) {
-    // Stopping failed, so remove the stop timeout annotation from the pods. They keep running, and a later stop must
-    // not use this timeout.
-    await Promise.allSettled(running.map((pod) => annotate(site, pod, undefined)));
+    // The pods keep running, and a later stop must not use these options.
+    await Promise.allSettled((seconds === undefined ? hooked : running).map((pod) => annotate(site, pod, {})));
     throw error;
   }
 }
 
-async function setTimeoutOf(site: Site, pod: Pod, seconds: number): Promise<void> {
+async function setTimeoutOf(site: Site, pod: Pod, seconds: number, options: StopOptions): Promise<void> {
   const resource = site.api.resource(pods);
   // Add the preStop sleep to the timeout, because a replica that drains connections receives its stop signal only after
   // that sleep.
   const total = seconds === 0 ? 0 : seconds + (pod.spec.containers[0]?.lifecycle?.preStop?.sleep?.seconds ?? 0);
   const gracePeriodSeconds = Math.max(1, total);
-  await annotate(site, pod, total);
+  await annotate(site, pod, { ...options, stopTimeoutSeconds: total });
   // If the pod is already terminating, delete it again with the new grace period. The API server applies it only if it
   // is shorter.
   if (isTerminating(pod)) return void (await resource.delete(pod.metadata, { gracePeriodSeconds }));
@@ -60,9 +75,11 @@ async function setTimeoutOf(site: Site, pod: Pod, seconds: number): Promise<void
   );
 }
 
-function annotate({ api }: Site, { metadata }: Pod, stopTimeoutSeconds: number | undefined): Promise<Pod> {
+function annotate({ api }: Site, { metadata }: Pod, { stopTimeoutSeconds, hasRunPreStop }: StopOptions): Promise<Pod> {
   const body = {
-    metadata: { annotations: encodeDockerOptions({ ...dockerOptionsOf({ metadata }), stopTimeoutSeconds }) },
+    metadata: {
+      annotations: encodeDockerOptions({ ...dockerOptionsOf({ metadata }), stopTimeoutSeconds, hasRunPreStop }),
+    },
   };
   return api.resource(pods).patch(metadata, { type: 'application/merge-patch+json', body });
 }

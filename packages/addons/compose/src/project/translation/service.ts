@@ -1,6 +1,6 @@
 /** Translates one service of a Compose project into a StackService. */
-import type { Annotation } from '@flotilla/api';
-import { toObjectName } from '../../stack-service/names.ts';
+import { type Annotation, stableJson } from '@flotilla/api';
+import { shortHash, toObjectName } from '../../stack-service/names.ts';
 import {
   type Dependency,
   type RestartPolicy,
@@ -23,6 +23,14 @@ import { type Subject, unlessAllUndefined, createSubject, toWholeSeconds, unless
 /** The service's original name in the Compose file. */
 export const nameAnnotation = 'compose.flotilla.dev/name' satisfies Annotation<{
   on: 'StackService';
+  value: 'text';
+  writer: 'tenant';
+  isPublic: false;
+}>;
+
+/** A hash of the service's `pre_start` hooks, so that a changed hook recreates the service and runs. */
+const preStartAnnotation = 'compose.flotilla.dev/pre-start' satisfies Annotation<{
+  on: 'Pod';
   value: 'text';
   writer: 'tenant';
   isPublic: false;
@@ -115,6 +123,7 @@ function taskOf(subject: Subject): Task {
     labels: unlessEmpty({
       ...labelsToAnnotations(service.annotations, ['services', name, 'annotations'], context),
       ...labelsToAnnotations(service.labels, ['services', name, 'labels'], context),
+      ...(unlessEmpty(service.pre_start) && { [preStartAnnotation]: shortHash(stableJson(service.pre_start), 12) }),
     }),
     ...translateProcess(subject),
     ...translateSecurity(subject),

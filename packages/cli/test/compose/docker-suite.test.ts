@@ -1,0 +1,57 @@
+/** The differences from Docker that docker/compose's own end-to-end suite has revealed. */
+import { failure, output, start } from '../support/flotilla.ts';
+import { dockerOptionsOf, pods } from '@flotilla/api';
+import t from 'tap';
+import { serveProject } from '../support/compose.ts';
+import { emptyHome } from '../support/home.ts';
+
+t.afterEach(emptyHome);
+
+const firstPod = { namespace: 'shop', name: 'web-p1' };
+
+void t.test('compose up fails if a post_start hook fails, although another service keeps running', async (t) => {
+  const { statuses } = await serveProject(t, { db: {}, web: {} });
+  statuses['web'] = { phase: 'Failed', message: 'the post_start hook failed: broken' };
+  for (const line of ['up -d', 'up']) t.match(await failure(`compose ${line}`), 'service web could not start');
+});
+
+void t.test('a changed pre_start hook recreates its service, and an unchanged one does not', async (t) => {
+  const { writeFile } = await serveProject(t, {});
+  const ids = [];
+  for (const command of ['v1', 'v1', 'v2']) {
+    writeFile({ web: { pre_start: [{ command }] } });
+    await output('compose create');
+    ids.push(await output('compose ps -a -q'));
+  }
+  t.equal(ids[1], ids[0]);
+  t.not(ids[2], ids[0]);
+});
+
+void t.test('a failed pre_stop hook leaves its service and the dependencies running, until compose kill', async (t) => {
+  const web = { pre_stop: [{ command: 'flush' }], depends_on: ['db'], restart: 'always' };
+  const cluster = await serveProject(t, { db: {}, web, other: {} });
+  await output('compose up -d');
+  cluster.exitCode = 5;
+  for (const line of ['stop', 'down -v -t 0'])
+    t.match(await failure(`compose ${line}`), 'pre_stop of service web exited with code 5');
+  t.equal(await output('compose ps --services'), 'db\nweb\n');
+  for (const line of ['kill web', 'down']) await output(`compose ${line}`);
+  t.equal(cluster.executions.length, 2);
+});
+
+void t.test('compose up runs pre_stop after Ctrl-C, and tells the node not to repeat it', async (t) => {
+  const { api, executions } = await serveProject(t, { web: { pre_stop: [{ command: 'flush' }] } });
+  const up = start('compose up');
+  await up.printed(/web +Started/);
+  const resource = api.client.resource(pods);
+  const { resourceVersion = '' } = (await resource.get(firstPod)).metadata;
+  await up.pressCtrlC();
+  t.strictSame(
+    executions.map(({ command }) => command),
+    [['flush']],
+  );
+  for await (const { object } of resource.watch({ resourceVersion })) {
+    t.equal(dockerOptionsOf(object).hasRunPreStop, true);
+    break;
+  }
+});
