@@ -55,3 +55,9 @@ void t.test('compose up runs pre_stop after Ctrl-C, and tells the node not to re
     break;
   }
 });
+
+void t.test('compose up --no-deps fails if the service whose network is shared has been removed', async (t) => {
+  await serveProject(t, { vpn: {}, web: { network_mode: 'service:vpn' } });
+  for (const line of ['up -d', 'up -d --no-deps web', 'rm -sf vpn']) await output(`compose ${line}`);
+  t.match(await failure('compose up -d --no-deps web'), 'service web shares the network of vpn');
+});

@@ -90,6 +90,7 @@ export async function applyProject(
   const { api, namespace } = site;
   const state = await readState(site);
   const { services } = planServices(translation, state, options);
+  checkNetworkOwners(services, state);
   const createIfAbsent = async (type: ResourceType, object: KubeObject): Promise<void> => {
     const resource = api.resource(type);
     let found = await unlessNotFound(resource.get(object.metadata));
@@ -122,6 +123,17 @@ export async function applyProject(
   for (const [name, service] of services)
     stored.set(name, await replaceService(site, service, state.get(name), options));
   return stored;
+}
+
+/** @throws OperatingError `COMPOSE_NOT_UP` if a service shares the network of one that neither exists nor is created */
+function checkNetworkOwners(services: ReadonlyMap<string, StackService>, state: ProjectState): void {
+  const all = [...services.values(), ...[...state.values()].map(({ object }) => object)];
+  for (const [name, { spec }] of services) {
+    const owner = spec.task.networkService;
+    if (owner === undefined || all.some(({ metadata }) => metadata.name === owner)) continue;
+    const message = `service ${name} shares the network of ${owner}, which has not been created: start that service too`;
+    throw new OperatingError('COMPOSE_NOT_UP', message);
+  }
 }
 
 function replaceService(
