@@ -12,7 +12,7 @@ import {
   missingBindSource,
 } from '@flotilla/api';
 import { dependencyObstacle } from '../../plan/rollout.ts';
-import { revisionLabel } from '../../stack-service/names.ts';
+import { revisionLabel, slotLabel } from '../../stack-service/names.ts';
 import type { Dependency, StackService } from '../../stack-service/stack-service.ts';
 import type { ProjectState, ServiceState } from './project-state.ts';
 
@@ -54,6 +54,7 @@ export function assessServiceProgress(state: ProjectState, name: string, { writt
     const what = update.state === 'rollback_completed' ? 'Rolled back' : 'Update paused';
     return { outcome: 'failed', text: `${what}: ${update.message}` };
   }
+  if (hasSurplusReplicas(service, written)) return { outcome: 'pending', text: 'Scaling down' };
   switch (phase) {
     case 'Failed':
       if (message?.startsWith(failedPostStartHook)) return { outcome: 'failed', text: described, isBlocked: true };
@@ -73,6 +74,14 @@ export function assessServiceProgress(state: ProjectState, name: string, { writt
     case 'Waiting':
       return { outcome: 'pending', text: described };
   }
+}
+
+/** Returns true if the write has scaled the service down, and a replica that it removes still has a pod. */
+function hasSurplusReplicas({ object, pods }: ServiceState, { spec, status }: StackService): boolean {
+  const { mode = 'replicated', replicas = 1 } = spec;
+  if (mode !== 'replicated' || replicas >= (status?.replicas?.desired ?? 0)) return false;
+  const desired = object.status?.replicas?.desired ?? replicas;
+  return pods.some(({ metadata }) => Number(metadata.labels?.[slotLabel]) > desired);
 }
 
 /** Returns true if the controller will not start the service's newest spec. Any pods are those of an earlier spec. */

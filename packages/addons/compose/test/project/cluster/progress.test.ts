@@ -7,7 +7,7 @@ import type { PodStatus } from '@flotilla/api';
 import type { StackServiceStatus, UpdateStatus } from '@flotilla/compose';
 import { type ServiceState, findFinalExitCode, hasExited, assessServiceProgress } from '@flotilla/compose/project';
 import { isStuck } from '../../../dist/project/cluster/progress.js';
-import { revisionLabel } from '../../../dist/stack-service/names.js';
+import { revisionLabel, slotLabel } from '../../../dist/stack-service/names.js';
 import { container, pod, podStatus, spec, stackService } from '../../support/objects.ts';
 
 const { creating, crashing, exited, ready, readyAfterCrash, unpullable } = podStatus;
@@ -29,6 +29,18 @@ function progress(state: ServiceState | undefined, before = written): readonly s
     return `${outcome} ${text}`;
   });
 }
+
+await t.test('compose up waits until the replicas that it scales away are gone', async (t) => {
+  const counted = (desired: number) => ({ replicas: { desired, running: desired, ready: desired, completed: 0 } });
+  const inSlots = (...slots: string[]): ServiceState => ({
+    ...serviceState({ phase: 'Ready', ...counted(1) }),
+    pods: slots.map((slot) => ({ ...pod(ready()), metadata: { name: slot, labels: { [slotLabel]: slot } } })),
+  });
+  const scaling = stackService(spec(), counted(2));
+  t.equal(progress(inSlots('1', '2'), scaling)[0], 'pending Scaling down');
+  t.equal(progress(inSlots('1'), scaling)[0], 'done Started');
+  t.equal(progress(inSlots('1', '2'))[0], 'done Started', 'a later up does not wait for an unreachable node');
+});
 
 await t.test(
   'compose up -d waits until a service has started, and compose up --wait until the service is healthy',
