@@ -19,6 +19,7 @@ import {
   type Goal,
   type Project,
   type Site,
+  listOptionalFailures,
   oneOffNameOf,
   projectNamespace,
   readState,
@@ -151,6 +152,9 @@ export async function awaitServices(
       if (text !== (reported.get(name) ?? '')) reportService(session, name, text);
       reported.set(name, text);
       if (isBlocked) throw new OperatingError('COMPOSE_FAILED', `service ${name} could not start`);
+      if (outcome === 'done')
+        for (const why of listOptionalFailures(state, goal))
+          session.report(`warning: service ${name}: optional ${blankControlCharacters(why)}`);
       const isTolerated = toleratesExits && state.get(name)?.object.status?.phase === 'Failed';
       if (outcome === 'done' || (outcome === 'failed' && isTolerated)) pending.delete(name);
       else if (outcome === 'failed')

@@ -1,4 +1,5 @@
 /** Implements `flotilla compose up` and `flotilla compose watch`. */
+import { isTerminating } from '@flotilla/api';
 import { OperatingError, errorMessageOf, unlessAborted } from '@flotilla/base';
 import {
   type FollowedState,
@@ -81,13 +82,21 @@ export async function up(session: Session, flags: UpFlags, images: Images): Prom
   const names = [...goals.keys()];
   const logs = followLogs(session, { ...flags, services: attachedServices(session, project, flags), followed, before });
   const lastCodes = new Map<string, number | undefined>();
-  session.group.run('exit codes', () => followRuns(followed, ({ key, exitCode }) => void lastCodes.set(key, exitCode)));
+  const reported = new Set<string>();
+  session.group.run('exit codes', () =>
+    followRuns(followed, ({ key, pod, exitCode }) => {
+      lastCodes.set(key, exitCode);
+      const isStopped = isTerminating(pod) || followed.current().get(key)?.object.spec.stopped;
+      if (exitCode === undefined || !goals.has(key) || isStopped) return;
+      reportService(session, key, `exited with code ${exitCode}`);
+      reported.add(key);
+    }),
+  );
   const stops = ({ code }: Exit): boolean =>
     Boolean(flags.abortOnContainerExit ?? flags.exitCodeFrom) || (flags.abortOnContainerFailure === true && code !== 0);
   // Wait only for the services named on the command line. As in Docker Compose, `up SERVICE` returns when that service
   // has exited, and leaves its dependencies running.
   const awaited = session.services.length > 0 ? session.services : names;
-  const reported = new Set<string>();
   const exitsIn = (state: ProjectState): Exit[] =>
     [...goals].flatMap(([name, goal]) => {
       const service = state.get(name);
@@ -98,6 +107,7 @@ export async function up(session: Session, flags: UpFlags, images: Images): Prom
     });
   const ended = followed.until((state) => {
     const exits = exitsIn(state);
+    // A service may have exited before its runs were followed.
     for (const { name, code } of exits.filter((exit) => exit.hasRun && !reported.has(exit.name)))
       reportService(session, name, `exited with code ${code}`);
     for (const { name } of exits) reported.add(name);

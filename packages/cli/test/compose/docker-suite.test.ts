@@ -1,8 +1,8 @@
 /** The differences from Docker that docker/compose's own end-to-end suite has revealed. */
-import { failure, output, start } from '../support/flotilla.ts';
+import { failure, flotilla, output, start } from '../support/flotilla.ts';
 import { dockerOptionsOf, pods } from '@flotilla/api';
 import t from 'tap';
-import { serveProject } from '../support/compose.ts';
+import { container, serveProject } from '../support/compose.ts';
 import { emptyHome } from '../support/home.ts';
 
 t.afterEach(emptyHome);
@@ -60,4 +60,20 @@ void t.test('compose up --no-deps fails if the service whose network is shared h
   await serveProject(t, { vpn: {}, web: { network_mode: 'service:vpn' } });
   for (const line of ['up -d', 'up -d --no-deps web', 'rm -sf vpn']) await output(`compose ${line}`);
   t.match(await failure('compose up -d --no-deps web'), 'service web shares the network of vpn');
+});
+
+void t.test('compose up reports the exit of a replica that restarts', async (t) => {
+  const { api } = await serveProject(t, { web: { restart: 'always' } });
+  const up = start('compose up');
+  for (const line of [/web-1 /, /web +Started/]) await up.printed(line);
+  await api.setStatus('Pod', firstPod, container({ waiting: {} }, { lastState: { terminated: { exitCode: 3 } } }));
+  await up.printed(/web +exited with code 3/);
+  t.equal((await up.pressCtrlC()).code, 130);
+});
+
+void t.test('compose up warns about a failed optional dependency', async (t) => {
+  const web = { depends_on: { db: { condition: 'service_healthy', required: false } } };
+  const { statuses } = await serveProject(t, { db: {}, web });
+  statuses['db'] = { phase: 'Unhealthy' };
+  t.match(await flotilla('compose up -d'), { code: 0, stderr: 'service web: optional dependency db is unhealthy' });
 });

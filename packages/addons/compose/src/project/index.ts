@@ -19,6 +19,7 @@ export {
   assessDependencies,
   assessServiceProgress,
   hasExited,
+  listOptionalFailures,
 } from './cluster/progress.ts';
 export {
   type FollowedState,

@@ -144,6 +144,15 @@ export function hasExited({ object: { metadata, spec, status }, pods }: ServiceS
 
 const hasHealthcheck = ({ spec }: StackService): boolean => (spec.task.healthcheck?.test?.[0] ?? 'NONE') !== 'NONE';
 
+/** Returns a message for each failed dependency that has `required: false`. */
+export function listOptionalFailures(state: ProjectState, { written }: Goal): readonly string[] {
+  return [...state.values()].flatMap(({ object }) => {
+    const dependency = written.spec.dependsOn?.find((one) => one.optional && one.service === object.metadata.name);
+    const obstacle = dependency && dependencyObstacle({ ...dependency, optional: false }, object);
+    return obstacle?.phase === 'Failed' ? obstacle.message : [];
+  });
+}
+
 function containersOf(service: ServiceState | undefined) {
   return (service?.pods ?? [])
     .filter((pod) => !isFinished(pod) && !isTerminating(pod))
