@@ -24,6 +24,12 @@ export {
   removeComposeRecords,
   writeComposeRecord,
 } from './state/compose-records.ts';
+export {
+  type OutsideProject,
+  forgetOutsideProjects,
+  readOutsideProjects,
+  recordOutsideProject,
+} from './user/outside-projects.ts';
 export { kubeconfigContextName } from './state/context-name.ts';
 export { type LastStart, readLastStart, writeLastStart } from './state/last-start.ts';
 export { type Project, directoryFingerprint, hasState, projectOfCluster } from './state/project-records.ts';

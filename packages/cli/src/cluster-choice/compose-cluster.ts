@@ -9,10 +9,12 @@ import { OperatingError } from '@flotilla/base';
 import { type StateDirectory, isLocalCluster, projectMarker } from '@flotilla/cluster';
 import {
   type ComposeRecord,
+  type OutsideProject,
   directoryFingerprint,
   isSharedCluster,
   listedClusters,
   readComposeRecords,
+  readOutsideProjects,
   sharedCluster,
 } from '@flotilla/local-cluster';
 import {
@@ -58,14 +60,19 @@ export function chooseComposeCluster(given: KubeconfigChoice, project: ProjectId
   const bases = [shellDirectory, directory].flatMap((start) => findStateBase(start) ?? []);
   const wanted = { directory, fingerprint: directoryFingerprint(directory) };
   const own = bases.flatMap(statesIn);
+  const namesakes = listNamesakes(name, own);
   const { certain, possible } = matchComposeProject(
     { ...wanted, hasFile: project.directory !== undefined, hasOwnCluster: bases.length > 0 },
-    listNamesakes(name, own),
+    namesakes,
   );
+  const outside = readOutsideProjects().filter((one) => one.name === name && isSameDirectory(one, wanted));
   if (exported) {
     // `flotilla up` suggests exporting the variable, so the variable does not show that the project is meant to move.
-    const held = certain.filter((one) => isSameDirectory(one, wanted));
-    if (held.length === 0 || held.some(({ state }) => isSameCluster(state, exported))) return given;
+    const exact = certain.filter((one) => isSameDirectory(one, wanted));
+    if ((exact.length > 0 ? exact : namesakes).some(({ state }) => isSameCluster(state, exported))) return given;
+    const moved = [...certain, ...possible].filter(({ isGone }) => isGone);
+    const held = exact.length > 0 ? exact : [...moved, ...outside];
+    if (held.length === 0) return given;
     throw doubtError(`$KUBECONFIG names a cluster that does not have project ${name}`, held, [exported]);
   }
   const [first] = certain;
@@ -73,9 +80,9 @@ export function chooseComposeCluster(given: KubeconfigChoice, project: ProjectId
   if (first) throw doubtError(`several clusters have project ${name}`, certain, []);
   if (chooseMachine(given)) return given;
   if (own.length === 0) for (const base of [...bases, join(directory, projectMarker)]) refuseConflict(base);
-  if (possible.length > 0) {
+  if (possible.length + outside.length > 0) {
     const problem = `it is unclear which cluster has the volumes of project ${name}`;
-    throw doubtError(problem, possible, own.length > 0 ? own : [sharedCluster()]);
+    throw doubtError(problem, [...possible, ...outside], own.length > 0 ? own : [sharedCluster()]);
   }
   if (bases[0] !== undefined) return { stateDir: bases[0] };
   refuseIfMachineIsHidden(given);
@@ -92,11 +99,17 @@ function listNamesakes(name: string | undefined, own: readonly StateDirectory[])
     .map((record) => ({ ...record, cluster: classify(record.state), isGone: !existsSync(record.directory) }));
 }
 
-function doubtError(problem: string, records: readonly PlacedRecord[], others: readonly StateDirectory[]) {
-  const empty = others.filter((other) => !records.some(({ state }) => isSameCluster(state, other)));
+function doubtError(
+  problem: string,
+  records: readonly (PlacedRecord | OutsideProject)[],
+  others: readonly StateDirectory[],
+) {
+  const empty = others.filter((other) => !records.some((one) => 'state' in one && isSameCluster(one.state, other)));
   const lines = [
     `${problem}. Nothing was changed. To choose, add one of these after the subcommand:`,
-    ...records.map(({ state, directory }) => `    ${flagsToName(state)}    # has it from ${directory}`),
+    ...records.map(
+      (one) => `    ${'state' in one ? flagsToName(one.state) : one.flags}    # has it from ${one.directory}`,
+    ),
     ...empty.map((state) => `    ${flagsToName(state)}    # starts with empty volumes`),
     `A cluster has a project until \`${ownCommand} compose down --volumes\` deletes its data there.`,
   ];

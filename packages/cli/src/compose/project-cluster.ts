@@ -1,9 +1,5 @@
-/**
- * Connects a compose command to its project's cluster. It starts the shared cluster if the command needs it, and keeps the
- * records by which the project finds a local cluster again.
- */
-import { existsSync, realpathSync, statSync } from 'node:fs';
-import { persistentVolumeClaims, isTerminating } from '@flotilla/api';
+/** Connects a compose command to its project's cluster, and starts the shared cluster if the command needs it. */
+import { existsSync, realpathSync } from 'node:fs';
 import {
   type ApiClient,
   type ApiClientOptions,
@@ -12,30 +8,22 @@ import {
   loadKubeconfig,
 } from '@flotilla/api-client';
 import { OperatingError } from '@flotilla/base';
-import { type StateDirectory, isLocalCluster, readRunning } from '@flotilla/cluster';
-import { toObjectName } from '@flotilla/compose';
-import { type Project, readState, withoutUnusedResources } from '@flotilla/compose/project';
-import {
-  type ComposeRecord,
-  readComposeRecords,
-  removeComposeRecords,
-  sharedCluster,
-  sharedClusterName,
-  writeComposeRecord,
-} from '@flotilla/local-cluster';
+import { readRunning } from '@flotilla/cluster';
+import { type Project, withoutUnusedResources } from '@flotilla/compose/project';
+import { type ComposeRecord, readComposeRecords, sharedCluster, sharedClusterName } from '@flotilla/local-cluster';
 import {
   type ClusterChoice,
   type KubeconfigChoice,
   chooseKubeconfig,
   hasClusterFlag,
-  stateOfKubeconfig,
 } from '../cluster-choice/choose-cluster.ts';
-import { chooseComposeCluster, findVolumeSurprises } from '../cluster-choice/compose-cluster.ts';
+import { chooseComposeCluster } from '../cluster-choice/compose-cluster.ts';
 import { ownCommand } from '../cluster-choice/hints.ts';
 import { namesSharedCluster } from '../cluster-choice/project.ts';
 import { startSharedCluster } from '../local-cluster/start-shared.ts';
 import { waitUntilStarted } from '../local-cluster/turns.ts';
 import type { ProgramContext } from '../terminal/context.ts';
+import { recordCluster, releaseCluster } from './cluster-records.ts';
 
 /** The subcommands that can create containers or volumes. No other command starts the shared cluster. */
 const creatingCommands = new Set(['up', 'create', 'run', 'watch', 'scale']);
@@ -45,7 +33,7 @@ const clusterlessCommands = new Set(['down', 'rm', 'volumes', 'stop', 'kill', 'p
 export interface ClusterRequest extends Pick<ProgramContext, 'signal' | 'waits'> {
   /** The name of the subcommand, such as `up`. */
   readonly command: string;
-  readonly flags: KubeconfigChoice;
+  readonly flags: KubeconfigChoice & { readonly volumes?: boolean };
   readonly report: (line: string) => void;
 }
 
@@ -76,28 +64,18 @@ export async function withProjectCluster<T>(
   }
   const kubeconfig = chooseKubeconfig(choice);
   const access = await loadKubeconfig(kubeconfig);
-  const state = stateOfKubeconfig(kubeconfig);
-  if (record && creatingCommands.has(command) && isOwnRunningCluster(state)) {
-    for (const warning of findVolumeSurprises(record, state)) request.report(`warning: ${warning}`);
-    // The record comes first, so that an interrupted command leaves no volume without one.
-    writeComposeRecord(state, record);
-  }
+  // The record comes first, so that an interrupted command leaves no volume without one.
+  if (record && creatingCommands.has(command))
+    for (const warning of recordCluster(record, kubeconfig)) request.report(`warning: ${warning}`);
   const api = createApiClient({ ...access, transport: 'rest', fieldManager: 'flotilla-compose' });
   try {
     const result = await use({ choice, access, api });
-    const mayHaveLeft = name !== undefined && command === 'down' && isOwnRunningCluster(state);
-    if (mayHaveLeft && (await isEmpty(api, name))) removeComposeRecords(state, name);
+    if (name !== undefined && command === 'down')
+      await releaseCluster(name, { api, kubeconfig, deletesVolumes: flags.volumes === true });
     return result;
   } finally {
     api.close();
   }
-}
-
-/** Returns false for another user's cluster, because that user could not read the records that root writes. */
-function isOwnRunningCluster(state: StateDirectory): boolean {
-  return (
-    isLocalCluster(state) && statSync(state.root).uid === process.getuid?.() && readRunning(state.running) !== undefined
-  );
 }
 
 function toRecord(project: Project): ComposeRecord {
@@ -107,12 +85,6 @@ function toRecord(project: Project): ComposeRecord {
     directory: existsSync(directory) ? realpathSync(directory) : directory,
     volumes: Object.values(volumes).flatMap((volume) => volume.name ?? []),
   };
-}
-
-async function isEmpty(api: ApiClient, project: string): Promise<boolean> {
-  const namespace = toObjectName(project);
-  if ((await readState({ api, namespace })).size > 0) return false;
-  return (await api.resource(persistentVolumeClaims).list({ namespace })).items.every(isTerminating);
 }
 
 /** Returns true once the shared cluster runs, or false if it is stopped and has nothing that concerns the command. */

@@ -1,6 +1,7 @@
 /** Tests which cluster a Compose project uses, and the commands that start, stop and destroy the shared cluster. */
 import { failure, flotilla, output, rows } from '../support/flotilla.ts';
 import { copyFileSync, cpSync, existsSync, readFileSync, renameSync, rmSync } from 'node:fs';
+import { persistentVolumeClaims } from '@flotilla/api';
 import type { StateDirectory } from '@flotilla/cluster';
 import {
   readComposeRecords,
@@ -11,7 +12,7 @@ import {
 } from '@flotilla/local-cluster';
 import t, { type Test } from 'tap';
 import { type Namesake, matchComposeProject } from '../../dist/cluster-choice/match-compose-project.js';
-import { addCluster, markUp, recordProject } from '../support/clusters.ts';
+import { addCluster, addMachine, markUp, recordProject } from '../support/clusters.ts';
 import { serveProject } from '../support/compose.ts';
 import { emptyHome, home, project, write } from '../support/home.ts';
 
@@ -164,6 +165,59 @@ void t.test('compose up stops in a directory that may have been moved away from 
   rmSync(`${home}/old`, { recursive: true });
   t.match(await failure('compose up'), /^it is unclear.*\n +--state-dir .* --cluster single .*\n +--cluster shared/);
 });
+
+void t.test(
+  'a project stays in its cluster after `down`, although another project has the claim of its volume',
+  async (t) => {
+    const shared = addShared();
+    const { api } = await serveAs(t, shared);
+    await reported('compose up -d');
+    await api.client.resource(persistentVolumeClaims).delete({ namespace: 'shop', name: 'data' });
+    await reported('compose down');
+    t.equal(readComposeRecords(shared).length, 1);
+  },
+);
+
+void t.test('$KUBECONFIG does not move a project whose former directory is gone', async (t) => {
+  withShop(addShared(), `${home}/old`);
+  const own = addCluster('single');
+  await serveAs(t, own);
+  rmSync(`${home}/old`, { recursive: true });
+  t.match(await failure('compose up -d', { env: { KUBECONFIG: own.kubeconfig } }), 'does not have project shop');
+});
+
+void t.test("compose up stops if the project's volumes are in a remote cluster or that of a machine", async (t) => {
+  const server = addMachine('server');
+  const { api } = await serveAs(t, server);
+  const own = addCluster('single');
+  for (const flags of [
+    ['--kubeconfig', api.kubeconfig],
+    ['--state-dir', server.root],
+  ]) {
+    await output(['compose', 'up', '-d', ...flags]);
+    await output(['compose', 'down', ...flags]);
+    const choices = new RegExp(`${flags[0]} .* # has it from .*\\n +--cluster single +# starts with empty`);
+    t.match(await failure('compose up -d'), choices);
+    t.match(await failure('compose up -d', { env: { KUBECONFIG: own.kubeconfig } }), choices);
+    await output(['compose', 'down', '-v', ...flags]);
+    t.match(await failure('compose up -d'), 'no cluster is up');
+  }
+});
+
+void t.test(
+  "compose commands stop while the disk with the project's cluster is missing, but not after `destroy`",
+  async (t) => {
+    const state = addCluster('single', `${home}/disk`);
+    await serveAs(t, state);
+    await reported('compose up -d --state-dir ../disk');
+    rmSync(state.running);
+    renameSync(`${home}/disk`, `${home}/unplugged`);
+    t.match(await failure('compose ps'), /^it is unclear.*\n +--state-dir .*disk'? --cluster single/);
+    renameSync(`${home}/unplugged`, `${home}/disk`);
+    await output('destroy --yes --state-dir ../disk');
+    t.equal(await output('compose ps -q'), '');
+  },
+);
 
 void t.test('compose up warns once if another directory uses the same project name', async (t) => {
   await serveAs(t, withShop(addShared(), `${home}/first`));

@@ -13,6 +13,7 @@ import type { Document } from 'yaml';
 import { kubeconfigContextName, kubeconfigNames } from '../state/context-name.ts';
 import { readRecord, writeRecord } from '../state/records.ts';
 import { addToList, removeFromList } from './cluster-list.ts';
+import { forgetOutsideProjects } from './outside-projects.ts';
 import { editKubeconfig, findEntry, removeEntries, renameEntries, setEntry } from './kubeconfig-file.ts';
 import { type ServiceSpec, type UserService, installedFor, userService } from './user-service.ts';
 
@@ -152,8 +153,8 @@ export async function refreshRegistrations(service: ServiceSpec): Promise<void> 
 }
 
 /**
- * Removes the cluster's user service, its kubeconfig entries and its link in the cluster list. All steps run even if
- * one fails.
+ * Removes the cluster's user service, its kubeconfig entries, its link in the cluster list and the records of its
+ * Compose projects. All steps run even if one fails.
  * @throws the first error, if any step failed
  */
 export async function removeRegistrations(state: StateDirectory): Promise<void> {
@@ -165,5 +166,6 @@ export async function removeRegistrations(state: StateDirectory): Promise<void> 
     async () => void (await uninstallService(state)),
     ...mergedFiles(state).map((file) => () => remove(file)),
     () => removeFromList(state),
+    () => forgetOutsideProjects({ kubeconfig: state.kubeconfig }),
   ]);
 }
