@@ -394,18 +394,35 @@ void t.test('compose up changes no existing service if a quota or the scheduler 
   t.strictSame(started, ['a']);
 });
 
-void t.test('compose up pulls a new image on every node that has a ready replica of the service', async (t) => {
-  const { api, writeFile } = await serveProject(t, { a: {} });
-  await output('compose up -d');
-  const metadata = { namespace: 'shop', labels: { [serviceLabel]: 'a' } };
-  for (const [nodeName, status] of Object.entries({ x: 'True', y: 'True', dead: 'False' }))
-    await api.put(pod(nodeName, { metadata, spec: { nodeName }, status: { conditions: [{ type: 'Ready', status }] } }));
-  writeFile({ a: { image: 'a:2' } });
-  await output('compose up -d');
-  t.strictSame(
-    JSON.stringify(api.requests)
-      .match(/(?<="nodeName":")\w+/g)
-      ?.sort(),
-    ['x', 'y'],
+for (const user of ['an administrator', 'a tenant']) {
+  void t.test(
+    `compose up by ${user} pulls a new image on every live node that has a replica of the service`,
+    async (t) => {
+      const { api, writeFile } = await serveProject(t, { a: {} });
+      await output('compose up -d');
+      const metadata = { namespace: 'shop', labels: { [serviceLabel]: 'a' } };
+      const items = [];
+      for (const [nodeName, ofNode, ofPod, ofContainers] of [
+        ['healthy', 'True', 'True', 'True'],
+        ['unhealthy', 'True', 'False', 'False'],
+        ['dead', 'Unknown', 'False', 'True'],
+      ] as const) {
+        const conditions = [
+          { type: 'Ready', status: ofPod },
+          { type: 'ContainersReady', status: ofContainers },
+        ];
+        await api.put(pod(nodeName, { metadata, spec: { nodeName }, status: { phase: 'Running', conditions } }));
+        items.push({ metadata: { name: nodeName }, status: { conditions: [{ type: 'Ready', status: ofNode }] } });
+      }
+      api.routes.set('/api/v1/nodes', user === 'a tenant' ? refuse(403, 'Forbidden', 'no') : { metadata: {}, items });
+      writeFile({ a: { image: 'a:2' } });
+      await output('compose up -d');
+      t.strictSame(
+        JSON.stringify(api.requests)
+          .match(/(?<="nodeName":")\w+/g)
+          ?.sort(),
+        ['healthy', 'unhealthy'],
+      );
+    },
   );
-});
+}

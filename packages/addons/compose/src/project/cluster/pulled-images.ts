@@ -11,6 +11,7 @@ import {
   type StringMap,
   findCondition,
   isReady,
+  isTerminating,
   nodes,
   replicaCreatedReason,
 } from '@flotilla/api';
@@ -21,6 +22,7 @@ import { type Task, stackServices } from '../../stack-service/stack-service.ts';
 import type { ProjectState, ServiceState, Site } from './project-state.ts';
 import { withInertPod } from './inert-pods.ts';
 import { listReplicasOf } from './replicas.ts';
+import { unlessForbidden } from './shared-volumes.ts';
 
 /**
  * The StackService annotation in which `pullOnNodes` records the ID of a newly pulled image, if the service's replicas
@@ -89,11 +91,11 @@ export async function pullOnNodes(site: Site, pull: NodePull): Promise<void> {
 }
 
 /**
- * Pulls a task's image on each node where the `updated` services have a ready replica, unless their placement changes.
+ * Pulls a task's image on each node where the `updated` services have a replica, unless their placement changes.
  * Otherwise it uses one node that may run the task, preferably one that has a replica with that image.
  * @throws OperatingError `IMAGE_PULL_FAILED`, or `NODE_UNAVAILABLE` if no node takes the pod
  */
-export function pullForTask(
+export async function pullForTask(
   site: Site,
   task: Task,
   { updated, ...context }: Pick<NodePull, 'state' | 'signal'> & { readonly updated: readonly ServiceState[] },
@@ -107,13 +109,28 @@ export function pullForTask(
   const staying = updated.filter(({ object }) =>
     isDeepStrictEqual(object.spec.task.placement?.constraints, placement?.constraints),
   );
-  const names = new Set(staying.flatMap(({ pods }) => pods.filter(isReady).flatMap(({ spec }) => spec.nodeName ?? [])));
+  const names = await findReplicaNodes(site, staying);
   const places = names.size > 0 ? [...names].map((nodeName) => ({ nodeName })) : [{ affinity }];
   const imagePullSecrets = pullSecrets?.map((name) => ({ name }));
   return pullAt(
     site,
     places.map((place) => ({ ...place, imagePullSecrets })),
     { ...context, image, policy },
+  );
+}
+
+/** Returns the nodes of the services' replicas, except those that are down and must not block an update. */
+async function findReplicaNodes({ api }: Site, services: readonly ServiceState[]): Promise<ReadonlySet<string>> {
+  const replicas = services.flatMap(listReplicasOf);
+  const listed = replicas.length > 0 ? await unlessForbidden(api.resource(nodes).list()) : undefined;
+  const usable = listed?.items.filter(takesPods).map(({ metadata }) => metadata.name);
+  // A tenant may not list nodes. When a node is lost, its pods lose the condition Ready, but keep ContainersReady.
+  const isUnhealthy = (pod: Pod): boolean =>
+    pod.status?.phase === 'Running' && !isTerminating(pod) && findCondition(pod, 'ContainersReady')?.status === 'False';
+  return new Set(
+    replicas.flatMap(({ pod, node }) =>
+      node && ((pod && isReady(pod)) || (usable?.includes(node) ?? (pod && isUnhealthy(pod)))) ? node : [],
+    ),
   );
 }
 
