@@ -9,7 +9,9 @@ import {
   type StackServiceSpec,
   stackServices,
 } from '../../stack-service/stack-service.ts';
+import type { Project } from '../loader/project.ts';
 import { writeService } from './apply.ts';
+import { withEditedFiles } from './edited-files.ts';
 import { recordExitCodes } from './exit-codes.ts';
 import { isAtRest, releaseFiles } from './file-access.ts';
 import { hasExited, isCurrent } from './progress.ts';
@@ -50,11 +52,12 @@ export interface RestartOptions extends Pick<EndOptions, 'timeoutSeconds'> {
 
 /**
  * Restarts services, or starts them if they are stopped. Their writable layers and volumes are preserved.
+ * @param site if it has the project, the services get the current content of their secrets' and configs' files
  * @param services the services by name, ordered so that each comes after its dependencies
  * @returns the stored StackServices
  */
 export async function restartServices(
-  site: Site,
+  site: Site & { readonly project?: Project },
   services: ReadonlyMap<string, ServiceState>,
   { timeoutSeconds: seconds, waives }: RestartOptions = {},
 ): Promise<ReadonlyMap<string, StackService>> {
@@ -63,7 +66,8 @@ export async function restartServices(
     if (isAtRest(service)) await releaseFiles(site, service.object);
     const running = runningSpec(service.object);
     const dependsOn = running.dependsOn?.map((one) => ({ ...one, isWaived: waives?.(one) || undefined }));
-    const spec = restartedSpec({ ...running, dependsOn }, service);
+    const task = await withEditedFiles(site, running.task, { name, object: service.object });
+    const spec = restartedSpec({ ...running, task, dependsOn }, service);
     stored.set(name, await withStopTimeout(site, { service, seconds }, () => writeSpec(site, service.object, spec)));
   }
   return stored;

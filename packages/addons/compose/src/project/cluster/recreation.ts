@@ -11,6 +11,7 @@ import { randomBytes } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
 import { isFinished, keepIdAnnotation } from '@flotilla/api';
 import type { StackService, StackServiceSpec, Task } from '../../stack-service/stack-service.ts';
+import { withoutContentHash } from '../translation/storage.ts';
 import { hasExited, isStuck } from './progress.ts';
 import type { ServiceState } from './project-state.ts';
 import { listReplicasOf } from './replicas.ts';
@@ -60,6 +61,9 @@ export function specAfterUp(
       renewsVolumes ? undefined : runningSpec(present.object).task.retention?.volumesId,
     );
   const same = { ...wanted, task: { ...wanted.task, forceUpdate, ...(retention && { retention }) } };
+  // New content replaces the pods by itself. Unlike a restart, that follows the update policy.
+  if (!isDeepStrictEqual(wanted.task.files, old.task.files))
+    return { ...same, task: withLastNodes(same.task, present) };
   const restarts =
     hasChanged ||
     followsDependency ||
@@ -78,12 +82,16 @@ function containerSettings({ task, ports }: StackServiceSpec): object {
 /**
  * Returns true if the difference between the wanted and the stored settings comes from a change by the user, which
  * recreates the service. The annotation that `withKeptIds` adds or removes depends on the project's other services, so
- * it only restarts the service.
+ * it only restarts the service. So does new content of a secret or config, unless the update must be `start-first`,
+ * which needs a second replica.
  */
 function hasUserChanged(wanted: StackServiceSpec, present: StackService): boolean {
   const [next, last] = [wanted, present.spec].map((spec) => ({
     ...containerSettings(spec),
     labels: { ...spec.task.labels, [keepIdAnnotation]: undefined },
+    ...(wanted.update?.order !== 'start-first' && {
+      files: spec.task.files?.map((file) => ({ ...file, name: withoutContentHash(file.name) })),
+    }),
   }));
   return !isDeepStrictEqual(next, last);
 }

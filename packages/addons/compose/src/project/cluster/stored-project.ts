@@ -9,6 +9,7 @@ import type { Project } from '../loader/project.ts';
 import type { Service } from '../loader/schema.ts';
 import { buildDictionary } from '../loader/shapes.ts';
 import { projectLabel } from '../translation/context.ts';
+import { recordFileSources } from './edited-files.ts';
 import { type ProjectState, buildProjectState } from './project-state.ts';
 
 /** The original project name, which may differ from the name of the project's namespace. */
@@ -49,13 +50,15 @@ export function listExposedPorts({ metadata }: KubeObject): readonly string[] {
 }
 
 /** Returns the annotations of a service's StackService that later commands read instead of the Compose file. */
-export function projectRecord({ name, files, services }: Project, service: string): StringMap {
+export function projectRecord(project: Project, service: string): StringMap {
+  const { name, files, services } = project;
   const restartsWith = Object.entries(services[service]?.depends_on ?? {}).flatMap(([other, { restart }]) =>
     restart ? other : [],
   );
   const exposed = services[service]?.expose?.join();
   return {
     ...(exposed && { [exposeAnnotation]: exposed }),
+    ...recordFileSources(project, service),
     [projectAnnotation]: name,
     [filesAnnotation]: files.join(),
     ...(restartsWith.length > 0 && { [restartsWithAnnotation]: restartsWith.join() }),

@@ -92,7 +92,7 @@ export function projectObjectMetadata(
 export function labelsToAnnotations(
   labels: StringMap | undefined,
   path: readonly string[],
-  { warn }: Context,
+  { warn }: Pick<Context, 'warn'>,
 ): StringMap {
   return Object.fromEntries(
     Object.entries(labels ?? {}).filter(([key]) => {

@@ -190,8 +190,15 @@ function bindOf(mount: ServiceMount, path: readonly string[], context: Context):
   }
   if (!mount.read_only) warn(path, `${source} is copied to the cluster, and is read-only there`);
   warnIfOutsideProject(source, path, context);
-  const name = addContent({ kind: 'Secret', stem: basename(source), content: readFileSync(source) }, context);
-  return { kind: 'Secret', name, key: contentKey, target, mode: stats.mode & 0o111 ? 0o555 : undefined };
+  const copy = buildContent({ kind: 'Secret', stem: basename(source), content: readFileSync(source) }, project);
+  context.addObject(copy);
+  return {
+    kind: 'Secret',
+    name: copy.metadata.name,
+    key: contentKey,
+    target,
+    mode: stats.mode & 0o111 ? 0o555 : undefined,
+  };
 }
 
 /**
@@ -266,27 +273,43 @@ function fileOf(
     mode,
     owner: toOwner({ uid, gid }),
   } as const;
-  const { external, name = source, labels, file } = project[section][source] ?? {};
+  const { external, name = source, file } = project[section][source] ?? {};
   if (external) {
     context.addExternal({ kind, name: toObjectName(name) });
     return { ...mount, name: toObjectName(name) };
   }
+  const object = buildSecretOrConfig(section, source, context);
+  if (file !== undefined && !context.sharesFiles) warnIfOutsideProject(file, [section, source], context);
+  context.addObject(object);
+  return { ...mount, name: object.metadata.name };
+}
+
+export function buildSecretOrConfig(
+  section: 'secrets' | 'configs',
+  source: string,
+  context: Pick<Context, 'project' | 'warn'>,
+): Secret | ConfigMap {
+  const { project } = context;
   const content = readSecretOrConfig(project, section, source);
   if (content.length > contentMaxBytes)
     throw invalidFileError(project.positionOf([section, source]), 'is larger than 1 MiB: use a volume');
-  if (file !== undefined && !context.sharesFiles) warnIfOutsideProject(file, [section, source], context);
-  const annotations = labelsToAnnotations(labels, [section, source, 'labels'], context);
-  return { ...mount, name: addContent({ kind, stem: source, content, annotations }, context) };
+  const annotations = labelsToAnnotations(project[section][source]?.labels, [section, source, 'labels'], context);
+  return buildContent(
+    { kind: section === 'secrets' ? 'Secret' : 'ConfigMap', stem: source, content, annotations },
+    project,
+  );
 }
 
+export const withoutContentHash = (name: string): string => name.replace(/-[0-9a-f]{10}$/, '');
+
 /**
- * Adds an immutable Secret or ConfigMap with the given content to the translation, and returns its name. The name
- * includes a hash of the content, so that changing the content replaces the service's pods.
+ * Builds an immutable Secret or ConfigMap. Its name includes a hash of the content, so that changing the content
+ * replaces the service's pods.
  */
-function addContent(
+function buildContent(
   file: { kind: FileMount['kind']; stem: string; content: Buffer; annotations?: StringMap },
-  { project, addObject }: Context,
-): string {
+  project: Project,
+): Secret | ConfigMap {
   const { kind, stem, content, annotations } = file;
   const base64 = { [contentKey]: content.toString('base64') };
   const name = `${toObjectName(stem)}-${shortHash(content.toString('base64'), 10)}`;
@@ -295,14 +318,11 @@ function addContent(
     metadata: projectObjectMetadata(project, name, annotations),
     immutable: true,
   } as const;
-  const object: Secret | ConfigMap =
-    kind === 'Secret'
-      ? { ...common, kind, data: base64 }
-      : {
-          ...common,
-          kind,
-          ...(isUtf8(content) ? { data: { [contentKey]: content.toString() } } : { binaryData: base64 }),
-        };
-  addObject(object);
-  return name;
+  return kind === 'Secret'
+    ? { ...common, kind, data: base64 }
+    : {
+        ...common,
+        kind,
+        ...(isUtf8(content) ? { data: { [contentKey]: content.toString() } } : { binaryData: base64 }),
+      };
 }

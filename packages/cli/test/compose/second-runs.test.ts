@@ -1,0 +1,33 @@
+/** Tests Compose commands on a project in which something has changed or failed since the first `up`. */
+import { failure, output } from '../support/flotilla.ts';
+import { secrets } from '@flotilla/api';
+import t from 'tap';
+import { serveProject } from '../support/compose.ts';
+import { emptyHome, write } from '../support/home.ts';
+
+t.afterEach(emptyHome);
+
+void t.test("restart and up apply an edit of a secret's file, and keep the replica", async (t) => {
+  const { api, service } = await serveProject(
+    t,
+    { a: { secrets: ['key'] } },
+    { secrets: { key: { file: '${FILE:-key}' } } },
+  );
+  async function runWithKey(content: string, line: string, env = {}) {
+    write('key', content);
+    await output(`compose ${line}`, { env });
+    const { files, retention } = (await service('a')).spec.task;
+    const { data } = await api.client.resource(secrets).get({ namespace: 'shop', name: files?.[0]?.name ?? '' });
+    return [atob(data?.['content'] ?? ''), retention?.containerId];
+  }
+  const [, id] = await runWithKey('one', 'up -d');
+  t.strictSame(await runWithKey('two', 'restart'), ['two', id]);
+  t.strictSame(await runWithKey('three', 'up -d'), ['three', id]);
+  t.strictSame(
+    await runWithKey('three', 'restart', { FILE: 'compose.yaml' }),
+    ['three', id],
+    'only up reads a new path',
+  );
+  write('key', 'x'.repeat(2 ** 20 + 1));
+  t.match(await failure('compose restart'), 'is larger than 1 MiB');
+});
