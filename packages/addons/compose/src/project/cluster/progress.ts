@@ -180,6 +180,10 @@ function startingProgress(service: ServiceState, until: Goal['until']): Progress
     .map(({ state }) => state?.waiting)
     .find((one) => hopelessReasons.test(one?.reason ?? '') || one?.message?.includes(missingBindSource));
   if (stuck) return { outcome: 'failed', text: `Failed: ${stuck.message ?? stuck.reason}` };
+  const unstartable = containers
+    .map(({ state, lastState }) => (state?.running ? undefined : (state?.terminated ?? lastState?.terminated)))
+    .find((exit) => exit?.reason === 'StartError');
+  if (unstartable) return { outcome: 'failed', text: `Failed: ${unstartable.message}` };
   const restarts = Math.max(0, ...containers.map(({ restartCount }) => restartCount));
   if (restarts === 0) return undefined;
   if (until === 'started') return { outcome: 'done', text: 'Restarting' };

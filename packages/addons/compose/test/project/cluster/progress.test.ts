@@ -92,6 +92,16 @@ await t.test(
         { ...starting(), pods: [pod(unpullable(), { overdueSeconds: 0 })] },
         'pending Starting',
       ],
+      [
+        'its command does not exist',
+        starting(
+          container({
+            restartCount: 1,
+            lastState: { terminated: { exitCode: 128, reason: 'StartError', message: 'why' } },
+          }),
+        ),
+        'failed Failed: why',
+      ],
       ['it has restarted three times', starting(crashing(3)), 'done Restarting', 'pending Starting'],
       [
         'it has restarted four times',
