@@ -9,6 +9,7 @@ import {
   type RestartOptions,
   type ServiceState,
   followState,
+  hasPartlyExited,
   inDependencyOrder,
   readState,
   restartServices,
@@ -91,7 +92,10 @@ export async function start(session: Session, flags: WaitFlags): Promise<void> {
     followed,
     signal: limitWait(session, flags),
     until: flags.wait ? 'healthy' : 'started',
-    start: (name) => startAfterHooks({ ...session, project }, ended.has(name) ? [name] : [], followed, options),
+    start: (name, service) =>
+      hasPartlyExited(service)
+        ? restartServices(session, new Map([[name, service]]), options)
+        : startAfterHooks({ ...session, project }, ended.has(name) ? [name] : [], followed, options),
   });
   await reportPorts(session, followed.current());
 }

@@ -31,3 +31,14 @@ void t.test("restart and up apply an edit of a secret's file, and keep the repli
   write('key', 'x'.repeat(2 ** 20 + 1));
   t.match(await failure('compose restart'), 'is larger than 1 MiB');
 });
+
+void t.test('start and up bring back a replica that has exited while another one runs', async (t) => {
+  const { api, exit, started } = await serveProject(t, { a: { scale: 2 } });
+  await output('compose up -d');
+  await exit('a', 1);
+  await output('compose start');
+  const replicas = { desired: 2, running: 1, ready: 1, completed: 1 };
+  await api.setStatus('StackService', { namespace: 'shop', name: 'a' }, { replicas });
+  await output('compose up -d');
+  t.strictSame(started, ['a', 'a', 'a']);
+});

@@ -20,6 +20,7 @@ export {
   assessServiceProgress,
   hasExited,
   listOptionalFailures,
+  hasPartlyExited,
 } from './cluster/progress.ts';
 export {
   type FollowedState,

@@ -12,6 +12,7 @@ import {
   missingBindSource,
 } from '@flotilla/api';
 import { dependencyObstacle } from '../../plan/rollout.ts';
+import { isJob } from '../../plan/subject.ts';
 import { revisionLabel, slotLabel } from '../../stack-service/names.ts';
 import type { Dependency, StackService } from '../../stack-service/stack-service.ts';
 import type { ProjectState, ServiceState } from './project-state.ts';
@@ -140,6 +141,13 @@ export function hasExited({ object: { metadata, spec, status }, pods }: ServiceS
     status.acceptedGeneration === metadata.generation &&
     pods.filter(isFinal).length === status.replicas?.desired
   );
+}
+
+/** Returns true if a replica has exited permanently while another one runs, which is normal only for a job. */
+export function hasPartlyExited(service: ServiceState): boolean {
+  const { spec, status } = service.object;
+  const hasExit = Boolean(status?.replicas?.completed) || (status?.phase === 'Failed' && service.pods.some(isFinished));
+  return hasExit && !isJob(spec) && containersOf(service).length > 0;
 }
 
 const hasHealthcheck = ({ spec }: StackService): boolean => (spec.task.healthcheck?.test?.[0] ?? 'NONE') !== 'NONE';

@@ -12,7 +12,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { isFinished, keepIdAnnotation } from '@flotilla/api';
 import type { StackService, StackServiceSpec, Task } from '../../stack-service/stack-service.ts';
 import { withoutContentHash } from '../translation/storage.ts';
-import { hasExited, isStuck } from './progress.ts';
+import { hasExited, hasPartlyExited, isStuck } from './progress.ts';
 import type { ServiceState } from './project-state.ts';
 import { listReplicasOf } from './replicas.ts';
 
@@ -105,7 +105,7 @@ function needsAnotherRun(service: ServiceState): boolean {
   const { status = {}, spec } = service.object;
   const isRolledBack =
     status.update?.state.startsWith('rollback') && !isDeepStrictEqual(status.currentSpec?.task, spec.task);
-  return hasEnded(service) || status.update?.state === 'paused' || isRolledBack === true;
+  return hasEnded(service) || hasPartlyExited(service) || status.update?.state === 'paused' || isRolledBack === true;
 }
 
 /**
