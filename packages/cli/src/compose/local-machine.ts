@@ -12,6 +12,7 @@ import {
   type Project,
   type ProjectState,
   type ServiceState,
+  hasExited,
   withServices,
 } from '@flotilla/compose/project';
 import { readGrantableLimits } from '@flotilla/linux';
@@ -31,6 +32,8 @@ const furtherOffset = 10_000;
  * exit.
  */
 const inUseTimeoutMs = 3_000;
+/** Replaces `inUseTimeoutMs` if a service has exited by itself, because no command has waited for its ports to close. */
+const exitedTimeoutMs = 20_000;
 /**
  * How long to wait for the cluster to release a stopped service's port. If the port is still in use after that, another
  * program has probably bound it.
@@ -110,7 +113,7 @@ async function listLocalPorts(services: Services): Promise<readonly LocalPort[]>
 
 function listHeldPorts(state: ProjectState): Promise<readonly LocalPort[]> {
   const holdsPorts = (service: ServiceState): boolean =>
-    !service.object.spec.stopped && !(service.object.spec.oneOff && isStopped(service));
+    !service.object.spec.stopped && !(service.object.spec.oneOff ? isStopped(service) : hasExited(service));
   return listLocalPorts(
     new Map([...state].filter(([, one]) => holdsPorts(one)).map(([name, one]) => [name, one.object])),
   );
@@ -165,7 +168,8 @@ export async function checkLocalPorts(services: Services, before: ProjectState):
   await checkAddresses(services);
   const [held, wanted] = [await listHeldPorts(before), await listLocalPorts(services)];
   const planned = [...held.filter(({ service }) => !services.has(service)), ...wanted];
-  const deadlineMs = systemClock.monotonicMs() + inUseTimeoutMs;
+  const mayBeClosing = [...before.values()].some((one) => one.object.spec.ports?.length && hasExited(one));
+  const deadlineMs = systemClock.monotonicMs() + (mayBeClosing ? exitedTimeoutMs : inUseTimeoutMs);
   for (const one of wanted) {
     const isSame = (other: LocalPort): boolean => collide(one, other);
     const refusal = (problem: string): OperatingError => {

@@ -1,18 +1,16 @@
-/**
- * Handles a one-off container (`compose run`) after it has exited: its published ports are released and, with `--rm`,
- * its StackService is deleted.
- */
+/** Handles a service that has exited: its published ports are released, and that of `compose run --rm` is deleted. */
 import { type Pod, isFinished } from '@flotilla/api';
 import type { StackService } from '../stack-service/stack-service.ts';
 import type { Census } from './replicas.ts';
 import type { Subject } from './subject.ts';
 
-/**
- * If the service is a one-off container that has exited, returns a copy without published ports. Otherwise returns
- * `subject` unchanged.
- */
-export function withoutPortsOfEndedOneOff(subject: Subject, { completed, hasGivenUp }: Census): Subject {
-  const hasEnded = subject.spec.oneOff !== undefined && (completed > 0 || hasGivenUp);
+/** Removes the published ports of a Compose service whose replicas have all exited permanently. Swarm keeps them. */
+export function withoutPortsIfExited(subject: Subject, census: Census): Subject {
+  const { completed, hasGivenUp, desired = Infinity, replicas, leaving } = census;
+  const isIdle = leaving.length === 0 && replicas.every(({ pod }) => isFinished(pod));
+  const hasEnded = subject.spec.oneOff
+    ? completed > 0 || hasGivenUp
+    : subject.spec.task.retention && isIdle && (hasGivenUp || (completed > 0 && completed >= desired));
   return hasEnded ? { ...subject, spec: { ...subject.spec, ports: [] } } : subject;
 }
 

@@ -3,7 +3,7 @@ import { type KubeObject, type PersistentVolumeClaim, type Service, isTerminatin
 import type { StackServiceStatus } from '../stack-service/stack-service.ts';
 import { type Neighborhood, listNeighborHosts } from './name-resolution.ts';
 import { findUnservedAddresses, networkObjects, publishedPorts, publishedSuffix } from './network.ts';
-import { withoutPortsOfEndedOneOff } from './one-off.ts';
+import { withoutPortsIfExited } from './one-off.ts';
 import { hashReplicaRevision } from './pod-template.ts';
 import { planReplacement } from './replacement.ts';
 import { type Census, countReplicas, findHookFailure, haveAllStarted, lacksHealthcheck } from './replicas.ts';
@@ -84,7 +84,7 @@ export function planStackService(input: PlanInput): Plan {
   const census = countReplicas(subject, input);
   const pace = decideRolloutPace(census, rollout);
   const { wanted, kept } = planReplacement(subject, { census, pace }, input);
-  const published = withoutPortsOfEndedOneOff(subject, census);
+  const published = withoutPortsIfExited(subject, census);
   const replicas = {
     desired: census.desired ?? 0,
     running,
