@@ -30,7 +30,7 @@ import {
   unlessNotFound,
 } from '@flotilla/api-client';
 import { type Clock, isRecord, errorMessageOf } from '@flotilla/base';
-import { findRemovalMs } from '../plan/one-off.ts';
+import { findRemovalMs } from '../plan/exited.ts';
 import { type Plan, planStackService } from '../plan/plan.ts';
 import { advanceRollout, readRolloutState } from '../plan/rollout.ts';
 import type { LocalHost } from '../plan/subject.ts';

@@ -3,7 +3,7 @@ import { type KubeObject, type PersistentVolumeClaim, type Service, isTerminatin
 import type { StackServiceStatus } from '../stack-service/stack-service.ts';
 import { type Neighborhood, listNeighborHosts } from './name-resolution.ts';
 import { findUnservedAddresses, networkObjects, publishedPorts, publishedSuffix } from './network.ts';
-import { withoutPortsIfExited } from './one-off.ts';
+import { withoutPortsIfExited } from './exited.ts';
 import { hashReplicaRevision } from './pod-template.ts';
 import { planReplacement } from './replacement.ts';
 import { type Census, countReplicas, findHookFailure, haveAllStarted, lacksHealthcheck } from './replicas.ts';

@@ -1,6 +1,6 @@
 /** Tests when a service that has exited releases its published ports. */
 import t from 'tap';
-import { withoutPortsIfExited } from '../../dist/plan/one-off.js';
+import { withoutPortsIfExited } from '../../dist/plan/exited.js';
 import { type Census, describeReplica } from '../../dist/plan/replicas.js';
 import { pod, podStatus, spec } from '../support/objects.ts';
 

@@ -14,7 +14,7 @@ import {
   translate,
 } from '@flotilla/compose/project';
 import type { StackService, Task } from '@flotilla/compose';
-import { findRemovalMs } from '../../../dist/plan/one-off.js';
+import { findRemovalMs } from '../../../dist/plan/exited.js';
 import { planStackService } from '../../../dist/plan/plan.js';
 import { buildPodTemplate } from '../../../dist/plan/pod-template.js';
 import {
