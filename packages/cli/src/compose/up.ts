@@ -257,15 +257,17 @@ export async function start(
     state: followed.current(),
     images,
   });
-  if (!given) await settleOrphans(session, flags, followed);
   const before = followed.current();
-  if (session.isLocal) await checkLocalPorts(translation.services, before);
   const stored = await applyProject(session, translation, {
     ...options,
     imageIds: new Map([...fetched, ...imageIds]),
     held: flags.start === false ? all : findServicesBehindHooks(project),
     timeoutSeconds: flags.timeout,
     warn,
+    async onChecked() {
+      if (!given) await settleOrphans(session, flags, followed);
+      if (session.isLocal) await checkLocalPorts(translation.services, followed.current());
+    },
   });
   if (prunes) await pruneFiles(session);
   async function keepImage(name: string): Promise<void> {

@@ -42,3 +42,11 @@ void t.test('start and up bring back a replica that has exited while another one
   await output('compose up -d');
   t.strictSame(started, ['a', 'a', 'a']);
 });
+
+void t.test('up removes no orphan if an external volume is missing', async (t) => {
+  const { writeFile, service } = await serveProject(t, { old: {} }, { volumes: { data: { external: true } } });
+  await output('compose up -d');
+  writeFile({ renamed: { volumes: ['data:/data'] } });
+  t.match(await failure('compose up -d --remove-orphans'), 'is external, and does not exist');
+  await service('old');
+});

@@ -74,6 +74,8 @@ export interface ApplyOptions {
    * Called with a warning if a volume or network cannot be shared with other projects as the Compose file specifies.
    */
   readonly warn?: (message: string) => void;
+  /** Called once the external volumes, secrets and configs are known to exist, and before any service changes. */
+  readonly onChecked?: () => Promise<void>;
   /** The clock used while waiting for a terminating object to be deleted. Default: the system clock. */
   readonly clock?: Clock;
 }
@@ -113,6 +115,7 @@ export async function applyProject(
   await createIfAbsent(namespaces, { apiVersion: 'v1', kind: 'Namespace', metadata: { name: namespace } });
   await prepareSharedResources(site, translation, { createIfAbsent, warn: options.warn });
   for (const external of translation.externals) await checkExternal(site, external);
+  await options.onChecked?.();
   for (const directory of translation.directories) createBindSource(directory);
   for (const object of translation.objects) await createIfAbsent(types[object.kind as External['kind']], object);
 
