@@ -85,6 +85,12 @@ export function chooseRunningToStop(choice: ClusterChoice): RunningCluster {
   const [only] = all;
   if (!only) {
     refuseConflict(choice.stateDir);
+    if (usesSharedCluster(choice))
+      throw new OperatingError(
+        'NOT_UP',
+        "this directory's Compose project is in the cluster that all your projects share. " +
+          'To apply the command to that cluster, add:\n    --cluster shared',
+      );
     const elsewhere = otherProjectsHint(choice.stateDir);
     throw new OperatingError(
       'NOT_UP',
@@ -127,14 +133,15 @@ export function hasClusterFlag({ cluster, config, stateDir }: ClusterChoice): bo
 const leavesChoiceOpen = (choice: ClusterChoice): boolean =>
   !hasClusterFlag(choice) && findStateBase(shellDirectory) === undefined;
 
+const usesSharedCluster = (choice: ClusterChoice): boolean =>
+  leavesChoiceOpen(choice) && readComposeRecords(sharedCluster()).some(({ directory }) => directory === shellDirectory);
+
 /**
  * Selects the shared cluster if no flag selects a cluster, the working directory has none, and its Compose project is in
  * the shared cluster. Commands that stop or disturb a cluster must not use this, because that affects other projects.
  */
 export function orSharedCluster(choice: ClusterChoice): ClusterChoice {
-  const state = sharedCluster();
-  const isUsedHere = (): boolean => readComposeRecords(state).some(({ directory }) => directory === shellDirectory);
-  return leavesChoiceOpen(choice) && isUsedHere() ? choiceOf(state) : choice;
+  return usesSharedCluster(choice) ? choiceOf(sharedCluster()) : choice;
 }
 
 /**
