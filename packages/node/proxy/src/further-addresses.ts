@@ -99,6 +99,7 @@ export interface AddressFollower {
 
 interface FollowerOptions extends MachineAddresses {
   readonly client: ApiClient;
+  readonly nodeClient: ApiClient;
   /** An informer for the Node that this proxy runs on. The caller must start it. */
   readonly ownNode: Informer<Node>;
   /** Called when the addresses that `current()` returns have changed. */
@@ -179,7 +180,7 @@ function readPresentAddresses(): readonly string[] {
  */
 async function keepAnnotation(
   published: () => readonly string[],
-  { client, ownNode, clock, logger }: FollowerOptions,
+  { nodeClient, ownNode, clock, logger }: FollowerOptions,
   signal: AbortSignal,
 ): Promise<void> {
   let failure: string | undefined;
@@ -187,7 +188,7 @@ async function keepAnnotation(
     const [node, wanted] = [ownNode.list()[0], published().join()];
     if (!node || (node.metadata.annotations?.[publicAddressesAnnotation] ?? '') === wanted) continue;
     const body = { metadata: { annotations: { [publicAddressesAnnotation]: wanted === '' ? null : wanted } } };
-    const reason = await client
+    const reason = await nodeClient
       .resource(nodes)
       .patch({ name: node.metadata.name }, { type: 'application/merge-patch+json', body }, { signal })
       .then(() => undefined, errorMessageOf);

@@ -42,6 +42,8 @@ export interface ProxyOptions {
   readonly nodeName: string;
   /** The client for the API server. The caller owns it: the proxy does not close it. */
   readonly client: ApiClient;
+  /** The client that may annotate this node's Node. Default: `client`. */
+  readonly nodeClient?: ApiClient;
   /** The dataplane that serves Services. Default: `userspace`. */
   readonly mode?: ProxyMode;
   /** The addresses on which node ports and host ports are served. Default: 127.0.0.1. */
@@ -182,6 +184,7 @@ export async function startProxy(options: ProxyOptions): Promise<Proxy> {
       ...reacting,
       ...options.furtherAddresses,
       client,
+      nodeClient: options.nodeClient ?? client,
       ownNode: informers.nodes,
       nodePortAddresses,
       clusterRanges,

@@ -45,6 +45,7 @@ export const proxy: Daemon<typeof table> = {
         const running = await startProxy({
           nodeName,
           client,
+          nodeClient,
           mode: parseProxyMode(flags['proxy-mode']) ?? 'auto',
           nodePortAddresses: flags['nodeport-addresses'],
           clusterRanges: flags['cluster-cidr'],
