@@ -1,4 +1,5 @@
 /** Tests that `kubectl autoscale` works on a fresh cluster without installing a metrics server or anything else. */
+import { until } from '@flotilla/base/test/support/until';
 import type { Test } from 'tap';
 import type { Cluster } from '../../support/cluster.ts';
 import { apply, kubectlOutput, untilReady } from '../../support/objects.ts';
@@ -29,9 +30,10 @@ export async function testAutoscaler(t: Test, cluster: Cluster): Promise<void> {
   await apply(cluster, deployment);
   await kubectlOutput(cluster, 'autoscale', 'deployment', 'web', '--cpu-percent=50', '--min=1', '--max=3');
   await untilReady(cluster, 3);
-  const { stdout } = await cluster.kubectl('describe', 'hpa', 'web');
+  const describe = () => kubectlOutput(cluster, 'describe', 'hpa', 'web');
+  await until(describe, { includes: 'New size: 3' });
   t.match(
-    stdout,
+    await describe(),
     /SuccessfulRescale .*New size: 3; reason: cpu resource utilization \(percentage of request\) above target/,
   );
   await kubectlOutput(cluster, 'delete', 'hpa,deployment', 'web');
