@@ -72,7 +72,7 @@ export interface StoredImage {
  */
 export type Holder = { readonly process: ProcessIdentity } | { readonly directory: string };
 
-interface Hold {
+export interface Hold {
   readonly holder: Holder;
   /** The ID of the image, if the holder is a container. */
   readonly image?: string;
@@ -198,7 +198,7 @@ export function openImageStore(directory: string): ImageStore {
   };
 }
 
-interface Roots extends Pick<ImageStore, 'list' | 'read'> {
+export interface Roots extends Pick<ImageStore, 'list' | 'read'> {
   /** Returns the holds whose process is still running or whose container directory still exists. */
   readHolds(): readonly Hold[];
 }
@@ -207,17 +207,18 @@ interface Roots extends Pick<ImageStore, 'list' | 'read'> {
  * Creates the store's garbage collector, which measures the store and removes the blobs and layers that are not needed
  * by any named image, container or running operation.
  */
-function createCollector(directory: string, { list, read, readHolds }: Roots) {
+export function createCollector(directory: string, { list, read, readHolds }: Roots) {
   const [blobs, layers] = [join(directory, 'blobs/sha256'), join(directory, 'layers')];
 
   /** Returns the paths of the blobs and layers that are still needed, relative to the store's directory. */
   const needed = (): ReadonlySet<string> => {
+    // Holds are read before names, because a build or pull names its image and then releases its hold.
+    const held = readHolds();
     const images = list().map((record) => ({ record, image: read(record.manifest) }));
     const digests = images.flatMap(({ record, image }) =>
-      [record.manifest, record.index ?? [], image ? blobDigestsOf(image.manifest) : []].flat(),
+      [record.manifest, record.id, record.index ?? [], image ? blobDigestsOf(image.manifest) : []].flat(),
     );
     const chains = images.flatMap(({ image }) => image?.chains ?? []);
-    const held = readHolds();
     return new Set([
       ...[...digests, ...held.flatMap((hold) => hold.blobs)].map((digest) => join('blobs/sha256', hexOf(digest))),
       ...[...chains, ...held.flatMap((hold) => hold.layers)].flatMap((chain) =>
@@ -234,8 +235,10 @@ function createCollector(directory: string, { list, read, readHolds }: Roots) {
   ];
 
   const findGarbage = (): readonly string[] => {
+    // Files are listed first, because a file that is written later may have a hold that `needed` has not seen.
+    const found = candidates();
     const paths = needed();
-    return candidates().filter((path) => !paths.has(path) && !isLivingDraft(join(directory, path)));
+    return found.filter((path) => !paths.has(path) && !isLivingDraft(join(directory, path)));
   };
 
   const bytesOf = (paths: readonly string[]): number =>
@@ -250,8 +253,14 @@ function createCollector(directory: string, { list, read, readHolds }: Roots) {
     const garbage = findGarbage();
     const trash = join(directory, `trash-${randomBytes(8).toString('hex')}`);
     for (const path of garbage) moveInto(join(trash, path), join(directory, path));
-    const after = needed();
-    for (const path of garbage) if (after.has(path)) moveInto(join(directory, path), join(trash, path));
+    const restoreNeeded = (): boolean => {
+      const after = needed();
+      const restored = garbage.filter((path) => after.has(path));
+      for (const path of restored) moveInto(join(directory, path), join(trash, path));
+      return restored.length > 0;
+    };
+    // The layers of an image that was named meanwhile are known only once its manifest and config are back.
+    if (restoreNeeded()) restoreNeeded();
     const old = readdirSync(directory).filter((name) => name.startsWith('trash-'));
     for (const name of old) await removeTree(join(directory, name));
   }
