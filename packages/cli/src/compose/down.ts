@@ -22,7 +22,7 @@ import { meansTrue } from './booleans.ts';
 import { removeServiceImages } from './images.ts';
 import type { RegistryImages } from './registry.ts';
 import { withPortsReleased } from './local-machine.ts';
-import { runPreStop } from './pre-stop.ts';
+import { runPreStop } from './hooks.ts';
 import { awaitsRemoval, chosenServices, findOrphanServices, isStopped, oneOffsIn } from './selection.ts';
 import { type Session, reportService } from './session.ts';
 import { type StopFlags, stop } from './stop.ts';

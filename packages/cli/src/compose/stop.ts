@@ -18,8 +18,7 @@ import {
   withServices,
 } from '@flotilla/compose/project';
 import { checkLocalPorts, withPortsReleased } from './local-machine.ts';
-import { startAfterHooks } from './pre-start.ts';
-import { runPreStop } from './pre-stop.ts';
+import { runPreStop, startAfterHooks } from './hooks.ts';
 import { reportPorts } from './ps.ts';
 import { chosenServices, isStopped } from './selection.ts';
 import { type Session, awaitServices, reportService } from './session.ts';

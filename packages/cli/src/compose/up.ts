@@ -26,7 +26,7 @@ import { settleOrphans } from './down.ts';
 import { followRuns } from './events.ts';
 import { checkLocalPorts, findLoweredLimits, withBindablePorts } from './local-machine.ts';
 import { type LogFormatFlags, followLogs } from './logs.ts';
-import { findServicesBehindHooks, startAfterHooks } from './pre-start.ts';
+import { findServicesBehindHooks, startAfterHooks } from './hooks.ts';
 import { reportPorts } from './ps.ts';
 import { fetchServiceImages } from './service-images.ts';
 import { type Session, awaitServices, enableAddon, reportService } from './session.ts';

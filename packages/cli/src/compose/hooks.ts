@@ -1,14 +1,17 @@
 /**
- * Starts services after their `pre_start` hooks. As in Docker Compose, the command runs the hooks, each in a container
- * of its own, and only if no replica of the service is running. A restart does not run them.
+ * Runs the hooks that, as in Docker Compose, belong to the command. Each `pre_start` hook has a container of its own,
+ * and runs only if no replica of the service is running, so not at a restart. A `pre_stop` hook has no time limit: a
+ * node would end it with the grace period, and stop the service even if the hook had failed.
  */
 import { randomBytes } from 'node:crypto';
-import { OperatingError, unlessAborted } from '@flotilla/base';
+import type { Pod } from '@flotilla/api';
+import { OperatingError, allEnded, errorMessageOf, unlessAborted } from '@flotilla/base';
 import type { StackService } from '@flotilla/compose';
 import {
   type FollowedState,
   type Project,
   type RestartOptions,
+  type ServiceState,
   applyProject,
   findFinalExitCode,
   inDependencyOrder,
@@ -22,6 +25,8 @@ import {
   translate,
   withPreStartHook,
 } from '@flotilla/compose/project';
+import { blankControlCharacters } from '../terminal/text-table.ts';
+import { runInPod, runningPods } from './exec.ts';
 import { logs } from './logs.ts';
 import { type Session, awaitServices, reportService } from './session.ts';
 
@@ -46,7 +51,7 @@ export async function startAfterHooks(
   const stored = [];
   for (const name of names) {
     for (const index of requireService(session.project, name).pre_start?.keys() ?? [])
-      await runHook(session, { name, index }, followed);
+      await runPreStart(session, { name, index }, followed);
     stored.push(
       ...(await restartServices(session, new Map([...followed.current()].filter(([key]) => key === name)), options)),
     );
@@ -54,7 +59,7 @@ export async function startAfterHooks(
   return new Map(stored);
 }
 
-async function runHook(
+async function runPreStart(
   session: Session,
   { name, index }: { readonly name: string; readonly index: number },
   followed: FollowedState,
@@ -95,4 +100,34 @@ async function runHook(
   } finally {
     await removeServices(session, [key], { followed, onProgress: () => undefined });
   }
+}
+
+/**
+ * Runs the service's `pre_stop` hook in each running replica, and returns the pods in which it has succeeded. If a
+ * replica can't be reached, its node is left to run the hook.
+ * @throws OperatingError `COMPOSE_FAILED` if the hook fails
+ */
+export async function runPreStop(session: Session, name: string, service: ServiceState): Promise<readonly Pod[]> {
+  // The session's own signal is already aborted when `up` stops its services after Ctrl-C.
+  const { signal } = session.group;
+  const hooked: Pod[] = [];
+  async function runIn(pod: Pod): Promise<void> {
+    const command = pod.spec.containers[0]?.lifecycle?.preStop?.exec?.command;
+    if (!command) return;
+    reportService(session, name, 'Running pre_stop');
+    const outcome = await runInPod({ ...session, signal }, { pod, command }).catch(errorMessageOf);
+    signal.throwIfAborted();
+    if (outcome === 0) return void hooked.push(pod);
+    if (typeof outcome === 'string')
+      return session.report(
+        `warning: pre_stop of service ${name} is left to its node: ${blankControlCharacters(outcome)}`,
+      );
+    const remedy = `\`compose kill ${name}\` ends it without the hook`;
+    throw new OperatingError(
+      'COMPOSE_FAILED',
+      `pre_stop of service ${name} exited with code ${outcome}, so the service was not stopped; ${remedy}`,
+    );
+  }
+  await allEnded(runningPods(service).map(runIn));
+  return hooked;
 }
