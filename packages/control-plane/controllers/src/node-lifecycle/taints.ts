@@ -18,6 +18,10 @@ const pressureTaints: Readonly<Record<string, string>> = {
 
 const ownKeys = new Set([notReadyTaint, unreachableTaint, unschedulableTaint, ...Object.values(pressureTaints)]);
 
+export function hasPressureTaint({ spec }: Node): boolean {
+  return spec.taints?.some(({ key }) => /^node\.kubernetes\.io\/\w+-pressure$/.test(key)) === true;
+}
+
 /**
  * Returns true if the node has the out-of-service taint, with which an operator declares that the machine is shut down
  * and runs no pods.

@@ -6,7 +6,8 @@
  * if the replacement passes admission and the scheduler's own rules choose an emptier node for it. The whole cluster
  * has one move in progress at most, so a node on which pods can't start costs one replica of one workload.
  *
- * The controller's state is in memory. A new leader waits for `settleMs`, and then starts over.
+ * The controller's state is in memory. A new leader waits for `settleMs`, and then starts over. It still avoids the
+ * node of a stalled move, which it recognizes by the replacement that is not ready.
  */
 import {
   ApiError,
@@ -26,6 +27,7 @@ import {
 import { evictPod, keyOf } from '@flotilla/api-client';
 import { assert } from '@flotilla/base';
 import type { ControllerContext, ControllerDefinition } from '../framework/controller.ts';
+import { hasPressureTaint } from '../node-lifecycle/taints.ts';
 import { byController } from '../ownership/indexes.ts';
 import { podOfTemplate } from '../ownership/pod-writer.ts';
 import { availableInMs, isActive } from '../pod/state.ts';
@@ -38,6 +40,8 @@ const settleMs = 15_000;
 const retryMs = 60_000;
 /** How long the cache gets to show an eviction whose outcome is unknown. */
 const confirmationMs = 15_000;
+/** How long a node gets no pod after its pressure has ended. The pod that its kubelet evicted may have been the cause. */
+const pressureRestMs = 3_600_000;
 /** The interval of the warnings about a move that does not end. */
 const stallWarningMs = 600_000;
 const stepMs = 2_000;
@@ -60,6 +64,8 @@ interface State {
   warningMs: number;
   /** When each held ReplicaSet may be tried again, by uid. Infinity lasts until the nodes are next disturbed. */
   readonly holds: Map<string, number>;
+  /** When each node that has had pressure may get pods again, by name. Infinity lasts as long as the pressure. */
+  readonly rests: Map<string, number>;
 }
 
 type Forecast = (pod: Pod) => readonly string[];
@@ -74,17 +80,25 @@ export const rebalanceController: ControllerDefinition = {
   reads: [nodes, pods, replicaSets, services, namespaces],
   register(context) {
     const { caches, clock } = context;
-    const state: State = { disturbedMs: clock.monotonicMs(), current: undefined, warningMs: 0, holds: new Map() };
+    const state: State = {
+      disturbedMs: clock.monotonicMs(),
+      current: undefined,
+      warningMs: 0,
+      holds: new Map(),
+      rests: new Map(),
+    };
     followChanges(context, state);
 
     return async (_key, signal) => {
       if (!caches.of(nodes).list().every(isInService)) return undefined;
-      const waitMs = state.disturbedMs + settleMs - clock.monotonicMs();
+      const nowMs = clock.monotonicMs();
+      const waitMs = state.disturbedMs + settleMs - nowMs;
       if (waitMs > 0) return { requeueAfterMs: waitMs };
       concludeMove(context, state);
       if (!state.current) await startMove(context, state, signal);
       if (state.current) return { requeueAfterMs: stepMs };
-      return [...state.holds.values()].some(Number.isFinite) ? { requeueAfterMs: retryMs } : undefined;
+      const expires = (untilMs: number): boolean => untilMs > nowMs && untilMs < Infinity;
+      return [...state.holds.values(), ...state.rests.values()].some(expires) ? { requeueAfterMs: retryMs } : undefined;
     };
   },
 };
@@ -100,6 +114,10 @@ function followChanges({ caches, clock, enqueueOn }: ControllerContext, state: S
         state.disturbedMs = clock.monotonicMs();
         state.holds.clear();
       }
+      const { name } = node.metadata;
+      if (change === 'deleted') state.rests.delete(name);
+      else if (hasPressureTaint(node)) state.rests.set(name, Infinity);
+      else if (state.rests.get(name) === Infinity) state.rests.set(name, clock.monotonicMs() + pressureRestMs);
       return [onlyKey];
     },
     { delayMsOf, matters: (old, node) => !deepEqual(relevantParts(old), relevantParts(node)) },
@@ -159,27 +177,33 @@ function warnOfStall({ clock, recorder }: ControllerContext, state: State, { set
 
 async function startMove(context: ControllerContext, state: State, signal: AbortSignal): Promise<void> {
   const { caches, clock, logger } = context;
-  for (const [uid, untilMs] of state.holds) if (untilMs <= clock.monotonicMs()) state.holds.delete(uid);
+  const holdOf = (set: ReplicaSet): number => state.holds.get(uidOf(set)) ?? 0;
   const { disturbedMs } = state;
   const allNodes = caches.of(nodes).list();
   const candidates = caches
     .of(replicaSets)
     .list()
-    .filter((set) => (set.spec.replicas ?? 1) > 1 && !isTerminating(set) && !state.holds.has(uidOf(set)))
+    .filter((set) => (set.spec.replicas ?? 1) > 1 && !isTerminating(set) && holdOf(set) <= clock.monotonicMs())
+    // The ReplicaSets that were refused come last, so that they can't starve the others.
+    .sort((a, b) => holdOf(a) - holdOf(b))
     .flatMap((set): readonly Move[] => {
       const placement = settledPlacement(context, set);
       return placement ? findCandidates(set, placement, allNodes).map((pod) => ({ set, pod, placement })) : [];
     });
   if (candidates.length === 0) return;
   const forecast = await createForecast(context);
-  const move = candidates.find((one) => findTarget(one, forecast(one.pod)) !== undefined);
+  const avoided = findAvoidedNodes(context, state);
+  const move = candidates.find((one) => findTarget(one, forecast(one.pod), avoided) !== undefined);
   if (!move) return;
 
   // If this attempt fails, the other ReplicaSets get their turn.
   state.holds.set(uidOf(move.set), clock.monotonicMs() + retryMs);
   context.queue.addAfter(onlyKey, stepMs);
   try {
-    const target = findTarget(move, forecast(await previewReplacement(context, move, signal)));
+    const replacement = await previewReplacement(context, move, signal);
+    // Whoever removes a gate, such as Kueue, may give the evicted pod's share to another workload.
+    if (replacement.spec.schedulingGates?.length) return;
+    const target = findTarget(move, forecast(replacement), avoided);
     if (target === undefined || state.disturbedMs !== disturbedMs || !isUnchanged(context, move)) return;
     await evict(context, state, { ...move, target }, signal);
     state.holds.delete(uidOf(move.set));
@@ -195,9 +219,26 @@ function createForecast({ caches, settings }: ControllerContext): Promise<Foreca
   return settings.forecastPlacement(new Map(lists));
 }
 
-/** Returns one of the nodes that the scheduler may choose, provided that each of them improves the spread. */
-function findTarget({ placement, pod }: Move, choices: readonly string[]): string | undefined {
-  return choices.every((node) => improvesSpread(placement, pod, node)) ? choices[0] : undefined;
+/** Returns the nodes that have recently had pressure, or that have an unready pod whose ReplicaSet works elsewhere. */
+function findAvoidedNodes({ caches, clock }: ControllerContext, { rests }: State): ReadonlySet<string> {
+  const resting = [...rests].flatMap(([name, untilMs]) => (untilMs > clock.monotonicMs() ? name : []));
+  const suspect = caches
+    .of(replicaSets)
+    .list()
+    .flatMap((set) => {
+      const own = caches.of(pods).find(byController, uidOf(set)).filter(isActive);
+      return own.some(isReady) ? own.filter((pod) => !isReady(pod)).flatMap(({ spec }) => spec.nodeName ?? []) : [];
+    });
+  return new Set([...resting, ...suspect]);
+}
+
+/** Returns one of the nodes that the scheduler may choose, provided that each improves the spread and none is avoided. */
+function findTarget(
+  { placement, pod }: Move,
+  choices: readonly string[],
+  avoided: ReadonlySet<string>,
+): string | undefined {
+  return choices.every((node) => improvesSpread(placement, pod, node) && !avoided.has(node)) ? choices[0] : undefined;
 }
 
 /**

@@ -1,5 +1,5 @@
 /** Tests when the rebalance controller moves a pod, and when it must not. */
-import { ApiError, type Pod, deployments, encodeDockerOptions, nodes } from '@flotilla/api';
+import { ApiError, type Pod, deployments, encodeDockerOptions, nodes, replicaSets } from '@flotilla/api';
 import { apiUnreachable } from '@flotilla/api-client';
 import { mergePatch } from '@flotilla/api-client/test/support/objects';
 import { OperatingError } from '@flotilla/base';
@@ -9,15 +9,19 @@ import { startCluster, webDeployment } from '../support/cluster.ts';
 import { readEvents } from '../support/events.ts';
 
 const web = { namespace: 'default', name: 'web' };
+const refusalWith = (code: number) =>
+  new ApiError({ apiVersion: 'v1', kind: 'Status', metadata: {}, status: 'Failure', message: 'no', code });
 
-/** Starts three nodes, of which the first runs all three pods of each Deployment. */
-async function openCrowded(t: Test, { names = ['web'], controllers = ['rebalance-controller'] } = {}) {
-  const cluster = await startCluster({ nodes: 3 });
+/** Starts nodes, of which the first runs all three pods of each Deployment. */
+async function openCrowded(t: Test, { names = ['web'], controllers = ['rebalance-controller'], nodeCount = 3 } = {}) {
+  const cluster = await startCluster({ nodes: nodeCount });
   t.teardown(() => cluster.close());
-  await cluster.startControllers({
-    controllers: ['deployment', 'replicaset', ...controllers],
-    leaderElection: { ttlSeconds: 1_000_000 },
-  });
+  const startLeader = () =>
+    cluster.startControllers({
+      controllers: ['deployment', 'replicaset', ...controllers],
+      leaderElection: { ttlSeconds: 1_000_000 },
+    });
+  const leader = await startLeader();
   cluster.kubelet.heartbeats = (name) => name === 'n1';
   for (const name of names)
     await cluster.client.resource(deployments).create({ ...webDeployment(), metadata: { ...web, name } });
@@ -30,7 +34,7 @@ async function openCrowded(t: Test, { names = ['web'], controllers = ['rebalance
     await cluster.run(seconds * 1000, 2_000);
     return originals.size - (await cluster.pods()).filter(isOriginal).length;
   };
-  return { ...cluster, isOriginal, movedAfter };
+  return { ...cluster, isOriginal, movedAfter, replaceLeader: () => leader.close().then(startLeader) };
 }
 
 t.test('pods move 15 s after the last node is uncordoned, and Events say why', async (t) => {
@@ -108,14 +112,55 @@ for (const [refusal, subresource, code] of [
   t.test(`a pod stays for as long as ${refusal}`, async (t) => {
     const { server, movedAfter } = await openCrowded(t);
     server.intercept = ({ verb, ref }) => {
-      if (verb === 'create' && ref.resource === 'pods' && ref.subresource === subresource)
-        throw new ApiError({ apiVersion: 'v1', kind: 'Status', metadata: {}, status: 'Failure', message: 'no', code });
+      if (verb === 'create' && ref.resource === 'pods' && ref.subresource === subresource) throw refusalWith(code);
     };
     t.equal(await movedAfter(30), 0);
     server.intercept = () => undefined;
     t.equal(await movedAfter(70), 2);
   });
 }
+
+t.test('refused evictions of many ReplicaSets do not keep a later one from moving', async (t) => {
+  const { server, movedAfter } = await openCrowded(t, { names: ['a', 'b', 'c', 'd', 'e', 'z'] });
+  // This is the response for a pod that two PodDisruptionBudgets select.
+  server.intercept = ({ ref }) => {
+    if (ref.subresource === 'eviction' && !ref.name?.startsWith('z-')) throw refusalWith(500);
+  };
+  t.ok((await movedAfter(130)) > 0);
+});
+
+t.test('a pod stays if its replacement would wait for a scheduling gate', async (t) => {
+  const { client, replicaSets: listSets, movedAfter } = await openCrowded(t);
+  await client.resource(deployments).patch(web, mergePatch({ spec: { paused: true } }));
+  const gated = mergePatch({ spec: { template: { spec: { schedulingGates: [{ name: 'queue' }] } } } });
+  for (const { metadata } of await listSets()) await client.resource(replicaSets).patch(metadata, gated);
+  t.equal(await movedAfter(30), 0);
+});
+
+t.test('no pod moves to a node for an hour after its pressure has ended', async (t) => {
+  const cluster = await openCrowded(t);
+  for (const taints of [[{ key: 'node.kubernetes.io/disk-pressure', effect: 'NoSchedule' }], []]) {
+    for (const name of ['n2', 'n3'])
+      await cluster.client.resource(nodes).patch({ name }, mergePatch({ spec: { taints } }));
+    t.equal(await cluster.movedAfter(30), 0);
+  }
+  await cluster.run(3_500_000, 100_000);
+  t.equal(await cluster.movedAfter(2), 0);
+  t.equal(await cluster.movedAfter(160), 2);
+});
+
+t.test('a new leader moves no pod to a node on which a replacement has not become ready', async (t) => {
+  const { kubelet, isOriginal, movedAfter, replaceLeader } = await openCrowded(t, {
+    names: ['web', 'api'],
+    nodeCount: 2,
+  });
+  kubelet.ready = isOriginal;
+  t.equal(await movedAfter(30), 1);
+  await replaceLeader();
+  t.equal(await movedAfter(30), 1);
+  kubelet.ready = () => true;
+  t.ok((await movedAfter(10)) > 1);
+});
 
 t.test('a move that does not improve the spread is the last', async (t) => {
   const cluster = await openCrowded(t);
