@@ -6,8 +6,8 @@ import {
   type ProjectVolume,
   attachedAnonymousClaims,
   followState,
+  isNamedVolumeOf,
   listVolumes,
-  namedClaims,
   oneOffNameOf,
   pruneFiles,
   readState,
@@ -85,9 +85,8 @@ export async function settleOrphans(session: Session, flags: OrphanFlags, follow
 /** Returns a predicate that selects the named volumes that `down --volumes` deletes. */
 function namedVolumeFilter({ project, services }: Session, state: ProjectState): (volume: ProjectVolume) => boolean {
   if (project.files.length > 0) {
-    const selected = selectServices(project, services, { dependencies: false });
-    const claims = namedClaims(withoutUnusedResources(selected));
-    return ({ claim }) => claims.includes(claim);
+    const selected = withoutUnusedResources(selectServices(project, services, { dependencies: false }));
+    return (volume) => isNamedVolumeOf(selected, volume);
   }
   // Without a compose file, select the named volumes that `up` created for this project.
   const mounted = services.flatMap((name) => state.get(name)?.object.spec.task.mounts ?? []);

@@ -38,7 +38,7 @@ export {
   type ProjectVolume,
   attachedAnonymousClaims,
   listVolumes,
-  namedClaims,
+  isNamedVolumeOf,
   removeVolumes,
 } from './cluster/volumes.ts';
 export { type LoadChecks, loadProject } from './loader/load.ts';

@@ -23,7 +23,7 @@ import { replacesReplicas, specAfterUp } from './recreation.ts';
 import { prepareSharedResources } from './shared-resources.ts';
 import { withStopTimeout } from './stop-timeout.ts';
 import { projectRecord } from './stored-project.ts';
-import { markBorrowedClaims } from './volumes.ts';
+import { checkClaimsAreFree, markBorrowedClaims } from './volumes.ts';
 
 const types: Readonly<Record<External['kind'], ResourceType>> = {
   PersistentVolumeClaim: persistentVolumeClaims,
@@ -93,6 +93,7 @@ export async function applyProject(
   const state = await readState(site);
   const { services } = planServices(translation, state, options);
   checkNetworkOwners(services, state);
+  await checkClaimsAreFree(site, options.project);
   const createIfAbsent = async (type: ResourceType, object: KubeObject): Promise<void> => {
     const resource = api.resource(type);
     let found = await unlessNotFound(resource.get(object.metadata));

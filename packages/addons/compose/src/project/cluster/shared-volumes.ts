@@ -165,7 +165,7 @@ async function link(sharing: Sharing, volume: SharedVolume, origin: PersistentVo
   await create({
     apiVersion: 'v1',
     kind: 'PersistentVolumeClaim',
-    metadata: { namespace, name: volume.claim, labels },
+    metadata: { namespace, name: volume.claim, labels, annotations: { [volumeNameAnnotation]: volume.name } },
     spec: { ...common, volumeName: name, resources: { requests: capacity } },
   });
 }

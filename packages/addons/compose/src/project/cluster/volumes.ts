@@ -1,17 +1,25 @@
 /** Lists and deletes the PersistentVolumeClaims that hold a Compose project's volumes. */
 import { isTerminating, persistentVolumeClaims, serviceLabel } from '@flotilla/api';
 import { unlessNotFound } from '@flotilla/api-client';
-import { anonymousVolumeLabel, borrowedAnnotation, targetAnnotation } from '../../stack-service/names.ts';
+import { OperatingError } from '@flotilla/base';
+import {
+  anonymousVolumeLabel,
+  borrowedAnnotation,
+  targetAnnotation,
+  volumeNameAnnotation,
+} from '../../stack-service/names.ts';
 import type { StackService } from '../../stack-service/stack-service.ts';
-import type { Project } from '../loader/project.ts';
+import { type Project, withoutUnusedResources } from '../loader/project.ts';
 import { type External, projectLabel } from '../translation/context.ts';
-import { volumeClaimName } from '../translation/storage.ts';
+import { defaultVolumeName, dockerVolumeName, volumeClaimName } from '../translation/storage.ts';
 import { type Site, readState } from './project-state.ts';
 import { listLinkedVolumes } from './shared-volumes.ts';
 
 export interface ProjectVolume {
   /** The name of the volume's PersistentVolumeClaim. */
   readonly claim: string;
+  /** The Docker name of a volume that projects may share. Other named volumes have Docker's default name. */
+  readonly sharedName?: string;
   /**
    * Set only for an anonymous volume: the StackService for which it was created, and the path at which it was mounted.
    */
@@ -53,15 +61,35 @@ export async function listVolumes(site: Site): Promise<readonly ProjectVolume[]>
       const anonymous = isAnonymous ? origin : undefined;
       const isInUse = used.has(name) || linked.has(spec.volumeName);
       const borrowing = borrowedAnnotation in annotations && ({ isBorrowed: true } as const);
-      return [{ claim: name, anonymous, isInUse, createdAt: creationTimestamp, ...borrowing }];
+      const sharedName = annotations[volumeNameAnnotation];
+      const naming = sharedName !== undefined && { sharedName };
+      return [{ claim: name, anonymous, isInUse, createdAt: creationTimestamp, ...borrowing, ...naming }];
     });
 }
 
-/** Returns the PersistentVolumeClaim names of the project's named volumes, excluding external volumes. */
-export function namedClaims(project: Project): readonly string[] {
-  return Object.entries(project.volumes).flatMap(([key, { external }]) =>
-    external ? [] : volumeClaimName(project, key),
+/** Returns true if the volume is one of the project's named volumes, and is not external. */
+export function isNamedVolumeOf(
+  project: Project,
+  { claim, sharedName }: Pick<ProjectVolume, 'claim' | 'sharedName'>,
+): boolean {
+  return Object.entries(project.volumes).some(
+    ([key, { external }]) =>
+      !external &&
+      volumeClaimName(project, key) === claim &&
+      dockerVolumeName(project, key) === (sharedName ?? defaultVolumeName(project, key)),
   );
+}
+
+/** @throws OperatingError `COMPOSE_BUSY` if the claim for one of the project's volumes holds another volume */
+export async function checkClaimsAreFree({ api, namespace }: Site, project: Project): Promise<void> {
+  for (const key of Object.keys(withoutUnusedResources(project).volumes)) {
+    const [name, wanted] = [volumeClaimName(project, key), dockerVolumeName(project, key)];
+    const claim = await unlessNotFound(api.resource(persistentVolumeClaims).get({ namespace, name }));
+    const held = claim && !isTerminating(claim) ? claim.metadata.annotations?.[volumeNameAnnotation] : undefined;
+    if (held === undefined || held === wanted) continue;
+    const problem = `the volume ${wanted} needs the claim ${name}, which holds the volume ${held}`;
+    throw new OperatingError('COMPOSE_BUSY', `${problem}: write "name: ${held}" to use that one, or rename ${key}`);
+  }
 }
 
 /** Returns the PersistentVolumeClaim names of the anonymous volumes that the service's replicas currently use. */

@@ -89,13 +89,30 @@ function deviceOf(device: NonNullable<Service['devices']>[number], subject: Subj
   return { type: 'device', source, target: posix.resolve('/', target) };
 }
 
+export const dockerVolumeName = (project: Project, key: string): string => project.volumes[key]?.name ?? key;
+
+/** Returns the Docker name that a volume has if the Compose file gives it none. */
+export const defaultVolumeName = (project: Project, key: string): string => `${project.name}_${key}`;
+
 /**
  * Returns the PersistentVolumeClaim name for a volume of the Compose file. The project prefix of Docker's default
- * volume name is dropped, because the namespace already identifies the project.
+ * volume name is dropped, because the namespace already identifies the project. So in the project `shop`, the volumes
+ * `shop_data` and `data` have the same claim name, and only one of them can be used.
  */
 export function volumeClaimName(project: Project, key: string): string {
-  const name = project.volumes[key]?.name ?? key;
-  return toObjectName(name === `${project.name}_${key}` ? key : name);
+  const name = dockerVolumeName(project, key);
+  return toObjectName(name === defaultVolumeName(project, key) ? key : name);
+}
+
+/** @throws OperatingError `COMPOSE_INVALID` if a service mounts another volume that would have the same claim */
+function checkClaimIsUnique(project: Project, key: string): void {
+  const [name, claim] = [dockerVolumeName(project, key), volumeClaimName(project, key)];
+  const rival = Object.values({ ...project.services, ...project.disabledServices })
+    .flatMap(namedVolumesOf)
+    .find((other) => volumeClaimName(project, other) === claim && dockerVolumeName(project, other) !== name);
+  if (rival === undefined) return;
+  const problem = `the volumes ${name} and ${dockerVolumeName(project, rival)} would share the claim ${claim}`;
+  throw invalidFileError(project.positionOf(['volumes', key]), `${problem}: rename the one that has no data yet`);
 }
 
 function mountOf(mount: ServiceMount, path: readonly string[], context: Context): Mount | FileMount | undefined {
@@ -133,9 +150,9 @@ function mountOf(mount: ServiceMount, path: readonly string[], context: Context)
       `not supported, and the data would be kept somewhere else: ${advice}`,
     );
   }
-  const name = volumeClaimName(project, source);
-  const dockerName = project.volumes[source]?.name ?? source;
-  const isShared = external || dockerName !== `${project.name}_${source}`;
+  checkClaimIsUnique(project, source);
+  const [name, dockerName] = [volumeClaimName(project, source), dockerVolumeName(project, source)];
+  const isShared = external || dockerName !== defaultVolumeName(project, source);
   const isPerNode = Object.values({ ...project.services, ...project.disabledServices }).some(
     (service) => isGlobalService(service) && namedVolumesOf(service).includes(source),
   );

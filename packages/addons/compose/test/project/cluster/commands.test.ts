@@ -26,7 +26,7 @@ import {
   attachedAnonymousClaims,
   followState,
   listVolumes,
-  namedClaims,
+  isNamedVolumeOf,
   pruneFiles,
   readState,
   removeServices,
@@ -464,10 +464,13 @@ await t.test(
 await t.test(
   'compose down -v selects the named volumes that are not external, and the anonymous volumes that are currently attached',
   async (t) => {
-    t.strictSame(namedClaims(load('volumes: {data: , named: {name: own}, outer: {external: true}}').project), [
-      'data',
-      'own',
-    ]);
+    const { project } = load('volumes: {data: , named: {name: own}, outer: {external: true}}');
+    const named = [{ claim: 'data' }, { claim: 'own', sharedName: 'own' }];
+    const others = [{ claim: 'outer', sharedName: 'outer' }, { claim: 'data', sharedName: 'data' }, { claim: 'own' }];
+    t.strictSame(
+      [...named, ...others].filter((volume) => isNamedVolumeOf(project, volume)),
+      named,
+    );
     const place = { slot: '1', target: '/a' };
     const anonymousVolumes = [
       { ...place, volumesId: 'v', claim: 'attached' },

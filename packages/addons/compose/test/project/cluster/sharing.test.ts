@@ -86,6 +86,24 @@ await t.test(
 );
 
 await t.test(
+  "compose up does not mount another project's volume in place of a private one of the same key",
+  async (t) => {
+    const cluster = openCluster();
+    await cluster.up('prod', withVolume('name: data'));
+    await cluster.bind('prod', 'data');
+    const both = `${web('volumes: ["data:/new", "old:/old:ro"]')}\nvolumes: {data: {}, old: {external: true, name: data}}`;
+    await t.rejects(cluster.up('dev', both), /the volumes dev_data and data would share the claim data/);
+    await cluster.up('dev', withVolume('external: true'));
+    await t.rejects(
+      cluster.up('dev', withVolume('')),
+      /the volume dev_data needs the claim data, which holds the volume data/,
+    );
+    await cluster.down('dev');
+    t.strictSame(await cluster.up('dev', withVolume('')), []);
+  },
+);
+
+await t.test(
   "compose up does not resolve an external volume to a claim in a tenant's namespace, or to another project's private volume",
   async (t) => {
     const cluster = openCluster();
