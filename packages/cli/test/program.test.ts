@@ -184,6 +184,7 @@ void t.test('flotilla rejects flags that contradict each other, such as up --new
     'up --new --adopt',
     'kubeconfig --path --merge',
     'compose volumes --prune --quiet',
+    'compose up --abort-on-container-exit --abort-on-container-failure',
     'restore --passphrase-file=a --repository=b',
     ...['-d -w', '--wait --abort-on-container-exit', '--no-recreate --force-recreate', '--no-recreate -V'].map(
       (flags) => `compose up ${flags}`,

@@ -27,6 +27,13 @@ export const cases: Readonly<Record<string, History>> = {
     services: { web: { anonymous: true } },
     steps: [up, { type: 'edit', service: 'web', change: { value: 'x' } }, compose('scale web=2')],
   },
+  "a dependency's completion does not abort the service that gives the exit code": {
+    services: { migrate: {}, check: { dependsOn: 'migrate', exitCode: 3 } },
+    steps: [
+      compose('up --exit-code-from check check'),
+      compose('up --exit-code-from check --abort-on-container-failure'),
+    ],
+  },
   'a second up fails if a dependency fails': {
     services: { migrate: {}, check: { dependsOn: 'migrate' } },
     steps: [compose('up'), { type: 'edit', service: 'migrate', change: { exitCode: 3 } }, compose('up')],

@@ -25,7 +25,7 @@ interface Run {
 }
 
 /** The exit code of SIGKILL, which is assumed for a container whose pod was deleted before it reported an exit. */
-const killedCode = 137;
+export const killedCode = 137;
 
 /** Returns the latest run of each pod, by an ID that changes with each restart. */
 function listRuns(state: ProjectState): Map<string, Run> {

@@ -12,6 +12,7 @@ import {
   type ServiceState,
   assessConditions,
   inDependencyOrder,
+  isAwaitedJob,
   requireService,
   translateDependencies,
 } from '@flotilla/compose/project';
@@ -60,8 +61,10 @@ export async function startInOrder(session: Session, project: Project, starts: S
     const service = followed.current().get(name);
     if (!service) return;
     const written = (await start(name, service)).get(name) ?? service.object;
+    const all = Object.keys(project.services).flatMap((other) => listDependencies(project, followed.current(), other));
+    const mayExit = isAwaitedJob(written, all);
     // The stored dependencies may be outdated, so the final wait must not check them.
-    goals.set(name, { written: { ...written, spec: { ...written.spec, dependsOn: undefined } }, until });
+    goals.set(name, { written: { ...written, spec: { ...written.spec, dependsOn: undefined } }, until, mayExit });
   }
   for (const [name] of inDependencyOrder(session.project))
     if (name in project.services) turns.set(name, takeTurn(name));

@@ -1,17 +1,14 @@
 /** Implements `flotilla compose up` and `flotilla compose watch`. */
-import { isTerminating } from '@flotilla/api';
 import { OperatingError, errorMessageOf, unlessAborted } from '@flotilla/base';
 import {
   type FollowedState,
-  type Goal,
   type Project,
   type ProjectState,
-  type ServiceState,
   applyProject,
   assessServiceProgress,
   cancelBlockedStarts,
-  findFinalExitCode,
   followState,
+  isAwaitedJob,
   pinImage,
   planServices,
   pruneFiles,
@@ -23,7 +20,7 @@ import {
 import { blankControlCharacters } from '../terminal/text-table.ts';
 import { type Images, ensureImages } from './build.ts';
 import { settleOrphans } from './down.ts';
-import { followRuns } from './events.ts';
+import { type ExitFlags, followExits } from './exits.ts';
 import { checkLocalPorts, findLoweredLimits, withBindablePorts } from './local-machine.ts';
 import { type LogFormatFlags, followLogs } from './logs.ts';
 import { findServicesBehindHooks, startAfterHooks } from './hooks.ts';
@@ -35,7 +32,7 @@ import { reportDanglingVolumes } from './volumes.ts';
 import { watchProject } from './watch.ts';
 
 /** The flags of `compose up`. A `--no-x` flag sets the field `x` to false. */
-export interface UpFlags extends LogFormatFlags, StopFlags, WaitFlags {
+export interface UpFlags extends ExitFlags, LogFormatFlags, StopFlags, WaitFlags {
   readonly start?: boolean;
   readonly attach?: readonly string[];
   readonly noAttach?: readonly string[];
@@ -52,9 +49,6 @@ export interface UpFlags extends LogFormatFlags, StopFlags, WaitFlags {
   readonly scale?: readonly string[];
   readonly pull?: string;
   readonly watch?: boolean;
-  readonly abortOnContainerExit?: boolean;
-  readonly abortOnContainerFailure?: boolean;
-  readonly exitCodeFrom?: string;
 }
 
 /** The exit code after Ctrl-C. */
@@ -79,42 +73,15 @@ export async function up(session: Session, flags: UpFlags, images: Images): Prom
     return 0;
   }
 
-  const names = [...goals.keys()];
-  const logs = followLogs(session, { ...flags, services: attachedServices(session, project, flags), followed, before });
-  const lastCodes = new Map<string, number | undefined>();
-  const reported = new Set<string>();
-  session.group.run('exit codes', () =>
-    followRuns(followed, ({ key, pod, exitCode }) => {
-      lastCodes.set(key, exitCode);
-      const isStopped = isTerminating(pod) || followed.current().get(key)?.object.spec.stopped;
-      if (exitCode === undefined || !goals.has(key) || isStopped) return;
-      reportService(session, key, `exited with code ${exitCode}`);
-      reported.add(key);
-    }),
-  );
-  const stops = ({ code }: Exit): boolean =>
-    Boolean(flags.abortOnContainerExit ?? flags.exitCodeFrom) || (flags.abortOnContainerFailure === true && code !== 0);
-  // Wait only for the services named on the command line. As in Docker Compose, `up SERVICE` returns when that service
-  // has exited, and leaves its dependencies running.
-  const awaited = session.services.length > 0 ? session.services : names;
-  const exitsIn = (state: ProjectState): Exit[] =>
-    [...goals].flatMap(([name, goal]) => {
-      const service = state.get(name);
-      const code = findFinalExitCode(service, goal);
-      return !service || code === undefined
-        ? []
-        : [{ name, code, hasRun: service.pods.length > 0 && !assessServiceProgress(state, name, goal).isBlocked }];
-    });
-  const ended = followed.until((state) => {
-    const exits = exitsIn(state);
-    // A service may have exited before its runs were followed.
-    for (const { name, code } of exits.filter((exit) => exit.hasRun && !reported.has(exit.name)))
-      reportService(session, name, `exited with code ${code}`);
-    for (const { name } of exits) reported.add(name);
-    const hasEnded = (name: string): boolean =>
-      exits.some((exit) => exit.name === name) || isStoppedSince(state.get(name), goals.get(name));
-    return !flags.watch && (awaited.every(hasEnded) || exits.some(stops));
-  });
+  const attached = attachedServices(session, project, flags);
+  const logs = followLogs(session, { ...flags, services: attached, followed, before });
+  // As in Docker Compose, `up SERVICE` returns when that service has exited, and leaves its dependencies running. Their
+  // exits abort nothing, and without a named service, neither do those of unattached services.
+  const isNamed = session.services.length > 0;
+  const awaited = isNamed ? session.services : [...goals.keys()];
+  const watched = isNamed || attached.length === 0 ? awaited : attached;
+  const exits = followExits(session, { followed, goals, flags, watched });
+  const ended = followed.until((state) => exits.isOver(state, awaited) && !flags.watch);
   // `up` keeps following the other services when one service exits, but fails when a service cannot start.
   const started = awaitServices(session, goals, { followed, toleratesExits: true }).then(async () => {
     session.waits?.cancelTimeout();
@@ -128,18 +95,14 @@ export async function up(session: Session, flags: UpFlags, images: Images): Prom
     throw error;
   });
 
-  const exits = exitsIn(followed.current());
-  if (awaited.some((name) => exits.every((exit) => exit.name !== name))) {
+  if (!exits.haveAllExited(awaited)) {
     if (session.signal.aborted) session.report('Stopping; press Ctrl-C again to exit immediately');
     await stopAndReport(session, awaited, followed, flags);
   }
   await logs.drained(awaited);
   if (session.signal.aborted) return interrupted;
   await cancelBlocked();
-  // As in Docker Compose, `up` returns a service's exit code only with `--exit-code-from` or an
-  // `--abort-on-container-*` flag. Otherwise it returns 1 if a service never ran, and 0 if all did.
-  if (flags.exitCodeFrom === undefined) return exits.find(stops)?.code ?? Number(exits.some(({ hasRun }) => !hasRun));
-  return exits.find(({ name }) => name === flags.exitCodeFrom)?.code ?? lastCodes.get(flags.exitCodeFrom) ?? 137;
+  return exits.decideExitCode();
 }
 
 /** Returns the services whose logs `up` prints. */
@@ -147,18 +110,6 @@ function attachedServices({ services: named }: Session, { services }: Project, f
   const candidates = named.length > 0 && !flags.attachDependencies ? named : Object.keys(services);
   const wanted = flags.attach ?? candidates.filter((name) => services[name]?.attach !== false);
   return wanted.filter((name) => !flags.noAttach?.includes(name));
-}
-
-/** Returns true if another command has stopped the service since this command applied it. */
-function isStoppedSince(service: ServiceState | undefined, goal: Goal | undefined): boolean {
-  const { phase, observedGeneration = 0 } = service?.object.status ?? {};
-  return phase === 'Stopped' && observedGeneration > (goal?.written.metadata.generation ?? 0);
-}
-
-interface Exit {
-  readonly name: string;
-  readonly code: number;
-  readonly hasRun: boolean;
 }
 
 /** Runs `compose watch`. Unlike `up --watch`, it prints no logs, and leaves the services running when it exits. */
@@ -290,10 +241,15 @@ export async function start(
   const released = flags.start === false ? [] : held.map(([name]) => name);
   const started = await startAfterHooks({ ...session, project }, released, followed);
   const until = flags.wait ? 'healthy' : 'started';
+  const dependencies = [...translation.services.values()].flatMap(({ spec }) => spec.dependsOn ?? []);
   return {
     followed,
     before,
-    goals: new Map([...stored, ...started].map(([name, written]) => [name, { written, until }] as const)),
+    goals: new Map(
+      [...stored, ...started].map(
+        ([name, written]) => [name, { written, until, mayExit: isAwaitedJob(written, dependencies) }] as const,
+      ),
+    ),
     async cancelBlocked(): Promise<void> {
       const canceling = cancelBlockedStarts(session, [...stored.keys()], { followed, onProgress: () => undefined });
       for (const name of await unlessAborted(canceling, session.signal)) await keepImage(name);

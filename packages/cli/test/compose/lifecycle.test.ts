@@ -9,7 +9,7 @@ import t from 'tap';
 import { withBindablePorts } from '../../dist/compose/local-machine.js';
 import { pod, refuse } from '../support/api.ts';
 import { addMachine } from '../support/clusters.ts';
-import { serveProject } from '../support/compose.ts';
+import { container, serveProject } from '../support/compose.ts';
 import { emptyHome, write } from '../support/home.ts';
 
 t.afterEach(emptyHome);
@@ -175,6 +175,8 @@ void t.test(
       [' --abort-on-container-failure', [5], 5, true],
       [' --exit-code-from a', [6], 6, true],
       [' --exit-code-from b', [0], 137, true],
+      [' --exit-code-from b --abort-on-container-failure', [0, 3], 3, false],
+      [' --exit-code-from a --abort-on-container-failure', [0, 4], 4, false],
     ] as const;
     for (const [flags, codes, expected, stopsOther] of cases) {
       const up = start(`compose up${flags}`);
@@ -194,6 +196,56 @@ void t.test(
     }
   },
 );
+
+void t.test('the exit of a replica that restarts, or that has a running sibling, aborts compose up', async (t) => {
+  const { api } = await serveProject(t, { a: { restart: 'always' }, b: { scale: 2 } });
+  const crashed = container({ waiting: {} }, { lastState: { terminated: { exitCode: 7 } } });
+  const cases = [
+    ['--abort-on-container-exit', 'a-p1', crashed],
+    ['--exit-code-from a', 'a-p1', crashed],
+    ['--abort-on-container-failure', 'b-p2', { phase: 'Failed', ...container({ terminated: { exitCode: 7 } }) }],
+  ] as const;
+  for (const [flag, name, status] of cases) {
+    const up = start(`compose up ${flag}`);
+    for (const line of [/a {2}Started/, /b {2}Started/, /a-1 /, /b-2 /]) await up.printed(line);
+    await api.setStatus('Pod', { namespace: 'shop', name }, status);
+    t.match(await up.ended, { code: 7, stderr: /Service b {2}Stopped/ }, flag);
+    await reports('down');
+  }
+});
+
+void t.test('the exit of a dependency or of an unattached service does not abort compose up', async (t) => {
+  const { exit } = await serveProject(t, { seed: {}, check: { depends_on: ['seed'] } });
+  for (const words of ['check', '--no-attach seed']) {
+    const up = start(`compose up --exit-code-from check ${words}`);
+    for (const line of [/seed {2}Started/, /check {2}Started/, /check-1 /]) await up.printed(line);
+    await exit('seed', 0);
+    await up.printed(/seed {2}exited/);
+    // A command that has been aborted would stop the service during this one.
+    await reports('ps');
+    await exit('check', 3);
+    t.equal((await up.ended).code, 3, words);
+    await reports('down');
+  }
+});
+
+void t.test('--wait fails if a service has exited, unless another service waits for its completion', async (t) => {
+  const { statuses, writeFile } = await serveProject(t, { job: {}, web: {} });
+  statuses['job'] = { phase: 'Completed' };
+  for (const command of ['up', 'start'])
+    t.match(await failure(`compose ${command} --wait`), /service job failed/, command);
+  writeFile({ job: {}, web: { depends_on: { job: { condition: 'service_completed_successfully' } } } });
+  for (const command of ['up', 'start']) t.match(await flotilla(`compose ${command} --wait`), { code: 0 }, command);
+});
+
+void t.test('compose down --volumes keeps a volume that only has the key of a private one as its name', async (t) => {
+  const services = { db: { image: 'db', volumes: ['data:/data'] } };
+  const { api } = await serveProject(t, services, { volumes: { data: { name: 'data' } } });
+  await reports('up -d');
+  write('compose.yaml', { services, volumes: { data: {} } });
+  await reports('down --volumes');
+  t.strictSame(await api.keys('PersistentVolumeClaim'), ['shop/data']);
+});
 
 void t.test(
   'compose up in the foreground exits when another command stops its services, and exits with 1 if a service never ran',

@@ -164,6 +164,8 @@ export async function serveProject(t: Test, services: Record<string, object>, mo
     /** Simulates that the container of the service's first replica exits with `exitCode`. */
     async exit(name: string, exitCode: number): Promise<void> {
       const ended = container({ terminated: { exitCode } }, { ready: false });
+      const replicas = { desired: 1, running: 1, ready: 1, completed: 0 };
+      await api.setStatus('StackService', { namespace, name }, { replicas });
       await api.setStatus(
         'Pod',
         { namespace, name: `${name}-p1` },

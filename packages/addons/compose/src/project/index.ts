@@ -19,6 +19,7 @@ export {
   assessDependencies,
   assessServiceProgress,
   hasExited,
+  isAwaitedJob,
   listOptionalFailures,
   hasPartlyExited,
 } from './cluster/progress.ts';

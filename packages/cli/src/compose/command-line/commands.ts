@@ -189,11 +189,15 @@ function addUpCommands(group: Command, { inSession, images }: Actions): void {
       ),
     )
     .addOption(foregroundOnly('--abort-on-container-exit', 'stop all services when any service exits'))
-    .addOption(foregroundOnly('--abort-on-container-failure', 'stop all services when any service fails'))
+    .addOption(
+      foregroundOnly('--abort-on-container-failure', 'stop all services when any service fails').conflicts(
+        'abortOnContainerExit',
+      ),
+    )
     .addOption(
       foregroundOnly(
         '--exit-code-from <service>',
-        "stop all services when any service exits, and exit with the named service's exit code",
+        "exit with the named service's exit code; implies --abort-on-container-exit, unless --abort-on-container-failure is given",
       ),
     )
     .option('--timestamps', 'print timestamps');

@@ -32,6 +32,14 @@ export interface Goal {
    */
   readonly written: StackService;
   readonly until: 'started' | 'healthy';
+  /** If true, a service that has completed counts as healthy. Default: false. */
+  readonly mayExit?: boolean;
+}
+
+/** Returns true if the service is meant to exit: it has a job's mode, or one of `dependencies` awaits its completion. */
+export function isAwaitedJob({ metadata, spec }: StackService, dependencies: readonly Dependency[]): boolean {
+  const awaitsIt = ({ service, condition }: Dependency) => service === metadata.name && condition === 'completed';
+  return isJob(spec) || dependencies.some(awaitsIt);
 }
 
 /** Matches container waiting reasons that mean that the container will not start until the user fixes something. */
@@ -42,7 +50,8 @@ const hopelessReasons = /^(ErrImage|ImagePullBackOff|InvalidImageName|CreateCont
  */
 const toleratedRestarts = 3;
 
-export function assessServiceProgress(state: ProjectState, name: string, { written, until }: Goal): Progress {
+export function assessServiceProgress(state: ProjectState, name: string, goal: Goal): Progress {
+  const { written, until, mayExit } = goal;
   const service = state.get(name);
   if (!isCurrent(service, written)) return { outcome: 'pending', text: '' };
   const { phase = 'Starting', message, update, hasStarted } = service.object.status ?? {};
@@ -61,7 +70,7 @@ export function assessServiceProgress(state: ProjectState, name: string, { writt
       if (message?.startsWith(failedPostStartHook)) return { outcome: 'failed', text: described, isBlocked: true };
       return { outcome: hasStarted && until === 'started' ? 'done' : 'failed', text: described };
     case 'Completed':
-      return { outcome: 'done', text: 'Exited' };
+      return { outcome: until === 'started' || mayExit ? 'done' : 'failed', text: 'Exited' };
     case 'Stopped':
       return { outcome: 'done', text: 'Stopped' };
     case 'Ready':

@@ -72,7 +72,7 @@ await t.test(
         'done Unhealthy: a',
         'failed Unhealthy: a',
       ],
-      ['it has completed', serviceState({ phase: 'Completed' }), 'done Exited'],
+      ['it has completed', serviceState({ phase: 'Completed' }), 'done Exited', 'failed Exited'],
       ['it is stopped', serviceState({ phase: 'Stopped' }), 'done Stopped'],
       ['it has failed', serviceState({ phase: 'Failed', message: 'a' }), 'failed Failed: a'],
       [
