@@ -142,7 +142,13 @@ export function createComposeActions(
         pull: async (image) =>
           (await loadImages()).pullImage(flags, image, { env, signal, waits, report: writeReport }),
         remove: async (image) =>
-          (await loadImages()).removeImages(flags, [image], { env, signal, waits, report: writeReport }),
+          (await loadImages()).removeImages(flags, [image], {
+            env,
+            signal,
+            waits,
+            report: writeReport,
+            isUnused: true,
+          }),
         push: async (image, report) => (await loadImages()).pushImage(flags, image, { env, signal, waits, report }),
       };
     },

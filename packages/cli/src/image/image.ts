@@ -201,9 +201,14 @@ export function withRegistries(flags: ImageFlags, { env }: ImageContext): ImageF
 
 /**
  * Removes the named images or tags. On a server, it also stops sharing them with the cluster's other machines.
+ * @param context has `isUnused` if the caller has just removed the images' containers, whose pins last a moment longer
  * @throws OperatingError `IMAGE_NOT_FOUND` if any name is unknown; nothing is removed in that case
  */
-export async function removeImages(flags: ImageFlags, names: readonly string[], context: ImageContext): Promise<void> {
+export async function removeImages(
+  flags: ImageFlags,
+  names: readonly string[],
+  context: ImageContext & { readonly isUnused?: boolean },
+): Promise<void> {
   const server = findServerContext(flags, context);
   const shared = await sharedBy(server);
   const sharedAs = (name: string) => shared.filter((one) => one.name === formatImageName(parseImageName(name)));
@@ -218,7 +223,7 @@ export async function removeImages(flags: ImageFlags, names: readonly string[], 
         names.flatMap(sharedAs).map(({ name }) => name),
       );
     for (const name of names) {
-      if (list().some(({ id, pinned }) => pinned && id === find(name)?.image.id))
+      if (!context.isUnused && list().some(({ id, pinned }) => pinned && id === find(name)?.image.id))
         context.report(`WARNING: containers use ${name}; new containers will have to pull it`);
       await removeTag(name);
     }
