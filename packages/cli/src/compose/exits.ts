@@ -15,6 +15,8 @@ export interface ExitFlags {
   readonly abortOnContainerExit?: boolean;
   readonly abortOnContainerFailure?: boolean;
   readonly exitCodeFrom?: string;
+  /** If true, no exit ends the command. */
+  readonly watch?: boolean;
 }
 
 interface Exit {
@@ -52,6 +54,7 @@ export function followExits(session: Session, { followed, goals, flags, watched 
   function record(exit: Exit): void {
     exits.push(exit);
     if (exit.hasRun) reportService(session, exit.name, `exited with code ${exit.code}`);
+    if (exit.hasRun && !flags.watch && exits.find(aborts) === exit) session.report('Aborting on container exit');
   }
   /** Records the services that never ran, or that exited before their runs were followed. */
   function recordMissed(state: ProjectState): void {
@@ -75,7 +78,7 @@ export function followExits(session: Session, { followed, goals, flags, watched 
     isOver(state, names) {
       recordMissed(state);
       const hasEnded = (name: string) => hasExited(state, name) || isStoppedSince(state.get(name), goals.get(name));
-      return exits.some(aborts) || names.every(hasEnded);
+      return !flags.watch && (exits.some(aborts) || names.every(hasEnded));
     },
     haveAllExited: (names) => names.every((name) => hasExited(followed.current(), name)),
     decideExitCode() {

@@ -146,6 +146,7 @@ export async function awaitServices(
   const pending = new Map(goals);
   const reported = new Map<string, string>();
   const settled = followed.until((state) => {
+    if (signal.aborted) return true;
     for (const [name, goal] of pending) {
       const { outcome, text, isBlocked } =
         assessDependencies(state, name, goals) ?? assessServiceProgress(state, name, goal);
@@ -160,7 +161,7 @@ export async function awaitServices(
       else if (outcome === 'failed')
         throw new OperatingError('COMPOSE_FAILED', `service ${name} failed; \`compose logs ${name}\` shows its output`);
     }
-    return signal.aborted || pending.size === 0;
+    return pending.size === 0;
   });
   const describe = (name: string): string => `${name} (${blankControlCharacters(reported.get(name) || 'not started')})`;
   const hide = session.waits?.show(

@@ -48,7 +48,6 @@ export interface UpFlags extends ExitFlags, LogFormatFlags, StopFlags, WaitFlags
   readonly removeOrphans?: boolean;
   readonly scale?: readonly string[];
   readonly pull?: string;
-  readonly watch?: boolean;
 }
 
 /** The exit code after Ctrl-C. */
@@ -81,13 +80,16 @@ export async function up(session: Session, flags: UpFlags, images: Images): Prom
   const awaited = isNamed ? session.services : [...goals.keys()];
   const watched = isNamed || attached.length === 0 ? awaited : attached;
   const exits = followExits(session, { followed, goals, flags, watched });
-  const ended = followed.until((state) => exits.isOver(state, awaited) && !flags.watch);
+  const ended = followed.until((state) => exits.isOver(state, awaited));
   // `up` keeps following the other services when one service exits, but fails when a service cannot start.
-  const started = awaitServices(session, goals, { followed, toleratesExits: true }).then(async () => {
-    session.waits?.cancelTimeout();
-    await reportPorts(session, followed.current());
-    await (flags.watch ? watch(session, project, { flags, images, followed }) : ended);
-  });
+  const ending = new AbortController();
+  const started = awaitServices(session, goals, { followed, signal: ending.signal, toleratesExits: true }).then(
+    async () => {
+      session.waits?.cancelTimeout();
+      await reportPorts(session, followed.current());
+      await (flags.watch ? watch(session, project, { flags, images, followed }) : ended);
+    },
+  );
   await unlessAborted(Promise.race([ended, started]), session.signal).catch(async (error: unknown) => {
     if (session.signal.aborted) return;
     await logs.drainFinished();
@@ -95,6 +97,8 @@ export async function up(session: Session, flags: UpFlags, images: Images): Prom
     throw error;
   });
 
+  // A short job can exit before its service reports the start, whose progress is of no interest now.
+  ending.abort();
   if (!exits.haveAllExited(awaited)) {
     if (session.signal.aborted) session.report('Stopping; press Ctrl-C again to exit immediately');
     await stopAndReport(session, awaited, followed, flags);

@@ -209,7 +209,7 @@ void t.test('the exit of a replica that restarts, or that has a running sibling,
     const up = start(`compose up ${flag}`);
     for (const line of [/a {2}Started/, /b {2}Started/, /a-1 /, /b-2 /]) await up.printed(line);
     await api.setStatus('Pod', { namespace: 'shop', name }, status);
-    t.match(await up.ended, { code: 7, stderr: /Service b {2}Stopped/ }, flag);
+    t.match(await up.ended, { code: 7, stderr: /Aborting on container exit\n[^]*Service b {2}Stopped/ }, flag);
     await reports('down');
   }
 });

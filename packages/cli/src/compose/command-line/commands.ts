@@ -188,11 +188,14 @@ function addUpCommands(group: Command, { inSession, images }: Actions): void {
         'sync or rebuild services when files change, according to their develop.watch rules',
       ),
     )
-    .addOption(foregroundOnly('--abort-on-container-exit', 'stop all services when any service exits'))
     .addOption(
-      foregroundOnly('--abort-on-container-failure', 'stop all services when any service fails').conflicts(
-        'abortOnContainerExit',
-      ),
+      foregroundOnly('--abort-on-container-exit', 'stop the named services, or all, when a replica of one exits'),
+    )
+    .addOption(
+      foregroundOnly(
+        '--abort-on-container-failure',
+        'stop the named services, or all, when a replica of one fails',
+      ).conflicts('abortOnContainerExit'),
     )
     .addOption(
       foregroundOnly(
