@@ -19,6 +19,7 @@ import {
   parseLabelSelector,
   timestamp,
   withCreator,
+  withDistinctOwners,
 } from '@flotilla/api';
 import type { Clock } from '@flotilla/base';
 import type { Attributes } from '../request/attributes.ts';
@@ -73,7 +74,7 @@ function answering<T extends KubeObject>(
       const { object, strictProblems } = decodeBody<KubeObject>(target.kind, body, context.fieldValidation);
       for (const problem of strictProblems) context.warn(problem);
       const creator = { name: fieldManager, time: timestamp(clock.wallMs()) };
-      const review = withCreator(target.kind, asReceived(object, target), creator);
+      const review = withCreator(target.kind, withDistinctOwners(asReceived(object, target), context), creator);
       const answered = { ...restOf(review), status: await statusOf(review as T, context, target) };
       return answered;
     },

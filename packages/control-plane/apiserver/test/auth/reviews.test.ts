@@ -63,6 +63,13 @@ t.test(
   },
 );
 
+t.test('a review is echoed without its duplicate owner references', async (t) => {
+  const owner = { apiVersion: 'v1', kind: 'ConfigMap', name: 'a', uid: 'u' };
+  const review = { metadata: { ownerReferences: [owner, owner] }, spec: { token: 'secret' } };
+  const { json } = await client.create('/apis/authentication.k8s.io/v1/tokenreviews', review);
+  t.match(json.metadata, { ownerReferences: { length: 1 } });
+});
+
 t.test(
   'SelfSubjectReview and SelfSubjectRulesReview responses do not echo the submitted metadata and spec',
   async (t) => {
