@@ -78,6 +78,9 @@
     dry-run strategic patch with setElementOrder: .spec.ports[0].name = "c"; .spec.ports[1].name = "d"
 - Pod 2: |
     dry-run create: .spec.runtimeClassName = "a.b/c"
+- Node: |
+    create
+    dry-run strategic patch: .spec.podCIDRs[0] = {}
 - DaemonSet: |
     create
     dry-run strategic patch: .metadata.annotations = {"deprecated.daemonset.template.generation":""}
