@@ -118,7 +118,8 @@ export function dependencyObstacle(
   }
   if (phase === 'Unhealthy' || phase === 'Completed')
     return failed(phase === 'Unhealthy' ? 'is unhealthy' : 'has exited');
-  if (other.status?.lacksHealthcheck) return failed('has no healthcheck configured');
+  // While a new spec waits, the status describes the old replicas.
+  if (phase !== 'Waiting' && other.status?.lacksHealthcheck) return failed('has no healthcheck configured');
   return phase === 'Ready' ? undefined : waiting;
 }
 

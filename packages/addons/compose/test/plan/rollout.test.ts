@@ -78,6 +78,8 @@ await t.test(
     for (const status of ['absent', inPhase('Failed')] as const)
       t.strictSame(verdicts(status, true), ['starts', 'starts', 'starts']);
     t.equal(verdict({ condition: 'completed' }, inPhase('Ready'), { ...once, replicas: 0 }), 'starts');
+    const awaitsCheck = { ...inPhase('Waiting'), lacksHealthcheck: true };
+    t.equal(verdict({ condition: 'healthy' }, awaitsCheck), health, 'the waiting spec may add a health check');
     t.equal(verdict({ condition: 'completed', isWaived: true }, inPhase('Failed')), 'starts');
     t.strictSame(
       verdicts(inPhase('Starting'), true),
