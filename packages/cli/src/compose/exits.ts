@@ -50,6 +50,8 @@ export function followExits(session: Session, { followed, goals, flags, watched 
   /** The exits that no command has caused, oldest first. */
   const exits: Exit[] = [];
   const lastCodes = new Map<string, number | undefined>();
+  /** This is remembered, because canceling a blocked start erases its failure from the state. */
+  let hasUnstarted = false;
 
   function record(exit: Exit): void {
     exits.push(exit);
@@ -58,7 +60,10 @@ export function followExits(session: Session, { followed, goals, flags, watched 
   }
   /** Records the services that never ran, or that exited before their runs were followed. */
   function recordMissed(state: ProjectState): void {
-    for (const exit of listFinalExits(state, goals)) if (exits.every(({ name }) => name !== exit.name)) record(exit);
+    for (const exit of listFinalExits(state, goals)) {
+      hasUnstarted ||= !exit.hasRun;
+      if (exits.every(({ name }) => name !== exit.name)) record(exit);
+    }
   }
   function aborts({ name, code }: Exit): boolean {
     if (name !== exitCodeFrom && !watched.includes(name)) return false;
@@ -83,7 +88,6 @@ export function followExits(session: Session, { followed, goals, flags, watched 
     haveAllExited: (names) => names.every((name) => hasExited(followed.current(), name)),
     decideExitCode() {
       const aborting = exits.find(aborts);
-      const hasUnstarted = listFinalExits(followed.current(), goals).some(({ hasRun }) => !hasRun);
       if (exitCodeFrom === undefined) return aborting?.code ?? Number(hasUnstarted);
       const own = exits.find(({ name }) => name === exitCodeFrom);
       if (!own) return lastCodes.get(exitCodeFrom) ?? killedCode;

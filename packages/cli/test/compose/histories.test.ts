@@ -1,5 +1,5 @@
 /** The differences from Docker that `test/differential/compose` has revealed, each reduced to its few steps. */
-import { failure, flotilla, output, rows } from '../support/flotilla.ts';
+import { failure, flotilla, output, rows, start } from '../support/flotilla.ts';
 import { encodeDockerOptions, pods } from '@flotilla/api';
 import t from 'tap';
 import { container, serveProject } from '../support/compose.ts';
@@ -26,6 +26,16 @@ void t.test('compose up does not restart a service when its dependency merely st
   const { started } = await serveProject(t, { db: {}, web });
   for (const line of ['up -d', 'stop db', 'up -d']) await output(`compose ${line}`);
   t.strictSame(started, ['db', 'web', 'db']);
+});
+
+void t.test('compose up SERVICE exits with 1 if its dependency fails', async (t) => {
+  const { api, statuses, exit } = await serveProject(t, migrated());
+  statuses['web'] = { phase: 'Waiting', acceptedGeneration: 0 };
+  const up = start('compose up web');
+  for (const line of [/web {2}Waiting/, /migrate {2}Started/]) await up.printed(line);
+  await exit('migrate', 3);
+  await api.setStatus('StackService', { namespace: 'shop', name: 'web' }, { phase: 'Failed' });
+  t.equal((await up.ended).code, 1);
 });
 
 void t.test('compose restart does not need a migration that has been removed, but start does', async (t) => {
