@@ -1,9 +1,16 @@
-/** Implements `flotilla compose events` and `wait`, which both follow the starts and exits of containers. */
-import { type Pod, dockerOptionsOf } from '@flotilla/api';
+/**
+ * Follows the starts and exits of containers. They are the output of `flotilla compose events`, and decide when `wait` and
+ * `up` in the foreground end, and with which exit code.
+ */
+import { type Pod, dockerOptionsOf, isTerminating } from '@flotilla/api';
 import { OperatingError, sleep, systemClock, unlessAborted } from '@flotilla/base';
 import {
   type FollowedState,
+  type Goal,
   type ProjectState,
+  type ServiceState,
+  assessServiceProgress,
+  findFinalExitCode,
   followState,
   listReplicasOf,
   readState,
@@ -12,7 +19,7 @@ import { blankControlCharacters } from '../terminal/text-table.ts';
 import { down } from './down.ts';
 import { parseTimeFlag } from './logs.ts';
 import type { RegistryImages } from './registry.ts';
-import { type Session, enableAddon } from './session.ts';
+import { type Session, enableAddon, reportService } from './session.ts';
 
 /** One run of a replica's program. */
 interface Run {
@@ -25,7 +32,7 @@ interface Run {
 }
 
 /** The exit code of SIGKILL, which is assumed for a container whose pod was deleted before it reported an exit. */
-export const killedCode = 137;
+const killedCode = 137;
 
 /** Returns the latest run of each pod, by an ID that changes with each restart. */
 function listRuns(state: ProjectState): Map<string, Run> {
@@ -60,7 +67,7 @@ function compareRuns(before: ReadonlyMap<string, Run>, after: ReadonlyMap<string
 }
 
 /** Calls `onChange` whenever a container starts or exits from now on, until it returns true. */
-export function followRuns(followed: FollowedState, onChange: (run: Run) => boolean | void): Promise<void> {
+function followRuns(followed: FollowedState, onChange: (run: Run) => boolean | void): Promise<void> {
   let before = listRuns(followed.current());
   const finalCodes = new Map<string | undefined, number>();
   const stopListening = followed.onPodDeleted(({ metadata, status }) =>
@@ -148,4 +155,105 @@ export async function wait(
   }
   if (flags.downProject) await down({ ...session, services: [] }, { removeOrphans: true }, images);
   return code;
+}
+
+export interface ExitFlags {
+  readonly abortOnContainerExit?: boolean;
+  readonly abortOnContainerFailure?: boolean;
+  readonly exitCodeFrom?: string;
+  /** If true, no exit ends the command. */
+  readonly watch?: boolean;
+}
+
+interface Exit {
+  readonly name: string;
+  readonly code: number;
+  /** False if the service could not start. */
+  readonly hasRun: boolean;
+}
+
+interface ExitOptions {
+  readonly followed: FollowedState;
+  readonly goals: ReadonlyMap<string, Goal>;
+  readonly flags: ExitFlags;
+  /** The services whose exits can abort the command. */
+  readonly watched: readonly string[];
+}
+
+export interface Exits {
+  /** Returns true if an exit has aborted the command, or if all of these services have exited or were stopped. */
+  isOver(state: ProjectState, names: readonly string[]): boolean;
+  haveAllExited(names: readonly string[]): boolean;
+  decideExitCode(): number;
+}
+
+/**
+ * Reports the exits of replicas from now on. As in Docker Compose, every exit counts for the flags, also that of a
+ * replica that restarts, or whose service has other replicas.
+ */
+export function followExits(session: Session, { followed, goals, flags, watched }: ExitOptions): Exits {
+  const { abortOnContainerExit, abortOnContainerFailure, exitCodeFrom } = flags;
+  /** The exits that no command has caused, oldest first. */
+  const exits: Exit[] = [];
+  const lastCodes = new Map<string, number | undefined>();
+  /** This is remembered, because canceling a blocked start erases its failure from the state. */
+  let hasUnstarted = false;
+
+  function record(exit: Exit): void {
+    exits.push(exit);
+    if (exit.hasRun) reportService(session, exit.name, `exited with code ${exit.code}`);
+    if (exit.hasRun && !flags.watch && exits.find(aborts) === exit) session.report('Aborting on container exit');
+  }
+  /** Records the services that never ran, or that exited before their runs were followed. */
+  function recordMissed(state: ProjectState): void {
+    for (const exit of listFinalExits(state, goals)) {
+      hasUnstarted ||= !exit.hasRun;
+      if (exits.every(({ name }) => name !== exit.name)) record(exit);
+    }
+  }
+  function aborts({ name, code }: Exit): boolean {
+    if (name !== exitCodeFrom && !watched.includes(name)) return false;
+    return abortOnContainerFailure ? code !== 0 : Boolean(abortOnContainerExit ?? exitCodeFrom);
+  }
+  const hasExited = (state: ProjectState, name: string): boolean =>
+    listFinalExits(state, goals).some((exit) => exit.name === name);
+
+  session.group.run('exit codes', () =>
+    followRuns(followed, ({ key, pod, exitCode }) => {
+      lastCodes.set(key, exitCode);
+      const isStopped = isTerminating(pod) || followed.current().get(key)?.object.spec.stopped;
+      if (exitCode !== undefined && goals.has(key) && !isStopped) record({ name: key, code: exitCode, hasRun: true });
+    }),
+  );
+  return {
+    isOver(state, names) {
+      recordMissed(state);
+      const hasEnded = (name: string) => hasExited(state, name) || isStoppedSince(state.get(name), goals.get(name));
+      return !flags.watch && (exits.some(aborts) || names.every(hasEnded));
+    },
+    haveAllExited: (names) => names.every((name) => hasExited(followed.current(), name)),
+    decideExitCode() {
+      const aborting = exits.find(aborts);
+      if (exitCodeFrom === undefined) return aborting?.code ?? Number(hasUnstarted);
+      const own = exits.find(({ name }) => name === exitCodeFrom);
+      if (!own) return lastCodes.get(exitCodeFrom) ?? killedCode;
+      // With `--abort-on-container-failure`, another replica may fail after the named service has succeeded.
+      return (exits.findLast((exit) => exit === own || exit === aborting) ?? own).code;
+    },
+  };
+}
+
+function listFinalExits(state: ProjectState, goals: ReadonlyMap<string, Goal>): readonly Exit[] {
+  return [...goals].flatMap(([name, goal]) => {
+    const service = state.get(name);
+    const code = findFinalExitCode(service, goal);
+    if (!service || code === undefined) return [];
+    return { name, code, hasRun: service.pods.length > 0 && !assessServiceProgress(state, name, goal).isBlocked };
+  });
+}
+
+/** Returns true if another command has stopped the service since this command applied it. */
+function isStoppedSince(service: ServiceState | undefined, goal: Goal | undefined): boolean {
+  const { phase, observedGeneration = 0 } = service?.object.status ?? {};
+  return phase === 'Stopped' && observedGeneration > (goal?.written.metadata.generation ?? 0);
 }

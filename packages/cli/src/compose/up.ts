@@ -20,7 +20,7 @@ import {
 import { blankControlCharacters } from '../terminal/text-table.ts';
 import { type Images, ensureImages } from './build.ts';
 import { settleOrphans } from './down.ts';
-import { type ExitFlags, followExits } from './exits.ts';
+import { type ExitFlags, followExits } from './events.ts';
 import { checkLocalPorts, findLoweredLimits, withBindablePorts } from './local-machine.ts';
 import { type LogFormatFlags, followLogs } from './logs.ts';
 import { findServicesBehindHooks, startAfterHooks } from './hooks.ts';
