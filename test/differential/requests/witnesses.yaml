@@ -80,7 +80,7 @@
     dry-run create: .spec.runtimeClassName = "a.b/c"
 - Node: |
     create
-    dry-run strategic patch: .spec.podCIDRs[0] = {}
+    dry-run strategic patch with primitiveList: .spec.podCIDRs[0] = {}
 - DaemonSet: |
     create
     dry-run strategic patch: .metadata.annotations = {"deprecated.daemonset.template.generation":""}
