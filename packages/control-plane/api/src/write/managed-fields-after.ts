@@ -59,12 +59,12 @@ export function* managedFieldsAfter(
   const managers = managersOfWrite(live, request.subresource === '' ? sent : undefined);
   // If an existing object has no `managedFields`, field ownership is not tracked until its first server-side apply.
   if (live && managers.length === 0) return undefined;
-  // Field ownership cannot be computed for a custom resource whose values do not match its schema, so the old
-  // `managedFields` are kept. Built-in objects always match their schema.
+  // Field ownership cannot be computed for a custom resource whose values do not match its schema, so Kubernetes
+  // drops its `managedFields`. Built-in objects always match their schema.
   const place = rootPlace(kind);
   const isUntyped = (one: KubeObject | undefined): boolean =>
     kind.conversion !== undefined && typedProblem(place, one, { allowDuplicates: true }) !== undefined;
-  if (isUntyped(object) || isUntyped(live)) return live?.metadata.managedFields;
+  if (isUntyped(object) || isUntyped(live)) return undefined;
   yield;
   const write = { kind, live, writer: requestWriter(request, nowMs), resetFields: fieldsResetByEndpoint(request) };
   try {

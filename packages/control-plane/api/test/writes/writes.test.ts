@@ -394,6 +394,14 @@ t.test(
   },
 );
 
+t.test('a custom resource loses its field managers when an update stores a list in a formatted string', async (t) => {
+  const openAPIV3Schema = { type: 'object', properties: { since: { type: 'string', format: 'date-time' } } };
+  const [kind] = widgetKinds([{ name: 'v1', served: true, storage: true, schema: { openAPIV3Schema } }]) as [Kind];
+  const stored = write(kind, created(widget), { verb: 'apply', body: { ...widget, since: '2020-01-01T00:00:00Z' } });
+  t.ok(stored.metadata.managedFields);
+  t.equal(write(kind, stored, { verb: 'merge', body: { since: [] } }).metadata.managedFields, undefined);
+});
+
 t.test(
   'a field manager that applied an empty labels map in v2 still owns the map after another manager removes the last label in v1',
   async (t) => {
