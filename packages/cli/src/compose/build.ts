@@ -37,7 +37,8 @@ export async function build(invocation: Invocation, flags: BuildFlags, images: I
   const project = selectServices(loaded, invocation.services, { dependencies });
   for (const warning of buildWarnings(project)) invocation.report(`warning: ${warning}`);
   const quiet = flags.quiet ?? invocation.projectFlags.progress === 'quiet';
-  const ids = await ensureImages(project, { ...flags, quiet, when: 'always', images, report: invocation.report });
+  const { print, report } = invocation;
+  const ids = await ensureImages(project, { ...flags, quiet, when: 'always', images, print, report });
   if (ids.size === 0) invocation.report('warning: no service has a build section');
   return project;
 }
@@ -45,6 +46,8 @@ export async function build(invocation: Invocation, flags: BuildFlags, images: I
 interface EnsureOptions extends BuildFlags {
   readonly when: 'always' | 'missing' | 'never';
   readonly images: Images;
+  /** Prints the steps of a build, which Docker Compose writes to standard output. */
+  readonly print: (line: string) => void;
   readonly report: (line: string) => void;
 }
 
@@ -64,7 +67,7 @@ export async function ensureImages(project: Project, options: EnsureOptions): Pr
       checkBuild(all, name);
       report(` Image ${image}  Building`);
       const request = requestOf(all, name, options);
-      await (options.quiet ? buildQuietly(request, options) : images.build(request, report));
+      await (options.quiet ? buildQuietly(request, options) : images.build(request, options.print));
       report(` Image ${image}  Built`);
     }
   }

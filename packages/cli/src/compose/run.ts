@@ -65,6 +65,7 @@ export interface RunFlags extends ServiceOverrides {
 
 /** A one-off container whose StackService has been created in the cluster. */
 interface OneOff {
+  readonly name: string;
   readonly key: string;
   readonly written: StackService;
   readonly followed: FollowedState;
@@ -106,7 +107,7 @@ export async function run(loud: Session, flags: RunFlags, images: Images): Promi
     return /not found|no such file/i.test(message) ? 127 : 126;
   }
   if (flags.detach) {
-    session.print(pod.metadata.name);
+    session.print(oneOff.name);
     return 0;
   }
   const code = await withPortsReleased(session, { current }, () => attach(session, { ...oneOff, pod }, flags));
@@ -159,7 +160,9 @@ async function create(session: Session, flags: RunFlags, images: Images): Promis
 
   const own = selectServices(project, [service], { dependencies: false });
   const builds = { when: flags.build ? 'always' : 'missing', quiet: flags.quietBuild ?? false } as const;
-  await ensureImages(own, { ...builds, pull: flags.pull === 'always' || undefined, images, report });
+  // Standard output is reserved for the container's program, so the steps of builds go to standard error.
+  const print = report;
+  await ensureImages(own, { ...builds, pull: flags.pull === 'always' || undefined, images, print, report });
   await enableAddon(session);
   const followed = await followState(session, session.group);
   await settleOrphans(session, flags, followed);
@@ -179,7 +182,8 @@ async function create(session: Session, flags: RunFlags, images: Images): Promis
     const upFlags = { ...(flags.build && { build: true }), quietBuild: builds.quiet };
     // Do not prune unused Secrets and ConfigMaps, because a concurrent `compose run` may have created one that no
     // service uses yet.
-    const { goals, cancelBlocked } = await start(session, needed, { flags: upFlags, images, followed, prunes: false });
+    const starting = { flags: upFlags, images, followed, prunes: false };
+    const { goals, cancelBlocked } = await start({ ...session, print }, needed, starting);
     await awaitServices(session, goals, { followed, toleratesExits: true }).catch(async (error: unknown) => {
       if (!session.signal.aborted) await cancelBlocked();
       throw error;
@@ -190,7 +194,7 @@ async function create(session: Session, flags: RunFlags, images: Images): Promis
   const stored = await applyProject(session, { ...translation, services }, { ...unforced, project: changed, warn });
   await followed.until((state) => state.has(key));
   const postStart = translation.services.get(service)?.spec.task.postStart;
-  return { key, followed, written: stored.get(key) as StackService, postStart };
+  return { name, key, followed, written: stored.get(key) as StackService, postStart };
 }
 
 function withPullPolicy(project: Project, { pull }: RunFlags): Project {

@@ -188,6 +188,7 @@ export async function start(
     quiet: flags.quietBuild === true || session.projectFlags.progress === 'quiet',
     pull: flags.pull === 'always' || undefined,
     images,
+    print: session.print,
     report,
   });
   if (imageIds.size > 0 && !session.sharesImages)

@@ -26,6 +26,7 @@ async function buildWith(file: object, { services = [] as string[], lines = [] a
     services,
     env: { FROM_ENV: 'env' },
     report: (line: string) => said.push(line),
+    print: (line: string) => said.push(`printed ${line}`),
   };
   const images = {
     idOf: async () => 'sha256:1',
@@ -80,7 +81,7 @@ void t.test(
         pull: true,
       },
     ]);
-    t.strictSame(web.said, [' Image shop-web  Building', 'step', ' Image shop-web  Built']);
+    t.strictSame(web.said, [' Image shop-web  Building', 'printed step', ' Image shop-web  Built']);
     const base = { context: project, dockerfileText: 'FROM scratch', tags: ['shop-base'], args: {}, secrets: {} };
     t.strictSame((await buildWith(file, { services: ['web'], withDependencies: true })).requests[0], base);
     t.strictSame((await buildWith(file, { services: ['base'], cache: false, pull: true })).requests, [
@@ -101,6 +102,13 @@ void t.test('compose build --quiet prints only warnings, and the last 50 lines o
   t.strictSame(await quietly('earlier', '', 'RUN false', 'error'), ['RUN false', 'error', 'the step has failed']);
   const numbers = Array.from({ length: 60 }, (_, index) => String(index));
   t.strictSame(await quietly(...numbers, 'error'), [...numbers.slice(11), 'error', 'the step has failed']);
+});
+
+void t.test("the steps of a build go to standard output, unless that belongs to compose run's program", async (t) => {
+  await serveProject(t, { db: { build: '.' }, web: { build: '.', depends_on: ['db'] } });
+  write('Dockerfile', 'FROM scratch\nLABEL a=b');
+  t.match(await output(`compose up -d ${store} db`), 'naming to');
+  t.match(await flotilla(`compose run -d --build --name job ${store} web`), { stdout: /^job\n$/, stderr: 'naming to' });
 });
 
 void t.test('compose up builds missing images, and recreates every service whose image has changed', async (t) => {

@@ -14,7 +14,7 @@ t.afterEach(emptyHome);
 
 const job = toObjectName(oneOffKey('job'));
 
-void t.test('compose run --detach starts the dependencies and then a container, and prints its pod', async (t) => {
+void t.test('compose run --detach starts the dependencies and then a container, and prints its name', async (t) => {
   const { api, started, service, executions } = await serveProject(t, {
     db: {},
     other: {},
@@ -22,9 +22,10 @@ void t.test('compose run --detach starts the dependencies and then a container, 
   });
   t.match(await flotilla('compose run -d --name job web echo -n'), {
     code: 0,
-    stdout: `${job}-p1\n`,
+    stdout: /^job\n$/,
     stderr: 'Service db',
   });
+  t.equal(await output('compose ps -a --format {{.Name}} web'), 'job\n');
   t.strictSame([started, executions], [['db', job], []]);
   const { oneOff, task } = (await service(job)).spec;
   t.strictSame([oneOff, task.networks?.[0]?.aliases], [{ service: 'web', attaches: false }, ['job']]);

@@ -228,6 +228,7 @@ export function toOneOff({ metadata, spec, ...type }: StackService, options: One
       ports,
       dependsOn,
       endpointMode: 'dnsrr',
+      containerName: name,
       oneOff: {
         service: metadata.annotations?.[nameAnnotation] ?? metadata.name,
         attaches: !isDetached,
