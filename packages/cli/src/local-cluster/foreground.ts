@@ -287,7 +287,7 @@ async function show(cluster: ShownCluster, options: ShowOptions): Promise<void> 
   if (processes().some(({ component, pid }) => component === 'apiserver' && pid !== process.pid)) tuneForSupervisor();
   const frame = () => ({
     cluster: name,
-    footer: [...warnings, ...urls().slice(0, maxUrlsInSight), dashboard, `${logs}. In another terminal:`, ...steps],
+    footer: [...warnings, ...urls().slice(0, maxUrlsInSight), dashboard, logs, 'In another terminal:', ...steps],
   });
   await runLiveView({ admin, screen, frame, processes, clock: systemClock, signal }).finally(proxy.close);
 }
