@@ -167,6 +167,8 @@ t.test('the standard components are planned with the options that a cluster of m
       'encryption-provider-config': '/s/pki/encryption.json',
       'kubelet-certificate-authority': '/s/pki/kubelet-ca.crt',
       'shared-images-dir': '/s/shared-images',
+      'server-keys-dir': '/s/pki',
+      'cluster-state-dir': '/s',
       'etcd-prefer-first': true,
       'service-cluster-ip-range': '10.96.0.0/12',
       'client-ca-file': '/s/pki/ca.crt',
@@ -207,6 +209,8 @@ t.test('the standard components are planned with the options that a cluster of m
       'node-log-dir': '/var/log',
       'volume-directory': '/s/volumes',
       'stop-pods-on-exit': false,
+      'image-servers': '/s/api-servers.json',
+      'restart-lease-duration-seconds': 120,
       ...policies,
     },
     proxy: {
@@ -215,6 +219,7 @@ t.test('the standard components are planned with the options that a cluster of m
       'proxy-mode': 'nftables',
       'node-load-balancers': true,
       'probe-nodes': true,
+      'further-addresses': true,
       'local-dns': '192.0.2.1',
       'external-ip-allow-list': true,
       'secure-port': 10249,
@@ -277,3 +282,24 @@ t.test(
     t.hasStrict(find('apiserver')?.options, { 'etcd-servers': ['http://etcd:2379'] });
   },
 );
+
+t.test('the virtual-address component follows the proxy of its server, and stops before the processes', async (t) => {
+  const settings = { ...serverRecord.settings, virtualAddress: '192.0.2.100' };
+  const { waitsFor, uses, options } = planMachine({ ...serverRecord, settings }).find('virtual-address') ?? {};
+  t.strictSame([waitsFor, uses], [['kubeconfigs'], ['control-plane', 'agent', 'ingress']]);
+  t.strictSame(options, {
+    address: '192.0.2.100',
+    nodeName: 'one',
+    preferredLink: 'eth0',
+    kubeconfig: '/s/kubeconfig',
+    server: 'https://192.0.2.1:6443',
+    agentReadiness: 'https://192.0.2.1:10249/readyz',
+  });
+  t.equal(machineCatalog.entries.find(({ kind }) => kind === 'virtual-address')?.restartsOnRenewal, true);
+});
+
+t.test("a worker's spec has no server role and no administrator, and adds nothing that is unset", async (t) => {
+  const { machines, externalAddresses, discoversReplicas } = worker.spec;
+  t.strictSame(machines, [{ name: 'one', address: '192.0.2.1', worker: { kubeletPort: 10250, certSans: [] } }]);
+  t.strictSame([externalAddresses, discoversReplicas], [[], true]);
+});
