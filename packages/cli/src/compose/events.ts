@@ -57,7 +57,7 @@ function compareRuns(before: ReadonlyMap<string, Run>, after: ReadonlyMap<string
     const next = [...after.values()].find(({ pod }) => pod.metadata.uid === run.pod.metadata.uid);
     const last = next?.pod.status?.containerStatuses?.[0]?.lastState?.terminated;
     const exitCode = after.has(id) ? next?.exitCode : (last?.exitCode ?? killedCode);
-    return run.exitCode === undefined && exitCode !== undefined ? { ...run, exitCode } : [];
+    return run.exitCode === undefined && exitCode !== undefined ? { ...run, pod: next?.pod ?? run.pod, exitCode } : [];
   });
   const added = [...after].flatMap(([id, run]) => {
     if (before.has(id)) return [];

@@ -123,12 +123,15 @@ void t.test('a service that never ran aborts compose up with 1, and no exit is r
 });
 
 void t.test('an exit that a stop has caused is not reported, but --exit-code-from returns its code', async (t) => {
-  for (const [spec, metadata] of [
-    [{ stopped: true }, {}],
-    [{}, { deletionTimestamp: '2026-01-01T00:00:00Z' }],
-  ]) {
+  const deleting = { deletionTimestamp: '2026-01-01T00:00:00Z' };
+  for (const [spec, metadata, statuses] of [
+    [{ stopped: true }, {}, [running, exited(143)]],
+    [{}, deleting, [running, exited(143)]],
+    // A slow client sees the deletion and the exit in one update.
+    [{}, deleting, [exited(143)]],
+  ] as const) {
     const { update, outcome, lines } = follow({ exitCodeFrom: 'a' });
-    for (const status of [running, exited(143)]) {
+    for (const status of statuses) {
       const stopping = service('a', 'Running', [status], spec);
       Object.assign(stopping.pods[0]?.metadata ?? {}, metadata);
       await update(stopping, b);
