@@ -1,4 +1,5 @@
 /** Tests that a restore revokes the leases of the old cluster's leader election candidates. */
+import { OperatingError } from '@flotilla/base';
 import { startStore } from '@flotilla/store-server/embedded';
 import { openStoreClient } from '@flotilla/cluster/observe';
 import t from 'tap';
@@ -28,3 +29,14 @@ t.test(
     t.strictSame(keys, ['/flotilla/elections/first/new', '/registry/events/a']);
   },
 );
+
+t.test('revokeRestoredCandidates skips keys without a lease, and fails if a lease cannot be revoked', async (t) => {
+  const kvs = [0n, 7n].map((lease) => ({ lease, createRevision: 1 }));
+  const etcd = {
+    kv: { range: () => Promise.resolve({ kvs }) },
+    lease: { revoke: (id: bigint) => Promise.reject(new OperatingError('ETCD_TIMEOUT', `lease ${id} is kept`)) },
+  };
+  await t.rejects(revokeRestoredCandidates(etcd as never, 1, new AbortController().signal), {
+    message: 'lease 7 is kept',
+  });
+});

@@ -58,6 +58,11 @@ await t.test(
           await describeFailure(recoverCluster({ snapshot: '/run/damaged.db', force: true }, one)),
           /^SNAPSHOT_DAMAGED/,
         );
+        const service = { ...one.service, problems: () => ['no systemd'] };
+        t.equal(
+          await describeFailure(recoverCluster({ snapshot, force: true }, { ...one, service })),
+          'PREFLIGHT_FAILED: no systemd',
+        );
         t.strictSame([one.said(), listSnapshots(one.state.snapshots).map((one) => one.file)], [[], [snapshot]]);
       },
     );
@@ -112,6 +117,7 @@ await t.test(
 
     await t.test('recover fails on a server that has lost its data, unless it is given a snapshot', async (t) => {
       await one.service.remove();
+      t.ok(existsSync(await takeSnapshot(one)), 'a stopped server takes a snapshot from its files');
       rmSync('/var/lib/one/store/one', { recursive: true });
       t.match(
         await describeFailure(recoverCluster({ snapshot: undefined, force: false }, one)),
@@ -130,6 +136,12 @@ await t.test(
           'PREFLIGHT_FAILED: this machine is part of a cluster: `flotilla leave` first, or go back to a snapshot with `flotilla recover --snapshot FILE`',
         );
         await one.service.remove();
+        const service = { ...restored.service, problems: () => ['no systemd'] };
+        t.equal(
+          await describeFailure(restoreCluster(request, { ...restored, service })),
+          'PREFLIGHT_FAILED: no systemd',
+        );
+        t.strictSame(restored.said(), []);
         const { record, backup } = await restoreCluster(request, restored);
         t.strictSame([record.settings.podCidr, record.tlsSans], ['10.50.0.0/16', ['old.example', 'new.example']]);
         const said = restored.said();

@@ -3,10 +3,10 @@
  * order, and each starts from the state that the previous one left.
  */
 import { onOwnSystem } from '../support/own-system.ts';
-import { existsSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:https';
 import { buffer } from 'node:stream/consumers';
-import { directoriesAnnotation, nodes, persistentVolumes, secrets } from '@flotilla/api';
+import { configMaps, directoriesAnnotation, nodes, persistentVolumes, secrets } from '@flotilla/api';
 import { describeSubject } from '@flotilla/backup';
 import { readRecords } from '@flotilla/backup/schedule';
 import { installRestic } from '@flotilla/backup/test/support/restic';
@@ -14,6 +14,7 @@ import { addClaim, answerVolumeCall, directoryName } from '@flotilla/backup/test
 import { requestCertificate, servingCertificate } from '@flotilla/kubelet';
 import { describeFailure } from '@flotilla/linux/test/support/bench';
 import { sh } from '@flotilla/linux/test/support/own-machine';
+import { sharedImagesMap } from '@flotilla/oci';
 import { packTar, writeImageArchive } from '@flotilla/oci/test/support/image-bench';
 import t, { type Test } from 'tap';
 import { withNodeClient } from '../../dist/clients/clients.js';
@@ -21,6 +22,7 @@ import { requireRecord } from '../../dist/context.js';
 import { listSharedImages, setUpMachine, shareImages, unshareImages } from '../../dist/index.js';
 import {
   backUpNow,
+  cancelBackup,
   changeBackupSchedule,
   listBackups,
   machineStatus,
@@ -30,7 +32,7 @@ import {
   restoreNamespace,
 } from '../../dist/maintenance/index.js';
 import { checkBackupRepository } from '../../dist/maintenance/repository-status.js';
-import { merge, setReady, signal } from '../support/bench.ts';
+import { contextAt, merge, setReady, signal } from '../support/bench.ts';
 import { type TestMachine, createMachine, founder, kubelets } from '../support/machine.ts';
 
 const secret = {
@@ -114,6 +116,7 @@ await t.test(
         t.strictSame(one.said(), ['created a new repository']);
         await removeBackupSchedule(one);
         t.equal(await describeFailure(schedule({})), none);
+        t.strictSame([(await checkBackupRepository(one, 600_000)).findings, await cancelBackup(one)], [[], false]);
         t.hasStrict(await schedule({ access }), { access, interval: '24h', keep: 7, isPaused: false });
         t.strictSame(one.said(), [
           'created a new repository',
@@ -158,6 +161,22 @@ await t.test(
       await schedule({ interval: '1h' });
     });
 
+    await t.test("status reports a repository's disk that is full, but not one that is nearly full", async (t) => {
+      const findingsOnDiskOf = async (size: string) => {
+        sh(`cp ${access.location}/config /run; mount -t tmpfs -o size=${size} none ${access.location}`);
+        sh(`cp /run/config ${access.location}`);
+        const { findings } = await checkBackupRepository(one, 600_000);
+        sh(`umount ${access.location}`);
+        return findings.map(({ code, cause }) => `${code}: ${cause}`);
+      };
+      t.match(
+        (await findingsOnDiskOf('1m')).join('\n'),
+        /^backup-failing: one can't use the backup repository: the disk of one at \/var\/lib\/repository is full.*$/,
+      );
+      t.strictSame(await findingsOnDiskOf('40m'), []);
+      t.ok((await machineStatus(one, 600_000)).checked?.includes('access to the backup repository (not its data)'));
+    });
+
     await t.test('a backup in the repository contains the claims, the shared images and the store', async (t) => {
       const { api } = founder();
       await api.resource(secrets).create(secret);
@@ -171,9 +190,10 @@ await t.test(
         /^claim default\/nfs was not backed up/,
       ]);
       const subjects = ['the store and the keys', 'the shared images', 'claim default/db', 'claim default/each on one'];
+      const outsider = { ...contextAt('/absent'), env };
       for (const given of [undefined, access])
         t.strictSame(
-          (await listBackups(given, one)).backups.map(({ subject }) => describeSubject(subject)),
+          (await listBackups(given, given ? outsider : one)).backups.map(({ subject }) => describeSubject(subject)),
           subjects,
         );
       await schedule({ keep: 4 });
@@ -234,6 +254,12 @@ await t.test(
           'PREFLIGHT_FAILED: this machine is part of a cluster: `flotilla leave` first, or restore a single claim with `flotilla volume restore`',
         );
         await one.service.remove();
+        const service = { ...two.service, problems: () => ['no systemd'] };
+        t.equal(
+          await describeFailure(restoreFromRepository(request, { ...two, service })),
+          'PREFLIGHT_FAILED: no systemd',
+        );
+        t.strictSame(two.said(), []);
         const { record, outcome } = await restoreFromRepository({ ...request, tlsSans: ['new.example'] }, two);
         t.strictSame(
           [record.backupId, record.tlsSans, asked],
@@ -261,6 +287,13 @@ await t.test(
         const { settings, history, lockHolder } = await readRecords(founder().etcd, two);
         t.hasStrict(settings, { access, interval: '1h', keep: 3, isPaused: true });
         t.strictSame([history, lockHolder, onTwo.size], [{}, undefined, 0]);
+        t.strictSame(JSON.parse(readFileSync(two.state.restoreProgress, 'utf8')), {
+          oldNodeUids: [(await founder().api.resource(nodes).get({ name: 'one' })).metadata.uid],
+          isFinished: true,
+        });
+        t.strictSame(await checkBackupRepository(two, 600_000).then(({ skipped }) => skipped), [
+          'the backup repository (no backup is scheduled)',
+        ]);
       },
     );
 
@@ -360,6 +393,26 @@ await t.test(
       writeFileSync(two.state.restoreProgress, '{"oldNodeUids":[],"isFinished":false}');
       await restoreFromRepository(request, two);
       t.ok([...onTwo.values()].some((archive) => archive.equals(rows)));
+    });
+
+    await t.test('a restore names images that no backup has, and warns of changed or older claims', async (t) => {
+      const { api } = founder();
+      const [image] = await listSharedImages(two);
+      const absent = (name: string) => JSON.stringify({ ...image, name, digest: `sha256:${'0'.repeat(64)}` });
+      await api.resource(configMaps).patch(sharedImagesMap, merge({ data: { a: absent('a:1'), b: absent('b:1') } }));
+      const exclusion = merge({ metadata: { annotations: { 'flotilla.dev/backup-policy': 'exclude' } } });
+      await api.resource(persistentVolumes).patch({ name: 'pvc-each' }, exclusion);
+      sh(`cd ${access.location}/data
+        sed -i 's/outcome=consistent/outcome=changed","caveat=files-changed/' *.json
+        sed -i 's/"run=/"run=1/' 0000000100000001.json`);
+      writeFileSync(two.state.restoreProgress, '{"oldNodeUids":[],"isFinished":false}');
+      const { outcome } = await restoreFromRepository(request, two);
+      t.equal(outcome?.leftOut[0], 'the shared images lack a:1, b:1: run `flotilla image load` again');
+      t.match(outcome?.warnings, {
+        length: 2,
+        0: /^backup 00000005 of claim default\/db .*files changed during the copy/,
+        1: "claim default/db has only backup 00000005 of 2026-06-01T12:00:05Z, which is older than the store's",
+      });
     });
   },
 );

@@ -8,7 +8,7 @@ import { once } from 'node:events';
 import { existsSync, mkdirSync, readFileSync, readdirSync, statSync, rmSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { listKeys, startStore } from '@flotilla/backup/test/support/store';
-import { systemClock } from '@flotilla/base';
+import { OperatingError, systemClock } from '@flotilla/base';
 import { type MachineRecord, writeMachineRecord } from '@flotilla/cluster';
 import { createFiles, describeFailure, override } from '@flotilla/linux/test/support/bench';
 import { hideProgram, sh } from '@flotilla/linux/test/support/own-machine';
@@ -133,6 +133,10 @@ t.test('init reports all preflight problems of the machine together, and changes
   t.strictSame(await preflight.storeReachProblems('192.0.2.1'), [
     "TCP port 2380 of 192.0.2.1 can't be reached (ECONNREFUSED): open it between servers",
   ]);
+  t.match(
+    await describeFailure(setUpMachine({ ...init, externalAddresses: ['x'] }, machine)),
+    /^PREFLIGHT_FAILED: --external-address x is not/,
+  );
   hideProgram(t, 'nft');
   hideProgram(t, 'bridge');
   t.equal(
@@ -182,6 +186,16 @@ t.test('an interrupted init rolls back all of its changes', onOwnSystem, async (
     'SET_UP_FAILED: init was interrupted\nAll changes were undone.',
   );
   t.strictSame([context.said().at(-1), existsSync('/var/lib/new')], ['interrupted; undoing all changes', false]);
+});
+
+t.test('an init that runs into --timeout is rolled back as a failure, with that reason', onOwnSystem, async (t) => {
+  const [context, limit] = [contextAt('/var/lib/new'), new AbortController()];
+  const machine = withService(context, () => limit.abort(new OperatingError('TIMED_OUT', 'time is up')));
+  t.equal(
+    await describeFailure(setUpMachine(init, { ...machine, signal: limit.signal })),
+    'SET_UP_FAILED: time is up\nAll changes were undone.',
+  );
+  t.equal(context.said().at(-1), 'failed; undoing all changes');
 });
 
 t.test(

@@ -6,8 +6,16 @@ import { until } from '@flotilla/base/test/support/until';
 import { onOwnSystem } from '../support/own-system.ts';
 import { existsSync, mkdirSync, readFileSync, readdirSync, statSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { addressSettings, certificateSigningRequests, configMaps, nodeIdentityPlace, nodes } from '@flotilla/api';
+import {
+  addressSettings,
+  certificateSigningRequests,
+  configMaps,
+  leases,
+  nodeIdentityPlace,
+  nodes,
+} from '@flotilla/api';
 import { unlessNotFound } from '@flotilla/api-client';
+import { create } from '@flotilla/api-client/test/support/objects';
 import { addClaim } from '@flotilla/backup/test/support/volumes';
 import { OperatingError, createManualClock, systemClock } from '@flotilla/base';
 import { createSteppedClock } from '@flotilla/base/test/support/clocks';
@@ -22,6 +30,8 @@ import { revokeNode } from '@flotilla/cluster/node-lifecycle';
 import { createFiles, describeFailure } from '@flotilla/linux/test/support/bench';
 import { sh } from '@flotilla/linux/test/support/own-machine';
 import t from 'tap';
+import { withNodeClient } from '../../dist/clients/clients.js';
+import { requireRecord } from '../../dist/context.js';
 import {
   checkWholeCluster,
   leaveCluster,
@@ -34,6 +44,7 @@ import { machineStatus } from '../../dist/maintenance/status.js';
 import type { JoinRequest } from '../../dist/set-up/request.js';
 import { pendingKeyFile } from '../../dist/trust/enrollment.js';
 import { createJoinString } from '../../dist/trust/tokens.js';
+import { virtualAddressLease } from '../../dist/virtual-address/lease.js';
 import { addNode, merge, serverRecord, signal, startKind } from '../support/bench.ts';
 import { type TestMachine, createMachine, founder } from '../support/machine.ts';
 
@@ -138,6 +149,21 @@ await t.test(
         t.notOk(existsSync(worker.state.root));
       },
     );
+
+    await t.test("a join that can't reach any server suggests the commands that open a firewall for it", async (t) => {
+      const join = { ...asWorker.join, servers: ['198.51.100.1:6443'] };
+      const reason =
+        '198.51.100.1:6443: connect ENETUNREACH .*; open this TCP port there\\. .* give it that as --address';
+      t.match(
+        await describeFailure(setUpMachine({ ...asWorker, join }, worker)),
+        new RegExp(`^DISCOVERY_FAILED: .*\\n  ${reason}\\nIf ufw is active there, run there:\\n.* from 192.0.2.3 to`),
+      );
+      t.match(
+        await describeFailure(setUpMachine({ ...asWorker, join, address: 'absent0' }, worker)),
+        new RegExp(`^DISCOVERY_FAILED: .*\\n  ${reason}$`),
+        "the commands need this machine's address",
+      );
+    });
 
     await t.test(
       'a join under a node name that is already taken is rolled back, and the existing node is not affected',
@@ -371,11 +397,18 @@ await t.test(
       },
     );
 
-    await t.test('leave on a server removes both its store member and its Node', async (t) => {
-      await leave(two, { force: true });
-      t.strictSame(two.said(), ['left the store', 'node two is removed from the cluster']);
-      t.strictSame([await nodeNames(), await memberNames(), existsSync(two.state.root)], [['one'], ['one'], false]);
-    });
+    await t.test(
+      'leave on a server removes its store member and its Node, and frees the virtual address',
+      async (t) => {
+        const withVirtual = { ...settings, virtualAddress: '192.0.2.100' };
+        writeMachineRecord(two.state, { ...(readMachineRecord(two.state) ?? record), settings: withVirtual });
+        await create(founder().api, leases, { metadata: virtualAddressLease, spec: { holderIdentity: 'two' } });
+        await leave(two, { force: true });
+        t.notOk((await founder().api.resource(leases).get(virtualAddressLease)).spec?.holderIdentity);
+        t.strictSame(two.said(), ['left the store', 'node two is removed from the cluster']);
+        t.strictSame([await nodeNames(), await memberNames(), existsSync(two.state.root)], [['one'], ['one'], false]);
+      },
+    );
 
     await t.test(
       'flotilla node remove removes the store member of a server whose Node is already deleted, and flotilla leave then still cleans up that server',
@@ -394,6 +427,17 @@ await t.test(
         t.notOk(existsSync(two.state.root));
       },
     );
+
+    await t.test('a server whose Node was deleted still removes its own store member when it leaves', async (t) => {
+      const join = parseJoinString(await createJoinString({ api: founder().api, role: 'server' }));
+      await setUpMachine({ ...asServer, join }, two);
+      await revokeNode(founder().api, 'two');
+      const askAsNode = () => withNodeClient(two, requireRecord(two.state), (api) => api.resource(nodes).list());
+      await until(async () => (await describeFailure(askAsNode())).includes('Unauthorized'));
+      await leave(two);
+      t.match(two.said().at(-1), /^the cluster no longer accepts the key of two/);
+      t.strictSame(await memberNames(), ['one']);
+    });
 
     await t.test("join is rejected if the flotilla-config ConfigMap lacks the cluster's CIDR ranges", async (t) => {
       const place = { namespace: 'kube-system', name: 'flotilla-config' };
