@@ -6,7 +6,7 @@ import { home } from '../support/home.ts';
 import { once } from 'node:events';
 import { type Pod, configMaps, namespaces, nodes, pods, replicaSets } from '@flotilla/api';
 import { createMemoryServer } from '@flotilla/api-client';
-import { OperatingError } from '@flotilla/base';
+import { OperatingError, sleep } from '@flotilla/base';
 import { isPaused, processIdentity } from '@flotilla/cluster';
 import t, { type Test } from 'tap';
 import { createFastClock } from '../support/clock.ts';
@@ -320,6 +320,7 @@ void t.test(
     const writes = verification?.acknowledgedWrites ?? 0;
     t.strictSame([ok, writes >= 800, verification?.watchEvents], [true, true, writes]);
     t.ok((await cluster.api.resource(configMaps).list({})).items.length <= writes - 500);
+    t.equal(cluster.said[1], '--seed 1 repeats this schedule of faults.');
 
     const lossy = Object.assign(await createCluster(t), { lostWrite: 'write-7' });
     t.hasStrict(await lossy.run({ ...long, durationMs: undefined }), {
@@ -355,6 +356,8 @@ void t.test(
     const cluster = await createCluster(t);
     cluster.onFault = () => cluster.interrupt.abort();
     t.hasStrict(await cluster.run(options('sleep', '600')), { interrupted: true, commandExit: 'SIGTERM' });
+    t.ok(cluster.said.includes('Failed: your command ended with SIGTERM after 1 fault'));
+    t.match(cluster.guarded[1], { command: { pid: Number, identity: /./ } });
   },
 );
 
@@ -412,4 +415,46 @@ void t.test('a write belongs to only one batch, even if it has not been deleted 
   const batches = [await workload.takeBatch(signal), await workload.finish(signal)];
   t.ok(batches[0]?.stored.length);
   for (const { stored, acknowledged } of batches) t.equal(stored.length, acknowledged.length);
+});
+
+void t.test('the workload names each stalled probe, and deletes what a failed attempt has left behind', async (t) => {
+  const cluster = await createCluster(t);
+  const failing = new Set(['pods', 'replicasets']);
+  const abandoned: string[] = [];
+  cluster.memory.intercept = ({ verb, ref }) => {
+    if (verb === 'get' && failing.has(ref.resource)) throw new Error(`no ${ref.resource}`);
+    if (verb === 'delete' && ref.name?.endsWith('-1')) abandoned.push(`${ref.resource}/${ref.name}`);
+  };
+  const workload = cluster.startWorkload();
+  t.teardown(() => workload.close());
+  t.equal(workload.stalledSince(0)[0], 'writes did not succeed (no error was returned)');
+  await sleep(cluster.clock, 200);
+  t.strictSame(workload.stalledSince(0), [
+    'scheduling did not succeed (no pods)',
+    'controllers did not succeed (no replicasets)',
+  ]);
+  failing.clear();
+  await sleep(cluster.clock, 1000);
+  t.strictSame([workload.stalledSince(200), abandoned.sort()], [[], ['pods/pod-1', 'replicasets/set-1']]);
+  const { scheduling, controllers } = workload.takePauses();
+  t.ok(scheduling > 200 && controllers > 200, 'a pause includes the failed attempts');
+  t.strictSame(workload.takePauses(), { writes: 0, scheduling: 0, controllers: 0 });
+});
+
+void t.test('a batch waits up to 30 s for a broken watch, and has no events if it stays broken', async (t) => {
+  for (const brokenMs of [500, Infinity]) {
+    const cluster = await createCluster(t);
+    const { memory, clock, interrupt } = cluster;
+    memory.intercept = ({ verb }) => {
+      if (verb === 'watch' && clock.monotonicMs() < brokenMs) throw new Error('no watch');
+    };
+    const workload = cluster.startWorkload();
+    await sleep(clock, 200);
+    const { stored, events } = await workload.finish(interrupt.signal);
+    const endMs = clock.monotonicMs();
+    await workload.close();
+    t.ok(stored.length > 0);
+    t.strictSame(events, brokenMs === Infinity ? [] : stored);
+    t.equal(Math.floor(endMs / 1000), brokenMs === Infinity ? 30 : 0);
+  }
 });

@@ -5,6 +5,8 @@
 import { failure, flotilla, output, rows } from '../support/flotilla.ts';
 import { copyFileSync } from 'node:fs';
 import { addonSettings, configMaps, pods, registryHosting, registryHostingData } from '@flotilla/api';
+import { systemClock } from '@flotilla/base';
+import { override } from '@flotilla/linux/test/support/bench';
 import t from 'tap';
 import { buildListObject, pod, refuse, serveApi, warning } from '../support/api.ts';
 import { addMachine } from '../support/clusters.ts';
@@ -137,6 +139,15 @@ void t.test(
   },
 );
 
+void t.test('flotilla url gives up on an address after 5 s, and says what may be missing', async (t) => {
+  const { put } = await serveApi(t);
+  await put(service('new'), ingress('fresh'));
+  let nowMs = systemClock.monotonicMs();
+  override(t, systemClock, 'monotonicMs', () => (nowMs += 5001));
+  t.equal(await failure('url new'), 'service new does not answer on this machine: it has no address');
+  t.equal(await failure('url fresh'), `ingress fresh has no address: ${controller}`);
+});
+
 void t.test('flotilla url without a name lists the URLs of all Services and Ingresses in the namespace', async (t) => {
   const { put, port } = await serveApi(t);
   t.equal(
@@ -209,6 +220,14 @@ void t.test(
     t.equal(await failure('top'), 'BadRequest');
   },
 );
+
+void t.test("flotilla top shows a batch pod's requests for reclaimed resources", async (t) => {
+  const { put, routes } = await serveApi(t);
+  routes.set('/apis/metrics.k8s.io/v1beta1/namespaces/default/pods', buildListObject());
+  const requests = { 'kubernetes.io/batch-cpu': '500', 'kubernetes.io/batch-memory': '64Mi' };
+  await put(pod('job', { spec: { containers: [{ name: 'app', image: 'a', resources: { requests } }] } }));
+  t.equal(rows(await output('top'))[1], 'job | app | - | 500m (batch) | - | - | 64Mi (batch) | -');
+});
 
 void t.test("flotilla why shows each node's score for a pod, or the reason why the node rejects the pod", async (t) => {
   const { put, client } = await serveApi(t);
@@ -353,6 +372,23 @@ void t.test(
     t.match(await failure('token create --role server --ttl 2h'), 'at most 1h for a server');
   },
 );
+
+void t.test('token create prints a join string for a worker, whose token lasts for --ttl or a day', async (t) => {
+  const { put, routes, url, authority } = await serveApi(t, { hasTls: true });
+  const kubeconfig = `  server: ${url}\n  certificate-authority-data: ${btoa(authority)}`;
+  await put({ kind: 'ConfigMap', metadata: { namespace: 'kube-public', name: 'cluster-info' }, data: { kubeconfig } });
+  routes.set('/apis/discovery.k8s.io/v1/namespaces/default/endpointslices/kubernetes', {
+    metadata: {},
+    ports: [{ port: 6443 }],
+    endpoints: [{ addresses: ['10.0.0.1'] }],
+  });
+  for (const [flags, hours] of Object.entries({ '': 24, ' --ttl 3h': 3 })) {
+    const [, id] =
+      /^flotilla-worker:(\w+)\.\w+@10\.0\.0\.1:6443\/\S+\n$/.exec(await output(`token create${flags}`)) ?? [];
+    const [, expires = ''] = new RegExp(`^${id} +worker +(\\S+)`, 'm').exec(await output('token list')) ?? [];
+    t.equal(Math.round((Date.parse(expires) - Date.now()) / 3_600_000), hours);
+  }
+});
 
 void t.test('the volume subcommands look up a PersistentVolumeClaim by its namespace and name', async (t) => {
   const { put } = await serveApi(t);

@@ -67,3 +67,12 @@ void t.test('a store member that the API server reports as down is not reported 
     ['member/one'],
   );
 });
+
+void t.test('status has the runtime in its second line, and the data of its tables as details', async (t) => {
+  const { kubeconfig } = addCluster('dev');
+  const { text, details } = await check({ kubeconfig, ready: false, pods: 'images run in the sandbox' });
+  t.equal(text.split('\n')[1], 'images run in the sandbox');
+  const { members, ...others } = details as { members: unknown };
+  t.hasStrict(members, [{ endpoint, status: 'down' }]);
+  t.strictSame(others, { cluster: 'dev', server: 'https://api', elections: [], nodes: [], processes });
+});

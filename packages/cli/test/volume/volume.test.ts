@@ -1,5 +1,6 @@
 /** Tests the `volume` subcommands that work on a claim's files, against fake kubelets. */
 import { failure, flotilla, output, rows } from '../support/flotilla.ts';
+import { readFileSync } from 'node:fs';
 import { buffer } from 'node:stream/consumers';
 import { persistentVolumeClaims, pods, resumeClaimAnnotation } from '@flotilla/api';
 import { patchStatus } from '@flotilla/api-client/test/support/objects';
@@ -8,6 +9,7 @@ import { createVolumeCluster, data } from '@flotilla/volumes/test/support/volume
 import type { ServerResponse } from 'node:http';
 import t, { type Test } from 'tap';
 import { type Sent, serveApi } from '../support/api.ts';
+import { write } from '../support/home.ts';
 
 const { formatClaims } = await import('../../dist/volume/volume.js');
 
@@ -19,9 +21,9 @@ async function serveVolumes(t: Test) {
     const url = `${path}?${new URLSearchParams(query).toString()}`;
     response.end(await buffer(cluster.kubelets.post(url, Buffer.from(JSON.stringify(body) ?? ''), {})));
   };
+  const operations = 'list usage users trash measure discard recover remove read write checksum finish'.split(' ');
   for (const node of ['a', 'b'])
-    for (const operation of ['list', 'usage', 'users', 'trash', 'measure', 'discard', 'recover', 'remove'])
-      routes.set(`/api/v1/nodes/${node}/proxy/volumes/${operation}`, askKubelet);
+    for (const operation of operations) routes.set(`/api/v1/nodes/${node}/proxy/volumes/${operation}`, askKubelet);
   return { ...cluster, routes };
 }
 
@@ -108,4 +110,45 @@ void t.test('volume create makes a claim only once', async (t) => {
       stderr: `${said} as the claim media in namespace shop\n`,
     });
   t.strictSame(await keys('PersistentVolumeClaim'), ['shop/media']);
+});
+
+void t.test("volume export writes a claim's archive to the file that -o names", async (t) => {
+  await serveVolumes(t);
+  const file = write('data.tar');
+  t.strictSame(await flotilla(`volume export data -o ${file}`), {
+    code: 0,
+    stdout: '',
+    stderr: `exported claim data to ${file}\n`,
+  });
+  t.equal(readFileSync(file, 'utf8'), 'old');
+});
+
+// The archives of the next tests are numbers, because the test API server parses every request body as JSON.
+void t.test('volume import replaces files only with --replace, and reads a file or standard input', async (t) => {
+  const { files } = await serveVolumes(t);
+  const file = write('data.tar', '1');
+  t.match(await failure(`volume import data ${file}`, { typed: '' }), '--replace');
+  t.strictSame(files(), ['a/pv-data_1: old']);
+  for (const [source, content] of [
+    [file, '1'],
+    ['-', '2'],
+  ]) {
+    const { code, stderr } = await flotilla(`volume import data ${source} --replace`, { piped: '2' });
+    t.strictSame([code, rows(stderr).at(-1)], [0, 'imported the archive into claim data on node a']);
+    t.strictSame(files(), [`a/pv-data_new: ${content}`]);
+  }
+});
+
+void t.test('volume move copies the files to the node that --to names, and reports that node', async (t) => {
+  const { kubelets, files } = await serveVolumes(t);
+  kubelets.disk.set('a/pv-data_1', '1');
+  const { code, stderr } = await flotilla('volume move data --to b');
+  t.strictSame([code, rows(stderr).at(-1)], [0, 'claim data is on node b']);
+  t.strictSame(files(), ['b/pv-data_new: 1']);
+});
+
+void t.test('volume reset refuses a claim that still has its data', async (t) => {
+  const { files } = await serveVolumes(t);
+  t.match(await failure('volume reset data'), 'has not lost its data, so there is nothing to reset');
+  t.strictSame(files(), ['a/pv-data_1: old']);
 });
