@@ -179,7 +179,12 @@ async function testKubelets(t: Test, bench: Bench): Promise<void> {
       containers: [{ name: 'main', image: busyboxImage, ...container }],
     },
   });
-  const startupProbe = { httpGet: { host: victimOn(server), port: 8080 }, periodSeconds: 1, failureThreshold: 600 };
+  const startupProbe = {
+    httpGet: { host: victimOn(server), port: 8080 },
+    periodSeconds: 1,
+    timeoutSeconds: 60,
+    failureThreshold: 600,
+  };
   const lifecycle = { postStart: { httpGet: { host: worker.host.address, port: 10250, scheme: 'HTTPS' } } };
   const readinessProbe = { tcpSocket: { host: internetAddress, port: 5443 } };
   const honest = { image: `${registry}/app:1`, command: ['/bin/busybox', 'sleep', '1000'], readinessProbe };
