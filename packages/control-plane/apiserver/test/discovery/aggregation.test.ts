@@ -264,18 +264,24 @@ t.test('while an aggregated server is down, its API responds 503 and other APIs 
   t.equal((await client.get(`${root}/things`)).code, 200);
 });
 
+const [major = 0, minor = 0] = process.versions.node.split('.').map(Number);
+/** Older releases of Node ignore the TLS option `allowPartialTrustChain`. */
+const trustsPartialChains = major > 22 || (major === 22 && minor >= 9) || (major === 20 && minor >= 18);
+
 t.test(
   "the aggregator verifies an aggregated server's certificate against caBundle unless insecureSkipTLSVerify is set",
   async (t) => {
     const other = Buffer.from(proxies.ca).toString('base64');
     await client.patch(`${apiServices}/${name}`, { spec: { caBundle: other } });
     t.match((await untilAvailability('FailedDiscoveryCheck')).message, /certificate/);
-    await client.patch(`${apiServices}/${name}`, {
-      spec: { caBundle: Buffer.from(server.certificate).toString('base64') },
+    const skip = !trustsPartialChains && 'needs Node 20.18 or 22.9';
+    await t.test("the server's own certificate is enough", { skip }, async () => {
+      const caBundle = Buffer.from(server.certificate).toString('base64');
+      await client.patch(`${apiServices}/${name}`, { spec: { caBundle } });
+      await untilAvailability('Passed');
+      await client.patch(`${apiServices}/${name}`, { spec: { caBundle: other } });
+      await untilAvailability('FailedDiscoveryCheck');
     });
-    await untilAvailability('Passed');
-    await client.patch(`${apiServices}/${name}`, { spec: { caBundle: other } });
-    await untilAvailability('FailedDiscoveryCheck');
     await client.patch(`${apiServices}/${name}`, { spec: { caBundle: null, insecureSkipTLSVerify: true } });
     await untilAvailability('Passed');
     t.equal((await client.get(`${root}/things`)).code, 200);
