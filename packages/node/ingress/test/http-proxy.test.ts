@@ -41,6 +41,22 @@ t.test(
   },
 );
 
+t.test('a response whose chunks all arrive at once is relayed whole, and its connection is reused', async (t) => {
+  const sockets = new Set<unknown>();
+  const port = await listen(t, ({ socket }) => {
+    sockets.add(socket);
+    // Node would merge the chunks if they were written to `response`.
+    const chunks = ['one ', 'two ', 'three', ''].map((text) => `${text.length}\r\n${text}\r\n`);
+    socket.write(`HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n${chunks.join('')}`);
+  });
+  const target: ProxyTarget = { host: '127.0.0.1', port, pool: 'shop', dial: ownNetwork.dial };
+  const proxy = createHttpProxy({ find: () => () => [target], clock: systemClock, logger: silentLogger });
+  t.teardown(() => proxy.close());
+  const url = `http://127.0.0.1:${await listen(t, proxy.serve)}`;
+  for (let round = 0; round < 2; round++) t.equal(await (await fetch(url)).text(), 'one two three');
+  t.equal(sockets.size, 1);
+});
+
 t.test("a probe connects through the route's checked dial, and sends the application no request", async (t) => {
   const port = await listen(t, (_, response) => response.end(String(t.fail('the application got a request'))));
   const open: ProxyTarget = { host: '127.0.0.1', port, pool: 'shop', dial: ownNetwork.dial };
