@@ -43,7 +43,7 @@ export function readRepositoryAccess(flags: RepositoryFlags): RepositoryAccess {
   // directly.
   const password = readFlagFile('--password-file', flags.passwordFile)?.trim();
   if (!password) throw invalid("--repository needs --password-file, a file that holds the repository's password");
-  const env = parseEnv(readFlagFile('--env-file', flags.envFile) ?? '') as Record<string, string>;
+  const env = { ...parseEnv(readFlagFile('--env-file', flags.envFile) ?? '') } as Record<string, string>;
   const reserved = Object.keys(env).find((name) => /^RESTIC_(PASSWORD|REPOSITORY)/.test(name));
   if (reserved !== undefined)
     throw invalid(`--env-file must not set ${reserved}: use --repository and --password-file instead`);
