@@ -303,7 +303,10 @@ t.test('a PathList is flushed to its file in chunks, and its paths are read back
 t.test('writeWithBackpressure waits on a full stream until it drains or closes', async (t) => {
   const stream = new PassThrough({ highWaterMark: 4 });
   await writeWithBackpressure(stream, Buffer.from('a'));
-  for (const relieve of [() => stream.read() as unknown, () => stream.destroy()]) {
+  const empty = (): void => {
+    while (stream.readableLength > 0) stream.read();
+  };
+  for (const relieve of [empty, () => stream.destroy()]) {
     const feeding = writeWithBackpressure(stream, Buffer.alloc(100)).then(() => 'fed');
     t.equal(await Promise.race([feeding, setImmediate('waiting')]), 'waiting');
     relieve();

@@ -182,7 +182,7 @@ t.test(
       'HOSTNAME=pod',
       'A=b',
     ]);
-    t.strictSame(own.having(/\/srv/), ['make_directory /srv', 'execute /srv /own run fast']);
+    t.strictSame(own.having(/ \/srv( |$)/), ['make_directory /srv', 'execute /srv /own run fast']);
     t.strictSame(own.having(/pts\/0|open_terminal/), [
       `open_terminal ${own.place}/root/dev/pts 7`,
       `mount_bind ${own.place}/root/dev/pts/0 /dev/console `,
