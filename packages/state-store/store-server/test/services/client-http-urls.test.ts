@@ -114,7 +114,7 @@ t.test(
     await t.rejects(ask(`https://${grpc}/health`, caller), { code: 'ECONNRESET' }, 'a client without ALPN');
     await t.rejects(
       ask(`https://${grpc}/health`, { ...caller, ALPNProtocols: ['http/1.1'] }),
-      /no application protocol/,
+      /no application protocol|alert number 120/,
       'one that wants HTTP/1.1',
     );
     for (const target of http) {
