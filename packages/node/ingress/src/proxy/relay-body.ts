@@ -22,8 +22,8 @@ closedPort.close();
  */
 export function relayBody(answer: IncomingMessage, response: ServerResponse): void {
   // Fast path: most responses arrive from the pod in one read. Send such a body to the client in a single write,
-  // together with the headers. An ended stream returns all that it has if asked for more, whereas Node 26 returns only
-  // the first chunk if no size is given.
+  // together with the headers. Asking for one byte too many returns the whole body and ends the stream. Without a size,
+  // Node 26 would return only the first chunk.
   if (answer.complete && answer.rawTrailers.length === 0)
     return void response.end((answer.read(answer.readableLength + 1) as Buffer | null) ?? '');
   // Node holds headers back until the first write, but an event stream may stay silent for long.
