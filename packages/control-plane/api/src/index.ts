@@ -147,6 +147,7 @@ export {
   type BackendProtocol,
   type IngressSettings,
   hasRegexPaths,
+  isHostWide,
   judgeIngressAnnotations,
   listServiceProtections,
 } from './ingress/annotations.ts';

@@ -1,5 +1,5 @@
 /** Serves connections with the routes and certificates of the current Ingresses. */
-import { type Ingress, findIngressBlocks, isAcmeChallenge } from '@flotilla/api';
+import { type Ingress, type IngressBlock, findIngressBlocks, isAcmeChallenge } from '@flotilla/api';
 import { nameKey } from '@flotilla/api-client';
 import type { Clock, Logger } from '@flotilla/base';
 import type { Backends } from './backends.ts';
@@ -15,6 +15,8 @@ interface Router {
   update(ingresses: readonly Ingress[], owners: HostOwners): Promise<void>;
   /** Makes the next request see the Services' current protections, however long the next `update` takes to come. */
   forgetRoutes(): void;
+  /** Returns the block of each current Ingress that has one. */
+  blocks(): ReadonlyMap<Ingress, IngressBlock>;
   /** Resolves once the first call to `update` has loaded the routes and certificates. */
   readonly serving: Promise<void>;
   /**
@@ -37,8 +39,10 @@ export function createRouter(
   let owners = hostOwners([]);
   let ingresses: readonly Ingress[] = [];
   let table: RouteTable | undefined;
-  const currentTable = (): RouteTable =>
-    (table ??= routeTable(ingresses, owners, findIngressBlocks(ingresses, backends.services.list())));
+  let blocks: ReadonlyMap<Ingress, IngressBlock> | undefined;
+  const currentBlocks = () => (blocks ??= findIngressBlocks(ingresses, backends.services.list()));
+  const currentTable = (): RouteTable => (table ??= routeTable(ingresses, owners, currentBlocks()));
+  const forgetRoutes = (): void => void (table = blocks = undefined);
   let certificates: Certificates = new Map();
   let servers: Servers | undefined;
   let onServing: () => void;
@@ -58,9 +62,11 @@ export function createRouter(
 
   return {
     serving,
-    forgetRoutes: () => void (table = undefined),
+    forgetRoutes,
+    blocks: currentBlocks,
     async update(currentIngresses, currentOwners) {
-      [ingresses, owners, table] = [currentIngresses, currentOwners, undefined];
+      [ingresses, owners] = [currentIngresses, currentOwners];
+      forgetRoutes();
       // The TLS and HTTP/2 modules are imported lazily, because most clusters never need them.
       const [{ createServers }, { certificateFor, collectCertificates }] = await Promise.all([
         import('./proxy/listeners.ts'),

@@ -8,7 +8,6 @@
 import type { Socket } from 'node:net';
 import {
   type Service,
-  findIngressBlocks,
   ingressClasses,
   ingresses,
   isOwnIngressClass,
@@ -126,7 +125,7 @@ export function startIngress(options: IngressOptions): Promise<IngressController
     const problems = following ? await listeners.open(accept) : [];
     const entryPoints =
       publishService === undefined ? listeners.list() : publishedEntryPoints(backends.services.get(publishService));
-    const blocks = findIngressBlocks(own, backends.services.list());
+    const blocks = router.blocks();
     const situation = { ...now, owners, blocks, sharingProblems: shared.problems, entryPoints, problems };
     // Persist which namespace owns each host before the Ingresses get an address. If that fails, the Ingresses are
     // still served, and still get their status and Events.

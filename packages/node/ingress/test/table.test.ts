@@ -149,3 +149,21 @@ t.test('no spelling of a blocked path falls through to an open route', async (t)
     for (const path of open.split(' ')) t.equal(isBlocked(path), false, `${rule} leaves ${path} open`);
   }
 });
+
+t.test('no default backend gets around a protection for a whole host', async (t) => {
+  const cases = [
+    { rule: 'a.example /admin Prefix web', others: 'default web', blocked: 'a.example', open: 'b.example' },
+    { rule: '- /admin Prefix web', others: 'default web', blocked: 'a.example' },
+    { rule: 'default web', others: '- /other Prefix web', blocked: 'a.example' },
+  ];
+  for (const { rule, others, blocked, open } of cases) {
+    const isBlocked = (host: string, key: string) => {
+      const guard = ingress('guard', rule);
+      const metadata = { ...guard.metadata, annotations: { [`nginx.ingress.kubernetes.io/${key}`]: 'x' } };
+      return routeTable([ingress('open', others), { ...guard, metadata }]).find({ host, path: '/other' })?.isBlocked;
+    };
+    t.equal(isBlocked(blocked, 'auth-tls-secret'), true, `${rule} closes ${others}`);
+    t.equal(isBlocked(blocked, 'auth-type'), false, 'a protection for its own paths does not');
+    if (open) t.equal(isBlocked(open, 'auth-tls-secret'), false, 'other hosts keep the default backend');
+  }
+});

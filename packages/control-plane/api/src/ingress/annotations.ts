@@ -120,6 +120,7 @@ const isHarmless = (key: string, value = ''): boolean =>
 export const waiversOf = ({ metadata }: Ingress): ReadonlySet<string> =>
   new Set(listOf(metadata.annotations?.[waiverAnnotation] ?? ''));
 
+/** Returns true if other controllers apply the annotation with this key to a whole host. */
 export const isHostWide = (key: string): boolean => hostWideNames.test(nameOf(key));
 
 /** Returns the names of a Service's annotations from which other ingress controllers take a protection. */

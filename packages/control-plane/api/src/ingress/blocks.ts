@@ -23,9 +23,12 @@ export const isAcmeChallenge = (path: string): boolean => /^\/\.well-known\/acme
 const maxNamed = 5;
 
 const pathsOf = ({ spec }: Ingress) => (spec.rules ?? []).flatMap(({ http }) => http?.paths ?? []);
-/** Returns the hosts of an Ingress's rules, each qualified with its namespace. */
-const hostKeysOf = ({ metadata, spec }: Ingress): readonly string[] =>
-  (spec.rules ?? []).map(({ host = '' }) => `${metadata.namespace}/${host}`);
+
+/** Returns an Ingress's hosts, each qualified with its namespace. No rules count as one rule without a host. */
+function hostKeysOf({ metadata, spec: { rules = [] } }: Ingress): readonly string[] {
+  const hosts = rules.length === 0 ? [''] : rules.map(({ host = '' }) => host);
+  return hosts.map((host) => `${metadata.namespace}/${host}`);
+}
 
 /** Returns the block of each Ingress that has one. All the Ingresses must be of a class that Flotilla serves. */
 export function findIngressBlocks(

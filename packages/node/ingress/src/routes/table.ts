@@ -17,6 +17,7 @@ import {
   deepEqual,
   findIngressBlocks,
   hasRegexPaths,
+  isHostWide,
   judgeIngressAnnotations,
 } from '@flotilla/api';
 import { anyHost, byAge, orderedClaims, wildcardFor } from '../hosts/claims.ts';
@@ -38,12 +39,14 @@ type Blocks = Pick<ReadonlySet<Ingress>, 'has'>;
 
 interface RouteSource extends Omit<Backend, 'backend'> {
   readonly isRegex: boolean;
+  readonly blocksHosts: boolean;
 }
 
 function routeSourceOf(ingress: Ingress, blocks: Blocks): RouteSource {
   const { namespace = '' } = ingress.metadata;
-  const { settings } = judgeIngressAnnotations(ingress);
-  return { namespace, ingress, isBlocked: blocks.has(ingress), isRegex: hasRegexPaths(ingress), settings };
+  const { settings, blocking } = judgeIngressAnnotations(ingress);
+  const [isRegex, blocksHosts] = [hasRegexPaths(ingress), blocking.some(isHostWide)];
+  return { namespace, ingress, isBlocked: blocks.has(ingress), isRegex, blocksHosts, settings };
 }
 
 export interface Destination {
@@ -76,6 +79,8 @@ interface Host {
   readonly routes: Route[];
   readonly namespaces: Set<string>;
   fallback: Route | undefined;
+  /** True if an Ingress asks for a protection of the whole host, which the common default backend would lack. */
+  isBlocked: boolean;
   guarded: GuardedRoutes;
 }
 
@@ -119,11 +124,13 @@ export function routeTable(
         routes: [],
         namespaces: new Set(),
         fallback: undefined,
+        isBlocked: false,
         guarded: unguarded,
       };
       hosts.set(name, host);
       host.namespaces.add(namespace);
       host.fallback ??= own;
+      host.isBlocked ||= source.blocksHosts;
       for (const path of http?.paths ?? []) host.routes.push(routeOf(path, source));
     }
   }
@@ -133,7 +140,8 @@ export function routeTable(
     if (!fallback) continue;
     const { namespace } = fallback;
     if (name === anyHost) host.namespaces.add(namespace);
-    if (host.namespaces.has(namespace) || owners.suppliesDefaults(namespace)) host.fallback ??= fallback;
+    if (host.namespaces.has(namespace) || owners.suppliesDefaults(namespace))
+      host.fallback ??= host.isBlocked ? { ...fallback, isBlocked: true } : fallback;
   }
   for (const host of hosts.values()) host.guarded = listGuardedRoutes(host);
 
