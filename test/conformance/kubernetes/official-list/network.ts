@@ -163,8 +163,9 @@ export const networkScenarios: Scenarios = {
   async "the kubelet manages /etc/hosts, except on the host's network or if a container mounts that file"(s) {
     const mounting = container('own', { volumeMounts: [{ name: 'hosts', mountPath: '/etc/hosts' }] });
     const volumes = [{ name: 'hosts', hostPath: { path: '/etc/hosts' } }];
-    await s.startPod('plain', {}, { containers: [container('main'), mounting], volumes });
-    await s.startPod('host', {}, { hostNetwork: true });
+    const { spec } = await s.startPod('plain', {}, { containers: [container('main'), mounting], volumes });
+    // Each machine has its own name in the file, so both pods must run on the same one.
+    await s.startPod('host', {}, { hostNetwork: true, nodeName: spec.nodeName });
     await s.prints('plain', 'head -1 /etc/hosts', '# Kubernetes-managed hosts file.');
     await s.prints('plain/own', 'cat /etc/hosts', await s.exec('host', 'tail +2 /etc/hosts'));
     await s.prints('host', 'head -1 /etc/hosts', '# Kubernetes-managed hosts file (host network).');
