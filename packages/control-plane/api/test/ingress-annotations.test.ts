@@ -99,6 +99,8 @@ t.test("a protection on a Service blocks the Ingresses of the Service's namespac
     blocking konghq.com/plugins key-auth
     blocking haproxy-ingress.github.io/allowlist-source-range 192.0.2.0/24
     blocking haproxy.org/auth-type basic-auth
+    blocking traefik.ingress.kubernetes.io/service.middlewares shop-auth@kubernetescrd
+    blocking k8s.apisix.apache.org/blocklist-source-range 192.0.2.0/24
     blocking cloud.google.com/backend-config {"default":"iap"}
     harmless haproxy.org/allow-list 0.0.0.0/0,::/0
     harmless konghq.com/protocol http

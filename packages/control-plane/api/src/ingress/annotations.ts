@@ -70,11 +70,11 @@ const protectionNames = /^(?:auth-(?:type|url|tls-secret)|(?:white|allow|deny|bl
 const hostWideNames =
   /^(?:auth-tls-|server-snippets?$|ssl-(?:ciphers|passthrough)$|client-ca$|mutual-authentication$|router\.tls\.options$)/u;
 /**
- * The names that ask for a protection on a Service. Unknown names count as harmless there, because a Service's
+ * The words in a name that ask for a protection on a Service. Other names count as harmless there, because a Service's
  * annotations mostly concern load balancers.
  */
-const serviceProtectionNames =
-  /^(?:auth-|oauth|waf$|plugins$|(?:white|allow|deny|black)-?list|config-backend$|backend-config-snippet$)/u;
+const serviceProtectionWords =
+  /\b(?:o?auth\w*|oidc|jwt|waf|plugins?|middlewares?|snippets?|config-backend|(?:white|allow|deny|black|block)-?list)\b/u;
 /** Google's BackendConfig may hold a login or a firewall policy. */
 const serviceProtectionKeys = /^(?:beta\.)?cloud\.google\.com\/backend-config$/u;
 
@@ -128,7 +128,7 @@ export function listServiceProtections({ metadata: { annotations = {} } }: Servi
   return Object.keys(annotations).filter(
     (key) =>
       serviceProtectionKeys.test(key) ||
-      (serviceProtectionNames.test(nameOf(key)) && isOfOtherController(key) && !isHarmless(key, annotations[key])),
+      (serviceProtectionWords.test(nameOf(key)) && isOfOtherController(key) && !isHarmless(key, annotations[key])),
   );
 }
 
