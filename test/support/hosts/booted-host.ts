@@ -133,6 +133,8 @@ async function prepareDisk(
   };
   for (const [path, text] of Object.entries(files)) writeFileSync(changed(path), text);
   symlinkSync(flotillaCommand, changed('/usr/local/bin/flotilla'));
+  // The console's getty may start after the boot is complete, and would then add a file to a host that is being tested.
+  symlinkSync('/dev/null', changed('/etc/systemd/system/console-getty.service'));
   const wanted = '/etc/systemd/system/multi-user.target.wants';
   await outside.sh(
     `cd "$1"; mkdir -p root work lib home/ann/.ssh; mknod "$3" c 0 0
