@@ -24,7 +24,7 @@ const maxNamed = 5;
 
 const pathsOf = ({ spec }: Ingress) => (spec.rules ?? []).flatMap(({ http }) => http?.paths ?? []);
 
-/** Returns an Ingress's hosts, each qualified with its namespace. No rules count as one rule without a host. */
+/** Returns an Ingress's hosts, each qualified with its namespace. If it has no rules, its host is the empty one. */
 function hostKeysOf({ metadata, spec: { rules = [] } }: Ingress): readonly string[] {
   const hosts = rules.length === 0 ? [''] : rules.map(({ host = '' }) => host);
   return hosts.map((host) => `${metadata.namespace}/${host}`);
