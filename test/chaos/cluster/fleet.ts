@@ -65,11 +65,11 @@ export class ChaosMachine {
     return daemon;
   }
 
-  /** Runs `flotilla` to completion. Rejects if it fails, unless its output matches `tolerated`. */
+  /** Runs `flotilla` to completion, and returns its stdout. Rejects if it fails, unless its output matches `tolerated`. */
   async run(args: readonly string[], tolerated?: RegExp): Promise<string> {
     const daemon = this.start(...args);
     const code = await daemon.exited;
-    if (code === 0 || tolerated?.test(daemon.output()) === true) return daemon.output().trim();
+    if (code === 0 || tolerated?.test(daemon.output()) === true) return daemon.stdout().trim();
     throw new Error(`flotilla ${args.join(' ')} on ${this.name} exited with ${code}:\n${daemon.output()}`);
   }
 
@@ -133,10 +133,8 @@ export interface Fleet {
   serverBesides(machine: ChaosMachine): ChaosMachine;
 }
 
-export async function tokenFor({ role }: ChaosMachine, server: ChaosMachine): Promise<string> {
-  const output = await server.run(['token', 'create', `--role=${role}`]);
-  // Keep only the join token. When the cluster is slow, the command also prints progress lines.
-  return output.replace(/^still waiting .*$/gm, '').trim();
+export function tokenFor({ role }: ChaosMachine, server: ChaosMachine): Promise<string> {
+  return server.run(['token', 'create', `--role=${role}`]);
 }
 
 export async function joinAll(machines: readonly ChaosMachine[], server: ChaosMachine): Promise<void> {

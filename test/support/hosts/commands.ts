@@ -16,6 +16,8 @@ export interface CommandOptions {
 export interface Daemon {
   /** Returns the command's combined stdout and stderr so far. */
   output(): string;
+  /** Returns the command's stdout so far, which leaves out its warnings and progress lines. */
+  stdout(): string;
   /**
    * Waits until the command's output matches `pattern`, and returns the first match. Rejects with the output if the
    * command exits first.
@@ -62,10 +64,11 @@ export function commandsIn(enter: () => readonly string[], baseEnv: NodeJS.Proce
 
 function startDaemon([file = '', ...args]: readonly string[], env: NodeJS.ProcessEnv): Daemon {
   const child = spawn(file, args, { env, stdio: ['ignore', 'pipe', 'pipe'] });
-  let output = '';
+  let [output, stdout] = ['', ''];
   for (const stream of [child.stdout, child.stderr]) {
     stream.setEncoding('utf8').on('data', (text: string) => (output += text));
   }
+  child.stdout.on('data', (text: string) => (stdout += text));
   let isOver = false;
   // Wait two more turns of the event loop, because Node.js may emit `exit` before the last output. The `close` event is
   // not an option, because it also waits for the command's orphaned children.
@@ -80,6 +83,7 @@ function startDaemon([file = '', ...args]: readonly string[], env: NodeJS.Proces
     (child.exitCode ?? child.signalCode) === null ? findFirstChild(child.pid) : undefined;
   return {
     output: () => output,
+    stdout: () => stdout,
     exited,
     hasExited,
     pid,
