@@ -11,7 +11,7 @@ import { type CertificateFiles, type CertificateSpec, certificateFiles } from '.
 import { type ClusterSpec, type Machine, type StoreTlsFiles, loopback } from '../spec.ts';
 import type { StateDirectory } from '../state/state-directory.ts';
 
-/** Returns the cluster's ID. Store members and kubelets reject data that was written under a different cluster ID. */
+/** Returns the cluster's ID. It is the token of a new store, and kubelets reject data that was written under another. */
 export const clusterIdOf = ({ name, firstName = name }: ClusterSpec): string => `flotilla-${firstName}`;
 
 export interface ClusterInput<Spec extends ClusterSpec = ClusterSpec> {
