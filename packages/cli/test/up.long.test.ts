@@ -413,7 +413,7 @@ void t.test(
     t.match(type(/(?<= )\. .* &&/, ' echo $ETCDCTL_ENDPOINTS'), /^https:/);
     t.match(type(/\S+flotilla\.js get.*/), /node-1/);
     t.equal(type(/\S+flotilla\.js example.*/), 'deployment.apps/web created\nservice/web created\n');
-    const second = await place.run('up', '--config', 'test.yaml', '--detach', ...state);
+    const second = await place.run('up', '--config', 'test.yaml', ...state);
     // Accept exit code 1, which `status` returns while the example's pods are still starting.
     t.match(type(/[^`]+flotilla\.js status[^`]*/, ' || test $? = 1', second.stderr), /^cluster test .* is up/);
     t.equal(type(/\S+flotilla\.js down.*/), 'cluster test is down\n');
@@ -421,19 +421,18 @@ void t.test(
 );
 
 void t.test(
-  "flotilla up fails, and leaves no process running, if a store member's data directory belongs to another cluster",
+  'flotilla up fails, and leaves no process running, if a store member refuses its data directory',
   fullSizeOnly,
   async (t) => {
     const place = freshPlace(t);
     place.write('test.yaml', config('separate', 'schedulers: 0\ncontrollers: 0'));
     t.equal((await place.run('up', '--config', 'test.yaml', '--detach')).code, 0);
     t.equal((await place.run('down')).code, 0);
-    // Delete the recorded ports, so that the next start picks new ones. With new ports, the store member refuses to
-    // start, because its data directory seems to belong to another cluster.
-    for (const file of ['drawn.json', 'first-ports.json']) rmSync(place.state(file));
-    const foreign = await place.run('up', '--config', 'test.yaml', '--detach');
-    t.equal(foreign.code, 1);
-    t.match(foreign.stderr, /^flotilla: store-1: .*store-1/);
+    const identityFiles = readdirSync(place.state('store/store-1')).filter((name) => name.startsWith('identity'));
+    for (const name of identityFiles) writeFileSync(place.state(`store/store-1/${name}`), 'damaged');
+    const refused = await place.run('up', '--config', 'test.yaml', '--detach');
+    t.equal(refused.code, 1);
+    t.match(refused.stderr, /^flotilla: store-1: .*store-1.*identity/);
     t.same(processesOf(place.directory), []);
   },
 );
