@@ -109,8 +109,11 @@ export class Campaigning {
       this.#timer?.cancel();
       this.#timer = undefined;
     }
-    if (this.#timer || this.#stopped || !this.#quorumConnected()) return;
     const isNewTerm = raft.term !== this.#term;
+    // Without pre-vote, Raft's election timeout raises the term even if no quorum is in reach. Such a member must back off
+    // too, because each of its terms restarts the backoff of a member that could win.
+    const mayDisturb = isNewTerm && (raft.role === 'candidate' || this.#leaderlessTerms >= termsUntilBackoff);
+    if (this.#timer || this.#stopped || !(mayDisturb || this.#quorumConnected())) return;
     if (isNewTerm) this.#leaderlessTerms++;
     const least = isNewTerm ? electionMs + this.#backoffMs() : minDelayMs;
     this.#term = raft.term;

@@ -52,6 +52,28 @@ t.test('a voter that cannot reach a majority does not campaign', async (t) => {
   t.equal(await start(1n, []).asksAfter(10_000), false);
 });
 
+t.test('without pre-vote, a voter that cannot reach a majority backs off like any other candidate', async (t) => {
+  const clock = createManualClock();
+  const randomness = seededRandomness(1);
+  const config = { voters, votersOutgoing: [], learners: [] };
+  const raft = createRaft({ id: 1n, config, electionTimeoutTicks: 5, preVote: false, random: () => randomness.next() });
+  const turn = (): void => {
+    for (let ready = raft.ready(); ready; ready = raft.ready()) if (ready.mustSync) raft.synced(ready);
+    campaigning.consider();
+  };
+  const idle = { connected: () => false, lastWriteMs: () => 0, isWriting: () => false };
+  const campaigning = new Campaigning({ raft, clock, randomness, ...idle, schedule: turn });
+  clock.every(20, () => {
+    if (!campaigning.isBackingOff) raft.tick();
+    turn();
+  });
+  await clock.advance(10_000);
+  const earlier = raft.term;
+  await clock.advance(20_000);
+  const terms = raft.term - earlier;
+  t.ok(terms >= 4 && terms <= 10, `it began ${terms} terms in 20 s`);
+});
+
 t.test('a voter campaigns again if no leader was elected, until Campaigning is stopped', async (t) => {
   const one = start(1n, [2n]);
   t.equal(await one.asksAfter(8), true);
