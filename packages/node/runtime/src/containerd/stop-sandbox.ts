@@ -1,7 +1,10 @@
 /**
- * Stops a pod sandbox, and works around a corrupt CNI cache. The CNI library in containerd 1.x caches the result of
- * each ADD in a file that it does not sync. A power loss can leave that file empty, and every `StopPodSandbox` of the
- * pod then fails. The CNI DEL succeeds once the file is deleted.
+ * Stops a pod sandbox, and works around two faults of containerd 1.x:
+ *
+ * - Its CNI library caches the result of each ADD in a file that it does not sync. A power loss can leave that file
+ *   empty, and every `StopPodSandbox` of the pod then fails. The CNI DEL succeeds once the file is deleted.
+ * - If a container exits just as it is killed, containerd may close its connection to the shim in the middle of the
+ *   kill. The container is gone by then, so a second call succeeds.
  */
 import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -25,7 +28,9 @@ export async function stopSandbox({ runtime }: CriClient, id: string, cniResults
   try {
     await stop();
   } catch (error) {
-    if (!/failed to get network "[^"]*" cached result/.test(errorMessageOf(error))) throw error;
+    const message = errorMessageOf(error);
+    if (message.includes('ttrpc: closed')) return stop();
+    if (!/failed to get network "[^"]*" cached result/.test(message)) throw error;
     for (const name of readdirSync(cniResults)) if (name.includes(`-${id}-`)) rmSync(join(cniResults, name));
     await stop();
   }

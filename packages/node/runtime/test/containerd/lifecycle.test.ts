@@ -112,6 +112,18 @@ t.test(
   },
 );
 
+t.test("stopSandbox tries once more if containerd has closed the connection to a container's shim", async (t) => {
+  const { answers, endpoint } = await startCriServer(t);
+  const client = openCriClient(endpoint);
+  t.teardown(() => client.close());
+  const closed = refusal('UNKNOWN', 'failed to kill container "c1": ttrpc: closed: unknown');
+  let stops = 0;
+  answers.StopPodSandbox = () => (++stops === 1 ? closed() : {});
+  await t.resolves(stopSandbox(client, 'p1'));
+  answers.StopPodSandbox = closed;
+  await t.rejects(stopSandbox(client, 'p1'), { code: 'SANDBOX_STOP_FAILED' });
+});
+
 t.test(
   'concurrent stops of a containerd sandbox share one teardown, and a removal waits for that teardown',
   async (t) => {
