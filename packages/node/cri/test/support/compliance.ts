@@ -31,13 +31,15 @@ export function runtimeCompliance(options: ComplianceOptions): void {
       // A running container does not keep this process alive. Without this timer, the process would exit while a test
       // waits for a container.
       const alive = setInterval(() => undefined, 1 << 30);
-      const opened = await options.open();
-      try {
-        await run(createBench(options, opened));
-      } finally {
-        await opened.close();
-        clearInterval(alive);
-      }
+      const openAndRun = async (): Promise<void> => {
+        const opened = await options.open();
+        try {
+          await run(createBench(options, opened));
+        } finally {
+          await opened.close();
+        }
+      };
+      await openAndRun().finally(() => clearInterval(alive));
     });
   };
 
