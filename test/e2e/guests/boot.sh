@@ -29,6 +29,7 @@ for name in KERNEL ROOT SHARED HOST_ADDRESS GUEST_ADDRESS SHELL_PORT; do echo "$
 mke2fs -q -t ext4 -O ^has_journal disk.img 8G > /dev/null
 
 # Traffic from the guest to HOST_ADDRESS is redirected to 127.0.0.1, where the tests' clusters and registries listen.
+ip link set lo up
 ip tuntap add guest mode tap
 ip address add "$HOST_ADDRESS/24" dev guest
 ip link set guest up

@@ -18,6 +18,9 @@ let hasIsolated: boolean | undefined;
 /** Returns true if this machine lets `isolate.sh` create its namespaces. */
 export const mayIsolate = (): boolean => (hasIsolated ??= spawnSync(isolateScript, ['true']).status === 0);
 
+/** A guest boots only in a network namespace without routes, and that of `isolate.sh` has some. */
+const bootsGuest = (file: string): boolean => file.startsWith('test/e2e/guests/');
+
 const ownModule = (name: string): string => fileURLToPath(new URL(name, import.meta.url));
 
 /**
@@ -25,7 +28,8 @@ const ownModule = (name: string): string => fileURLToPath(new URL(name, import.m
  * their own namespaces where the machine allows it.
  */
 export function commandFor(files: readonly string[]): Command {
-  const isolation = !files.every(isShort) && mayIsolate() ? [isolateScript] : [];
+  const network = files.some(bootsGuest) ? ['unshare', '--net'] : [];
+  const isolation = !files.every(isShort) && mayIsolate() ? [isolateScript, ...network] : [];
   const preloads = ['property-seed.js', ...(process.env['PAUSES'] ? ['pauses.js'] : [])];
   const flags = ['--enable-source-maps', ...preloads.map((name) => `--import=${new URL(name, import.meta.url).href}`)];
   const program = files.length > 1 ? [ownModule('shared-process.js'), ...files] : files.map(compiledPath);
