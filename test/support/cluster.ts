@@ -214,19 +214,24 @@ export async function startCluster(t: Teardown, shape: ClusterShape = {}): Promi
     join((base ??= stateBaseOfProject(directory, { ...env, ...shape.env })), clusterName);
   const running = (): RunningFile =>
     JSON.parse(readFileSync(join(stateDirectory(), 'running.json'), 'utf8')) as RunningFile;
-  const isReady = (): boolean => {
-    const status = supervisor?.exitCode ?? supervisor?.signalCode;
-    if (status !== null) throw new Error(`flotilla up ended before the cluster was ready (${status}):\n${printed}`);
+  const runningIfReadable = (): RunningFile | undefined => {
     try {
-      const { pid, ready } = running();
-      return pid === supervisor?.pid && ready;
+      return running();
     } catch (error) {
-      // The cluster is not ready if `running.json` does not exist yet, or was left truncated by a crash.
-      if ((error as NodeJS.ErrnoException).code === 'ENOENT' || error instanceof SyntaxError) return false;
+      // `running.json` does not exist yet, or was left truncated by a crash.
+      if ((error as NodeJS.ErrnoException).code === 'ENOENT' || error instanceof SyntaxError) return undefined;
       throw error;
     }
   };
+  /** The supervisor may be a child of the command, so it is recognized by differing from the one of the last start. */
+  const isReady = (formerPid: number | undefined): boolean => {
+    const status = supervisor?.exitCode ?? supervisor?.signalCode;
+    if (status !== null) throw new Error(`flotilla up ended before the cluster was ready (${status}):\n${printed}`);
+    const current = runningIfReadable();
+    return current?.ready === true && current.pid !== formerPid;
+  };
   const start = async (): Promise<void> => {
+    const formerPid = runningIfReadable()?.pid;
     shape.onSpawn?.();
     const apply = shape.apply === undefined ? [] : ['--apply', shape.apply];
     const child = spawn(shape.node ?? process.execPath, [flotillaCommand, 'up', ...configFlags, ...apply], {
@@ -242,7 +247,7 @@ export async function startCluster(t: Teardown, shape: ClusterShape = {}): Promi
         shape.onPrinted?.(text);
       });
     }
-    await until('the cluster is ready', () => isReady() || printed, { equals: true });
+    await until('the cluster is ready', () => isReady(formerPid) || printed, { equals: true });
   };
   const stop = async (): Promise<number | null> => {
     if (!supervisor || supervisor.exitCode !== null || supervisor.signalCode !== null) return null;
