@@ -57,7 +57,7 @@ export const catchingSeeds: Readonly<Record<string, number>> = {
   'the old half of a joint configuration does not count for commits': 21,
   'the old half of a joint configuration does not count for votes': 180,
   'a removed voter of the old half is sent away': 268,
-  'a removed member is sent away by one that may forget it': 15,
+  'a removed member is sent away by one that may forget it': 467,
   'a removed member does not ask': 5,
   'a removed member starts on its old disk': 5,
   'a newcomer whose witness was torn as it was begun stays away': 47,

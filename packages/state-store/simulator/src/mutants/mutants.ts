@@ -391,7 +391,7 @@ export const mutants: readonly Mutant[] = [
     file: 'store-server/dist/driver/peer-list.js',
     find: 'machine.state.durable.index >= this.#reconfiguredAt',
     replace: 'true',
-    needs: 'changing members',
+    scenario: 'the last voter loses power',
   },
   {
     name: 'a removed member does not ask',

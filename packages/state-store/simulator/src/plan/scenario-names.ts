@@ -8,18 +8,19 @@ const scenarioNames = [
   'proposals of an earlier term',
   'renewal after a pause',
   'newcomers lose power',
+  'the last voter loses power',
 ] as const;
 
 export type ScenarioName = (typeof scenarioNames)[number];
 
 /**
- * Picks a scenario for about a quarter of the seeds. The scenario for new members requires membership changes, and the
+ * Picks a scenario for about a quarter of the seeds. The last two scenarios require membership changes, and the
  * scenarios that replace a leader require at least three members.
  */
 export function drawScenario({ membership, settings }: Plan, chance: Chance): ScenarioName | undefined {
-  if (!chance.happens(0.25)) return undefined;
+  if (!chance.happens(0.25)) return membership?.size === 2 ? 'the last voter loses power' : undefined;
   if (membership) return 'newcomers lose power';
-  return settings.length >= 3 ? chance.pick(scenarioNames.slice(0, -1)) : undefined;
+  return settings.length >= 3 ? chance.pick(scenarioNames.slice(0, -2)) : undefined;
 }
 
 type Bend = (plan: Plan) => Partial<Plan>;
@@ -41,6 +42,7 @@ const bends: Readonly<Record<ScenarioName, Bend>> = {
     seeksDeposed: true,
   }),
   'newcomers lose power': () => ({}),
+  'the last voter loses power': () => ({}),
 };
 
 export function bendToScenario(plan: Plan, scenario: ScenarioName | undefined): Plan {

@@ -78,6 +78,7 @@ export class Scenarios {
     'renewal after a pause': (leader) => this.#renewalAfterPause(leader),
     // This scenario has no function here, because `Fleet` plays it whenever it creates a new machine.
     'newcomers lose power': undefined,
+    'the last voter loses power': (leader) => this.#lastVoterLosesPower(leader),
   };
 
   /**
@@ -168,6 +169,19 @@ export class Scenarios {
     await this.#wait(this.#chance.between(620, 740));
     if (process.isPaused) process.resume();
     await this.#wait(longestLeaseMs);
+  }
+
+  /**
+   * Slows the disk of a leader of two voters, and cuts its power as soon as the other voter has been removed and has
+   * stopped. If the leader forgets the removal, it needs a vote that it can never get.
+   */
+  async #lastVoterLosesPower(leader: Machine): Promise<void> {
+    const voters = (): readonly bigint[] => leader.run?.raft?.config.voters ?? [];
+    if (!(await this.#until(() => leader.leads && voters().length === 2))) return;
+    const other = this.#options.machines.find(({ id }) => id !== leader.id && voters().includes(id));
+    const { drive } = leader;
+    drive.syncSlowness = Math.max(1, this.#chance.magnitude(60, 400) / drive.speed.syncMs);
+    if (await this.#until(() => voters().length === 1 && other?.run?.process.isAlive !== true)) leader.losePower();
   }
 
   #handOver(from: Machine, to: Machine): void {
