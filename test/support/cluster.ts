@@ -223,7 +223,7 @@ export async function startCluster(t: Teardown, shape: ClusterShape = {}): Promi
       throw error;
     }
   };
-  /** The supervisor may be a child of the command, so it is recognized by differing from the one of the last start. */
+  /** The supervisor may be a child of the command, so any process ID except that of the last start counts. */
   const isReady = (formerPid: number | undefined): boolean => {
     const status = supervisor?.exitCode ?? supervisor?.signalCode;
     if (status !== null) throw new Error(`flotilla up ended before the cluster was ready (${status}):\n${printed}`);

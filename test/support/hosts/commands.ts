@@ -16,7 +16,7 @@ export interface CommandOptions {
 export interface Daemon {
   /** Returns the command's combined stdout and stderr so far. */
   output(): string;
-  /** Returns the command's stdout so far, which leaves out its warnings and progress lines. */
+  /** Returns the command's stdout so far. */
   stdout(): string;
   /**
    * Waits until the command's output matches `pattern`, and returns the first match. Rejects with the output if the

@@ -15,7 +15,7 @@ export type ScenarioName = (typeof scenarioNames)[number];
 
 /**
  * Picks a scenario for about a quarter of the seeds. The last two scenarios require membership changes, and the
- * scenarios that replace a leader require at least three members.
+ * others require at least three members. A changing cluster that starts with two members always gets a scenario.
  */
 export function drawScenario({ membership, settings }: Plan, chance: Chance): ScenarioName | undefined {
   if (!chance.happens(0.25)) return membership?.size === 2 ? 'the last voter loses power' : undefined;

@@ -90,8 +90,8 @@ export class Campaigning {
   }
 
   /**
-   * Schedules a campaign if there is no leader and a quorum is reachable. Call this when the leader is lost, when a
-   * member connects, and on every tick.
+   * Schedules a campaign if there is no leader, and either a quorum is reachable or this member must back off. Call
+   * this when the leader is lost, when a member connects, and on every tick.
    */
   consider(): void {
     const { raft, randomness } = this.#options;
