@@ -52,7 +52,7 @@ export function addMachineCommands(program: Command, context: ProgramContext): v
     )
     .option(
       '-y, --yes',
-      'do not ask for confirmation if PersistentVolumeClaims would lose access to their data on this machine',
+      "do not ask for confirmation if PersistentVolumeClaims would lose access to their data on this machine, or if --force endangers the store's quorum",
     )
     .option(
       '--timeout <duration>',

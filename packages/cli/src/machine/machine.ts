@@ -216,8 +216,7 @@ export function createConfirmation({ yes = false }: LeaveFlags, question: string
   return async (warning) => {
     writeReport(warning);
     if (yes) return;
-    if (!process.stdin.isTTY)
-      throw new OperatingError('NOT_CONFIRMED', 'this would strand these claims: confirm with --yes');
+    if (!process.stdin.isTTY) throw new OperatingError('NOT_CONFIRMED', 'nothing was changed: confirm with --yes');
     if (!(await askYesOrNo(question))) throw new OperatingError('NOT_CONFIRMED', 'nothing was changed');
   };
 }

@@ -223,10 +223,7 @@ void t.test(
       return said.stderr;
     };
     t.equal(await confirm({ yes: true }, {}), 'warning\n');
-    t.equal(
-      await confirm({}, { piped: 'y\n' }),
-      'warning\nNOT_CONFIRMED: this would strand these claims: confirm with --yes',
-    );
+    t.equal(await confirm({}, { piped: 'y\n' }), 'warning\nNOT_CONFIRMED: nothing was changed: confirm with --yes');
     t.equal(await confirm({}, { typed: 'y\n' }), 'warning\nGo on?\n[y/N] ');
     t.equal(await confirm({}, { typed: '\n' }), 'warning\nGo on?\n[y/N] NOT_CONFIRMED: nothing was changed');
   },

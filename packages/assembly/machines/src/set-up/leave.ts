@@ -38,6 +38,9 @@ export const serverLabel = 'node-role.kubernetes.io/control-plane';
  */
 const undoStallMs = 20_000;
 
+const unsafeRemovalText =
+  "Leaving anyway erases this server's store data and snapshots, and can leave the cluster without a quorum.";
+
 export interface LeaveOptions {
   /**
    * If true, skips the drain, and cleans up the machine even if the cluster is unreachable or this is its last server.
@@ -45,7 +48,7 @@ export interface LeaveOptions {
   readonly force: boolean;
   /**
    * Asks the user for confirmation before anything changes, if this machine holds the data of any
-   * PersistentVolumeClaims.
+   * PersistentVolumeClaims, or if `force` would erase a member that the store needs.
    */
   readonly confirm: Confirm;
   /** Creates the options for waiting on the pods that the drain did not evict. Called when that wait begins. */
@@ -87,7 +90,8 @@ export async function leaveCluster(
     await withClients(context, record, (clients) => leave(clients, { record, force, askAbout, stopPods }, context));
   } catch (error) {
     context.signal.throwIfAborted();
-    if (!force || errorCodeOf(error) === 'NOT_CONFIRMED') throw withForceHint(error);
+    if (!force || errorCodeOf(error) === 'NOT_CONFIRMED') throw withForceHint(error, record);
+    if (errorCodeOf(error) === 'REMOVAL_UNSAFE') await confirm(`${errorMessageOf(error)}.\n${unsafeRemovalText}`);
     await askAbout(claimsOnDisk(state.volumes));
     report(notToldText(record, error));
   }
@@ -121,9 +125,14 @@ function hasIdentity(record: MachineRecord, context: MachineContext): Promise<bo
   });
 }
 
-function withForceHint(error: unknown): unknown {
+function withForceHint(error: unknown, { role }: MachineRecord): unknown {
   if (!(error instanceof OperatingError) || error.code !== 'CLUSTER_UNREACHABLE') return error;
-  return new OperatingError(error.code, `${error.message}: --force cleans this machine without telling the cluster`);
+  const hint = '--force cleans this machine without telling the cluster';
+  const warning =
+    role === 'server'
+      ? ". That erases this server's store data and snapshots, so if the other servers are lost, run `flotilla recover` instead"
+      : '';
+  return new OperatingError(error.code, `${error.message}: ${hint}${warning}`);
 }
 
 function notToldText({ nodeName }: MachineRecord, error: unknown): string {

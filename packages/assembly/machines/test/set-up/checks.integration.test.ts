@@ -351,6 +351,15 @@ t.test(
   },
 );
 
+t.test('leave on a server that reaches no API server warns that --force erases its store', onOwnSystem, async (t) => {
+  const context = machineWith(t, serverRecord, { 'nodes/one/pki/kubelet-client-current.pem': '' });
+  await createPki(context.state.pki);
+  t.match(
+    await describeFailure(leaveCluster(context, { force: false, createPodWait, confirm: () => Promise.resolve() })),
+    /^CLUSTER_UNREACHABLE: .*erases this server's store data.*`flotilla recover`/,
+  );
+});
+
 t.test(
   'leave rolls back a killed init or join, and reports what it could not remove from the cluster',
   onOwnSystem,

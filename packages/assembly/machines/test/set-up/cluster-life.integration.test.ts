@@ -428,6 +428,20 @@ await t.test(
       },
     );
 
+    await t.test(
+      "leave --force asks before it erases the store's only voter, and changes nothing if declined",
+      async (t) => {
+        const join = parseJoinString(await createJoinString({ api: founder().api, role: 'server' }));
+        await setUpMachine({ ...asServer, join }, two);
+        await two.service.remove();
+        t.equal(await describeFailure(leave(one, { force: true, confirm: decline })), 'NOT_CONFIRMED: declined');
+        t.strictSame(await memberNames(), ['one', 'two (learner)']);
+        await removeMachine({ name: 'two', force: true, confirm }, one);
+        await leave(two);
+        for (const machine of [one, two]) machine.said();
+      },
+    );
+
     await t.test('a server whose Node was deleted still removes its own store member when it leaves', async (t) => {
       const join = parseJoinString(await createJoinString({ api: founder().api, role: 'server' }));
       await setUpMachine({ ...asServer, join }, two);
