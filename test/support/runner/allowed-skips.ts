@@ -426,6 +426,11 @@ export const allowedSkips: readonly AllowedSkips[] = [
       ],
     },
   },
+  {
+    reason: 'needs Node 20.18 or 22.9',
+    dependsOnMachine: true,
+    tests: { 'discovery/aggregation.test.ts': ["the server's own certificate is enough"] },
+  },
   // The next two tests need SCTP or systemd. `test/e2e/guests/main.ts` can run them in a virtual machine that has Debian's
   // kernel and systemd.
   {
