@@ -131,10 +131,13 @@ function refuseExisting(planned: readonly Planned[]): void {
 function readAuthority(files: CertificateFiles, untilMs: number): KeyPair | undefined {
   const [hasCertificate, hasKey] = [existsSync(files.certificate), existsSync(files.key)];
   if (!hasCertificate && !hasKey) return undefined;
-  const remedy = 'move it away to begin with a new CA, and give the new CA to all members and clients';
+  const beginAnew = 'to begin with a new CA, and give the new CA to all members and clients';
   const unusable = (why: string): OperatingError =>
-    new OperatingError('CA_UNUSABLE', `${files.certificate} ${why}: ${remedy}`);
-  if (!hasCertificate || !hasKey) throw unusable(`and ${files.key} belong together, and one of them is missing`);
+    new OperatingError('CA_UNUSABLE', `${files.certificate} ${why}: move it away ${beginAnew}`);
+  if (!hasCertificate || !hasKey) {
+    const [missing, present] = hasKey ? [files.certificate, files.key] : [files.key, files.certificate];
+    throw new OperatingError('CA_UNUSABLE', `${missing} is missing: put it back, or move ${present} away ${beginAnew}`);
+  }
   // Reject CA files that belong to another user, because that user could sign certificates that the store members would
   // trust.
   const problem = ownerProblem(files.certificate) ?? ownerProblem(files.key);

@@ -75,9 +75,9 @@ void t.test(
       unusable(`can't be used (is not for the key in ${directory}/ca.key)`),
     );
     rmSync(files('ca').key);
-    t.equal(
+    t.match(
       await describeFailure(make({ overwrite: true })),
-      unusable(`and ${directory}/ca.key belong together, and one of them is missing`),
+      `CA_UNUSABLE: ${directory}/ca.key is missing: put it back, or move ${directory}/ca.crt away to begin`,
     );
   },
 );
