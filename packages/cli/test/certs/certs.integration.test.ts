@@ -86,7 +86,7 @@ void t.test(
       message: /is not for the key in .*: move it away/,
     });
     rmSync(join(directory, 'ca.key'));
-    await t.rejects(make({ members: ['b'] }), { code: 'CA_UNUSABLE', message: /one of them is missing/ });
+    await t.rejects(make({ members: ['b'] }), { code: 'CA_UNUSABLE', message: /is missing: put it back/ });
     t.same(names(), before);
   },
 );
