@@ -16,6 +16,8 @@ import { type StoreAccess, type Teardown, flotillaCommand } from '#support/clust
 export interface MemberCommand {
   readonly command: string;
   readonly args: readonly string[];
+  /** Returns the words to put before the command of the member with this name. They must end in an `exec`. */
+  readonly launcherFor?: (name: string) => readonly string[];
 }
 
 /**
@@ -62,7 +64,11 @@ export async function startMembers(scope: Teardown, command: MemberCommand, size
 }
 
 /** Spawns the members of a store and returns immediately, without waiting for them to become ready. */
-export function spawnMembers(scope: Teardown, { command, args }: MemberCommand, size = defaultSize): Store {
+export function spawnMembers(
+  scope: Teardown,
+  { command, args, launcherFor }: MemberCommand,
+  size = defaultSize,
+): Store {
   const directory = mkdtempSync(join(tmpdir(), 'flotilla-bench-'));
   const network = `127.${64 + Math.floor(Math.random() * 190)}.${Math.floor(Math.random() * 256)}`;
   const places = Array.from({ length: size }, (_, i) => ({ name: `m${i + 1}`, host: `${network}.${i + 1}` }));
@@ -83,7 +89,8 @@ export function spawnMembers(scope: Teardown, { command, args }: MemberCommand, 
       '--heartbeat-interval=100',
       '--election-timeout=1000',
     ];
-    children[index] = spawn(command, [...args, ...flags], { stdio: 'ignore' });
+    const [program = command, ...words] = [...(launcherFor?.(name) ?? []), command, ...args, ...flags];
+    children[index] = spawn(program, words, { stdio: 'ignore' });
   };
   const childAt = (index: number): ChildProcess => {
     const child = children[index];

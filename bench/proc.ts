@@ -56,6 +56,17 @@ export function readCpuSeconds(pid: number): number {
   return stat.cpuSeconds;
 }
 
+/**
+ * Returns the CPU time of a process's running threads. It is finer than {@link readCpuSeconds}, which counts in steps of
+ * 10 ms.
+ * @throws Error if the process has exited
+ */
+export function readCpuMs(pid: number): number {
+  if (!statOf(pid)) throw new Error(`process ${pid} has exited`);
+  const nanoseconds = (thread: string): number => Number.parseInt(readProc(pid, `task/${thread}/schedstat`) ?? '0', 10);
+  return readdirSync(`/proc/${pid}/task`).reduce((sum, thread) => sum + nanoseconds(thread), 0) / 1e6;
+}
+
 /** Returns the total CPU seconds of the current process's children that have exited. */
 export function cpuSecondsOfEnded(): number {
   const text = readFileSync('/proc/self/stat', 'utf8');

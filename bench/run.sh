@@ -26,6 +26,9 @@ run() {
       "$NODE24" bench/dist/api/main.js ;;
     api-stalls) ## how long the most expensive requests block the API server's event loop
       "$NODE24" bench/dist/api/longest-turn.js ;;
+    shapes) ## generated requests that try to stop the store and the API server; needs root (SEED=1 COUNT=20 SIDES=flotilla)
+      install kubernetes etcd
+      "$NODE24" bench/dist/shapes/main.js ;;
     scheduler) ## the workloads of Kubernetes' scheduler benchmark (ROWS=SchedulingBasic SCALE=0.1)
       "$NODE24" bench/dist/scheduler/main.js $ROWS ;;
     capacity) ## right-sizing and reclamation on Google's usage trace (TRACE=FILE)
