@@ -1,7 +1,7 @@
 /**
  * Flotilla's own lint rules, as an oxlint plugin. They reject assertions that cannot fail, tests that silently do not
- * run in CI, code that reads input without a size limit, removals that could cross a mount point, and labels and
- * annotations that are not declared.
+ * run in CI, code that reads input without a size limit, removals that could cross a mount point, labels and
+ * annotations that are not declared, and unquoted values in commands that users are told to run.
  */
 
 const isString = (node) => node.type === 'TemplateLiteral' || typeof node.value === 'string';
@@ -271,6 +271,44 @@ const undeclaredKeys = {
   },
 };
 
+/**
+ * The parts of a template that are shell commands, with `\0` for each value and `\x01` for Flotilla's own command: a
+ * command in backticks, a command at the start of a line or after a colon, and arguments that are prepared for one.
+ */
+const commandPatterns = [
+  /`(?:\x01|(?:sudo|flotilla|compose|up|down|volume|backup|kubectl|etcdctl|docker|helm|restic|systemctl|journalctl|loginctl|kill|rm|mv|cp|chmod|chown|mkdir|mount|umount|ip|nft|sysctl|df|du|ls|cd|export) )[^`]*/g,
+  /(?:^ *|\n *|: )(?:\x01|sudo |kubectl |etcdctl |flotilla (?:clusters|volume|backup|node|store|token|join) )[^`\n#]*/g,
+  /^\0? *-(?:n|-[a-z-]+)[ =]\0(?:\0| -(?:n|-[a-z-]+)(?:[ =]\0)?)*(?<= .*)$/g,
+];
+
+/**
+ * The rule `quoted-command`. A value counts as quoted if it comes from a function or a variable whose name says so,
+ * such as `shellWord(name)` or `stateFlag`, or from a template, which is checked separately.
+ */
+const unquotedValues = {
+  create(context) {
+    const message = 'Users paste this command into a shell. Pass the value through shellWord.';
+    const isQuoted = (node) =>
+      node.type === 'ConditionalExpression'
+        ? isQuoted(node.consequent) && isQuoted(node.alternate)
+        : isString(node) ||
+          /^(?:shellQuote|ownCommand|flags?To\w+|flags?|words?)$|(?:Flag|Word)s?$/.test(lastName(node.callee ?? node));
+    return {
+      TemplateLiteral({ quasis, expressions }) {
+        const marks = expressions.map((node) => (node.name === 'ownCommand' ? '\x01' : '\0'));
+        const text = quasis.map(({ value }, index) => value.cooked + (marks[index] ?? '')).join('');
+        const spans = commandPatterns.flatMap((pattern) => [...text.matchAll(pattern)]);
+        let offset = -1;
+        for (const [index, node] of expressions.entries()) {
+          offset += String(quasis[index].value.cooked).length + 1;
+          const isInCommand = spans.some((span) => span.index <= offset && offset < span.index + span[0].length);
+          if (isInCommand && !isQuoted(node)) context.report({ node, message });
+        }
+      },
+    };
+  },
+};
+
 export default {
   meta: { name: 'flotilla' },
   rules: {
@@ -283,6 +321,7 @@ export default {
     'no-hidden-scenario': hiddenScenarios,
     'no-recursive-removal': recursiveRemovals,
     'declared-key': undeclaredKeys,
+    'quoted-command': unquotedValues,
     'finite-limit': infiniteLimits,
     'bounded-decompression': callRule(
       'Pass maxOutputLength. For a stream, disable this rule with a comment that says what bounds the output.',

@@ -113,6 +113,27 @@ t.test('the lint rule declared-key allows a name under flotilla.dev only in its 
   );
 });
 
+t.test('the lint rule quoted-command reports unquoted values in commands for a shell', async (t) => {
+  const unquoted = [
+    'const text = `see \\`kubectl describe pod ${name}\\``;',
+    'const text = `run \\`${ownCommand} down ${name}\\``;',
+    'const text = `choose another, or run: sudo install -d ${JSON.stringify(path)}`;',
+    'const text = `flotilla clusters remove ${name}`;',
+    'const words = `${shellWord(name)} -n ${namespace}`;',
+    'const text = `\\`rm ${isOld ? path : shellWord(path)}\\``;',
+  ];
+  const programs = [
+    ...unquoted,
+    'const text = `pod ${name}: see \\`kubectl describe pod ${shellWord(name)}${namespaceFlag}\\` on ${node}`;',
+    'const argument = `--name=${name}`;',
+  ];
+  const found = findRefused('quoted-command', programs);
+  t.strictSame(
+    programs.filter((_, index) => found.has(index)),
+    unquoted,
+  );
+});
+
 t.test('the lint rule no-recursive-removal reports recursive removals by Node and by other programs', async (t) => {
   const recursive = [
     'rmSync(path, { recursive: true });',

@@ -2,10 +2,15 @@
  * Flotilla implements only a few of kubectl's verbs and flags. When the user types another one, this module builds a
  * hint with the equivalent kubectl command line.
  */
-import { OperatingError } from '@flotilla/base';
+import { OperatingError, shellWord } from '@flotilla/base';
 import { Command, type CommanderError } from 'commander';
-import { type KubeconfigChoice, chooseKubeconfig, kubeconfigOfEnvironment } from './cluster-choice/choose-cluster.ts';
-import { pathWord, shellWord } from './cluster-choice/hints.ts';
+import {
+  type KubeconfigChoice,
+  chooseKubeconfig,
+  kubeconfigOfEnvironment,
+  publishedKubeconfig,
+} from './cluster-choice/choose-cluster.ts';
+import { pathWord } from './cluster-choice/hints.ts';
 import { withChoice } from './cluster-choice/cluster-flags.ts';
 
 const sharedVerbs = ['apply', 'delete', 'get', 'logs', 'top'];
@@ -40,15 +45,16 @@ export function kubectlHint(args: readonly string[], env: KubeconfigChoice['env'
   const end = args.includes('--') ? args.indexOf('--') : args.length;
   const parser = withChoice(new Command()).option('--kubeconfig <file>');
   const { operands, unknown } = parser.parseOptions(args.slice(0, end));
-  const rest = [...operands, ...unknown, ...args.slice(end)].map(shellWord).join(' ');
+  const words = [...operands, ...unknown, ...args.slice(end)].map(shellWord).join(' ');
   try {
-    const kubeconfig = chooseKubeconfig({ ...parser.opts<KubeconfigChoice>(), env });
-    const flag = kubeconfig === kubeconfigOfEnvironment(env) ? '' : `--kubeconfig ${pathWord(kubeconfig)} `;
-    return `use kubectl for that: kubectl ${flag}${rest}`;
+    const { file, context } = publishedKubeconfig(chooseKubeconfig({ ...parser.opts<KubeconfigChoice>(), env }));
+    const fileFlag = file === kubeconfigOfEnvironment(env) ? '' : `--kubeconfig ${pathWord(file)} `;
+    const contextFlag = context === undefined ? '' : `--context ${shellWord(context)} `;
+    return `use kubectl for that: kubectl ${fileFlag}${contextFlag}${words}`;
   } catch (error) {
     if (!(error instanceof OperatingError)) throw error;
     // No kubeconfig was found, so suggest a `--kubeconfig` placeholder. Without that flag, kubectl would act on its
     // default cluster, which may be the wrong one.
-    return `use kubectl for that: kubectl --kubeconfig FILE ${rest}\n${error.message}`;
+    return `use kubectl for that: kubectl --kubeconfig FILE ${words}\n${error.message}`;
   }
 }

@@ -101,6 +101,13 @@ export {
   metricsPorts,
   serviceOffsets,
 } from './spec.ts';
+export {
+  adminKubeconfig,
+  currentContextIn,
+  leadsElsewhere,
+  publishKubeconfig,
+  saveForeignEntries,
+} from './state/admin-kubeconfig.ts';
 export { forgetApiServer, readApiServers, rememberApiServers, splitHostPort } from './state/api-servers.ts';
 export { checkStateFormat, developmentStore, isDevelopmentState } from './state/format.ts';
 export {
@@ -128,7 +135,6 @@ export {
   readRunning,
   removeRunning,
   shellExports,
-  shellQuote,
   writeRunning,
 } from './state/running-file.ts';
 export {

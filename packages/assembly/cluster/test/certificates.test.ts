@@ -152,7 +152,7 @@ void t.test(
     const directory = freshDirectory(t);
     await ensure(directory);
     const file = join(directory, 'kubeconfig');
-    writeKubeconfig({
+    await writeKubeconfig({
       file,
       clusterName: 'test',
       server: 'https://127.0.0.1:6443',
@@ -176,3 +176,20 @@ void t.test(
     });
   },
 );
+
+void t.test('writeKubeconfig keeps what another tool has added to the published kubeconfig', async (t) => {
+  const directory = freshDirectory(t);
+  await ensure(directory);
+  const [file, published] = [join(directory, 'private'), join(directory, 'published')];
+  const [authority, credential] = [certificateFiles(directory, 'ca').certificate, certificateFiles(directory, 'admin')];
+  const options = { file, published, authority, credential, clusterName: 'test', user: 'admin' };
+  writeFileSync(published, 'current-context: prod\nusers: [{name: prod, user: {token: secret}}]\n');
+  await writeKubeconfig({ ...options, server: 'https://127.0.0.1:1' });
+  await writeKubeconfig({ ...options, server: 'https://127.0.0.1:2' });
+  t.match(parse(readFileSync(published, 'utf8')), {
+    'current-context': 'test',
+    clusters: [{ cluster: { server: 'https://127.0.0.1:2' } }],
+    users: [{ name: 'admin' }, { name: 'prod', user: { token: 'secret' } }],
+  });
+  t.notMatch(readFileSync(file, 'utf8'), 'prod');
+});

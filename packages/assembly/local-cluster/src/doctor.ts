@@ -4,7 +4,7 @@
  * makes no lasting changes.
  */
 import { readFileSync } from 'node:fs';
-import { dialTcp, errorMessageOf, silentLogger, systemClock, timeoutSignal } from '@flotilla/base';
+import { dialTcp, errorMessageOf, silentLogger, systemClock, timeoutSignal, shellWord } from '@flotilla/base';
 import { shippedConfig } from '@flotilla/cluster';
 import {
   cgroupControllers,
@@ -84,12 +84,12 @@ function install(...packages: readonly string[]): string {
   const found = Object.entries(installers).find(([program]) => isInstalled(program));
   if (!found) return `# install ${packages.join(', ')}`;
   const [program, { verb, names }] = found;
-  return `sudo ${program} ${verb} ${packages.map((name) => names?.[name] ?? name).join(' ')}`;
+  return ['sudo', program, verb, ...packages.map((name) => shellWord(names?.[name] ?? name))].join(' ');
 }
 
 /** Returns a shell command that sets a sysctl both immediately and for future boots. */
 function setSysctl(assignment: string): string {
-  return `sudo sysctl -w ${assignment} | sudo tee -a /etc/sysctl.d/99-flotilla.conf`;
+  return `sudo sysctl -w ${shellWord(assignment)} | sudo tee -a /etc/sysctl.d/99-flotilla.conf`;
 }
 
 const linuxMachines: Partial<Record<NodeJS.Platform, readonly string[]>> = {
@@ -168,7 +168,7 @@ function delegationRemedy(missing: readonly string[]): readonly string[] {
     ];
   const dropIns = '/etc/systemd/system/user@.service.d';
   return [
-    `sudo mkdir -p ${dropIns}`,
+    `sudo mkdir -p ${shellWord(dropIns)}`,
     `printf '[Service]\\nDelegate=cpu memory pids\\n' | sudo tee ${dropIns}/delegate.conf    # then reboot`,
   ];
 }
@@ -228,11 +228,11 @@ async function fixedPorts(): Promise<Finding> {
   if (taken.length === 0) return { found: 'those of `--config local` are free' };
   const cost = '`up --config local` does not start, unless it is what uses them. A plain `up` picks free ports.';
   // Suggest `ss` on Linux, because a minimal installation has no `lsof`.
-  const command =
+  const commandWords =
     process.platform === 'linux'
       ? `ss -ltnp '${taken.map((port) => `sport = ${port}`).join(' or ')}'`
       : `lsof -nP -sTCP:LISTEN -iTCP:${taken.join()}`;
-  return findingOfLack(`in use: ${taken.join(', ')}`, cost, [`sudo ${command}    # shows what to stop`]);
+  return findingOfLack(`in use: ${taken.join(', ')}`, cost, [`sudo ${commandWords}    # shows what to stop`]);
 }
 
 const proxyTimeoutMs = 5_000;

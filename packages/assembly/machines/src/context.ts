@@ -1,5 +1,5 @@
 /** Defines the context that every command on a machine receives, and the checks of the machine's record. */
-import { OperatingError } from '@flotilla/base';
+import { OperatingError, shellQuote } from '@flotilla/base';
 import {
   type CommandContext,
   type MachineRecord,
@@ -7,7 +7,6 @@ import {
   isCopy,
   readMachineRecord,
   readRunning,
-  shellQuote,
   type RecordAccess,
 } from '@flotilla/cluster';
 

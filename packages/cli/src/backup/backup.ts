@@ -1,5 +1,6 @@
 /** Implements `flotilla backup FILE`, `restore FILE`, `recover` and `snapshot`. */
 import { resolve } from 'node:path';
+import { adminKubeconfig } from '@flotilla/cluster';
 import * as maintenance from '@flotilla/machines/maintenance';
 import { sizeText } from '@flotilla/base';
 import { readPassphrase } from '../terminal/passphrase.ts';
@@ -114,7 +115,7 @@ export async function saveSnapshot(flags: StateFlags, program: ProgramContext): 
 export async function schedule(flags: ScheduleFlags, program: ProgramContext): Promise<void> {
   const { state, signal } = machineContext(flags, program);
   maintenance.requireMember(state);
-  const { interval, retention } = await withClient(state.kubeconfig, (api) =>
+  const { interval, retention } = await withClient(adminKubeconfig(state), (api) =>
     maintenance.changeSchedule(api, flags, signal),
   );
   program.screen.write(

@@ -14,7 +14,7 @@ import {
   shortId,
   warnAbout,
 } from '@flotilla/backup';
-import { OperatingError, sizeText } from '@flotilla/base';
+import { OperatingError, sizeText, shellWord } from '@flotilla/base';
 import { tuneForBackup } from '@flotilla/cluster';
 import * as maintenance from '@flotilla/machines/maintenance';
 import { type BackupPolicy, changeBackupPolicy } from '@flotilla/volumes';
@@ -107,7 +107,9 @@ export function describeSchedule(
     `The cluster is backed up to ${redactUrls(access.location)} ${when}, and keeps the last ${kept.join(' and ')}.`,
     ...(maxWait === undefined ? [] : [`A backup waits up to ${maxWait} for the hooks and pods of each namespace.`]),
     ...(isPaused
-      ? [`Backups are paused since the restore. \`flotilla backup schedule --interval ${interval}\` resumes them.`]
+      ? [
+          `Backups are paused since the restore. \`flotilla backup schedule --interval ${shellWord(interval)}\` resumes them.`,
+        ]
       : []),
     ...(isNewAccess
       ? [

@@ -2,7 +2,7 @@
  * Implements `flotilla certs`, which generates TLS certificates for the store and prints instructions for using them.
  */
 import { isIP } from 'node:net';
-import { OperatingError } from '@flotilla/base';
+import { OperatingError, shellWord } from '@flotilla/base';
 import {
   type MemberHosts,
   type StoreCertificates,
@@ -108,15 +108,15 @@ function text({ authority, authorityIsNew, members, clients }: StoreCertificates
       `  --trusted-ca-file=${authority.certificate} --client-cert-auth \\`,
       `  --peer-cert-file=${peer.certificate} --peer-key-file=${peer.key} \\`,
       `  --peer-trusted-ca-file=${authority.certificate} --peer-client-cert-auth \\`,
-      `  --peer-cert-allowed-cn=${peerName}`,
+      `  --peer-cert-allowed-cn=${shellWord(peerName)}`,
       '',
     ]),
     ...(first
       ? [
           'A client:',
           '',
-          `  etcdctl --endpoints=https://HOST:2379 --cacert=${authority.certificate} \\`,
-          `    --cert=${first.certificate} --key=${first.key} endpoint health`,
+          `  etcdctl --endpoints=https://HOST:2379 --cacert=${shellWord(authority.certificate)} \\`,
+          `    --cert=${shellWord(first.certificate)} --key=${shellWord(first.key)} endpoint health`,
         ]
       : []),
   ].join('\n');

@@ -4,7 +4,7 @@
  */
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
-import { OperatingError } from '@flotilla/base';
+import { OperatingError, shellWord } from '@flotilla/base';
 import {
   type RunningCluster,
   type StateDirectory,
@@ -17,6 +17,9 @@ import {
   shippedConfig,
   stateDirectoryAt,
   checkStateFormat,
+  adminKubeconfig,
+  currentContextIn,
+  leadsElsewhere,
 } from '@flotilla/cluster';
 import {
   isSharedCluster,
@@ -27,7 +30,7 @@ import {
   readComposeRecords,
   sharedCluster,
 } from '@flotilla/local-cluster';
-import { ownCommand, pathWord, shellWord, stateFlag } from './hints.ts';
+import { ownCommand, pathWord, stateFlag } from './hints.ts';
 import { refuseConflict } from './project-conflicts.ts';
 import {
   clusterName,
@@ -177,22 +180,22 @@ export function namedCluster({ cluster, config }: ClusterChoice): string | undef
 function flagToStart(name: string, { config, stateDir }: ClusterChoice): string {
   const state = findState(stateDir, name);
   if (config === undefined && state && (existsSync(state.lastStart) || isSharedCluster(state)))
-    return ` --name ${name}`;
-  if ((config ?? resolveConfigFile(name)) === shippedConfig(name)) return ` --config ${name}`;
+    return ` --name ${shellWord(name)}`;
+  if ((config ?? resolveConfigFile(name)) === shippedConfig(name)) return ` --config ${shellWord(name)}`;
   if (config !== undefined) return ` --config ${pathWord(config)}`;
   // A cluster whose first start has failed has no record of its config.
-  return state ? ' --config FILE' : ` --name ${name}`;
+  return state ? ' --config FILE' : ` --name ${shellWord(name)}`;
 }
 
 /**
  * Returns the flags that a suggested command needs in order to select this cluster. Each flag is preceded by a space.
  */
 export function flagsToChoose({ cluster, stateDir, env }: KubeconfigChoice & { readonly cluster: string }): string {
-  if (namesSharedCluster({ stateDir, cluster })) return ` --cluster ${cluster}`;
-  const state = stateFlag(stateDir);
-  const isHiddenByVariable = state === '' && (env['KUBECONFIG'] ?? '') !== '';
+  if (namesSharedCluster({ stateDir, cluster })) return ` --cluster ${shellWord(cluster)}`;
+  const flag = stateFlag(stateDir);
+  const isHiddenByVariable = flag === '' && (env['KUBECONFIG'] ?? '') !== '';
   const hasNeighbours = statesIn(stateDir).some((one) => clusterName(one) !== cluster && existsSync(one.running));
-  return isHiddenByVariable || hasNeighbours ? `${state} --cluster ${cluster}` : state;
+  return isHiddenByVariable || hasNeighbours ? `${flag} --cluster ${shellWord(cluster)}` : flag;
 }
 
 /**
@@ -268,16 +271,27 @@ export function chooseNode(choice: ClusterChoice): string | undefined {
 
 /**
  * Returns the state directory of the cluster that a kubeconfig belongs to. That is the directory that contains the file
- * or, for a merged kubeconfig, the state of the local cluster that the current context names. The returned directory
+ * or, for a merged or edited kubeconfig, the state of the local cluster that the current context names. The returned directory
  * may not exist.
  */
 export function stateOfKubeconfig(kubeconfig: string): StateDirectory {
   const beside = stateDirectoryAt(dirname(resolve(kubeconfig)));
-  if (existsSync(beside.storePki) || !existsSync(kubeconfig) || !statSync(kubeconfig).isFile()) return beside;
-  // Use a regular expression instead of a YAML parser, because every command loads this module and few commands need
-  // the parser.
-  const context = /^\s*"?current-context"?: *["']?([^\s"']+)/m.exec(readFileSync(kubeconfig, 'utf8'))?.[1];
-  return listedClusters().find((state) => kubeconfigContextName(state) === context) ?? beside;
+  if (!existsSync(kubeconfig) || !statSync(kubeconfig).isFile()) return beside;
+  const isDiverted = resolve(kubeconfig) === beside.kubeconfig && leadsElsewhere(beside);
+  if (existsSync(beside.storePki) && !isDiverted) return beside;
+  const context = currentContextIn(kubeconfig);
+  const unknown = isDiverted ? stateDirectoryAt(join(beside.root, 'another-cluster')) : beside;
+  return listedClusters().find((state) => kubeconfigContextName(state) === context) ?? unknown;
+}
+
+/**
+ * Returns the kubeconfig that users know, and the name of its context, that correspond to a result of
+ * `chooseKubeconfig`. The context is undefined if it is the current one.
+ */
+export function publishedKubeconfig(chosen: string): { readonly file: string; readonly context: string | undefined } {
+  const state = stateDirectoryAt(dirname(chosen));
+  if (chosen !== state.privateKubeconfig || !existsSync(state.kubeconfig)) return { file: chosen, context: undefined };
+  return { file: state.kubeconfig, context: leadsElsewhere(state) ? currentContextIn(chosen) : undefined };
 }
 
 /**
@@ -331,7 +345,8 @@ export function remoteKubeconfig(choice: KubeconfigChoice): string | undefined {
 }
 
 export function machineKubeconfig(choice: ClusterChoice): string | undefined {
-  const kubeconfig = chooseMachine(choice)?.kubeconfig;
+  const state = chooseMachine(choice);
+  const kubeconfig = state && adminKubeconfig(state);
   if (kubeconfig === undefined || existsSync(kubeconfig)) return kubeconfig;
   throw new OperatingError(
     'NOT_A_SERVER',

@@ -4,7 +4,7 @@ import { OperatingError } from '@flotilla/base';
 import { contextNamespace } from '@flotilla/base/kubeconfig';
 import { resolveConfigFile } from '@flotilla/cluster';
 import { sharedClusterBase, sharedClusterName } from '@flotilla/local-cluster';
-import { type ClusterChoice, chooseKubeconfig } from './choose-cluster.ts';
+import { type ClusterChoice, chooseKubeconfig, publishedKubeconfig } from './choose-cluster.ts';
 import { nearestStateBase } from './project.ts';
 
 export interface KubeFlags extends ClusterChoice {
@@ -71,7 +71,8 @@ async function useContextNamespace(command: Command): Promise<void> {
   const flags = command.opts<KubeFlags>();
   if (command.getOptionValueSource('namespace') !== 'default' && flags.namespace !== '') return;
   try {
-    const namespace = await contextNamespace(chooseKubeconfig({ ...flags, env: process.env }));
+    const { file, context } = publishedKubeconfig(chooseKubeconfig({ ...flags, env: process.env }));
+    const namespace = await contextNamespace(file, context);
     command.setOptionValue('namespace', namespace ?? 'default');
   } catch (error) {
     // Ignore the failure to find a kubeconfig here. If the command needs a cluster, it reports the same error later.

@@ -3,7 +3,7 @@
  * shell.
  */
 import { basename, delimiter, dirname, isAbsolute, relative, resolve } from 'node:path';
-import { shellQuote } from '@flotilla/cluster';
+import { shellWord } from '@flotilla/base';
 import { namesSharedCluster, nearestStateBase, shellDirectory } from './project.ts';
 
 /**
@@ -18,10 +18,6 @@ function commandWord(script: string): string {
   // it to the PATH of the current shell only.
   const isOnPath = basename(directory) !== '.bin' && (process.env['PATH'] ?? '').split(delimiter).includes(directory);
   return isOnPath ? basename(script) : pathWord(script, './');
-}
-
-export function shellWord(text: string): string {
-  return /^[\w./-][\w./,:=@-]*$/.test(text) ? text : shellQuote(text);
 }
 
 /**

@@ -3,10 +3,10 @@
  * commands that resolve the conflict.
  */
 import { dirname } from 'node:path';
-import { OperatingError } from '@flotilla/base';
+import { OperatingError, shellWord } from '@flotilla/base';
 import { type StateDirectory, projectsDirectory } from '@flotilla/cluster';
 import { type ProjectConflict, findProjectClusters, isConflict, pointerFile } from '@flotilla/local-cluster';
-import { ownCommand, pathWord, shellWord, stateFlag } from './hints.ts';
+import { ownCommand, pathWord, stateFlag } from './hints.ts';
 import { clusterName, projectPath } from './project.ts';
 
 /**

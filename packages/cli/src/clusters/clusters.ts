@@ -12,6 +12,7 @@ import {
   errorMessageOf,
   sleep,
   systemClock,
+  shellWord,
 } from '@flotilla/base';
 import { apiServers } from '@flotilla/machines/tokens';
 import { waitForControllers } from '@flotilla/cluster/objects';
@@ -83,7 +84,9 @@ export async function invite(session: Session, { ttl, server }: InviteFlags): Pr
   // and the child clusters must use that address too.
   const all = await apiServers(client);
   const servers = server ?? (all?.includes(own) ? all : [own]);
-  say(`flotilla clusters join ${await addon.createInvitation(client, { servers, authority: access.tls.ca, ttlMs })}`);
+  say(
+    `flotilla clusters join ${shellWord(await addon.createInvitation(client, { servers, authority: access.tls.ca, ttlMs }))}`,
+  );
   process.stderr.write(
     `\nRun this in each child within ${ttl}, adding --name NAME. Keep it secret: any cluster that joins with it receives deployments.\n`,
   );
@@ -222,5 +225,5 @@ export async function leave(session: Session, { removeWork, force }: LeaveFlags)
     `This cluster has left its parent. What was deployed ${removeWork ? 'is deleted' : 'keeps running; --remove-work deletes it'}.`,
   );
   if (membership && force)
-    say(`To revoke its credential, run this in the parent: flotilla clusters remove ${membership.name}`);
+    say(`To revoke its credential, run this in the parent: flotilla clusters remove ${shellWord(membership.name)}`);
 }

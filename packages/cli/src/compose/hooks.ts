@@ -5,7 +5,7 @@
  */
 import { randomBytes } from 'node:crypto';
 import { type Pod, isPaused } from '@flotilla/api';
-import { OperatingError, allEnded, errorMessageOf, unlessAborted } from '@flotilla/base';
+import { OperatingError, allEnded, errorMessageOf, unlessAborted, shellWord } from '@flotilla/base';
 import type { StackService } from '@flotilla/compose';
 import {
   type FollowedState,
@@ -122,7 +122,7 @@ export async function runPreStop(session: Session, name: string, service: Servic
       return session.report(
         `warning: pre_stop of service ${name} is left to its node: ${blankControlCharacters(outcome)}`,
       );
-    const remedy = `\`compose kill ${name}\` ends it without the hook`;
+    const remedy = `\`compose kill ${shellWord(name)}\` ends it without the hook`;
     throw new OperatingError(
       'COMPOSE_FAILED',
       `pre_stop of service ${name} exited with code ${outcome}, so the service was not stopped; ${remedy}`,

@@ -14,6 +14,7 @@ import {
   sleep,
   systemClock,
   unlessAborted,
+  shellWord,
 } from '@flotilla/base';
 import type { StackService } from '@flotilla/compose';
 import {
@@ -173,7 +174,7 @@ async function create(session: Session, flags: RunFlags, images: Images): Promis
   if (followed.current().has(key))
     throw new OperatingError(
       'COMPOSE_BUSY',
-      `the name ${name} is in use: \`compose rm ${service}\` removes that container once it has ended`,
+      `the name ${name} is in use: \`compose rm ${shellWord(service)}\` removes that container once it has ended`,
     );
   const before = followed.current();
   if (session.isLocal) await checkLocalPorts(services, before);

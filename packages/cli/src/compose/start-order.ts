@@ -2,7 +2,7 @@
  * Orders the starts of `compose start` and `restart`. As in Docker Compose, the `depends_on` of the current file applies,
  * also to a service that is running or has been removed. A service whose dependency fails is left untouched.
  */
-import { OperatingError, allEnded, unlessAborted } from '@flotilla/base';
+import { OperatingError, allEnded, unlessAborted, shellWord } from '@flotilla/base';
 import { type StackService, toObjectName } from '@flotilla/compose';
 import {
   type FollowedState,
@@ -109,7 +109,7 @@ export function checkDependenciesExist(
       .concat(state.get(name)?.object.spec.task.networkService ?? [])
       .find((service) => !existing.has(service));
     if (missing === undefined) continue;
-    const message = `service ${name} depends on ${missing}, which has been removed: run \`compose up ${name}\``;
+    const message = `service ${name} depends on ${missing}, which has been removed: run \`compose up ${shellWord(name)}\``;
     throw new OperatingError('COMPOSE_NOT_UP', message);
   }
 }

@@ -5,6 +5,7 @@
 import { readFileSync } from 'node:fs';
 // oxlint-disable-next-line flotilla/bounded-read -- it reads the user's own input
 import { text } from 'node:stream/consumers';
+import { adminKubeconfig } from '@flotilla/cluster';
 import { OperatingError, errorMessageOf, systemClock } from '@flotilla/base';
 import { type BuildRequest, type BuiltImage, build, pruneBuildCache } from '@flotilla/oci/build';
 import { runningClusters } from '../cluster-choice/choose-cluster.ts';
@@ -72,7 +73,7 @@ export async function createBuildRequest(
 /** Returns the kubeconfigs of the running clusters whose nodes can use an image that is built with these flags. */
 export function clustersWithImage(flags: ImageFlags, context: ImageContext): readonly string[] {
   const server = findServerContext(flags, context);
-  if (server) return [server.state.kubeconfig];
+  if (server) return [adminKubeconfig(server.state)];
   // Nodes use only the default image store, so an image built into another `--image-dir` affects no cluster.
   if (flags.imageDir !== undefined) return [];
   return runningClusters({ ...flags, env: context.env }).map(({ kubeconfig }) => kubeconfig);

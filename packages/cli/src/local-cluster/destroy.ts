@@ -1,8 +1,8 @@
 /** `flotilla destroy`: stops a local cluster, and removes its state. */
 import { existsSync, realpathSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { OperatingError, errorMessageOf, systemClock } from '@flotilla/base';
-import { type PodWait, type StateDirectory, readRunning } from '@flotilla/cluster';
+import { OperatingError, errorMessageOf, systemClock, shellWord } from '@flotilla/base';
+import { type PodWait, type StateDirectory, readRunning, saveForeignEntries } from '@flotilla/cluster';
 import {
   isSharedCluster,
   lockCluster,
@@ -15,7 +15,7 @@ import { destroyState } from '@flotilla/local-cluster/destroy';
 import { askYesOrNo } from '../terminal/ask.ts';
 import type { ProgramContext } from '../terminal/context.ts';
 import { textTable } from '../terminal/text-table.ts';
-import { ownCommand, pathWord, shellWord, stateFlag } from '../cluster-choice/hints.ts';
+import { ownCommand, pathWord, stateFlag } from '../cluster-choice/hints.ts';
 import { refuseConflict } from '../cluster-choice/project-conflicts.ts';
 import { clusterName, describePlace, localClusters, projectPath } from '../cluster-choice/project.ts';
 import { chooseMachine, otherProjectsHint } from '../cluster-choice/choose-cluster.ts';
@@ -46,7 +46,7 @@ export async function runDestroy(
   refuseIfNotAdopted(state, stateDir);
   if (isSharedCluster(state)) {
     if (options.name === undefined) {
-      const text = `all your Compose projects share this cluster, so name it: ${ownCommand} destroy ${cluster}`;
+      const text = `all your Compose projects share this cluster, so name it: ${ownCommand} destroy ${shellWord(cluster)}`;
       throw new OperatingError('AMBIGUOUS_CLUSTER', text);
     }
     context.screen.write(`${describeProjects(state)}\n`);
@@ -63,6 +63,9 @@ export async function runDestroy(
         `Warning: a kubeconfig or a service may still name this cluster: ${errorMessageOf(error)}\n`,
       ),
     );
+    const saved = await saveForeignEntries(state);
+    if (saved !== undefined)
+      context.screen.write(`The entries that other tools added to its kubeconfig are kept in ${saved}.\n`);
     await destroyState(state, systemClock);
     return cluster;
   } finally {
@@ -80,10 +83,10 @@ export async function runDestroy(
 function refuseIfNotAdopted(state: StateDirectory, stateDir: string): void {
   const [path, recorded] = [projectPath(stateDir), projectOfCluster(state)?.path];
   if (path === undefined || recorded === undefined || recorded === path) return;
-  const name = shellWord(clusterName(state));
+  const name = clusterName(state);
   const text =
     `cluster ${name} belongs to ${recorded}, which is gone. If this project was renamed from that, \`${ownCommand} up\` adopts ` +
-    `the cluster. To destroy it as it is: ${ownCommand} destroy ${name}${stateFlag(dirname(state.root))}`;
+    `the cluster. To destroy it as it is: ${ownCommand} destroy ${shellWord(name)}${stateFlag(dirname(state.root))}`;
   throw new OperatingError('PROJECT_CONFLICT', text);
 }
 

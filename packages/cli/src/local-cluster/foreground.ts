@@ -12,9 +12,11 @@ import {
   errorMessageOf,
   systemClock,
   systemRandomness,
+  shellQuote,
+  shellWord,
 } from '@flotilla/base';
 import { nodeCopyVariable } from '@flotilla/base/child-process';
-import { prepareStateDirectory, readRunning, shellQuote, tuneForSupervisor } from '@flotilla/cluster';
+import { prepareStateDirectory, readRunning, tuneForSupervisor } from '@flotilla/cluster';
 import { saveCodeCache } from '@flotilla/cluster/code-cache';
 import {
   AlreadyUpError,
@@ -141,7 +143,7 @@ export async function runUp(options: UpCommandOptions): Promise<void> {
             await followManifestFolder({
               folder,
               connect: async () =>
-                (await import('@flotilla/cluster/kube')).openKubeConnection(cluster.state.kubeconfig),
+                (await import('@flotilla/cluster/kube')).openKubeConnection(cluster.state.privateKubeconfig),
               showPath: pathWord,
               tell: screen.print,
               onProblem: (problem) => cluster.onProblem('manifests', problem),
@@ -164,7 +166,7 @@ export async function runUp(options: UpCommandOptions): Promise<void> {
 
 /** Adds the commands that act on the running cluster to the error's message. */
 function withHints(error: AlreadyUpError, { stateDir, config, nodes }: UpCommandOptions): OperatingError {
-  const flags = `${stateFlag(stateDir, config.name)} --cluster ${config.name}`;
+  const flags = `${stateFlag(stateDir, config.name)} --cluster ${shellWord(config.name)}`;
   const hint = `\`${ownCommand} down${flags}\` stops it, \`${ownCommand} status${flags}\` shows it`;
   const grow = nodes === undefined ? '' : `, \`${ownCommand} node add${flags}\` adds a node`;
   return new OperatingError(error.code, `${error.message}: ${hint}${grow}`, { cause: error });
@@ -252,7 +254,7 @@ export async function applyTo(
     import('@flotilla/cluster/kube'),
     import('../objects/apply.ts'),
   ]);
-  const connection = await openKubeConnection(state.kubeconfig);
+  const connection = await openKubeConnection(state.privateKubeconfig);
   await applyManifests(connection, manifests, { namespace: 'default', ...options }).finally(() => connection.close());
 }
 
@@ -281,7 +283,7 @@ async function show(cluster: ShownCluster, options: ShowOptions): Promise<void> 
   });
   const logs = `Logs: ${pathWord(state.root)}/logs`;
   const { startDashboardProxy } = await import('../dashboard/dashboard-proxy.ts');
-  const proxy = await startDashboardProxy(state.kubeconfig);
+  const proxy = await startDashboardProxy(state.privateKubeconfig);
   const dashboard = `Dashboard: ${proxy.link}`;
   // When `up` runs as a user service, it has no parent process to send the failure to, so print it. `up --service`
   // reads this output from the log file, up to the `Logs:` line.
@@ -309,14 +311,14 @@ export function nextSteps(
   { stateDir, env, apply }: Pick<ShowOptions, 'stateDir' | 'env' | 'apply'>,
 ): readonly string[] {
   const flags = flagsToChoose({ cluster: name, stateDir, env });
-  const get = `get ${apply === undefined ? 'nodes' : 'pods'}`;
+  const getWords = `get ${apply === undefined ? 'nodes' : 'pods'}`;
   return [
     // A path that contains a colon cannot be put into $KUBECONFIG, which is a colon-separated list, so suggest a shell
     // function instead.
     state.kubeconfig.includes(':')
       ? `kubectl() { command kubectl --kubeconfig ${shellQuote(state.kubeconfig)} "$@"; }`
       : `export KUBECONFIG=${pathWord(state.kubeconfig, '$PWD/')}`,
-    `kubectl ${get}    # or: ${ownCommand} ${get}${flags}`,
+    `kubectl ${getWords}    # or: ${ownCommand} ${getWords}${flags}`,
     ...(apply === undefined ? [`${ownCommand} example | ${ownCommand} apply -f -${flags}    # runs a web server`] : []),
     `. ${pathWord(state.etcdctl)} && etcdctl endpoint status -w table`,
     `${ownCommand} down${flags}    # stops everything${isDetached(env) ? '' : ', as Ctrl-C here does'}`,

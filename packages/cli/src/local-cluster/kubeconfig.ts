@@ -5,8 +5,15 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { delimiter, dirname, join, resolve, sep } from 'node:path';
-import { OperatingError } from '@flotilla/base';
-import { projectMarker, shellQuote, stateDirectoryAt, checkStateFormat } from '@flotilla/cluster';
+import { OperatingError, shellQuote } from '@flotilla/base';
+import {
+  projectMarker,
+  stateDirectoryAt,
+  checkStateFormat,
+  adminKubeconfig,
+  publishKubeconfig,
+  leadsElsewhere,
+} from '@flotilla/cluster';
 import { kubeconfigContextName, mergeKubeconfig } from '@flotilla/local-cluster';
 import { pathWord } from '../cluster-choice/hints.ts';
 import {
@@ -30,13 +37,21 @@ export async function runKubeconfig(flags: KubeconfigFlags, { screen, env }: Pro
   const ofMachine = machineKubeconfig(flags);
   if (merge === undefined) {
     if (keepsContext) throw new OperatingError('INVALID_OPTIONS', '--keep-context needs --merge');
-    const kubeconfig = ofMachine ?? chooseLocalState(orSharedCluster(flags)).kubeconfig;
-    return screen.writeRaw(flags.path === true ? `${kubeconfig}\n` : readFileSync(kubeconfig, 'utf8'));
+    const state =
+      ofMachine === undefined ? chooseLocalState(orSharedCluster(flags)) : stateDirectoryAt(dirname(ofMachine));
+    if (flags.path !== true) return screen.writeRaw(readFileSync(adminKubeconfig(state), 'utf8'));
+    if (leadsElsewhere(state)) {
+      await publishKubeconfig(state, { selects: true });
+      process.stderr.write(
+        `The current context of ${state.kubeconfig} had been changed, and is this cluster's again.\n`,
+      );
+    }
+    return screen.writeRaw(`${state.kubeconfig}\n`);
   }
   if (ofMachine !== undefined) {
     throw new OperatingError(
       'INVALID_OPTIONS',
-      `--merge is for local clusters: add ${ofMachine} to $KUBECONFIG instead`,
+      `--merge is for local clusters: add ${stateDirectoryAt(dirname(ofMachine)).kubeconfig} to $KUBECONFIG instead`,
     );
   }
   const state = chooseLocalState(orSharedCluster(flags));
@@ -55,7 +70,7 @@ export async function runKubeconfig(flags: KubeconfigFlags, { screen, env }: Pro
     say('kubectl reads that file after `unset KUBECONFIG`.');
 }
 
-/** Returns true if the file is in `.flotilla`, or in a state directory, where each start overwrites the kubeconfig. */
+/** Returns true if the file is in `.flotilla`, or in a state directory, which `destroy` removes. */
 function isGenerated(file: string): boolean {
   return file.split(sep).includes(projectMarker) || existsSync(stateDirectoryAt(dirname(file)).storePki);
 }

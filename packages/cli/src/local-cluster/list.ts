@@ -1,9 +1,10 @@
 /** Implements `flotilla list`, which lists the user's local clusters from all projects. */
 import { existsSync, realpathSync } from 'node:fs';
 import { basename, dirname } from 'node:path';
+import { shellWord } from '@flotilla/base';
 import { type StateDirectory, projectMarker, readRunning } from '@flotilla/cluster';
 import { kubeconfigContextName, listedClusters, projectOfCluster, clusterUserService } from '@flotilla/local-cluster';
-import { ownCommand, shellWord, stateFlag } from '../cluster-choice/hints.ts';
+import { ownCommand, stateFlag } from '../cluster-choice/hints.ts';
 import { localClusters } from '../cluster-choice/project.ts';
 import { textTable } from '../terminal/text-table.ts';
 

@@ -5,7 +5,7 @@
  */
 import { appendFileSync, existsSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
-import { OperatingError, endAfter, removeOwnTree, sleep, systemClock } from '@flotilla/base';
+import { OperatingError, endAfter, removeOwnTree, sleep, systemClock, shellWord } from '@flotilla/base';
 import { type StateDirectory, packageFiles, prepareStateDirectory, readRunning } from '@flotilla/cluster';
 import {
   type ServiceSpec,
@@ -77,7 +77,7 @@ export async function upAsService(state: StateDirectory, flags: StartFlags, opti
     ([flag, path]) => [flag, path && resolve(path)] as const,
   );
   const given = JSON.stringify({ nodes, members, ...Object.fromEntries(paths) });
-  const down = `${ownCommand} down${stateFlag(flags.stateDir, flags.name)} --name ${basename(state.root)}`;
+  const down = `${ownCommand} down${stateFlag(flags.stateDir, flags.name)} --name ${shellWord(basename(state.root))}`;
   const isUp = readRunning(state.running) !== undefined;
   if (isUp && given !== '{}') {
     throw new OperatingError('ALREADY_UP', `the cluster is up already: give only --service, or first run \`${down}\``);

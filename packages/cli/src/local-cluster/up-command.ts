@@ -3,7 +3,7 @@
  * service.
  */
 import { isAbsolute } from 'node:path';
-import { OperatingError, unlessAborted } from '@flotilla/base';
+import { OperatingError, unlessAborted, shellWord } from '@flotilla/base';
 import { readRunning, resolveConfigFile } from '@flotilla/cluster';
 import {
   type ClusterLock,
@@ -87,7 +87,7 @@ async function up(flags: UpFlags, context: ProgramContext): Promise<void> {
     if (running && flags.detach === true && flags.service !== true) {
       const obstacle = findReuseObstacle(request, { isReady: running.ready || hasWaited });
       if (obstacle === undefined) return await reuse(request, flags, context);
-      const down = `${ownCommand} down${stateFlag(flags.stateDir, config.name)} --cluster ${config.name}`;
+      const down = `${ownCommand} down${stateFlag(flags.stateDir, config.name)} --cluster ${shellWord(config.name)}`;
       throw new OperatingError(
         'ALREADY_UP',
         `cluster ${config.name} is up already, but ${obstacle}: \`${down}\` stops it`,

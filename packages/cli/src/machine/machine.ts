@@ -4,7 +4,7 @@
  */
 import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { OperatingError, systemClock } from '@flotilla/base';
+import { OperatingError, systemClock, shellWord } from '@flotilla/base';
 import { defaultMachineState, readRunning, stateDirectoryAt, checkStateFormat } from '@flotilla/cluster';
 import type { MachineContext, MachineFlags, MachineRequest, SetUpOptions, SetUpResult } from '@flotilla/machines';
 import { runMachine } from '@flotilla/machines/supervisor';
@@ -183,7 +183,7 @@ export function nextSteps(
     ...(record.role === 'server'
       ? indented(
           `${ownCommand} status${stateFlag}`,
-          `kubectl --kubeconfig ${stateFlag === '' ? kubeconfig : pathWord(kubeconfig)} get nodes`,
+          `kubectl --kubeconfig ${stateFlag === '' ? shellWord(kubeconfig) : pathWord(kubeconfig)} get nodes`,
         )
       : []),
     ...firewallAdvice,
@@ -191,7 +191,7 @@ export function nextSteps(
       ? []
       : [
           '\nTo add a worker within 24 h, run as root on it:',
-          `\nflotilla join ${joinString}`,
+          `\nflotilla join ${shellWord(joinString)}`,
           '\nThree servers survive the loss of one. To get the join string for each further server, run:',
           ...indented(`${ownCommand} token create --role server${stateFlag}`),
         ]),

@@ -1,5 +1,6 @@
 /** Implements `flotilla status` for a local cluster, one that `flotilla up` started. */
 import { dirname } from 'node:path';
+import { shellWord } from '@flotilla/base';
 import type { Finding } from '@flotilla/api';
 import { type RunningCluster, isPaused, stateDirectoryAt } from '@flotilla/cluster';
 import { type ClusterView, observeCluster, openAdminClients } from '@flotilla/cluster/observe';
@@ -61,7 +62,12 @@ function supervisorFindings(
   }
   for (const { name, pid } of processes.filter((one) => one.state === 'ready' && one.pid && isPaused(one.pid))) {
     const cause = `the process ${name} is stopped by a signal`;
-    findings.push({ code: 'process-failing', subject: `process/${name}`, cause, remedy: `run \`kill -CONT ${pid}\`` });
+    findings.push({
+      code: 'process-failing',
+      subject: `process/${name}`,
+      cause,
+      remedy: `run \`kill -CONT ${shellWord(String(pid))}\``,
+    });
   }
   if (view.apiAnswers || !ofCluster.some(({ code }) => code === 'not-checked')) return findings;
   const members = view.members.map(({ endpoint, status }) => ({ name: '', endpoint, role: status }));

@@ -1,7 +1,9 @@
 /** Defines the `flotilla docker-env` command and its flags. */
 import { resolve } from 'node:path';
+import { shellQuote } from '@flotilla/base';
+import { adminKubeconfig } from '@flotilla/cluster';
 import type { Command } from 'commander';
-import { type ClusterChoice, chooseKubeconfig } from '../cluster-choice/choose-cluster.ts';
+import { type ClusterChoice, chooseKubeconfig, stateOfKubeconfig } from '../cluster-choice/choose-cluster.ts';
 import { withChoice } from '../cluster-choice/cluster-flags.ts';
 import type { ProgramContext } from '../terminal/context.ts';
 
@@ -22,10 +24,12 @@ export function addDockerEnvCommand(program: Command, { screen, env, signal }: P
     .option('--stop', 'stop serving the Docker API socket')
     .action(async (flags: DockerEnvFlags) => {
       const { serveEngine, dockerSocketPath, startEngine, stopEngine } = await import('./docker-env.ts');
-      const kubeconfig = resolve(chooseKubeconfig({ ...flags, env }));
+      const chosen = resolve(chooseKubeconfig({ ...flags, env }));
+      // A cluster's two kubeconfigs share one engine for as long as they lead to the same cluster.
+      const state = stateOfKubeconfig(chosen);
+      const kubeconfig = chosen === state.kubeconfig ? adminKubeconfig(state) : chosen;
       const engine = { kubeconfig, socket: dockerSocketPath(kubeconfig, env), signal };
-      const announce = (): void =>
-        screen.write(`export DOCKER_HOST='unix://${engine.socket.replaceAll("'", "'\\''")}'\n`);
+      const announce = (): void => screen.write(`export DOCKER_HOST=${shellQuote(`unix://${engine.socket}`)}\n`);
       if (flags.foreground === true) return serveEngine(engine, { version, onListening: announce });
       if (flags.stop === true) {
         await stopEngine(engine);

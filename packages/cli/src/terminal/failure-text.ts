@@ -6,7 +6,7 @@ import { existsSync, mkdtempSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { inspect } from 'node:util';
-import { OperatingError, errorMessageOf, explainSystemError } from '@flotilla/base';
+import { OperatingError, errorMessageOf, explainSystemError, shellWord } from '@flotilla/base';
 import { printableLines } from './text-table.ts';
 
 /**
@@ -35,7 +35,9 @@ function explainOwner(message: string): string {
   if (uid === process.getuid?.()) return message;
   const isInHome = path.startsWith(`${process.env['HOME']}/`);
   const remedy =
-    uid === 0 && isInHome ? `, perhaps after a command with sudo: \`sudo chown $USER ${path}\` gives it back` : '';
+    uid === 0 && isInHome
+      ? `, perhaps after a command with sudo: \`sudo chown $USER ${shellWord(path)}\` gives it back`
+      : '';
   return `${message}; ${path} belongs to ${uid === 0 ? 'root' : `user ${uid}`}${remedy}`;
 }
 

@@ -6,7 +6,7 @@ import { failure, flotilla, output, rows } from '../support/flotilla.ts';
 import { once } from 'node:events';
 import { existsSync, mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { systemClock } from '@flotilla/base';
+import { systemClock, shellWord } from '@flotilla/base';
 import { lockCluster } from '@flotilla/local-cluster';
 import { Command } from 'commander';
 import t from 'tap';
@@ -16,7 +16,7 @@ import { addCluster, addMachine, markUp, recordProject, startProcess } from '../
 import { emptyHome, home, project, write } from '../support/home.ts';
 
 const choice = await import('../../dist/cluster-choice/choose-cluster.js');
-const { pathWord, shellWord } = await import('../../dist/cluster-choice/hints.js');
+const { pathWord } = await import('../../dist/cluster-choice/hints.js');
 const { withChoice } = await import('../../dist/cluster-choice/cluster-flags.js');
 const { addWaitsForStart } = await import('../../dist/local-cluster/turns.js');
 const { runDown } = await import('../../dist/local-cluster/down.js');

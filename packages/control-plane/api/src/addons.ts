@@ -2,6 +2,7 @@
  * Defines the ConfigMap that records which add-ons are enabled in a cluster. Every component that implements part of an
  * add-on obeys this ConfigMap.
  */
+import { shellWord } from '@flotilla/base';
 import type { QualifiedName } from './metadata-keys.ts';
 import type { ConfigMap } from './object.ts';
 
@@ -38,7 +39,7 @@ export function isAddonEnabled({ name, isOffByDefault }: AddonSwitch, settings: 
  */
 export function addonProblem(addon: AddonSwitch, settings: ConfigMap | undefined): string | undefined {
   if (isAddonEnabled(addon, settings)) return undefined;
-  return `the ${addon.name} add-on is disabled: \`flotilla addons enable ${addon.name}\` enables it`;
+  return `the ${addon.name} add-on is disabled: \`flotilla addons enable ${shellWord(addon.name)}\` enables it`;
 }
 
 /** The ConfigMap in which tools such as Tilt look up the address of the cluster's local image registry (KEP-1755). */

@@ -133,3 +133,4 @@ export { decodeUtf8 } from './utf8.ts';
 export { homeDirectory } from './disk/home-directory.ts';
 export { findTemporaryDirectory } from './disk/temporary-directory.ts';
 export { explainSystemError } from './system-errors.ts';
+export { shellQuote, shellWord } from './shell-word.ts';

@@ -5,7 +5,7 @@
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { userInfo } from 'node:os';
-import { OperatingError, errorCodeOf } from '@flotilla/base';
+import { OperatingError, errorCodeOf, shellWord } from '@flotilla/base';
 import { runProgramSync } from '@flotilla/base/child-process';
 import type { ProcessIdentity } from './process-table.ts';
 import { toolEnvironment } from './tools.ts';
@@ -155,9 +155,9 @@ export function usermodCommand(count = 65_536): string {
   const isFree = (first: number): boolean =>
     ranges.every((range) => range.isOwn || range.end <= first || range.first >= first + count);
   const start = [own[0]?.first ?? 100_000].find(isFree) ?? Math.max(...ranges.map(({ end }) => end));
-  const removals = own.map(({ kind, first, end }) => `--del-${kind}s ${first}-${end - 1} `).join('');
+  const removalFlags = own.map(({ kind, first, end }) => `--del-${kind}s ${first}-${end - 1} `).join('');
   const range = `${start}-${start + count - 1}`;
-  return `sudo usermod ${removals}--add-subuids ${range} --add-subgids ${range} ${user}`;
+  return `sudo usermod ${removalFlags}--add-subuids ${shellWord(range)} --add-subgids ${shellWord(range)} ${shellWord(user)}`;
 }
 
 /**

@@ -5,7 +5,7 @@
 import { setMaxListeners } from 'node:events';
 import { type Finding, type KubeObject, type StatusReport, findingCodes } from '@flotilla/api';
 import { type ApiClient, type ApiClientOptions, isForbidden } from '@flotilla/api-client';
-import { type Clock, errorMessageOf, unlessAborted } from '@flotilla/base';
+import { type Clock, errorMessageOf, unlessAborted, shellWord } from '@flotilla/base';
 
 export interface CheckContext {
   readonly api: ApiClient;
@@ -101,7 +101,7 @@ export function findingAbout(
   { kind, metadata: { namespace, name } }: Pick<KubeObject, 'kind' | 'metadata'>,
   code: Finding['code'],
   problem: string,
-  remedy = `see \`kubectl describe ${kind.toLowerCase()} ${name}${namespace ? ` -n ${namespace}` : ''}\``,
+  remedy = describeRemedy(kind, { namespace, name }),
 ): Finding {
   const key = namespace ? `${namespace}/${name}` : name;
   return {
@@ -110,6 +110,13 @@ export function findingAbout(
     cause: `${kind} ${key} ${problem.replace(/\.\s*$/, '')}`,
     remedy,
   };
+}
+
+function describeRemedy(kind: string, { namespace, name }: { namespace: string | undefined; name: string }): string {
+  const flag = namespace ? ` -n ${shellWord(namespace)}` : '';
+  // Some kinds allow a name such as `--server=elsewhere`, which kubectl would take for a flag.
+  const words = name.startsWith('-') ? `${flag} -- ${shellWord(name)}` : ` ${shellWord(name)}${flag}`;
+  return `see \`kubectl describe ${shellWord(kind.toLowerCase())}${words}\``;
 }
 
 /** Sorts findings so that root causes come before their symptoms, and truncates `cause` texts that are too long. */

@@ -2,6 +2,7 @@
  * Reads the status of every built-in kind in one way, as kstatus does: an object fails if a condition or its phase says
  * so, if its deletion is stuck, or if it has not started and a Warning Event says why.
  */
+import { shellWord } from '@flotilla/base';
 import {
   type Finding,
   type KubeObject,
@@ -149,7 +150,7 @@ function judgeDeletion(object: Inspected, { nowMs, draining }: Circumstances): F
   if (object.kind !== 'Pod' && draining.has(namespace)) return undefined;
   const ageMs = nowMs - Date.parse(deletionTimestamp);
   if (finalizers.includes('kubernetes.io/pvc-protection') && ageMs > 2_000) {
-    const remedy = `to keep its data, run \`flotilla volume export ${name} -n ${namespace}\` before that pod stops, or \`flotilla volume undelete\` afterwards`;
+    const remedy = `to keep its data, run \`flotilla volume export ${shellWord(name)} -n ${shellWord(namespace)}\` before that pod stops, or \`flotilla volume undelete\` afterwards`;
     return findingAbout(object, 'object-failing', 'has been deleted, and exists only as long as a pod uses it', remedy);
   }
   if (ageMs <= graceMs.deletion) return undefined;

@@ -1,4 +1,5 @@
 /** Derives findings about each node from its conditions and its kubelet's report. */
+import { shellWord } from '@flotilla/base';
 import {
   type Finding,
   type FindingCode,
@@ -86,13 +87,18 @@ function silenceFinding(
 ): Finding {
   const { name } = node.metadata;
   if (clusterType === 'local')
-    return about(node, 'node-silent', `node ${name} has stopped reporting`, `run \`flotilla node start ${name}\``);
+    return about(
+      node,
+      'node-silent',
+      `node ${name} has stopped reporting`,
+      `run \`flotilla node start ${shellWord(name)}\``,
+    );
   if (isUp === true) {
     const cause = `node ${name} has stopped reporting, although its machine answers`;
     const remedy = `run \`flotilla status\` on ${name}: Flotilla is stopped or overloaded there, or can't reach TCP port 6443 of the servers`;
     return about(node, 'node-silent', cause, remedy);
   }
-  const remedy = `check its power and its network; if the machine is gone for good, run \`flotilla node remove ${name}\``;
+  const remedy = `check its power and its network; if the machine is gone for good, run \`flotilla node remove ${shellWord(name)}\``;
   return isUp === false
     ? about(node, 'node-down', `node ${name} is down: its machine does not answer`, remedy)
     : about(node, 'node-silent', `node ${name} has stopped reporting`, remedy);
@@ -148,7 +154,7 @@ const conditionRemedies: Readonly<Record<string, string>> = {
 function conditionFindings(surveyed: SurveyedNode): readonly Finding[] {
   const { node } = surveyed;
   const { name } = node.metadata;
-  const describe = `see \`kubectl describe node ${name}\`, and the log of its kubelet`;
+  const describe = `see \`kubectl describe node ${shellWord(name)}\`, and the log of its kubelet`;
   const hasFullDisk = reportedDiskFindings(surveyed).some(({ code }) => code === 'disk-full');
   const present = (node.status?.conditions ?? [])
     .filter(

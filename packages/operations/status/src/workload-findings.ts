@@ -2,6 +2,7 @@
  * Finds workloads that are down. A workload is down if it lacks a ready pod that it should have by now, or if one of
  * its pods is stuck, keeps being evicted or can't be created.
  */
+import { shellWord } from '@flotilla/base';
 import {
   type Finding,
   type KubeObject,
@@ -145,7 +146,7 @@ export function workloadFindings(
       return [];
     const why = isRejected ? failure : pod && describePod(pod, findWarning);
     const cause = `${kind} ${namespace}/${name} has ${ready} of ${wanted} pods ready${why === undefined ? '' : `: ${why}`}`;
-    const remedy = pod ? podRemedy(pod) : `see \`flotilla get events -n ${namespace}\``;
+    const remedy = pod ? podRemedy(pod) : `see \`flotilla get events -n ${shellWord(namespace)}\``;
     return { code: 'workload-down', subject, cause, remedy };
   });
   const known = new Set(
@@ -208,8 +209,8 @@ function podRemedy({ metadata: { namespace, name }, spec, status }: Pod): string
   const containers = [...(status?.initContainerStatuses ?? []), ...(status?.containerStatuses ?? [])];
   if (containers.some(({ state }) => state?.waiting?.reason === 'FieldsRefused'))
     return 'remove those fields from the pod, or run it on a node whose runtime supports them';
-  const pod = `${name} -n ${namespace}`;
+  const words = `${shellWord(name)} -n ${shellWord(namespace ?? 'default')}`;
   return spec.nodeName === undefined
-    ? `see \`flotilla why ${pod}\``
-    : `see \`kubectl describe pod ${pod}\` and \`flotilla logs ${pod}\``;
+    ? `see \`flotilla why ${words}\``
+    : `see \`kubectl describe pod ${words}\` and \`flotilla logs ${words}\``;
 }

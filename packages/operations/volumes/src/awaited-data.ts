@@ -1,4 +1,5 @@
 /** Keeps the pods of a restored claim waiting until its data is back, or until an administrator releases the claim. */
+import { shellWord } from '@flotilla/base';
 import {
   type PersistentVolume,
   awaitingDataAnnotation,
@@ -45,5 +46,5 @@ export async function blockUncoveredClaims(context: QuietContext): Promise<void>
 }
 
 export function describeRelease({ namespace, name }: ClaimName): string {
-  return `\`flotilla volume reset ${name} -n ${namespace}\` lets its pods start with whatever the volume contains`;
+  return `\`flotilla volume reset ${shellWord(name)} -n ${shellWord(namespace)}\` lets its pods start with whatever the volume contains`;
 }

@@ -12,7 +12,7 @@ import {
   withAnnotations,
 } from '@flotilla/api';
 import { nameKey } from '@flotilla/api-client';
-import { errorMessageOf } from '@flotilla/base';
+import { errorMessageOf, shellWord } from '@flotilla/base';
 import { changeVolume } from './change-volume.ts';
 import { getClaim } from './claim-state.ts';
 import { type ClaimName, type QuietContext, type VolumeContext, unusableClaimError } from './context.ts';
@@ -86,7 +86,10 @@ export function isCaveat(text: string | undefined): text is Caveat {
 /** Returns a cause that completes "the backup of claim X", and the remedy. */
 export function explainCaveat(caveat: Caveat, { namespace, name }: ClaimName): Pick<Finding, 'cause' | 'remedy'> {
   const { cause, remedy } = caveats[caveat];
-  return { cause, remedy: `${remedy}; if such copies will do, run \`flotilla backup accept ${name} -n ${namespace}\`` };
+  return {
+    cause,
+    remedy: `${remedy}; if such copies will do, run \`flotilla backup accept ${shellWord(name)} -n ${shellWord(namespace)}\``,
+  };
 }
 
 export function readBackupPolicy({ metadata }: PersistentVolume): BackupPolicy | undefined {
@@ -189,7 +192,7 @@ export function claimBackupFindings(volume: PersistentVolume): readonly Finding[
     const title = `claim ${key}${node === undefined ? '' : ` on ${node}`}`;
     const why = reason === undefined ? '' : `: ${reason}`;
     if (outcome === 'failed') {
-      const remedy = `correct that and run \`flotilla backup now\` on a server, or leave the claim out with \`flotilla backup exclude ${name} -n ${namespace}\``;
+      const remedy = `correct that and run \`flotilla backup now\` on a server, or leave the claim out with \`flotilla backup exclude ${shellWord(name)} -n ${shellWord(namespace)}\``;
       return [{ ...about, cause: `${title} was not backed up${why}`, remedy }];
     }
     if (!isCaveat(caveat) || policy === 'accept') return [];

@@ -19,7 +19,7 @@ import {
   volumeDirectoryName,
 } from '@flotilla/api';
 import { type VolumeAnswers, unlessNotFound } from '@flotilla/api-client';
-import { errorMessageOf, sizeText } from '@flotilla/base';
+import { errorMessageOf, sizeText, shellWord } from '@flotilla/base';
 import { type ClaimName, type QuietContext, unusableClaimError } from './context.ts';
 import { type Copy, askKubelet } from './kubelet-calls.ts';
 
@@ -120,7 +120,7 @@ export function judgeVolume(volume: PersistentVolume, { nodeName, node, listing 
     );
   }
   if (typeof listing === 'string') {
-    const declare = `. If the machine is gone for good, say so with \`flotilla node remove ${nodeName}\``;
+    const declare = `. If the machine is gone for good, say so with \`flotilla node remove ${shellWord(nodeName)}\``;
     return found('unreachable', `can't be reached: ${listing}${home !== undefined && !isReady(node) ? declare : ''}`);
   }
   // An existing directory counts as present even if its creation is not recorded on the PersistentVolume, because

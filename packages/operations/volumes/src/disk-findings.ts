@@ -14,7 +14,7 @@ import {
   volumePerNodeAnnotation,
 } from '@flotilla/api';
 import { keyOf, nameKey } from '@flotilla/api-client';
-import { sizeText } from '@flotilla/base';
+import { sizeText, shellWord } from '@flotilla/base';
 import { type Survey, nodesWithDisks, surveyNodes } from './claim-state.ts';
 import type { QuietContext } from './context.ts';
 import { type DetachedDirectory, listTrash, listUnreferenced } from './detached-directories.ts';
@@ -67,7 +67,7 @@ async function trashFindings(
   return trash.flat().flatMap(({ id, state, claim, expiresAtMs = 0 }): Finding | [] => {
     if (!claim || state !== 'deleted' || !missing.has(nameKey(claim))) return [];
     const cause = `pods wait for claim ${nameKey(claim)}, whose files were deleted and are in the trash until ${timestamp(expiresAtMs)}`;
-    const remedy = `bring the claim back with \`flotilla volume undelete ${id}\``;
+    const remedy = `bring the claim back with \`flotilla volume undelete ${shellWord(id)}\``;
     return { code: 'claim-missing', subject: `claim/${nameKey(claim)}`, cause, remedy };
   });
 }
@@ -101,6 +101,6 @@ function userRequest({ metadata, spec }: PersistentVolumeClaim): string | undefi
 function unreferencedFindings({ id, claim, node, isShared, path }: DetachedDirectory): readonly Finding[] {
   if (!claim) return [];
   const cause = `no volume refers to ${path}${isShared ? '' : ` on node ${node}`}, which has files of claim ${nameKey(claim)}`;
-  const remedy = `bring them back with \`flotilla volume undelete ${id}\`, or delete them with \`flotilla volume purge ${id}\``;
+  const remedy = `bring them back with \`flotilla volume undelete ${shellWord(id)}\`, or delete them with \`flotilla volume purge ${shellWord(id)}\``;
   return [{ code: 'volume-unreferenced', subject: isShared ? 'cluster' : `node/${node}`, cause, remedy }];
 }

@@ -21,7 +21,15 @@ import {
   withAnnotations,
 } from '@flotilla/api';
 import { evictPod, nameKey, unlessNotFound } from '@flotilla/api-client';
-import { type Check, OperatingError, errorMessageOf, findLastingProblem, sleep, timeoutSignal } from '@flotilla/base';
+import {
+  type Check,
+  OperatingError,
+  errorMessageOf,
+  findLastingProblem,
+  sleep,
+  timeoutSignal,
+  shellWord,
+} from '@flotilla/base';
 import { changeVolume } from './change-volume.ts';
 import { listClaimPods, whyNotReplaceable } from './claim-pods.ts';
 import { getVolume, isDeclaredOff, nodesWithData, surveyNodes } from './claim-state.ts';
@@ -290,6 +298,6 @@ async function nodesToAsk(context: VolumeContext, { claim, volume, node }: Stopp
   const names = [...new Set(candidates)].filter((name) => !isDeclaredOff(survey.nodes.get(name)));
   const silent = names.find((name) => !isReady(survey.nodes.get(name)));
   if (silent === undefined) return names;
-  const remedy = `if the machine is gone for good, say so with \`flotilla node remove ${silent}\``;
+  const remedy = `if the machine is gone for good, say so with \`flotilla node remove ${shellWord(silent)}\``;
   throw unusableClaimError(claim, `may be in use on node ${silent}, which is not Ready: ${remedy}`);
 }

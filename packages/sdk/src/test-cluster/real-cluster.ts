@@ -101,7 +101,7 @@ async function run(wanted: RealClusterOptions, signal: AbortSignal): Promise<voi
       if (unready !== undefined) throw new OperatingError('NOT_READY', unready);
       await untilAccountExists(admin.api);
       process.on('message', (request: ProcessRequest) => void answer(cluster, request));
-      await tell({ type: 'ready', access: admin.access, kubeconfig: await readFile(state.kubeconfig, 'utf8') });
+      await tell({ type: 'ready', access: admin.access, kubeconfig: await readFile(state.privateKubeconfig, 'utf8') });
       saveCodeCache();
       await once(signal, 'abort');
     });

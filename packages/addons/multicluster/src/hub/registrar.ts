@@ -3,6 +3,7 @@
  * deleted. A single worker processes the requests one at a time, so that no name is assigned twice. A request is the
  * owner of all objects created for it, so deleting the request makes the garbage collector revoke the child's access.
  */
+import { shellWord } from '@flotilla/base';
 import {
   type KubeObject,
   configMaps,
@@ -76,7 +77,7 @@ function denialOf({ metadata, spec }: Request, all: readonly Request[]): string 
   if (metadata.name !== requestName(clusterId) || metadata.annotations?.[secretHashAnnotation] === undefined)
     return 'no child could fetch the credential of this request: use `flotilla clusters join`';
   if (all.some(({ status }) => status?.managedClusterName === clusterName))
-    return `the name ${clusterName} is taken: choose another, or run \`flotilla clusters remove ${clusterName}\` in the parent`;
+    return `the name ${clusterName} is taken: choose another, or run \`flotilla clusters remove ${shellWord(clusterName)}\` in the parent`;
   if (all.filter(({ status }) => status?.result === 'Approved').length >= maxChildren)
     return `the parent already has ${maxChildren} children`;
   const reserved = Object.keys(labels).find((key) => key.startsWith(`${managedClusters.group}/`));

@@ -6,7 +6,7 @@
 import { createHash } from 'node:crypto';
 import { badRequest, deepEqual, forbidden, secrets } from '@flotilla/api';
 import { type ApiClient, isAlreadyExists, unlessNotFound } from '@flotilla/api-client';
-import { isRecord } from '@flotilla/base';
+import { isRecord, shellWord } from '@flotilla/base';
 import { type ClusterRegistrationRequest, registrationRequests } from '../clusters/kinds.ts';
 import { childrenNamespace, requestName, secretHashAnnotation } from '../clusters/names.ts';
 import { pollUntil } from '../clusters/poll.ts';
@@ -43,7 +43,7 @@ export async function registerChildCluster(
       throw denied(errorMessage);
     }
     if (!deepEqual(request.spec, spec)) {
-      const remove = `flotilla clusters remove ${request.spec.clusterName}`;
+      const remove = `flotilla clusters remove ${shellWord(request.spec.clusterName)}`;
       throw denied(`an interrupted join had other flags: repeat those, or run \`${remove}\` in the parent`);
     }
     if (namespace === undefined) return undefined;

@@ -78,7 +78,7 @@ export async function startEphemeralCluster(options: EphemeralClusterOptions): P
     await assembly.ready().catch((error: unknown) => endAfter(error, [() => assembly.close()]));
     return {
       admin: requireProvided(assembly.shared.admin, "the administrator's client"),
-      kubeconfig: await readFile(state.kubeconfig, 'utf8'),
+      kubeconfig: await readFile(state.privateKubeconfig, 'utf8'),
       failed: assembly.failed,
       close: () => assembly.close(),
     };

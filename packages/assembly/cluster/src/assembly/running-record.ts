@@ -12,7 +12,7 @@ export function runningRecord(input: ClusterInput, configFile: string): RunningC
     pid: process.pid,
     identity: processIdentity(process.pid) ?? '',
     server: apiUrl(input),
-    kubeconfig: state.kubeconfig,
+    kubeconfig: state.privateKubeconfig,
     registries: spec.images?.registries,
     storeEndpoints: clientEndpoints(input),
     storeCredential: storeTls(input, 'admin'),

@@ -41,7 +41,7 @@ export const certificateRenewal: Component<CertificateRenewalOptions> = {
       validity ??= commonValidity(authorities);
       if (validity.fromMs <= nowMs && nowMs < validity.toMs - renewBeforeMs + jitterMs) return false;
       await ensure();
-      for (const kubeconfig of kubeconfigs) writeKubeconfig(kubeconfig);
+      for (const kubeconfig of kubeconfigs) await writeKubeconfig(kubeconfig, { selects: false });
       logger.info('renewed the certificates');
       return true;
     }

@@ -55,8 +55,8 @@ export interface KubeconfigsOptions {
 }
 
 export const kubeconfigs: Component<KubeconfigsOptions> = {
-  start(options) {
-    for (const kubeconfig of options.kubeconfigs) writeKubeconfig(kubeconfig);
-    return Promise.resolve({});
+  async start(options) {
+    for (const kubeconfig of options.kubeconfigs) await writeKubeconfig(kubeconfig);
+    return {};
   },
 };

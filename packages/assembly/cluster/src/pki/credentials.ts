@@ -7,17 +7,26 @@ import { existsSync, readFileSync } from 'node:fs';
 import { type KubeconfigContent, buildKubeconfig } from '@flotilla/base/kubeconfig';
 import { type KeyPairFiles, replaceFile } from '../state/state-directory.ts';
 import type { CertificateFiles } from './cluster-certificates.ts';
+import { publishKubeconfig } from '../state/admin-kubeconfig.ts';
 
 export interface KubeconfigOptions extends Omit<KubeconfigContent, 'credential'> {
   readonly file: string;
+  /** Path of the kubeconfig for users, which gets a copy of the entries. Only the administrator has one. */
+  readonly published?: string;
   /** Path of the CA certificate. */
   readonly authority: string;
   /** The user's credential: either a client certificate, or the token of the user with this UID in a token file. */
   readonly credential: CertificateFiles | { readonly tokenFile: string; readonly uid: string };
 }
 
-/** Writes a self-contained kubeconfig with one cluster and one user. */
-export function writeKubeconfig({ file, authority, credential, ...content }: KubeconfigOptions): void {
+/**
+ * Writes a self-contained kubeconfig with one cluster and one user.
+ * @param selects whether its context becomes the current one in the published kubeconfig
+ */
+export async function writeKubeconfig(
+  { file, published, authority, credential, ...content }: KubeconfigOptions,
+  { selects } = { selects: true },
+): Promise<void> {
   const base64 = (path: string): string => readFileSync(path).toString('base64');
   const kubeconfig = buildKubeconfig({
     ...content,
@@ -27,7 +36,12 @@ export function writeKubeconfig({ file, authority, credential, ...content }: Kub
         ? { token: readToken(credential.tokenFile, credential.uid) }
         : { 'client-certificate-data': base64(credential.certificate), 'client-key-data': base64(credential.key) },
   });
-  replaceFile(file, `${JSON.stringify(kubeconfig, undefined, 2)}\n`);
+  const text = `${JSON.stringify(kubeconfig, undefined, 2)}\n`;
+  // An unedited copy is replaced whole, so that no old names remain after the cluster was moved.
+  const read = (path: string): string | undefined => (existsSync(path) ? readFileSync(path, 'utf8') : undefined);
+  if (published !== undefined && read(published) === read(file)) replaceFile(published, text);
+  replaceFile(file, text);
+  if (published !== undefined) await publishKubeconfig({ kubeconfig: published, privateKubeconfig: file }, { selects });
 }
 
 export interface TokenUser {

@@ -120,7 +120,7 @@ export function planKubeconfigs(input: PlanInput): readonly Planned<KubeconfigsO
     tlsServerName:
       hasCertificates && (identity !== admin || spec.adminKubeconfig?.usesServiceName) ? apiServerName : undefined,
     user: identity === admin ? admin.user : identity.id,
-    ...(identity === admin && spec.adminKubeconfig?.names),
+    ...(identity === admin && { published: input.state.kubeconfig, ...spec.adminKubeconfig?.names }),
     credential: hasCertificates
       ? clusterCertificateFiles(input, identity.id)
       : { tokenFile: tokenFile(input), uid: identity.id },

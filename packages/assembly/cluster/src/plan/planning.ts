@@ -117,7 +117,7 @@ export const ingressIdentity: Identity = {
 };
 
 export function componentKubeconfigPath({ state }: ClusterInput, { id }: Identity): string {
-  return id === admin.id ? state.kubeconfig : state.kubeconfigOf(id);
+  return id === admin.id ? state.privateKubeconfig : state.kubeconfigOf(id);
 }
 
 /**

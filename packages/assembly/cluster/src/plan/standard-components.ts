@@ -148,7 +148,7 @@ function planAdmin(input: PlanInput): readonly Planned<AdminOptions>[] {
     prefersFirst: prefersFirstEndpoint(spec),
   };
   const options = {
-    kubeconfig: state.kubeconfig,
+    kubeconfig: state.privateKubeconfig,
     store,
     ...(spec.adminKubeconfig?.server !== undefined && { server: apiUrl(input) }),
   };

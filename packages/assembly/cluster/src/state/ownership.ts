@@ -5,7 +5,7 @@
  */
 import { lstatSync, readdirSync, realpathSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { OperatingError } from '@flotilla/base';
+import { OperatingError, shellWord } from '@flotilla/base';
 
 const othersWrite = 0o002;
 /** The sticky bit. In a directory with this bit, such as /tmp, an entry can be replaced only by its owner. */
@@ -55,6 +55,6 @@ function notOurs(path: string, why: string): OperatingError {
 }
 
 function tooOpen(path: string, change: string): OperatingError {
-  const text = `${path} is open to other users: if nobody has changed anything there, \`chmod ${change} ${path}\`, else remove it`;
+  const text = `${path} is open to other users: if nobody has changed anything there, \`chmod ${shellWord(change)} ${shellWord(path)}\`, else remove it`;
   return new OperatingError('STATE_NOT_OURS', text);
 }

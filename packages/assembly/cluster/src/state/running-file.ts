@@ -4,7 +4,7 @@
  */
 import { existsSync, lstatSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { OperatingError } from '@flotilla/base';
+import { OperatingError, shellQuote } from '@flotilla/base';
 import type { StoreTlsFiles } from '../spec.ts';
 import { processIdentity, processOwner } from './process-identity.ts';
 import { replaceFile } from './state-directory.ts';
@@ -35,6 +35,7 @@ export interface RunningCluster {
   readonly directoryId?: string;
   /** URL of the API load balancer. */
   readonly server: string;
+  /** The administrator's private kubeconfig, which is in the state directory. */
   readonly kubeconfig: string;
   /** Absolute path of the `registries.yaml` that the cluster's nodes use to pull images. */
   readonly registries?: string | undefined;
@@ -142,8 +143,4 @@ export function shellExports(variables: Readonly<Record<string, string | undefin
   const line = ([name, value]: [string, string | undefined]): string =>
     value === undefined ? `unset ${name}\n` : `export ${name}=${shellQuote(value)}\n`;
   return Object.entries(variables).map(line).join('');
-}
-
-export function shellQuote(text: string): string {
-  return `'${text.replaceAll("'", `'\\''`)}'`;
 }

@@ -4,7 +4,8 @@
  * `/var/lib/flotilla/`.
  *
  *   format               the format version of everything in this directory
- *   kubeconfig           the administrator's credential, mode 0600
+ *   kubeconfig           the administrator's credential for `$KUBECONFIG`, which other tools may edit, mode 0600
+ *   private-kubeconfig   the same credential, for Flotilla's own use
  *   etcdctl.env          environment variables with which `etcdctl` connects to the store
  *   pki/                 the CA, a certificate and key for each component, and the keys of ServiceAccount tokens
  *   pki/store/           the CA of the store, and the certificates of its members and clients, if they use TLS
@@ -51,6 +52,7 @@ export interface StateDirectory {
   readonly root: string;
   readonly format: string;
   readonly kubeconfig: string;
+  readonly privateKubeconfig: string;
   readonly etcdctl: string;
   readonly pki: string;
   readonly storePki: string;
@@ -122,6 +124,7 @@ export function stateDirectoryAt(root: string): StateDirectory {
     root,
     format: join(root, 'format'),
     kubeconfig: join(root, 'kubeconfig'),
+    privateKubeconfig: join(root, 'private-kubeconfig'),
     etcdctl: join(root, 'etcdctl.env'),
     pki: join(root, 'pki'),
     storePki: join(root, 'pki', 'store'),

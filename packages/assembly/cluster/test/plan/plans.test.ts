@@ -236,7 +236,10 @@ const whole: readonly (readonly [name: string, change: Partial<ClusterSpec>, opt
   [
     'admin',
     { store: { ...store, tls: false, otherMembers: ['10.0.0.9'], prefersFirst: true } },
-    { kubeconfig: '/s/kubeconfig', store: { endpoints: ['10.0.0.1:2379', '10.0.0.9:2379'], prefersFirst: true } },
+    {
+      kubeconfig: '/s/private-kubeconfig',
+      store: { endpoints: ['10.0.0.1:2379', '10.0.0.9:2379'], prefersFirst: true },
+    },
   ],
   [
     'admin',
@@ -248,13 +251,13 @@ const whole: readonly (readonly [name: string, change: Partial<ClusterSpec>, opt
       },
     },
     {
-      kubeconfig: '/s/kubeconfig',
+      kubeconfig: '/s/private-kubeconfig',
       store: { endpoints: ['https://etcd'], tls: { authority: '/ca' }, prefersFirst: false },
     },
   ],
   ['memory-store', tokens, { authority: '/s/pki/ca.crt', ...pair('shared') }],
   ['compose', {}, { kubeconfig: '/s/kubeconfigs/compose', userName: 'flotilla:compose', ...addonOptions }],
-  ['multicluster-agent', {}, { kubeconfig: '/s/kubeconfig', userName: 'flotilla-admin', ...addonOptions }],
+  ['multicluster-agent', {}, { kubeconfig: '/s/private-kubeconfig', userName: 'flotilla-admin', ...addonOptions }],
   [
     'multicluster',
     {},
@@ -575,7 +578,7 @@ void t.test(
       schedulerConfig: undefined,
       pid: process.pid,
       server: 'https://127.0.0.1:7',
-      kubeconfig: '/s/kubeconfig',
+      kubeconfig: '/s/private-kubeconfig',
       registries: undefined,
       storeEndpoints: ['https://10.0.0.1:2379'],
       storeCredential: { authority: '/s/pki/store/ca.crt', ...pair('store/admin') },

@@ -49,8 +49,8 @@ export function findLockHolders(base: string, cluster?: string): readonly LockHo
   return readLocks(base, cluster).flatMap(({ holder, isAlive }) => (isAlive ? holder : []));
 }
 
-export function describeHolder({ command, pid }: LockHolder): string {
-  return `\`flotilla ${command}\` (process ${pid}) has not finished`;
+export function describeHolder({ command: words, pid }: LockHolder): string {
+  return `\`flotilla ${words}\` (process ${pid}) has not finished`;
 }
 
 /**

@@ -1,6 +1,6 @@
 /** Maintains `members.json`, which lists the members with which the store of a local cluster was bootstrapped, and notices when one of them has lost its data. */
 import { existsSync, readdirSync } from 'node:fs';
-import { OperatingError } from '@flotilla/base';
+import { OperatingError, shellWord } from '@flotilla/base';
 import { anyList, anyText } from '@flotilla/base/schema';
 import { type StateDirectory, hasMemberLostData } from '@flotilla/cluster';
 import { readRecord, writeRecord } from './records.ts';
@@ -18,7 +18,8 @@ export function pinMembers(state: StateDirectory, members: readonly { readonly n
   const founders =
     withData.length === 0 ? wanted : (readRecord(state.members, anyList(anyText)) ?? withData.toSorted());
   if (founders.join() !== wanted.join()) {
-    const remedy = founders.length === wanted.length ? 'those `store.members`' : `--members ${founders.length}`;
+    const remedy =
+      founders.length === wanted.length ? 'those `store.members`' : `--members ${shellWord(founders.length)}`;
     throw new OperatingError(
       'MEMBERS_CHANGED',
       `this cluster's store consists of ${founders.join(', ')}, and a local cluster's members can't change: ` +
@@ -35,7 +36,7 @@ export function describeLostMembers(state: StateDirectory): string | undefined {
   if (lost.length === 0) return undefined;
   const remedy =
     lost.length < founders.length
-      ? `rebuild the store from the other members with \`flotilla store recover ${state.store('')}\``
+      ? `rebuild the store from the other members with \`flotilla store recover ${shellWord(state.store(''))}\``
       : `move ${state.root} aside to start over with an empty cluster; the files of its volumes stay in it`;
   return (
     `the store has lost the data of ${lost.join(', ')} in ${state.store('')}. If it was moved or its disk is not mounted, ` +

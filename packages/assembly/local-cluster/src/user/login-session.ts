@@ -7,7 +7,7 @@
  */
 import { randomBytes } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
-import { type Clock, errorMessageOf, sleep } from '@flotilla/base';
+import { type Clock, errorMessageOf, sleep, shellWord } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
 import { hasSystemd, isInstalled, toolEnvironment, userName } from '@flotilla/linux';
 
@@ -110,7 +110,7 @@ export const isLingering = (): boolean => existsSync(`/var/lib/systemd/linger/${
  * needs sudo.
  */
 export function lingerCommand(): string {
-  return isInstalled('pkaction') ? 'loginctl enable-linger' : `sudo loginctl enable-linger ${userName()}`;
+  return isInstalled('pkaction') ? 'loginctl enable-linger' : `sudo loginctl enable-linger ${shellWord(userName())}`;
 }
 
 /**

@@ -8,7 +8,7 @@ import { dirname, resolve } from 'node:path';
 import { endAll } from '@flotilla/base';
 import { loadKubeconfig } from '@flotilla/base/kubeconfig';
 import { anyText, dictionary, openRecord, optional } from '@flotilla/base/schema';
-import { type StateDirectory, certificateFiles } from '@flotilla/cluster';
+import { type StateDirectory, certificateFiles, adminKubeconfig } from '@flotilla/cluster';
 import type { Document } from 'yaml';
 import { kubeconfigContextName, kubeconfigNames } from '../state/context-name.ts';
 import { readRecord, writeRecord } from '../state/records.ts';
@@ -45,7 +45,7 @@ export async function mergeKubeconfig(
   state: StateDirectory,
   { file, keepsContext }: { readonly file: string; readonly keepsContext: boolean },
 ): Promise<string | undefined> {
-  const { server } = await loadKubeconfig(state.kubeconfig);
+  const { server } = await loadKubeconfig(adminKubeconfig(state));
   const { contextName, clusterName, user } = kubeconfigNames(kubeconfigContextName(state));
   const previous = await editKubeconfig(file, (document) => {
     adoptEntries(document, state, file);
@@ -137,7 +137,7 @@ export async function uninstallService(state: StateDirectory): Promise<boolean> 
 export async function refreshRegistrations(service: ServiceSpec): Promise<void> {
   const { state } = service;
   const refresh = async (file: string): Promise<void> => {
-    const { server } = await loadKubeconfig(state.kubeconfig);
+    const { server } = await loadKubeconfig(adminKubeconfig(state));
     const context = await editKubeconfig(file, (document) => {
       if (!adoptEntries(document, state, file)) return undefined;
       setCredentials(document, state, server);

@@ -29,7 +29,7 @@ import {
   writeSettings,
 } from '@flotilla/backup';
 import { defaultSchedule, readRecords, recordKeys } from '@flotilla/backup/schedule';
-import { errorMessageOf } from '@flotilla/base';
+import { errorMessageOf, shellWord } from '@flotilla/base';
 import { readMachineRecord, waitUntil } from '@flotilla/cluster';
 import { deletePodsOn, revokeNode, whyNotReady } from '@flotilla/cluster/node-lifecycle';
 import { type ClaimInfo, describeRelease, listClaims, resetClaim } from '@flotilla/volumes';
@@ -268,7 +268,7 @@ async function restoreOrExplain(
 ): Promise<string | undefined> {
   const { server, report } = session;
   const { namespace, name, node = server, state, isPerNode } = claim;
-  const words = `${name} -n ${namespace}${isPerNode ? ` --node ${node}` : ''}`;
+  const words = `${shellWord(name)} -n ${shellWord(namespace)}${isPerNode ? ` --node ${shellWord(node)}` : ''}`;
   const isExcluded = claim.backupPolicy === 'exclude';
   if (claim.awaitsData && !backup) return `has no backup, so its pods wait: ${describeRelease(claim)}`;
   if (claim.isLink || (state === 'unused' && (isExcluded || !backup))) return undefined;
@@ -286,7 +286,7 @@ async function restoreOrExplain(
   if (node !== server && isPerNode)
     return `belongs to that node: \`flotilla volume restore ${words} --to NODE\` restores it to another`;
   if (node !== server && !areOldMachinesOff)
-    return `is on ${node}: if that machine is off, run \`flotilla node remove ${node} --yes\` and \`flotilla volume restore ${words}\``;
+    return `is on ${node}: if that machine is off, run \`flotilla node remove ${shellWord(node)} --yes\` and \`flotilla volume restore ${words}\``;
   await fillClaim(session, { namespace, name }, { backup, node: server, replace: false });
   return undefined;
 }

@@ -2,7 +2,7 @@
 import { configMaps } from '@flotilla/api';
 import { type ApiClient, isAlreadyExists, unlessNotFound } from '@flotilla/api-client';
 import { errorCodeOf, errorMessageOf } from '@flotilla/base';
-import { waitUntil } from '@flotilla/cluster';
+import { waitUntil, adminKubeconfig } from '@flotilla/cluster';
 import { readImageServers } from '@flotilla/cluster/image-servers';
 import {
   type ArchiveSource,
@@ -56,7 +56,7 @@ async function awaitCopies(
 ): Promise<void> {
   const { state, report } = context;
   const servers = {
-    ...(await readImageServers({ kubeconfig: state.kubeconfig, serversFile: state.apiServers })),
+    ...(await readImageServers({ kubeconfig: adminKubeconfig(state), serversFile: state.apiServers })),
     addresses,
   };
   try {

@@ -12,7 +12,7 @@ import {
   isReady,
   nodes,
 } from '@flotilla/api';
-import { errorMessageOf, timeoutSignal, unlessAborted } from '@flotilla/base';
+import { errorMessageOf, timeoutSignal, unlessAborted, shellWord } from '@flotilla/base';
 import { type MachineRecord, type RunningProcess, isPaused, readRunning } from '@flotilla/cluster';
 import { readElections } from '@flotilla/cluster/observe';
 import {
@@ -184,7 +184,7 @@ function ownFindings(
   for (const { name, pid, state: phase, lastExit } of processes ?? []) {
     const title = processTitle(record, name);
     if (pid !== undefined && isPaused(pid))
-      add('process-failing', `${title} is stopped by a signal`, `resume it with \`kill -CONT ${pid}\``);
+      add('process-failing', `${title} is stopped by a signal`, `resume it with \`kill -CONT ${shellWord(pid)}\``);
     else if (phase !== 'ready')
       add('process-failing', `${title} ${lastExit ?? 'is not ready'}`, `see ${state.log(name)}`);
   }

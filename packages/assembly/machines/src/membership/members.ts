@@ -3,7 +3,7 @@
  * for promotion only after its join is complete, so a failed join can never break the quorum. A single lock in the
  * store serializes all membership changes.
  */
-import { type Clock, OperatingError, errorCodeOf, sleep } from '@flotilla/base';
+import { type Clock, OperatingError, errorCodeOf, sleep, shellWord } from '@flotilla/base';
 import type { StoreTlsFiles } from '@flotilla/cluster';
 import { type EtcdClient, type Member, prefixRange } from '@flotilla/store-client';
 import { openMemberStatuses } from './member-statuses.ts';
@@ -67,7 +67,7 @@ export async function addLearner(store: StoreAdmin, { name, peerUrl }: OwnMember
   const others = members.filter((member) => !leftovers.includes(member));
   const clash = others.find((member) => member.name === name || member.peerUrls.includes(peerUrl));
   if (clash) {
-    const text = `the store still has the member ${clash.name} at ${clash.peerUrls.join()}: if that machine is gone, run \`flotilla node remove ${clash.name}\` on a server`;
+    const text = `the store still has the member ${clash.name} at ${clash.peerUrls.join()}: if that machine is gone, run \`flotilla node remove ${shellWord(clash.name)}\` on a server`;
     throw new OperatingError('MEMBER_EXISTS', text);
   }
   for (const leftover of leftovers) await dropMember(store, leftover);

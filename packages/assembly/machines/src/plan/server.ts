@@ -97,7 +97,7 @@ export function planVirtualAddress({ spec, state, machine }: MachineInput): read
     address: spec.virtualAddress,
     nodeName: machine.name,
     preferredLink: spec.interface,
-    kubeconfig: state.kubeconfig,
+    kubeconfig: state.privateKubeconfig,
     server: `https://${machine.address}:${apiServer.port}`,
     agentReadiness: `https://${machine.address}:${metricsPorts.proxy}/readyz`,
   };
@@ -128,7 +128,7 @@ export function planStoreReport(input: MachineInput): readonly Planned<StoreRepo
 }
 
 export function planImageSync({ machine, state }: MachineInput): readonly Planned<ImageSyncOptions>[] {
-  const options = { directory: state.sharedImages, kubeconfig: state.kubeconfig, serversFile: state.apiServers };
+  const options = { directory: state.sharedImages, kubeconfig: state.privateKubeconfig, serversFile: state.apiServers };
   return machine.server ? [{ ...needsApi, options }] : [];
 }
 

@@ -11,6 +11,7 @@ import {
   machineRunDirectory,
   developmentStore,
   isDevelopmentState,
+  saveForeignEntries,
 } from '@flotilla/cluster';
 import { endPods } from '@flotilla/cluster/kubelet';
 import { csiRecordsIn, removeLogsOfKubelet } from '@flotilla/kubelet';
@@ -74,8 +75,20 @@ export async function cleanMachine(context: MachineContext, record: MachineRecor
   if (isDevelopmentState(state)) await remove(developmentStore(state));
   await removeImages(context, record);
   if (hasSystemd()) await removeCgroupOfPods(context);
+  const saved = await saveForeignEntries(state);
+  if (saved !== undefined) report(`the entries that other tools added to ${kubeconfig} are kept in ${saved}`);
   // The machine record and the format are removed last, so that an interrupted cleanup can be repeated.
-  const files = [kubeconfig, etcdctl, apiServers, generation, origin, running, join(root, '.gitignore'), machine];
+  const files = [
+    kubeconfig,
+    state.privateKubeconfig,
+    etcdctl,
+    apiServers,
+    generation,
+    origin,
+    running,
+    join(root, '.gitignore'),
+    machine,
+  ];
   for (const file of [state.restoreProgress, state.addresses, ...files, state.format]) await remove(file);
   if (existsSync(volumes) && readdirSync(volumes).length > 0) report(`the data of the volumes is kept in ${volumes}`);
   for (const directory of [volumes, root, machineRunDirectory]) removeIfEmpty(directory);

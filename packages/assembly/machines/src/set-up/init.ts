@@ -1,5 +1,5 @@
 /** Contains the steps that are specific to `flotilla init`, and are not shared with `join`. */
-import { errorMessageOf } from '@flotilla/base';
+import { errorMessageOf, shellWord } from '@flotilla/base';
 import type { MachineRecord } from '@flotilla/cluster';
 import { openStoreClient } from '@flotilla/cluster/observe';
 import { prefixRange } from '@flotilla/store-client';
@@ -32,7 +32,7 @@ export async function checkInit(request: InitRequest, context: MachineContext): 
 }
 
 async function datastoreProblems(datastore: Datastore, signal: AbortSignal): Promise<readonly string[]> {
-  const flag = `--datastore-endpoint ${datastore.endpoints.join()}`;
+  const flag = `--datastore-endpoint ${shellWord(datastore.endpoints.join())}`;
   try {
     const etcd = openStoreClient(datastore);
     const asked = etcd.kv.range({ ...prefixRange('/registry/'), countOnly: true }, { signal, timeoutMs: 5_000 });

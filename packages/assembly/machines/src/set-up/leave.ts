@@ -4,7 +4,7 @@
  */
 import { existsSync, readdirSync } from 'node:fs';
 import { isReason, nodes } from '@flotilla/api';
-import { OperatingError, errorCodeOf, endAll, errorMessageOf, systemClock } from '@flotilla/base';
+import { OperatingError, errorCodeOf, endAll, errorMessageOf, systemClock, shellWord } from '@flotilla/base';
 import {
   type MachineRecord,
   type PodWait,
@@ -136,7 +136,7 @@ function withForceHint(error: unknown, { role }: MachineRecord): unknown {
 }
 
 function notToldText({ nodeName }: MachineRecord, error: unknown): string {
-  return `The cluster still lists this machine (${errorMessageOf(error)}): run \`flotilla node remove ${nodeName}\` on a server.`;
+  return `The cluster still lists this machine (${errorMessageOf(error)}): run \`flotilla node remove ${shellWord(nodeName)}\` on a server.`;
 }
 
 interface Leaving {
@@ -191,7 +191,7 @@ async function withdrawMember(
 ): Promise<void> {
   const { name, peerUrl } = ownMember(record);
   report(
-    `the cluster no longer accepts the key of ${name}; if it still lists this machine, \`flotilla node remove ${name}\` removes it`,
+    `the cluster no longer accepts the key of ${name}; if it still lists this machine, \`flotilla node remove ${shellWord(name)}\` removes it`,
   );
   const isOwn = (member: Member): boolean => member.name === name && member.peerUrls.includes(peerUrl);
   if (store && (await listMembers(store)).some(isOwn)) await removeMember(store, name);

@@ -8,7 +8,7 @@
  */
 import { chmodSync, existsSync, rmSync } from 'node:fs';
 import { nodes } from '@flotilla/api';
-import { OperatingError, errorCodeOf, errorMessageOf, syncDirectory } from '@flotilla/base';
+import { OperatingError, errorCodeOf, errorMessageOf, syncDirectory, shellWord } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
 import {
   type MachineRecord,
@@ -141,7 +141,7 @@ async function takeOver(known: MachineRecord, request: MachineRequest, options: 
   const command = known.backupId === undefined ? known.origin : 'restore';
   if (known.origin !== request.type || (request.type === 'init' && known.backupId !== request.backup?.id)) {
     preflight.throwOnProblems([
-      `\`flotilla ${command}\` has not finished here: run it again, or undo it with \`flotilla leave\``,
+      `\`flotilla ${shellWord(command)}\` has not finished here: run it again, or undo it with \`flotilla leave\``,
     ]);
   }
   const record = await resumedRecord(known, request);

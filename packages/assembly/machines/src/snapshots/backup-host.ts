@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { createApiClient, loadKubeconfig } from '@flotilla/api-client';
 import type { BackupHost, BackupSession } from '@flotilla/backup';
-import { readMachineRecord } from '@flotilla/cluster';
+import { readMachineRecord, adminKubeconfig } from '@flotilla/cluster';
 import type { MachineContext } from '../context.ts';
 import { machinePorts } from '../spec.ts';
 import { publishStatusReport } from '../trust/objects.ts';
@@ -28,7 +28,7 @@ export function createBackupHost({ state, isDatastore }: Pick<Server, 'state' | 
  * session.
  */
 export async function withApiClient<T>(context: Server, use: (session: ServerSession) => Promise<T>): Promise<T> {
-  const loaded = await loadKubeconfig(context.state.kubeconfig);
+  const loaded = await loadKubeconfig(adminKubeconfig(context.state));
   const record = readMachineRecord(context.state);
   // The kubeconfig points to the virtual address, if there is one. The server's own address is used instead, so that a
   // backup is not interrupted when the virtual address moves to another server.

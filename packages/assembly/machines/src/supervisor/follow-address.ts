@@ -6,7 +6,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
 import { isDeepStrictEqual } from 'node:util';
-import { errorMessageOf, isInRanges, isRecord, sleep } from '@flotilla/base';
+import { errorMessageOf, isInRanges, isRecord, sleep, shellWord } from '@flotilla/base';
 import { type MachineRecord, type StateDirectory, replaceFile, writeMachineRecord } from '@flotilla/cluster';
 import { type MachineContext, requireRecord } from '../context.ts';
 import { type AssignedAddress, assignedAddresses, successorInterface } from '../system/addresses.ts';
@@ -166,7 +166,7 @@ function describeWait(record: MachineRecord, present: readonly AssignedAddress[]
     .filter(({ address, prefixLength }) => history.companions.includes(address) || prefixLength === 32);
   const [first] = passedOver;
   if (!first) return waiting;
-  return `${waiting}. ${first.address} may be a floating address: if it is this machine's own, run \`flotilla ${record.origin}\` again with --address ${first.address}`;
+  return `${waiting}. ${first.address} may be a floating address: if it is this machine's own, run \`flotilla ${shellWord(record.origin)}\` again with --address ${first.address}`;
 }
 
 /**

@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
-import { cidrsOverlap } from '@flotilla/base';
+import { cidrsOverlap, shellWord } from '@flotilla/base';
 import {
   type MachineRecord,
   type StateDirectory,
@@ -65,7 +65,7 @@ export function describeLostData(
   return {
     cause: `the store's member has lost its data in ${state.store(nodeName)}`,
     remedy:
-      `if its disk is not mounted, mount it. If the other servers have a quorum, run \`flotilla node remove ${nodeName}\` on one of them ` +
+      `if its disk is not mounted, mount it. If the other servers have a quorum, run \`flotilla node remove ${shellWord(nodeName)}\` on one of them ` +
       'and `flotilla leave --force` here, and join again. Otherwise run `flotilla recover` on a server that has its data or, ' +
       'if none has, `flotilla recover --snapshot FILE` with a file from `flotilla snapshot list`',
   };

@@ -2,6 +2,7 @@
  * Detects the machine's firewall, and builds the commands that open ports in it. Flotilla itself never opens a port to
  * the outside.
  */
+import { shellWord } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
 import { isInstalled, toolEnvironment } from '@flotilla/linux';
 
@@ -40,17 +41,17 @@ function ufwCommands(ports: readonly PortRange[], sources: readonly string[]): s
     protocols.map((protocol) => {
       const list = ports.filter((one) => one.protocol === protocol).map((one) => formatRange(one, ':'));
       return source === 'any'
-        ? `sudo ufw allow ${list.join()}/${protocol}`
-        : `sudo ufw allow from ${source} to any port ${list.join()} proto ${protocol}`;
+        ? `sudo ufw allow ${shellWord(list.join())}/${shellWord(protocol)}`
+        : `sudo ufw allow from ${shellWord(source)} to any port ${shellWord(list.join())} proto ${shellWord(protocol)}`;
     }),
   );
 }
 
 function firewalldCommands(ports: readonly PortRange[], sources: readonly string[] | undefined): string[] {
   const richRule = (source: string, one: PortRange): string =>
-    `--add-rich-rule='rule family=ipv4 source address=${source} port port=${formatRange(one, '-')} protocol=${one.protocol} accept'`;
+    `--add-rich-rule=${shellWord(`rule family=ipv4 source address=${source} port port=${formatRange(one, '-')} protocol=${one.protocol} accept`)}`;
   const additions = sources?.flatMap((source) => ports.map((one) => richRule(source, one))) ?? [
     ports.map((one) => `--add-port=${formatRange(one, '-')}/${one.protocol}`).join(' '),
   ];
-  return [...additions.map((addition) => `sudo firewall-cmd --permanent ${addition}`), 'sudo firewall-cmd --reload'];
+  return [...additions.map((flags) => `sudo firewall-cmd --permanent ${flags}`), 'sudo firewall-cmd --reload'];
 }

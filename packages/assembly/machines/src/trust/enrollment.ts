@@ -6,7 +6,15 @@ import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { isReason, nodes } from '@flotilla/api';
 import { type ApiClient, createApiClient, isUnreachable, unlessNotFound } from '@flotilla/api-client';
-import { OperatingError, errorCodeOf, errorMessageOf, sleep, systemClock, timeoutSignal } from '@flotilla/base';
+import {
+  OperatingError,
+  errorCodeOf,
+  errorMessageOf,
+  sleep,
+  systemClock,
+  timeoutSignal,
+  shellWord,
+} from '@flotilla/base';
 import { makeKey } from '@flotilla/base/certificate-signing-request';
 import { type StateDirectory, type WaitMonitor, writeKeyFile } from '@flotilla/cluster';
 import { revokeNode } from '@flotilla/cluster/node-lifecycle';
@@ -125,7 +133,7 @@ function explained(error: unknown, { nodeName, credential }: Enrollment): unknow
 }
 
 export function nameTaken(name: string): OperatingError {
-  const advice = `choose another with --node-name, or, if that machine is gone, run \`flotilla node remove ${name}\` on a server`;
+  const advice = `choose another with --node-name, or, if that machine is gone, run \`flotilla node remove ${shellWord(name)}\` on a server`;
   return new OperatingError('NODE_NAME_TAKEN', `the node name "${name}" is taken: ${advice}`);
 }
 

@@ -2,7 +2,7 @@
  * Contains the preflight checks for `--virtual-ip`. Each check returns a list of problems, one sentence per problem.
  */
 import { isServableAddress } from '@flotilla/api';
-import { type Clock, ipv4Number, isInRanges, parseIpv4Range, sleep } from '@flotilla/base';
+import { type Clock, ipv4Number, isInRanges, parseIpv4Range, sleep, shellWord } from '@flotilla/base';
 import type { ClusterSettings } from '@flotilla/cluster';
 import { type AssignedAddress, assignedAddresses } from '../system/addresses.ts';
 import { holderTimings } from './holder.ts';
@@ -32,7 +32,7 @@ export function placementProblems(
   { podCidr, serviceCidr }: ClusterSettings,
   assigned: readonly AssignedAddress[],
 ): readonly string[] {
-  const flag = `--virtual-ip ${virtual}`;
+  const flag = `--virtual-ip ${shellWord(virtual)}`;
   if (!isServableAddress(virtual))
     return [`${flag} is not an IPv4 address that a machine can have: write it like 192.0.2.100`];
   const own = assigned.find(({ address }) => address === virtual);

@@ -95,7 +95,7 @@ t.test('machine-specific components are planned with their files, addresses and 
     ['snapshots', ['admin'], { directory: '/s/snapshots' }],
     ['backup-schedule', api, { nodeName, stateDirectory, isDatastore: false }],
     ['store-report', ['admin'], { tls }],
-    ['image-sync', api, { directory: '/s/shared-images', kubeconfig: '/s/kubeconfig', serversFile }],
+    ['image-sync', api, { directory: '/s/shared-images', kubeconfig: '/s/private-kubeconfig', serversFile }],
     [
       'join-objects',
       api,
@@ -261,7 +261,7 @@ t.test(
     const { kubeconfigs } = (find('kubeconfigs')?.options ?? {}) as { kubeconfigs: { file: string; server: string }[] };
     t.strictSame(
       kubeconfigs.filter(({ server }) => server.includes(virtualAddress)).map(({ file }) => file),
-      ['/s/kubeconfig'],
+      ['/s/private-kubeconfig'],
     );
     for (const kind of ['admin', 'virtual-address'])
       t.hasStrict(find(kind)?.options, { server: 'https://192.0.2.1:6443' });
@@ -291,7 +291,7 @@ t.test('the virtual-address component follows the proxy of its server, and stops
     address: '192.0.2.100',
     nodeName: 'one',
     preferredLink: 'eth0',
-    kubeconfig: '/s/kubeconfig',
+    kubeconfig: '/s/private-kubeconfig',
     server: 'https://192.0.2.1:6443',
     agentReadiness: 'https://192.0.2.1:10249/readyz',
   });

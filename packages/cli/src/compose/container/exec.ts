@@ -6,7 +6,7 @@ import { once } from 'node:events';
 import type { Readable } from 'node:stream';
 import { type DockerCommand, type Pod, encodeDockerCommand, isPaused } from '@flotilla/api';
 import { type PodExecution, execInPod } from '@flotilla/api-client/pod-exec';
-import { OperatingError, errorCodeOf } from '@flotilla/base';
+import { OperatingError, errorCodeOf, shellWord } from '@flotilla/base';
 import { type ProjectState, type ServiceState, listReplicasOf, readState } from '@flotilla/compose/project';
 import { oneOffsIn } from '../session/selection.ts';
 import type { Session } from '../session/session.ts';
@@ -68,7 +68,10 @@ export function findRunningReplica(
 /** @throws OperatingError `COMPOSE_BUSY` if one of these pods of a service is paused */
 export function checkNotPaused(name: string, pods: readonly Pod[]): void {
   if (pods.some(isPaused))
-    throw new OperatingError('COMPOSE_BUSY', `service ${name} is paused: \`compose unpause ${name}\` resumes it`);
+    throw new OperatingError(
+      'COMPOSE_BUSY',
+      `service ${name} is paused: \`compose unpause ${shellWord(name)}\` resumes it`,
+    );
 }
 
 export function wantsTerminal({ tty, interactive }: Pick<ExecFlags, 'tty' | 'interactive'>): boolean {

@@ -1,5 +1,5 @@
 /** Implements `flotilla compose pull` and `flotilla compose push`. */
-import { OperatingError } from '@flotilla/base';
+import { OperatingError, shellWord } from '@flotilla/base';
 import { pullOnNodes, readState, selectServices } from '@flotilla/compose/project';
 import { explainsItself } from '../../terminal/failure-text.ts';
 import { isDryRun } from '../session/dry-run.ts';
@@ -78,7 +78,7 @@ async function pull(invocation: Loaded, flags: PullFlags, puller: Puller): Promi
       const isOptional = policy === 'missing' && /[:@][^/]*$/.test(image) && !image.endsWith(':latest');
       transfers.set(image, {
         run: async () => ((await puller(image, { isOptional })) ? 'Pulled' : 'Skipped: it is present'),
-        advice: build && `\`compose build ${name}\` builds it, and --ignore-buildable skips it`,
+        advice: build && `\`compose build ${shellWord(name)}\` builds it, and --ignore-buildable skips it`,
       });
     }
   }
@@ -95,7 +95,8 @@ export async function push(invocation: Loaded, flags: PushFlags, images: Registr
   for (const [name, { image, build }] of selectedServices(invocation, flags)) {
     if (!image || !build) progress(` Service ${name}  Skipped: it needs both build and image`);
     for (const tag of image && build ? [image, ...(build.tags ?? [])] : []) {
-      const advice = (await images.idOf(tag)) === undefined ? `\`compose build ${name}\` builds it` : undefined;
+      const advice =
+        (await images.idOf(tag)) === undefined ? `\`compose build ${shellWord(name)}\` builds it` : undefined;
       transfers.set(tag, { run: () => images.push(tag, progress).then(() => 'Pushed'), advice });
     }
   }

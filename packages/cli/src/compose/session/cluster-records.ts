@@ -3,7 +3,7 @@ import { existsSync, statSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { isTerminating, persistentVolumeClaims } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
-import { errorMessageOf } from '@flotilla/base';
+import { errorMessageOf, shellWord } from '@flotilla/base';
 import { type StateDirectory, isLocalCluster, readRunning } from '@flotilla/cluster';
 import { toObjectName } from '@flotilla/compose';
 import { readState } from '@flotilla/compose/project';
@@ -19,7 +19,6 @@ import {
 } from '@flotilla/local-cluster';
 import { stateOfKubeconfig } from '../../cluster-choice/choose-cluster.ts';
 import { findVolumeSurprises } from '../../cluster-choice/compose-cluster.ts';
-import { shellWord } from '../../cluster-choice/hints.ts';
 import { clusterName } from '../../cluster-choice/project.ts';
 
 /** Records that the project is about to use the kubeconfig's cluster, and returns warnings. */

@@ -7,7 +7,7 @@ import {
   createMemoryServer,
   loadKubeconfig,
 } from '@flotilla/api-client';
-import { OperatingError } from '@flotilla/base';
+import { OperatingError, shellWord } from '@flotilla/base';
 import { readRunning } from '@flotilla/cluster';
 import { type Project, withoutUnusedResources } from '@flotilla/compose/project';
 import { type ComposeRecord, readComposeRecords, sharedCluster, sharedClusterName } from '@flotilla/local-cluster';
@@ -117,7 +117,7 @@ async function reachSharedCluster(request: ClusterRequest, project: string | und
   const hasProject = (): boolean => readComposeRecords(state).some(({ name }) => name === (project ?? name));
   if (creatingCommands.has(command) && !request.isDryRun) {
     const hasStarted = await startSharedCluster(request);
-    const stop = `\`${ownCommand} down ${sharedClusterName}\` stops it`;
+    const stop = `\`${ownCommand} down ${shellWord(sharedClusterName)}\` stops it`;
     if (hasStarted || command === 'up' || !hasProject())
       report(`${hasStarted ? 'Started' : 'Using'} the cluster that your Compose projects share; ${stop}.`);
     return true;
@@ -125,7 +125,7 @@ async function reachSharedCluster(request: ClusterRequest, project: string | und
   await waitUntilStarted(state, request);
   if (readRunning(state.running)) return true;
   if (hasProject() || hasClusterFlag(flags)) {
-    const remedy = `\`${ownCommand} compose up\` or \`${ownCommand} up --name ${sharedClusterName} --detach\` starts it`;
+    const remedy = `\`${ownCommand} compose up\` or \`${ownCommand} up --name ${shellWord(sharedClusterName)} --detach\` starts it`;
     throw new OperatingError('NOT_UP', `the shared cluster is not up: ${remedy}`);
   }
   if (creatingCommands.has(command)) {

@@ -11,6 +11,7 @@ import {
   isLoopbackAddress,
   systemClock,
   unlessAborted,
+  shellWord,
 } from '@flotilla/base';
 import { waitForControllers } from '@flotilla/cluster/objects';
 import { enableCompose, toObjectName } from '@flotilla/compose';
@@ -163,7 +164,10 @@ export async function awaitServices(
       const isTolerated = toleratesExits && state.get(name)?.object.status?.phase === 'Failed';
       if (outcome === 'done' || (outcome === 'failed' && isTolerated)) pending.delete(name);
       else if (outcome === 'failed')
-        throw new OperatingError('COMPOSE_FAILED', `service ${name} failed; \`compose logs ${name}\` shows its output`);
+        throw new OperatingError(
+          'COMPOSE_FAILED',
+          `service ${name} failed; \`compose logs ${shellWord(name)}\` shows its output`,
+        );
     }
     return pending.size === 0;
   });

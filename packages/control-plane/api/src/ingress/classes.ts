@@ -1,4 +1,5 @@
 /** Selects the Ingresses that Flotilla's ingress controller serves: those whose IngressClass names this controller. */
+import { shellWord } from '@flotilla/base';
 import { ingressControllerName } from '../addons.ts';
 import type { Annotation } from '../metadata-keys.ts';
 import type { Ingress, IngressClass } from '../object.ts';
@@ -61,5 +62,5 @@ export function explainUnservedIngress(ingress: Ingress, classes: readonly Ingre
   const problem = `IngressClass "${name}" not found: install its controller`;
   if (!own) return problem;
   const annotation = `${aliasAnnotation}=${[...aliasesOf(own), name].join()}`;
-  return `${problem}, or let Flotilla's serve it: kubectl annotate --overwrite ingressclass ${own.metadata.name} ${annotation}`;
+  return `${problem}, or let Flotilla's serve it: kubectl annotate --overwrite ingressclass ${shellWord(own.metadata.name)} ${shellWord(annotation)}`;
 }

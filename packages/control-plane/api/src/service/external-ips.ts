@@ -2,7 +2,15 @@
  * Decides which `externalIPs` of a Service are served. A proxy sends all traffic for such an address to the Service's pods, so an
  * unrestricted list would let any writer of a Service intercept any address (CVE-2020-8554).
  */
-import { type IpRange, ipFamilyOf, ipNumber, isLoopbackAddress, parseIpRange, shortIpv6 } from '@flotilla/base';
+import {
+  type IpRange,
+  ipFamilyOf,
+  ipNumber,
+  isLoopbackAddress,
+  parseIpRange,
+  shortIpv6,
+  shellWord,
+} from '@flotilla/base';
 import type { ConfigMap, Service } from '../object.ts';
 
 /** The ConfigMap with the administrator's allow list. Each key is a namespace, and each value lists addresses and CIDRs. */
@@ -110,6 +118,6 @@ function refusalReason(
   if (isIn(allowList.ranges.get(namespace)) || isIn(allowList.ranges.get(allNamespaces))) {
     return isLoopbackAddress(address) ? 'a loopback address belongs to each machine' : undefined;
   }
-  const command = `kubectl edit configmap -n ${externalIpAllowList.namespace} ${externalIpAllowList.name}`;
+  const command = `kubectl edit configmap -n ${shellWord(externalIpAllowList.namespace)} ${shellWord(externalIpAllowList.name)}`;
   return `an administrator must first allow each address, by listing it under the data key "${namespace}" with "${command}"`;
 }

@@ -1,4 +1,5 @@
 /** The records and annotations for the trash of the built-in provisioner, and for claims that fill their disk. */
+import { shellWord } from '@flotilla/base';
 import { type Annotation, awaitingDataAnnotation } from '../metadata-keys.ts';
 import type { PersistentVolume, PersistentVolumeClaim, Pod } from '../object.ts';
 import { everyNode } from './local-provisioner.ts';
@@ -85,6 +86,6 @@ export function suspendedClaimRemedy({
   readonly namespace?: string | undefined;
   readonly name: string;
 }): string {
-  const claim = `${name} -n ${namespace}`;
-  return `delete files with \`flotilla volume clean ${claim} -- rm FILE\`, or start its pods anyway with \`flotilla volume resume ${claim}\``;
+  const words = `${shellWord(name)} -n ${shellWord(namespace ?? 'default')}`;
+  return `delete files with \`flotilla volume clean ${words} -- rm FILE\`, or start its pods anyway with \`flotilla volume resume ${words}\``;
 }

@@ -4,7 +4,7 @@
  * PersistentVolume, so that a single write can update it together with the volume's path and node. Nodes cannot write
  * these annotations.
  */
-import { isRecord } from '@flotilla/base';
+import { isRecord, shellWord } from '@flotilla/base';
 import type { Annotation } from '../metadata-keys.ts';
 import type { PersistentVolume } from '../object.ts';
 import { everyNode, volumeDirectoryName, volumeNodeLabel } from './local-provisioner.ts';
@@ -163,12 +163,12 @@ export function withAnnotations(
 export function missingVolumeRemedy(volume: PersistentVolume, node: string): string {
   const home = nodeOfVolume(volume);
   const { namespace = 'default', name = '' } = volume.spec.claimRef ?? {};
-  const flags = `-n ${namespace}${home === everyNode ? ` --node ${node}` : ''}`;
+  const flags = `-n ${shellWord(namespace)}${home === everyNode ? ` --node ${shellWord(node)}` : ''}`;
   const restoring =
     home === undefined
-      ? `restore it from an export with \`flotilla volume import ${name} FILE ${flags}\``
-      : `restore it from a backup with \`flotilla volume restore ${name} ${flags}\``;
-  return `${restoring}, or start empty on purpose with \`flotilla volume reset ${name} ${flags}\``;
+      ? `restore it from an export with \`flotilla volume import ${shellWord(name)} FILE ${flags}\``
+      : `restore it from a backup with \`flotilla volume restore ${shellWord(name)} ${flags}\``;
+  return `${restoring}, or start empty on purpose with \`flotilla volume reset ${shellWord(name)} ${flags}\``;
 }
 
 function parseObject(text: string): Readonly<Record<string, unknown>> | undefined {

@@ -67,11 +67,11 @@ export function loadKubeconfig(path: string, options: { readonly context?: strin
 }
 
 /**
- * Returns the namespace of the kubeconfig's current context, if it sets one.
+ * Returns the namespace of a context (by default, the current one), if it sets one.
  * @throws OperatingError `INVALID_KUBECONFIG` if the file is unreadable or invalid
  */
-export function contextNamespace(path: string): Promise<string | undefined> {
-  return readFrom(path, (config) => text(contextOf(config), 'namespace'));
+export function contextNamespace(path: string, context?: string): Promise<string | undefined> {
+  return readFrom(path, (config) => text(contextOf(config, context), 'namespace'));
 }
 
 /** A cluster or a user, with the directory against which its relative paths are resolved. */
@@ -122,7 +122,7 @@ async function readFrom<T>(path: string, read: (config: Section) => T): Promise<
   try {
     // Read synchronously, because the file is small and `followKubeconfig` polls it. An async read would need four
     // thread pool round trips, which costs far more.
-    const config = (await parse(readFileSync(path, 'utf8'))) ?? {};
+    const config = (await parseKubeconfig(readFileSync(path, 'utf8'))) ?? {};
     if (!isRecord(config)) throw new Error('not a YAML or JSON object');
     return read(config);
   } catch (cause) {
@@ -169,7 +169,7 @@ export function followKubeconfig(
 }
 
 /** Parses JSON or YAML. The YAML parser is loaded only if needed. */
-async function parse(text: string): Promise<unknown> {
+export async function parseKubeconfig(text: string): Promise<unknown> {
   if (/^\s*\{\s*["}]/.test(text)) return JSON.parse(text) as unknown;
   // Use the default export: `yaml` is a CommonJS library, so it has no named exports in the bundle.
   const { default: yaml } = await import('yaml');

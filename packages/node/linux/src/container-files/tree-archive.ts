@@ -32,7 +32,7 @@ const messageMaxBytes = 4_000;
  * bit. ACLs are stored as attributes, because `--acls` would store the names of host users.
  */
 const keptAttributes = ['user.*', 'system.posix_acl_*', 'security.capability', 'trusted.overlay.*'];
-const attributeFlags = `--xattrs ${keptAttributes.map((pattern) => `--xattrs-include='${pattern}'`).join(' ')}`;
+const attributeFlags = ['--xattrs', ...keptAttributes.map((pattern) => `--xattrs-include='${pattern}'`)].join(' ');
 const walkFlags = '--sort=name --warning=no-file-ignored';
 /**
  * The `tar` flags that make a pax archive reproducible from one run to the next. Sparse format 0.0 is used because

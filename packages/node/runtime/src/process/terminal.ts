@@ -1,6 +1,6 @@
 /** Runs programs on a pseudo-terminal by using the host's `script` command, because Node.js cannot allocate one. */
 import { readlinkSync } from 'node:fs';
-import { sleep, type Clock } from '@flotilla/base';
+import { sleep, type Clock, shellQuote } from '@flotilla/base';
 import { spawn } from '@flotilla/base/child-process';
 import type { TerminalSize } from '@flotilla/cri';
 import { listDescendants, toolEnvironment } from '@flotilla/linux';
@@ -8,16 +8,12 @@ import { listDescendants, toolEnvironment } from '@flotilla/linux';
 /** Returns the command that runs a program on a terminal. The command exits with the program's exit code. */
 export function onTerminal(argv: readonly string[]): readonly string[] {
   if (process.platform !== 'linux') return ['script', '-q', '/dev/null', ...argv];
-  const command = `exec ${argv.map(quote).join(' ')}`;
+  const command = `exec ${argv.map(shellQuote).join(' ')}`;
   return ['script', '--quiet', '--flush', '--return', '--echo', 'always', '--command', command, '/dev/null'];
 }
 
 /** The default TERM, as in other container runtimes. */
 export const terminalType = 'xterm';
-
-function quote(word: string): string {
-  return `'${word.replaceAll("'", "'\\''")}'`;
-}
 
 const lookMs = 20;
 /**

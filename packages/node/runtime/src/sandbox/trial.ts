@@ -14,6 +14,7 @@ import {
   silentLogger,
   systemClock,
   findTemporaryDirectory,
+  shellWord,
 } from '@flotilla/base';
 import { hostImage, type RuntimeService } from '@flotilla/cri';
 import { missingPackages, registerCleanupHook, removeTreeScript } from '@flotilla/linux';
@@ -159,8 +160,8 @@ export function remedyFor(read: ReadSetting, reason = ''): string {
   // `ip link add` prints this error when the kernel cannot load the module for the link type.
   if (reason.includes('Unknown device type'))
     return 'run: sudo modprobe -a veth bridge    # if that fails, reboot after a kernel upgrade, or install its modules';
-  const missing = missingSysctls(read);
-  if (missing.length > 0) return `run: sudo sysctl -w ${missing.join(' ')}`;
+  const words = missingSysctls(read).map(shellWord).join(' ');
+  if (words !== '') return `run: sudo sysctl -w ${words}`;
   return (
     'if this is a container, start it with ' +
     '--security-opt seccomp=unconfined --security-opt apparmor=unconfined --security-opt systempaths=unconfined'

@@ -1,4 +1,5 @@
 /** Decides where each claim gets its files from when a namespace is restored. */
+import { shellWord } from '@flotilla/base';
 import {
   type PersistentVolume,
   type PersistentVolumeClaim,
@@ -42,7 +43,7 @@ export function chooseDataSource(claim: PersistentVolumeClaim, facts: DataFacts)
     named.filter(({ subject }) => subject.uid === uid).map((backup) => [backup.subject.node, backup]),
   );
   const backups = [...newestByNode.values()];
-  const choice = `its pods wait for \`flotilla volume restore ${name} -n ${namespace} --backup ID\``;
+  const choice = `its pods wait for \`flotilla volume restore ${shellWord(name)} -n ${shellWord(namespace)} --backup ID\``;
   const origin = (savedVolume && readOrigin(savedVolume)) ?? uid;
   const isAmbiguous = !facts.isChosen && named.some((one) => originOf(one) !== origin);
   if (isAmbiguous || (backups.length === 0 && named.length > 0))

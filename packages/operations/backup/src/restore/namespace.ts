@@ -16,7 +16,7 @@ import {
   timestamp,
 } from '@flotilla/api';
 import { unlessNotFound } from '@flotilla/api-client';
-import { OperatingError, errorMessageOf } from '@flotilla/base';
+import { OperatingError, errorMessageOf, shellWord } from '@flotilla/base';
 import { type ClaimName, inheritBackups, listClaims, listDetached, readOrigin, releaseClaim } from '@flotilla/volumes';
 import { type Backup, shortId } from '../repository/catalog.ts';
 import { warnAbout } from '../repository/caveats.ts';
@@ -149,7 +149,7 @@ async function planClaim(
   const { api, signal } = context;
   const { namespace, name, uid } = saved.metadata;
   if (current && !awaitsData(current)) {
-    const note = `it is newer than the backup, and keeps its files: see \`flotilla volume restore ${name} -n ${namespace}\``;
+    const note = `it is newer than the backup, and keeps its files: see \`flotilla volume restore ${shellWord(name)} -n ${shellWord(namespace ?? 'default')}\``;
     return { saved, note: current.metadata.uid === uid ? undefined : note };
   }
   const savedVolume = objects.find(
@@ -183,7 +183,7 @@ async function describeTrash(context: RestoreContext, steps: readonly Step[]): P
       .filter(({ state, record }) => state === 'deleted' && uids.has(record?.spec.claimRef?.uid ?? ''))
       .map(
         ({ id, claim, trashedAtMs = 0 }) =>
-          `The trash has newer files of claim ${claim?.name}, from ${timestamp(trashedAtMs)}. To use those, run \`flotilla volume undelete ${id}\` before this restore, or with --replace after it.`,
+          `The trash has newer files of claim ${claim?.name}, from ${timestamp(trashedAtMs)}. To use those, run \`flotilla volume undelete ${shellWord(id)}\` before this restore, or with --replace after it.`,
       );
   } catch (error) {
     context.signal.throwIfAborted();

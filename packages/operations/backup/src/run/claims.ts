@@ -3,7 +3,7 @@
  * retention and restores, and on its PersistentVolume for `flotilla status`.
  */
 import { persistentVolumeClaims } from '@flotilla/api';
-import { type Timer, allEnded, errorMessageOf } from '@flotilla/base';
+import { type Timer, allEnded, errorMessageOf, shellWord } from '@flotilla/base';
 import { type BackupRecord, type ClaimInfo, explainCaveat, recordBackup } from '@flotilla/volumes';
 import { type ClaimSubject, type Omitted, describeSubject } from '../repository/catalog.ts';
 import { recordOmissions } from '../repository/repository.ts';
@@ -97,7 +97,7 @@ const failed = (error: unknown): BackupRecord => ({ outcome: 'failed', reason: e
 function judgeOmission({ namespace, name, backupPolicy, state, problem }: ClaimInfo): BackupRecord | undefined {
   if (backupPolicy === 'exclude') return { outcome: 'excluded' };
   if (state === 'present') return undefined;
-  const external = `its storage is not Flotilla's; back it up in another way, and run \`flotilla backup exclude ${name} -n ${namespace}\``;
+  const external = `its storage is not Flotilla's; back it up in another way, and run \`flotilla backup exclude ${shellWord(name)} -n ${shellWord(namespace)}\``;
   return { outcome: 'failed', reason: problem ?? external };
 }
 

@@ -5,7 +5,7 @@
 import { X509Certificate, createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { OperatingError, errorCodeOf, errorMessageOf, sleep } from '@flotilla/base';
+import { OperatingError, errorCodeOf, errorMessageOf, sleep, shellWord } from '@flotilla/base';
 import { listClaims } from '@flotilla/volumes';
 import { type Catalog, describeSubject, filterByCluster, seriesKey, shortId } from '../repository/catalog.ts';
 import { type DataPart, checkRepository, chooseDataPart } from '../repository/check.ts';
@@ -63,7 +63,7 @@ export async function runManualBackup(session: BackupSession): Promise<RunResult
   const records = await readRecords(etcd, session);
   const { isPaused, interval } = requireSettings(records);
   if (isPaused) {
-    const advice = `once the old cluster is off, run \`flotilla backup schedule --interval ${interval}\``;
+    const advice = `once the old cluster is off, run \`flotilla backup schedule --interval ${shellWord(interval)}\``;
     throw new OperatingError('BACKUPS_PAUSED', `backups are paused since the restore: ${advice}`);
   }
   if (records.lockHolder !== undefined) report(`waiting for the backup on ${records.lockHolder} to end`);

@@ -1,6 +1,6 @@
 /** Decides when a backup is due, and which problems `flotilla status` reports about scheduled backups. */
 import type { Finding } from '@flotilla/api';
-import { OperatingError, durationMs } from '@flotilla/base';
+import { OperatingError, durationMs, shellWord } from '@flotilla/base';
 import type { BackupHistory, BackupRecords, BackupSchedule, ScheduleOptions } from './records.ts';
 
 /** The backup report that servers publish for `flotilla status`. Every node can read it. */
@@ -116,7 +116,7 @@ export function backupFindings(report: BackupReport, nowMs: number): readonly Fi
     lastSuccessMs === undefined
       ? 'no backup has completed yet'
       : `the last complete one was taken at ${time(lastSuccessMs)}`;
-  const resume = `\`flotilla backup schedule --interval ${interval}\``;
+  const resume = `\`flotilla backup schedule --interval ${shellWord(interval)}\``;
   const retry = 'correct that, and run `flotilla backup now` on a server';
   return [
     ...(isPaused ? [found('backups are paused since the restore', `once the old cluster is off, run ${resume}`)] : []),

@@ -10,7 +10,7 @@ import {
   secrets,
 } from '@flotilla/api';
 import { type ResourceType, isAlreadyExists, unlessNotFound } from '@flotilla/api-client';
-import { type Clock, OperatingError, errorCodeOf, sleep, systemClock } from '@flotilla/base';
+import { type Clock, OperatingError, errorCodeOf, sleep, systemClock, shellWord } from '@flotilla/base';
 import { type Dependency, type StackService, type Task, stackServices } from '../../stack-service/stack-service.ts';
 import type { Project } from '../loader/project.ts';
 import { type External, projectLabel } from '../translation/context.ts';
@@ -183,7 +183,7 @@ function createBindSource(directory: string): void {
     mkdirSync(directory, { recursive: true });
   } catch (error) {
     if (errorCodeOf(error) !== 'EACCES') throw error;
-    const remedy = `choose a directory of your own, or run: sudo install -d -o "$USER" ${JSON.stringify(directory)}`;
+    const remedy = `choose a directory of your own, or run: sudo install -d -o "$USER" ${shellWord(directory)}`;
     const message = `the bind mount ${directory} does not exist, and you may not create it: ${remedy}`;
     throw new OperatingError('COMPOSE_INVALID', message, { cause: error });
   }
@@ -267,7 +267,7 @@ async function checkExternal({ api, namespace }: Site, { kind, name, volume = na
   const isClaim = kind === 'PersistentVolumeClaim';
   if (found && (isClaim || contentKey in { ...data, ...binaryData })) return;
   const message = isClaim
-    ? `the volume ${volume} is external, and does not exist: start the project that defines it, or run \`flotilla volume create ${volume} -n ${namespace}\``
+    ? `the volume ${volume} is external, and does not exist: start the project that defines it, or run \`flotilla volume create ${shellWord(volume)} -n ${shellWord(namespace)}\``
     : `the ${kind} ${name} with the key "${contentKey}" is external: create it in the namespace ${namespace}`;
   throw new OperatingError('COMPOSE_EXTERNAL_MISSING', message);
 }

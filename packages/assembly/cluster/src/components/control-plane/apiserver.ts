@@ -35,7 +35,7 @@ export function createApiServer(check: ClusterCheck): Daemon<typeof table> {
       const checkCluster = async (root: string, signal: AbortSignal): Promise<StatusReport> => {
         const { withOwnServer } = await import('./own-server.ts');
         const state = stateDirectoryAt(root);
-        return withOwnServer({ kubeconfig: state.kubeconfig, address: server.address }, (clients) =>
+        return withOwnServer({ kubeconfig: state.privateKubeconfig, address: server.address }, (clients) =>
           check({ ...clients, timeoutMs: checkTimeoutMs, clock, signal }, state),
         );
       };

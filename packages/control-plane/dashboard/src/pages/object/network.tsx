@@ -40,6 +40,7 @@ export function ServiceSummary({ service }: { readonly service: Service }): VNod
   const facts = {
     URL: urls ?? (type === 'LoadBalancer' ? 'None yet.' : 'None. A Service of type LoadBalancer gets one.'),
     'Port forward':
+      // oxlint-disable-next-line flotilla/quoted-command -- the names of Services and namespaces are DNS labels
       !urls && tcp && selector && chips([`kubectl port-forward -n ${namespace} service/${name} :${tcp.port}`]),
     'In the cluster': chips(
       ports.length > 0 ? ports.map(({ port }) => `${name}.${namespace}:${port}`) : [`${name}.${namespace}`],
