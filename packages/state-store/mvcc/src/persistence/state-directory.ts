@@ -8,11 +8,12 @@
  * Short operations are synchronous, because they run at startup, when other parts of the process keep the thread pool
  * busy.
  */
-import { type Dirent, mkdirSync, readFileSync, readdirSync } from 'node:fs';
+import { type Dirent, existsSync, mkdirSync, readFileSync, readdirSync, renameSync } from 'node:fs';
 import { readdir, stat } from 'node:fs/promises';
-import { join, sep } from 'node:path';
-import { errorCodeOf, removeOwnTree, writeFileAtomically, writeFileDurably } from '@flotilla/base';
+import { dirname, join, sep } from 'node:path';
+import { errorCodeOf, removeOwnTree, syncDirectory, writeFileAtomically, writeFileDurably } from '@flotilla/base';
 import { copyAtRest } from './generation-copy.ts';
+import { rejectIfLocked } from './database/level-database.ts';
 import type { MemoryDatabases } from './database/memory-database.ts';
 import type { SyncOptions } from './database/state-database.ts';
 
@@ -36,6 +37,12 @@ export interface StateDirectory {
   copyGeneration(name: string, copy: string): Promise<boolean>;
   /** Returns the total size of a generation's files, in bytes. */
   sizeOf(name: string): Promise<number>;
+  /**
+   * Moves a damaged state to an unused name beside this directory, and leaves this directory empty. Returns the new
+   * path, or undefined if no files were kept.
+   * @throws OperatingError `STATE_LOCKED` if another process has the state open
+   */
+  setAside(): Promise<string | undefined>;
 }
 
 const generationPattern = /^generation-\d{6,}$/;
@@ -58,14 +65,7 @@ export function openStateDirectory(path: string, { syncs = true }: SyncOptions =
       if (syncs) await writeFileDurably(currentPath, record, { temporary });
       else writeFileAtomically(currentPath, record, { temporary });
     },
-    async generations() {
-      try {
-        return readdirSync(path).filter((name) => generationPattern.test(name));
-      } catch (error) {
-        if (errorCodeOf(error) === 'ENOENT') return [];
-        throw error;
-      }
-    },
+    generations: async () => generationsIn(path),
     removeGeneration: (name) => removeOwnTree(join(path, name)),
     copyGeneration: (name, copy) => copyAtRest(join(path, name), join(path, copy)),
     async sizeOf(name) {
@@ -74,7 +74,34 @@ export function openStateDirectory(path: string, { syncs = true }: SyncOptions =
       const sizes = await Promise.all(files.map(sizeOfFile));
       return sizes.reduce((sum, size) => sum + size, 0);
     },
+    async setAside() {
+      for (const name of generationsIn(path)) await rejectIfLocked(join(path, name));
+      const kept = namesIn(path).length > 0 ? unusedPath(`${path}.damaged`) : undefined;
+      if (kept !== undefined) renameSync(path, kept);
+      mkdirSync(path, { recursive: true, mode: 0o700 });
+      if (syncs) await syncDirectory(dirname(path));
+      return kept;
+    },
   };
+}
+
+function generationsIn(path: string): readonly string[] {
+  return namesIn(path).filter((name) => generationPattern.test(name));
+}
+
+function namesIn(path: string): readonly string[] {
+  try {
+    return readdirSync(path);
+  } catch (error) {
+    if (errorCodeOf(error) === 'ENOENT') return [];
+    throw error;
+  }
+}
+
+function unusedPath(stem: string): string {
+  let number = 1;
+  while (existsSync(`${stem}-${number}`)) number++;
+  return `${stem}-${number}`;
 }
 
 /** Creates an in-memory StateDirectory. Its content lasts as long as the returned object. */
@@ -101,6 +128,11 @@ export function createMemoryStateDirectory(path: string, { batches, copy, sizeOf
       return Promise.resolve(true);
     },
     sizeOf: (name) => Promise.resolve(sizeOf(prefix + name)),
+    setAside() {
+      current = undefined;
+      for (const name of batches.keys()) if (name.startsWith(prefix)) batches.delete(name);
+      return Promise.resolve(undefined);
+    },
   };
 }
 

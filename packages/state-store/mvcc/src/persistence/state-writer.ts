@@ -1,7 +1,7 @@
 /**
  * Writes the applied state to the database in the background. It writes one batch at a time, and never beyond the index
- * that the member's own Raft log has synced. Most batches are not synced, and a synced batch makes all earlier ones
- * durable.
+ * that the member's own Raft log has synced. Every batch is synced before the next one begins. A power cut can keep a
+ * later unsynced batch and lose an earlier one, and the state would then match no position in the Raft log.
  *
  * Each batch includes the head row, with the batch's applied index, the previous batch's index, and the totals over all
  * rows.
@@ -40,8 +40,6 @@ import type { RowLedger } from './row-ledger.ts';
  */
 const writeBytes = 1024 * 1024;
 export const defaultLagMs = 1000;
-/** A batch is synced if the last sync was at least this many milliseconds ago, or if a flush requests it. */
-const syncIntervalMs = 1000;
 /**
  * Maximum number of history pages per compaction slice, which normally takes well under a millisecond. On a slow CPU,
  * the time limit `sliceMs` ends the slice earlier.
@@ -89,7 +87,6 @@ export class StateWriter {
   #logSyncedIndex: number;
   #head: Head;
   #durable: Head;
-  #lastSyncMs: number;
   #timer: Timer | undefined;
   #writing: Promise<void> | undefined;
   #compaction: Compaction | undefined;
@@ -111,7 +108,6 @@ export class StateWriter {
     this.#durable = options.head;
     this.#logSyncedIndex = options.head.index;
     this.#compactedTo = options.head.compactRevision;
-    this.#lastSyncMs = options.clock.monotonicMs();
     this.#unfollow = options.machine.follow((batch) => {
       this.#unsynced.push(batch);
       this.#admitSynced();
@@ -141,8 +137,8 @@ export class StateWriter {
     while (this.#writing) await this.#writing;
     if (this.#failure !== undefined) throw this.#failure;
     if (this.#isClosed) return;
-    if (!this.#hasWork() && !this.#hasCleanedPages && this.#durable.index === this.#head.index) return;
-    this.#start({ sync: true });
+    if (!this.#hasWork() && !this.#hasCleanedPages) return;
+    this.#start();
     await this.flush();
   }
 
@@ -184,7 +180,7 @@ export class StateWriter {
   /** Writes and syncs one batch. Unlike `flush`, it does not go on until the clients' writes pause. */
   async #syncOnce(): Promise<void> {
     while (this.#writing) await this.#writing;
-    if (this.#failure === undefined) this.#start({ sync: true });
+    if (this.#failure === undefined) this.#start();
     // oxlint-disable-next-line typescript/await-thenable -- the compiler does not see that #start sets #writing
     await this.#writing;
     if (this.#failure !== undefined) throw this.#failure;
@@ -220,18 +216,16 @@ export class StateWriter {
 
   #schedule(): void {
     if (this.#isClosed || this.#failure !== undefined || this.#writing || !this.#hasWork()) return;
-    if (this.#options.machine.keyspace.history.dirtyBytes >= writeBytes) return this.#start({ sync: false });
+    if (this.#options.machine.keyspace.history.dirtyBytes >= writeBytes) return this.#start();
     const { clock, lagMs } = this.#options;
-    this.#timer ??= clock.after(lagMs, () => this.#start({ sync: false }), { unref: true });
+    this.#timer ??= clock.after(lagMs, () => this.#start(), { unref: true });
   }
 
-  #start({ sync }: { readonly sync: boolean }): void {
+  #start(): void {
     this.#timer?.cancel();
     this.#timer = undefined;
     if (this.#isClosed || this.#writing) return;
-    const now = this.#options.clock.monotonicMs();
-    const isDue = now - this.#lastSyncMs >= syncIntervalMs;
-    this.#writing = this.#write({ sync: sync || isDue })
+    this.#writing = this.#write()
       .catch((error: unknown) => {
         // `STATE_CLOSED` is not a failure. It means that the state was closed while the batch waited for disk space,
         // and the Raft log or a newer state still has the changes.
@@ -244,7 +238,7 @@ export class StateWriter {
       });
   }
 
-  async #write({ sync }: { readonly sync: boolean }): Promise<void> {
+  async #write(): Promise<void> {
     const { machine, database, clock, onWritten } = this.#options;
     const batches = this.#takeWaiting();
     const last = batches.at(-1);
@@ -255,10 +249,9 @@ export class StateWriter {
     changes.push({ key: headKey, value: sealRow(headKey, encodeHead(head)).value });
     this.#head = head;
     const beganMs = clock.monotonicMs();
-    if (sync) this.#lastSyncMs = beganMs;
-    await database.batch(changes, { sync });
+    await database.batch(changes, { sync: true });
     pages.settle();
-    if (sync) this.#durable = head;
+    this.#durable = head;
     onWritten(clock.monotonicMs() - beganMs);
     this.#compact();
   }
@@ -325,7 +318,7 @@ export class StateWriter {
         if (!this.#compaction.step(goesOn)) {
           pageCount = history.pageCount;
           // Rewritten pages are written during the compaction, to avoid one large batch at the end.
-          if (history.dirtyBytes >= writeBytes) this.#start({ sync: false });
+          if (history.dirtyBytes >= writeBytes) this.#start();
           return defer(slice, owedPages > 0 ? 0 : tookMs());
         }
       } catch (error) {
@@ -337,7 +330,7 @@ export class StateWriter {
       this.#compactionEnded();
       // The next batch stores the history pages that the compaction rewrote. Start one now, because an idle store would
       // not write another.
-      this.#start({ sync: false });
+      this.#start();
     };
     defer(slice, 0);
   }

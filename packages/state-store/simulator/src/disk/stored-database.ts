@@ -1,6 +1,7 @@
 /**
- * The simulated on-disk form of a state database: a list of atomic batches. After a power failure, the synced batches
- * survive, and the unsynced batches are lost from a random point onward.
+ * The simulated on-disk form of a state database: a list of atomic batches, which LevelDB spreads over several logs.
+ * Each log reaches the disk at its own pace, so a power failure can lose any batch that is not synced, and keep later
+ * ones.
  */
 import type { Row, RowChange } from '@flotilla/mvcc';
 import type { Chance } from '../environment/chance.ts';
@@ -10,8 +11,10 @@ export class StoredDatabase {
   /** The process that holds the database's lock. */
   holder: Process | undefined;
   #batches: (readonly RowChange[])[] = [];
-  /** The number of batches that are durable. */
-  #durable = 0;
+  /** The positions of the batches that are not durable. */
+  readonly #unsynced = new Set<number>();
+  /** The position of the first batch in the newest log. */
+  #newestLog = 0;
 
   get batchCount(): number {
     return this.#batches.length;
@@ -20,28 +23,36 @@ export class StoredDatabase {
   copy(): StoredDatabase {
     const copy = new StoredDatabase();
     copy.#batches = [...this.#batches];
-    copy.#durable = copy.#batches.length;
     return copy;
   }
 
-  /** Adds a batch that is not yet synced, as if it were only in the page cache. */
+  /** True if a log other than the newest holds a batch that is not durable. */
+  get hasUnsyncedOlderLog(): boolean {
+    return [...this.#unsynced].some((position) => position < this.#newestLog);
+  }
+
+  /** Adds a batch that is not yet synced, as if it were only in the page cache. Every third batch begins a new log. */
   add(changes: readonly RowChange[]): void {
+    if (this.#batches.length % 3 === 0) this.#newestLog = this.#batches.length;
+    this.#unsynced.add(this.#batches.length);
     this.#batches.push(
       changes.map(({ key, value }) => ({ key: new Uint8Array(key), value: value && new Uint8Array(value) })),
     );
   }
 
   /**
-   * Marks the first `count` batches as durable. Call it when a sync ends, with the number of batches at the start of
-   * that sync.
+   * Marks the first `count` batches as durable, as far as they are in the given logs. Call it when a sync ends, with
+   * the number of batches at the start of that sync. LevelDB's own sync covers only the newest log.
    */
-  synced(count: number): void {
-    this.#durable = Math.max(this.#durable, count);
+  synced(count: number, logs: 'newest' | 'all'): void {
+    const first = logs === 'all' ? 0 : this.#newestLog;
+    for (const position of this.#unsynced) if (position >= first && position < count) this.#unsynced.delete(position);
   }
 
   losePower(chance: Chance): void {
-    this.#batches.length = chance.within(this.#durable, this.#batches.length);
-    this.#durable = this.#batches.length;
+    this.#batches = this.#batches.filter((_, position) => !this.#unsynced.has(position) || chance.happens(0.5));
+    this.#unsynced.clear();
+    this.#newestLog = 0;
   }
 
   /**
@@ -59,7 +70,7 @@ export class StoredDatabase {
       const at = chance.below(value.length);
       value[at] = (value[at] as number) ^ (1 << chance.below(8));
     }
-    this.#durable = this.#batches.length;
+    this.#unsynced.clear();
     return what;
   }
 

@@ -45,7 +45,7 @@ export function createDatabaseOpener(options: StateOptions): OpenDatabase {
     stored.holder = process;
     const found = stored.batchCount;
     await drive.sync(process);
-    stored.synced(found);
+    stored.synced(found, 'all');
     return openDatabase(options, directory, stored);
   };
 }
@@ -96,7 +96,12 @@ function openDatabase(
       const covered = stored.batchCount;
       if (sync) {
         await drive.sync(process);
-        stored.synced(covered);
+        stored.synced(covered, 'newest');
+      }
+      // The real database syncs the older logs in a second step too, and the power can fail between the two.
+      if (sync && stored.hasUnsyncedOlderLog) {
+        await drive.sync(process);
+        stored.synced(covered, 'all');
       }
       applyChanges(rows, changes);
     },
@@ -161,5 +166,14 @@ export function createStateDirectory({ process, volume, drive, marks }: StateOpt
       return true;
     },
     sizeOf: () => Promise.resolve(0),
+    async setAside() {
+      // Without this check, a rebuild would hide the fault in every run whose log is still whole.
+      if (!volume.wasDamaged) throw new Error('crashes and power cuts alone have damaged the applied state');
+      await drive.sync(process);
+      volume.records.delete(path);
+      for (const name of volume.databases.keys()) if (name.startsWith(prefix)) volume.databases.delete(name);
+      marks.hit('damaged state rebuilt from the log');
+      return undefined;
+    },
   };
 }

@@ -50,6 +50,8 @@ export class Volume {
   readonly databases = new Map<string, StoredDatabase>();
   /** For each state directory, by path, the record that names its current database. */
   readonly records = new Map<string, Uint8Array>();
+  /** True once `damage` has been called. */
+  wasDamaged = false;
   readonly #durableNames = new Map<string, StoredFile>();
   #nameChanges: { readonly path: string; readonly file: StoredFile | undefined }[] = [];
 
@@ -111,6 +113,7 @@ export class Volume {
 
   /** Deletes or corrupts a random piece of durable data. Returns a description of the damage for the trace. */
   damage(chance: Chance): string {
+    this.wasDamaged = true;
     if (chance.happens(0.5)) return this.#damageFile(chance);
     const [folder, record] = chance.pick([...this.records]);
     const name = chance.pick([...this.databases.keys()]);

@@ -71,6 +71,7 @@ export const markNames = [
   'files damaged',
   'damage refused',
   'damage survived',
+  'damaged state rebuilt from the log',
   'disk rolled back',
   'rolled back disk found',
   'voter added',

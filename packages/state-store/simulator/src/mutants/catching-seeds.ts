@@ -23,6 +23,7 @@ export const catchingSeeds: Readonly<Record<string, number>> = {
   'a heartbeat commits what is not known to match': 1,
   'the log is truncated past the synced state': 18,
   'state that is not synced counts as durable': 126,
+  'a synced batch of state is trusted to cover unsynced ones': 1,
   'state is written ahead of the synced log': 147,
   'state of entries is written because those that they replaced were synced': 32,
   'the mark is not lowered before a suffix is cut off': 73,

@@ -147,9 +147,16 @@ export const mutants: readonly Mutant[] = [
   {
     name: 'state that is not synced counts as durable',
     file: 'mvcc/dist/persistence/state-writer.js',
-    find: 'if (sync)\n            this.#durable = head;',
-    replace: 'this.#durable = head;',
+    find: 'database.batch(changes, { sync: true })',
+    replace: 'database.batch(changes, { sync: false })',
     profile: 'compactions',
+  },
+  {
+    name: 'a synced batch of state is trusted to cover unsynced ones',
+    file: 'mvcc/dist/persistence/state-writer.js',
+    find: 'await database.batch(changes, { sync: true });\n        pages.settle();\n        this.#durable = head;',
+    replace:
+      'const sync = head.index % 4 === 0; await database.batch(changes, { sync }); pages.settle(); if (sync) this.#durable = head;',
   },
   {
     name: 'state is written ahead of the synced log',

@@ -48,6 +48,8 @@ export interface StatePlace {
    * called, reading begins when `openState` resolves.
    */
   readonly onLocked: () => void;
+  /** Reads the log without changing it. Returns undefined if the log is new or can't be read. */
+  readonly peekLog: () => Promise<RecoveredLog | undefined>;
 }
 
 export interface DataDirectory<State> {
@@ -128,8 +130,9 @@ async function openBeside<State>(
   const read = (): Promise<ReadLog> =>
     (reading ??= readLog({ ...options, directory: logDirectory, witness: witness.state }));
   const onLocked = (): void => void read().catch(() => 'told once the state is whole');
+  const peekLog = async (): Promise<RecoveredLog | undefined> => (await read().catch(() => undefined))?.recovered;
   const state = await options
-    .openState({ directory: join(options.directory, stateName), isNew: false, onLocked })
+    .openState({ directory: join(options.directory, stateName), isNew: false, onLocked, peekLog })
     .catch(async (error: unknown) => {
       await reading?.catch(() => 'the state is refused first');
       throw error;
@@ -153,7 +156,12 @@ async function makeBeside<State>(
   const stateDirectory = join(directory, stateName);
   for (const path of [logDirectory, stateDirectory]) await files.makeDirectory(path);
   const [state, recovered] = await allEnded([
-    options.openState({ directory: stateDirectory, isNew: true, onLocked: () => undefined }),
+    options.openState({
+      directory: stateDirectory,
+      isNew: true,
+      onLocked: () => undefined,
+      peekLog: async () => undefined,
+    }),
     makeLog({ ...options, directory: logDirectory, witness: witness.state }),
     files.syncDirectory(directory),
     ...(options.walDirectory === undefined ? [] : [files.syncDirectory(options.walDirectory)]),

@@ -14,6 +14,7 @@ import { type IdentityFile, createIdentityFile, openIdentityFile } from '../iden
 import { type Identity, createIdentity } from '../identity/identity.ts';
 import { dataCorruptError, dataMissingError } from '../log/startup-errors.ts';
 import type { StoreSettings } from '../config/options.ts';
+import { setDamagedStateAside } from './damaged-state.ts';
 import { HeldState } from './held-state.ts';
 import type { MemberEnvironment } from './environment.ts';
 
@@ -76,6 +77,11 @@ export async function openData(
     if (!settings.forceNewCluster) rejectSwapped(settings, opened);
     return opened;
   };
+  const loadOrRebuild = (place: StatePlace): Promise<OpenedState> =>
+    loadState(place).catch(async (error: unknown) => {
+      await setDamagedStateAside(error, { place, membership: settings.membership, openStateDirectory, logger });
+      return await loadState({ ...place, isNew: true });
+    });
   const home = { files, directory: settings.dataDir };
   try {
     const data = await openDataDirectory({
@@ -86,7 +92,7 @@ export async function openData(
       logger,
       async openState(place) {
         const creating = place.isNew ? createIdentityFile(home, emptyIdentity(settings, environment)) : undefined;
-        const [state, created] = await allEnded([loadState(place), Promise.resolve(creating)]);
+        const [state, created] = await allEnded([loadOrRebuild(place), Promise.resolve(creating)]);
         identityFile = created ?? (await openIdentityFile(home));
         return state;
       },

@@ -155,7 +155,7 @@ class DiskDatabase {
     await this.#inTurn(() => this.#files.endCurrent());
     const moveSome = async (): Promise<boolean> => {
       const moved = await this.#take(mostInUseCompacted, []);
-      if (moved.length > 0) await this.#write([], { large: [], moved, sync: false });
+      if (moved.length > 0) await this.#write([], { large: [], moved, sync: true });
       return moved.length > 0;
     };
     while (await this.#inTurn(moveSome));

@@ -1,10 +1,14 @@
 /**
  * A thin wrapper around LevelDB with the features that the state database needs: reads by key, batches and snapshots.
  */
+import { existsSync } from 'node:fs';
+import { link, mkdtemp } from 'node:fs/promises';
+import { join } from 'node:path';
 import { Level } from 'level';
-import { OperatingError, assert, errorCodeOf, errorMessageOf, syncDirectory } from '@flotilla/base';
+import { OperatingError, assert, errorCodeOf, errorMessageOf, removeOwnTree, syncDirectory } from '@flotilla/base';
 import { checkTables } from '../leveldb-files/check-tables.ts';
 import { diskFull, stateSpentError, isDiskFullMessage } from './disk-full.ts';
+import { LevelLogs } from './level-logs.ts';
 import { stateDamaged, stateLocked } from '../format/rows.ts';
 import type {
   OpenDatabaseOptions,
@@ -76,6 +80,7 @@ export async function openLevelDatabase(options: OpenDatabaseOptions & SyncOptio
     await level.close();
     throw error;
   }
+  const logs = new LevelLogs(directory);
   let failure: unknown;
   return {
     get: (key) => readOrReject(directory, () => level.getSync(key)),
@@ -85,6 +90,7 @@ export async function openLevelDatabase(options: OpenDatabaseOptions & SyncOptio
       if (failure !== undefined) throw failure as Error;
       try {
         await level.batch(changes.map(operationOf), { sync: sync && syncs });
+        if (syncs) await logs.written({ sync });
       } catch (error) {
         throw (failure = isDiskFullMessage(errorMessageOf(error)) ? stateSpentError(directory, error) : error) as Error;
       }
@@ -93,6 +99,24 @@ export async function openLevelDatabase(options: OpenDatabaseOptions & SyncOptio
     compact: () => compactRange(level),
     close: () => level.close(),
   };
+}
+
+/**
+ * Checks that no other process has a database open, without opening it: LevelDB can abort on damaged files, and it
+ * rewrites them. An empty database is opened in its place, with a hard link to the same lock file.
+ * @throws OperatingError `STATE_LOCKED` if another process has the database open
+ */
+export async function rejectIfLocked(directory: string): Promise<void> {
+  if (!existsSync(join(directory, 'LOCK'))) return;
+  const probe = await mkdtemp(join(directory, 'lock-probe-'));
+  try {
+    await link(join(directory, 'LOCK'), join(probe, 'LOCK'));
+    const level = new Level(probe);
+    await level.open().catch((error: unknown) => Promise.reject(openFailure(directory, error)));
+    await level.close();
+  } finally {
+    await removeOwnTree(probe);
+  }
 }
 
 /**

@@ -2,7 +2,8 @@
  * The interface of the ordered key-value database that stores the applied state. The code that uses it must tolerate or
  * detect these failures:
  *
- * - Unsynced batches may be lost from any point onward.
+ * - A power cut may lose any of the batches that are not durable yet, and keep later ones. So only a database that is
+ *   still being filled, and that a crash discards, may be given unsynced batches.
  * - Any sequence of batches, even synced ones, may disappear without an error.
  * - Reads may return wrong bytes.
  * - Opening may yield an empty database.
