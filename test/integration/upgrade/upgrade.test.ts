@@ -4,7 +4,6 @@ import { readFileSync, readdirSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { crc32 } from '@flotilla/base';
-import { storeSettings, startStore } from '@flotilla/store-server';
 import { openDiskDatabase } from '@flotilla/mvcc';
 import { type Contents, readStoreContents, fixtureNames, fixturePath, formatVersion, withMember } from './fixture.ts';
 
@@ -23,28 +22,7 @@ function readTree(directory: string): unknown {
     .map((path) => [path, statSync(path).isFile() && readFileSync(path, 'base64')]);
 }
 
-/** Written by a development build, before data directories had identity files. */
-const withoutIdentity = 'dev-afe27f08';
-
-t.test("a store member refuses an earlier development build's directory, unchanged, and says what to do", async (t) => {
-  const directory = unpacked(t, withoutIdentity);
-  const before = readTree(directory);
-  for (const isForced of [false, true]) {
-    const settings = storeSettings({
-      'data-dir': directory,
-      'listen-client-urls': ['https://127.0.0.1:0'],
-      'listen-peer-urls': ['http://127.0.0.1:0'],
-      'auto-tls': true,
-      'spare-log-segments': 1,
-      'force-new-cluster': isForced,
-    });
-    const message = /development build.*`etcdctl snapshot save FILE`.*`flotilla store restore FILE --name=default /;
-    await t.rejects(startStore({ settings }), { code: 'DATA_FORMAT', message });
-    t.strictSame(readTree(directory), before, 'nothing has changed');
-  }
-});
-
-for (const name of fixtureNames.filter((one) => one !== withoutIdentity)) {
+for (const name of fixtureNames) {
   t.test(`a store member reads all of the fixture ${name} and can write to it`, async (t) => {
     const directory = unpacked(t, name);
     const expected = JSON.parse(readFileSync(fixturePath(name, 'json'), 'utf8')) as Contents;
@@ -111,3 +89,11 @@ for (const [what, age] of Object.entries(later)) {
     await opened.catch((error: unknown) => t.match((error as Error).message, directory, 'it names the file'));
   });
 }
+
+t.test('a store member changes nothing in a directory of a later format', async (t) => {
+  const directory = unpacked(t, '0.1.0');
+  await later['the witness']?.(directory);
+  const before = readTree(directory);
+  await t.rejects(withMember(directory, readStoreContents), { code: 'DATA_FORMAT' });
+  t.strictSame(readTree(directory), before);
+});

@@ -19,7 +19,7 @@ import {
 import { discoverMembers } from './bootstrap/discovery.ts';
 import { rejectLostData } from './bootstrap/founded-marker.ts';
 import { settleMembership } from './bootstrap/joining.ts';
-import { rejectUnidentifiedData } from './bootstrap/stored-membership.ts';
+import { readStoredMembership } from './bootstrap/stored-membership.ts';
 import { openDisk } from './disk.ts';
 import { createShutdown } from './shutdown.ts';
 import { createGateway } from './gateway/gateway.ts';
@@ -86,7 +86,7 @@ export async function startStore(given: StoreOptions): Promise<Store> {
   const metrics = createStoreMetrics({ extensive: extensiveMetrics, gatesOn: featureGates.on, slow });
   const servers = createServers(options.settings, { metrics, logger });
   // These checks come first, because self-signed certificates are written to the data directory.
-  await rejectUnidentifiedData(options.settings, options.files);
+  await readStoredMembership(options.settings, options.files);
   await rejectLostData(options.settings, options.files);
   const tls = await openMemberTls(options.settings, logger);
   const ports = await openPorts(options.settings, { servers, tls, peerListeners: options.peerListeners });

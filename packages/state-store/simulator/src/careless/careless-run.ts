@@ -15,7 +15,7 @@ import { Network } from '../network/network.ts';
 import { PeerPorts } from '../network/peers.ts';
 import type { RunReport } from '../plan/run-report.ts';
 import { Invariant } from './invariant.ts';
-import { type Mishap, faults, interrupt, mistakes } from './mishaps.ts';
+import { type Mishap, faults, interrupt, mistakes, upgrades } from './mishaps.ts';
 import { followRemedies } from './recovery.ts';
 import { Site } from './site.ts';
 
@@ -91,6 +91,7 @@ export class CarelessRun {
     for (let round = 0; round < rounds; round++) {
       printed.clear();
       this.#setCareless(true);
+      if (round === 1 && chance.happens(0.5)) await this.#cause(upgrades);
       await Promise.all([this.#makeMistakes(), this.#injectFaults()]);
       trace.note('!', 'the operator follows the remedies');
       const problem = await followRemedies(site);

@@ -19,6 +19,8 @@ export class Directory {
   sources = new Map<Directory, number>();
   /** The keys of the snapshot that a restore has begun to write here. */
   restoredKeys: readonly string[] = [];
+  /** True if the operator has removed the identity files. */
+  hasLostIdentity = false;
   /** For each peer, the original of the directory from which its votes and acknowledgements have come. */
   promisers = new Map<NodeId, Directory>();
   /** The keys in the state when it was last loaded or replaced, and those in the synced log since then, by index. */
@@ -49,6 +51,7 @@ export class Directory {
     copy.volume.rollBack(this.volume.copy());
     copy.sources = new Map(this.sources).set(this, this.version);
     copy.restoredKeys = this.restoredKeys;
+    copy.hasLostIdentity = this.hasLostIdentity;
     copy.promisers = new Map(this.promisers);
     copy.#state = this.#state;
     copy.#log = new Map(this.#log);

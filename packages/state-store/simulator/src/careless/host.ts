@@ -104,7 +104,8 @@ export class Host {
       const [code = '', message] = [errorCodeOf(error), errorMessageOf(error)];
       trace.note(this.name, `${how}: ${code} ${message}`);
       printed.add(message);
-      const mark = refusals[code];
+      const isUnidentified = code === 'DATA_MISSING' && this.directory.hasLostIdentity;
+      const mark = isUnidentified ? 'lost identity refused' : refusals[code];
       const isExplained = code === 'LOG_DIVERGED' ? invariant.hasStaleMember : driveFailures.explain(code, how);
       if (mark) marks.hit(mark);
       else if (!isExplained) invariant.violate(`${this.name} ${how}: ${message}`);
@@ -150,7 +151,8 @@ export class Host {
     const disk = this.#diskOf(process);
     const settings = await settleMembership(flags, { files: disk.files, ask: (url) => ports.ask(process, url) });
     const { self, members, clusterId } = settings.membership;
-    directory.home = members.find(({ id }) => id === self.id)?.peerUrls[0] ?? this.url;
+    // Without an identity, the members come from the flags, which say nothing about a swapped directory.
+    if (!directory.hasLostIdentity) directory.home = members.find(({ id }) => id === self.id)?.peerUrls[0] ?? this.url;
     let recovered: readonly Entry[] = [];
     const participant: Participant = {
       name,
@@ -211,6 +213,8 @@ export class Host {
     const print = (message: string, { reason, remedy }: LogFields = {}): void => {
       const line = [message, reason, remedy].filter((part) => typeof part === 'string').join(': ');
       if (message === 'became leader') marks.hit('leader elected');
+      if (message.startsWith('migrated')) marks.hit('directory migrated');
+      if (message.includes('to be upgraded')) marks.hit('migration waited for peers');
       if (message.includes('different history')) marks.hit('different histories refused each other');
       trace.note(this.name, `log: ${line}`);
       printed.add(line);

@@ -1,5 +1,6 @@
 /** The mistakes of the careless operator, and the faults that happen meanwhile. */
 import { Host } from './host.ts';
+import { loseIdentity, turnBack } from './old-formats.ts';
 import type { Site } from './site.ts';
 
 /** @param host a random host */
@@ -85,6 +86,23 @@ export const mistakes: Readonly<Record<string, Mishap>> = {
   },
 };
 
+/**
+ * A run has at most one of these, at a time when all directories belong to one history. Directories of format 0 from
+ * two histories are beyond help, because nothing in them says so.
+ */
+export const upgrades: Readonly<Record<string, Mishap>> = {
+  async 'upgrades from format 0, at any pace'(site) {
+    for (const host of site.hosts) turnBack(host, 0);
+    await restartSome(site);
+  },
+  async 'upgrades from format 1, and loses some identity files'(site) {
+    const careless = someHosts(site);
+    for (const host of site.hosts) turnBack(host, careless.includes(host) ? 0 : 1);
+    await restartSome(site);
+  },
+  'loses the identity files of the newest format': (_, host) => loseIdentity(host),
+};
+
 /** Each of these faults has ended when its function returns, except that a crashed host stays down for a while. */
 export const faults: Readonly<Record<string, Mishap>> = {
   crash,
@@ -129,6 +147,16 @@ function crash(site: Site, host: Host): void {
 function keepDown({ simulation: { chance, scheduler } }: Site, host: Host, forMs: number): void {
   host.kill({ losesPower: chance.happens(0.5) });
   host.downUntilMs = scheduler.nowMs + forMs;
+}
+
+/** Keeps some hosts down for a while, and interrupts the start of others. */
+async function restartSome(site: Site): Promise<void> {
+  const { chance } = site.simulation;
+  const prompt = someHosts(site);
+  for (const host of site.hosts) keepDown(site, host, prompt.includes(host) ? 0 : chance.magnitude(100, 5000));
+  for (const host of prompt) host.start();
+  await site.wait(chance.magnitude(1, 500));
+  await Promise.all(prompt.filter(() => chance.happens(0.5)).map((host) => interrupt(site, host)));
 }
 
 /** Crashes a host within the next few disk operations. */

@@ -90,12 +90,12 @@ export class PeerList {
   refresh(): void {
     if (this.#stopped) return;
     const { membership, transport, urlOverrides } = this.#options;
-    // The state learns a member's name only after the first election, so until then the name is the initial one.
-    const nameOf = ({ id, name }: KnownMember): string =>
-      name || (membership.members.find((one) => one.id === id)?.name ?? '');
+    // The state learns a member's name, or its new name, only after an election, so the initial name counts too.
+    const overrideOf = ({ id, name }: KnownMember): readonly string[] | undefined =>
+      urlOverrides?.get(name) ?? urlOverrides?.get(membership.members.find((one) => one.id === id)?.name ?? '');
     const others = this.members
       .filter(({ id }) => id !== membership.self.id)
-      .map((member) => ({ ...member, peerUrls: urlOverrides?.get(nameOf(member)) ?? member.peerUrls }));
+      .map((member) => ({ ...member, peerUrls: overrideOf(member) ?? member.peerUrls }));
     const peers = new Map<NodeId, Peer>(others.map((peer) => [peer.id, this.#announced.get(peer.id) ?? peer]));
     for (const id of this.#strangers.keys()) if (peers.has(id) || this.#isGone(id)) this.#strangers.delete(id);
     for (const peer of this.#peers.values()) if (this.#isKept(peer.id)) peers.set(peer.id, peers.get(peer.id) ?? peer);

@@ -15,9 +15,8 @@ import {
 } from '@flotilla/base';
 import { rejectLostData } from '../bootstrap/founded-marker.ts';
 import { askMembers } from '../bootstrap/members-query.ts';
-import { rejectUnidentifiedData } from '../bootstrap/stored-membership.ts';
+import { readStoredMembership } from '../bootstrap/stored-membership.ts';
 import { type StoreOptionValues, type StoreSettings, storeSettings } from '../config/options.ts';
-import { directoryOwner } from '../log/data-directory.ts';
 import { rejectOtherStores } from '../log/other-stores.ts';
 import { idText } from '../log/startup-errors.ts';
 import { createSystemFiles } from '../log/system-files.ts';
@@ -37,10 +36,10 @@ export async function openMember(flags: StoreOptionValues, { logger, signal }: O
   const files = createSystemFiles();
   const directory = dirname(settings.dataDir);
   await rejectOtherStores(files, directory, { names: await files.list(directory), expected: 'an embedded member' });
-  await rejectUnidentifiedData(settings, files);
+  const stored = await readStoredMembership(settings, files);
   await rejectLostData(settings, files);
   const mayJoin = settings.initialClusterState === 'existing' && !settings.forceNewCluster;
-  if (!mayJoin || (await directoryOwner(files, settings.dataDir))) return await startStore({ settings, logger });
+  if (!mayJoin || stored) return await startStore({ settings, logger });
   if (settings.membership.members.length > 1) return await join(flags, { logger, signal });
   throw new OperatingError(
     'NOT_FOUNDED',

@@ -14,8 +14,15 @@ import { decodeValue, encodeValue } from '../transport/frame.ts';
 import type { Caller, Peer, PeerTransport } from '../transport/transport.ts';
 import { planAdmission } from './admission-rules.ts';
 import type { IdentityFile } from './identity-file.ts';
-import { type Identity, type Introduction, isIntroduction, toListedMember } from './identity.ts';
-import { choiceRemedy, dataLostError, describeData, waitingRemedy } from './remedies.ts';
+import { type Identity, type Introduction, inheritedOrigin, isIntroduction, toListedMember } from './identity.ts';
+import {
+  choiceRemedy,
+  dataLostError,
+  describeData,
+  unidentifiedError,
+  upgradeRemedy,
+  waitingRemedy,
+} from './remedies.ts';
 
 const askEveryMs = 200;
 const firstReportMs = 2000;
@@ -29,7 +36,7 @@ export interface AdmissionOptions {
   readonly file: IdentityFile;
   readonly diskSpace: DiskSpacePolicy;
   readonly machine: StateMachine;
-  readonly raft: Pick<Raft, 'config'>;
+  readonly raft: Pick<Raft, 'config' | 'commit'>;
   readonly peerList: PeerList;
   readonly transport: PeerTransport;
   readonly tasks: TaskGroup;
@@ -65,6 +72,11 @@ export class Admission {
     return this.#options.file.identity.history !== undefined;
   }
 
+  /** True while this member waits to be admitted with data that it had before it had an identity. */
+  get #inherits(): boolean {
+    return !this.isAdmitted && this.#options.file.identity.origin === inheritedOrigin;
+  }
+
   /**
    * True once this member may open its link to a peer. It waits for a founder that is about to be admitted, because the
    * backoff after a refused connection would delay the first election.
@@ -84,6 +96,8 @@ export class Admission {
     this.#askAtMs = nowMs + askEveryMs;
     for (const peer of this.#options.peerList.peers)
       if (!this.mayLink(peer.id) || this.#lacksRecords(peer)) this.#ask(peer);
+    // It may have no peer whose answer would prompt the next step.
+    if (this.#inherits) this.#step();
     if (nowMs < this.#reportAtMs) return;
     this.#reportAtMs = nowMs + reportEveryMs;
     this.#refusals.clear();
@@ -95,7 +109,11 @@ export class Admission {
     const { peerList, file, settings } = this.#options;
     const heard = decodeIntroduction(bytes);
     const from = BigInt(`0x${heard.id}`);
-    if (heard.clusterId === idText(settings.membership.clusterId) && peerList.peers.some(({ id }) => id === from)) {
+    const isFellow = heard.clusterId === idText(settings.membership.clusterId);
+    // This member may have missed the addition of a voter, which cannot be admitted without it.
+    const listed = isFellow && this.#inherits ? heard.started.find(({ id }) => id === heard.id) : undefined;
+    if (listed && from !== settings.membership.self.id) peerList.standing({ ...listed, id: from });
+    if (isFellow && peerList.peers.some(({ id }) => id === from)) {
       Object.assign(this.#contact(from), { heard, told: file.identity });
       this.#step();
     }
@@ -186,9 +204,11 @@ export class Admission {
   }
 
   #step(): void {
-    const { settings, file, peerList, randomness, tasks, onRemoved, onFailure } = this.#options;
+    const { settings, file, machine, raft, peerList, randomness, tasks, onRemoved, onFailure } = this.#options;
     peerList.refresh();
     if (this.#isWriting || tasks.signal.aborted) return;
+    // The voters are known only once the committed entries of the member's own log are applied.
+    if (this.#inherits && machine.store.appliedIndex < raft.commit) return;
     const own = this.#introduce();
     const answers = peerList.peers.map(({ id }) => this.#contact(id).heard);
     // One member can answer at two URLs, and must not count twice.
@@ -196,6 +216,7 @@ export class Admission {
     const peers = [...byId.values()].filter(({ id, identity }) => id !== own.id || identity.history);
     const step = planAdmission(own, { peers, isComplete: !answers.includes(undefined) }, randomness);
     if (step.kind === 'removed') return onRemoved();
+    if (step.kind === 'unidentified') return onFailure(unidentifiedError(settings, step.peer));
     if (step.kind === 'lost') {
       const evidence = `${describeData(step.peer)}, and knows this member with another data directory`;
       return onFailure(dataLostError(settings, { id: step.id, evidence }));
@@ -230,7 +251,8 @@ export class Admission {
       return typeof heard === 'string' ? `${url} does not answer (${heard})` : `at ${url}, ${describeData(heard)}`;
     });
     const reason = [`here, ${describeData(this.#introduce())}`, ...peers].join('; ');
-    logger.warn('waiting to be admitted to the cluster', { reason, remedy: waitingRemedy(settings) });
+    if (this.#inherits) logger.warn('waiting for the other members to be upgraded', { reason, remedy: upgradeRemedy });
+    else logger.warn('waiting to be admitted to the cluster', { reason, remedy: waitingRemedy(settings) });
   }
 }
 

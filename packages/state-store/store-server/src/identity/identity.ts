@@ -18,13 +18,22 @@ export interface History {
   readonly founders: readonly Incarnation[];
 }
 
+/**
+ * The origin of a directory that had data before it had an identity. Its member has run before, in a cluster whose
+ * members may have changed since.
+ */
+export const inheritedOrigin = 'inherited';
+
 export interface ListedMember extends Omit<KnownMember, 'id'> {
   readonly id: string;
 }
 
 export interface Identity {
   readonly incarnation: Incarnation;
-  /** Names the snapshot and the revision bump of a restored directory. Empty if the directory began without data. */
+  /**
+   * Names the snapshot and the revision bump of a restored directory, or is {@link inheritedOrigin}. Empty if the
+   * directory began without data.
+   */
   readonly origin: string;
   /** The members at the first start, sorted by id. Later starts use them in place of the `--initial-…` flags. */
   readonly firstMembers: readonly ListedMember[];

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { errorCodeOf } from '@flotilla/base';
 import { identityNames } from '../log/data-directory.ts';
 import { restoreMarkerName } from '../log/restore-marker.ts';
+import { witnessOwner } from '../log/witness.ts';
 import { type Place, readIdentity } from './identity-file.ts';
 import type { Incarnation } from './identity.ts';
 
@@ -23,12 +24,22 @@ export async function markIncarnation({ files, directory }: Place, incarnation: 
  */
 export async function holdsOnlyLeftovers(place: Place, names: readonly string[]): Promise<boolean> {
   if (!names.includes(restoreMarkerName)) return false;
-  if (!identityNames.some((name) => names.includes(name))) return true;
+  // A restore completes the witness after the identity, so a complete witness without one is an older member's.
+  if (!identityNames.some((name) => names.includes(name))) return !(await hasCompleteWitness(place));
   const marker = Buffer.from((await place.files.read(join(place.directory, restoreMarkerName))) ?? []);
   try {
     return marker.includes((await readIdentity(place)).incarnation);
   } catch (error) {
     if (errorCodeOf(error) === 'DATA_CORRUPT') return marker.length > 0;
+    throw error;
+  }
+}
+
+async function hasCompleteWitness({ files, directory }: Place): Promise<boolean> {
+  try {
+    return (await witnessOwner(files, directory)) !== undefined;
+  } catch (error) {
+    if (errorCodeOf(error) === 'DATA_CORRUPT') return false;
     throw error;
   }
 }

@@ -26,7 +26,15 @@ import { rejectOtherStores } from './other-stores.ts';
 import { rejectRemoved, removalMarkerName } from './removal.ts';
 import { restoreMarkerName, unfinishedRestoreError, whileMarked } from './restore-marker.ts';
 import { type LogPlace, logDirectoryOf, logName, prepareWalDirectory, rejectSecondLog } from './wal-directory.ts';
-import { type Witness, createWitness, openWitness, witnessName, witnessOwner, witnessPath } from './witness.ts';
+import {
+  type DirectoryOwner,
+  type Witness,
+  createWitness,
+  openWitness,
+  witnessName,
+  witnessOwner,
+  witnessPath,
+} from './witness.ts';
 
 export interface DataDirectoryOptions<State> extends LogPlace {
   readonly identity: MemberIdentity;
@@ -55,6 +63,8 @@ export interface StatePlace {
 export interface DataDirectory<State> {
   readonly log: DurableLog;
   readonly recovered: RecoveredLog;
+  /** The log owns the witness, and closes it. */
+  readonly witness: Pick<Witness, 'format' | 'raiseFormat'>;
   readonly state: State;
 }
 
@@ -114,7 +124,7 @@ export async function restoreDataDirectory<State, Result>(
  * Checks that a member may start in a directory, without changing it. Returns the names in it.
  * @throws OperatingError if it holds another store's data or an unfinished restore.
  */
-export async function checkDataDirectory(files: Files, directory: string): Promise<readonly string[]> {
+async function checkDataDirectory(files: Files, directory: string): Promise<readonly string[]> {
   const names = await readable(files, directory);
   await rejectOtherStores(files, directory, { names, expected: 'a single member' });
   if (names.includes(restoreMarkerName)) throw unfinishedRestoreError(directory);
@@ -140,7 +150,7 @@ async function openBeside<State>(
   const { recovered, repair } = await read();
   await repair();
   const log = await openDurableLog({ ...options, directory: logDirectory, witness, recovered });
-  return { log, recovered, state };
+  return { log, recovered, witness, state };
 }
 
 /**
@@ -168,7 +178,7 @@ async function makeBeside<State>(
   ]);
   const log = await openDurableLog({ ...options, directory: logDirectory, witness, recovered });
   await witness.write({ ...witness.state, stage: 'complete' });
-  return { log, recovered, state };
+  return { log, recovered, witness, state };
 }
 
 async function makeLog(options: RecoveryOptions): Promise<RecoveredLog> {
@@ -211,7 +221,7 @@ async function openOrCreate(
  * or its initialization never finished.
  * @throws OperatingError if the directory is corrupt or has an unknown format version.
  */
-export async function directoryOwner(files: Files, directory: string): Promise<MemberIdentity | undefined> {
+export async function directoryOwner(files: Files, directory: string): Promise<DirectoryOwner | undefined> {
   const names = await checkDataDirectory(files, directory);
   return await unlessOnlyBegun(names, () => witnessOwner(files, directory));
 }

@@ -20,8 +20,8 @@ export const lostQuorumRemedy =
   'move the data directories of the others aside, and add them again one by one. If no member has the data, restore a backup';
 
 const remedy =
-  'Nothing was changed. If the other members are healthy, replace this member: remove it from the cluster, move its data ' +
-  `directory away and add it again. ${lostQuorumRemedy}`;
+  'Nothing was changed. If the other members are healthy, replace this member: run `etcdctl member remove`, move its ' +
+  `data directory away, and run \`etcdctl member add\`. ${lostQuorumRemedy}`;
 
 /** Returns the error for data that was durable but is now corrupt or lost. */
 export function dataCorruptError(path: string, offset: number, what: string): OperatingError {
@@ -51,6 +51,6 @@ export function foreignDirectoryError(path: string, found: MemberIdentity, wante
 export function unknownFormat(path: string, version: number): OperatingError {
   return new OperatingError(
     'DATA_FORMAT',
-    `${path} has unsupported format version ${version}: start the version that wrote it`,
+    `${path} has unsupported format version ${version}. Nothing was changed: start the version that wrote it`,
   );
 }

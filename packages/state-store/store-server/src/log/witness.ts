@@ -1,6 +1,6 @@
 /**
  * Implements the witness: a small, separately synced file next to the log. It records which member owns the directory,
- * the latest term and vote, and a mark that says how far the log is known to be synced. A log that ends before the mark
+ * the format of the whole directory, the latest term and vote, and a mark that says how far the log is known to be synced. A log that ends before the mark
  * has lost data.
  *
  * The file has two slots that are written alternately, so that a torn write leaves the previous slot intact. A slot is
@@ -24,7 +24,8 @@ const slotBytes = 96;
  */
 const slotStride = 4096;
 const magic = Buffer.from('FLOTWIT\n');
-const formatVersion = 1;
+/** The newest format of a data directory. `migrations/` leads to it from the earlier ones. */
+export const dataFormat = 2;
 
 export interface WitnessState {
   readonly stage: 'creating' | 'complete';
@@ -39,9 +40,17 @@ export interface WitnessState {
 export interface Witness {
   /** The last state that was made durable. */
   readonly state: WitnessState;
-  /** Durably writes a new state. Calls must not overlap. */
+  /** The format of the data directory. A write keeps it, so that an earlier build can still open the directory. */
+  readonly format: number;
+  /** Durably writes a new state. */
   write(state: WitnessState): Promise<void>;
+  /** Durably records that the directory has the newest format. */
+  raiseFormat(): Promise<void>;
   close(): Promise<void>;
+}
+
+export interface DirectoryOwner extends MemberIdentity {
+  readonly format: number;
 }
 
 export const witnessName = 'witness';
@@ -54,7 +63,7 @@ export function witnessPath(directory: string): string {
 export async function createWitness(files: Files, directory: string, identity: MemberIdentity): Promise<Witness> {
   const file = await files.open(witnessPath(directory), 'create');
   const state: WitnessState = { stage: 'creating', term: 0, vote: 0n, mark: { index: 0, term: 0 }, segment: 0 };
-  const witness = openedWitness(file, identity, { state, sequence: 0 });
+  const witness = openedWitness(file, identity, { state, sequence: 0, format: dataFormat });
   await allEnded([witness.write(state), files.syncDirectory(directory)]);
   return witness;
 }
@@ -87,14 +96,15 @@ export async function openWitness(
  * initialized.
  * @throws OperatingError if the witness file is corrupt or has an unknown format version.
  */
-export async function witnessOwner(files: Files, directory: string): Promise<MemberIdentity | undefined> {
+export async function witnessOwner(files: Files, directory: string): Promise<DirectoryOwner | undefined> {
   const newest = await readNewest(files, witnessPath(directory));
-  return newest?.state.stage === 'complete' ? newest.identity : undefined;
+  return newest?.state.stage === 'complete' ? { ...newest.identity, format: newest.format } : undefined;
 }
 
 interface Slot {
   readonly state: WitnessState;
   readonly sequence: number;
+  readonly format: number;
 }
 
 interface ReadSlot extends Slot {
@@ -112,28 +122,45 @@ async function readNewest(files: Files, path: string): Promise<ReadSlot | undefi
 }
 
 function openedWitness(file: OpenFile, identity: MemberIdentity, start: Slot): Witness {
-  let { state, sequence } = start;
+  let { state, sequence, format } = start;
+  const put = async (next: Omit<Slot, 'sequence'>): Promise<void> => {
+    // `sequence` selects which of the file's two slots is written. It advances only after a successful write, so
+    // every retry goes to the same slot and the other slot keeps the last durable state.
+    const following = sequence + 1;
+    const bytes = encodeSlot(identity, { ...next, sequence: following });
+    await file.write([{ position: (following % 2) * slotStride, bytes }]);
+    sequence = following;
+    ({ state, format } = next);
+  };
+  // A migration can end while the log is writing its mark.
+  let turn: Promise<unknown> = Promise.resolve();
+  const inTurn = (work: () => Promise<void>): Promise<void> => {
+    const result = turn.then(work);
+    turn = result.catch(() => 'its caller is told');
+    return result;
+  };
   return {
     get state() {
       return state;
     },
-    async write(next) {
-      // `sequence` selects which of the file's two slots is written. It advances only after a successful write, so
-      // every retry goes to the same slot and the other slot keeps the last durable state.
-      const following = sequence + 1;
-      const bytes = encodeSlot(identity, { state: next, sequence: following });
-      await file.write([{ position: (following % 2) * slotStride, bytes }]);
-      sequence = following;
-      state = next;
+    get format() {
+      return format;
     },
+    write: (next) => inTurn(() => put({ state: next, format })),
+    raiseFormat: () =>
+      inTurn(async () => {
+        // Both slots get the format, so that damage to one does not bring the earlier format back.
+        await put({ state, format: dataFormat });
+        await put({ state, format });
+      }),
     close: () => file.close(),
   };
 }
 
-function encodeSlot(identity: MemberIdentity, { state, sequence }: Slot): Buffer {
+function encodeSlot(identity: MemberIdentity, { state, sequence, format }: Slot): Buffer {
   const bytes = Buffer.alloc(slotBytes);
   magic.copy(bytes);
-  bytes.writeUInt32LE(formatVersion, 8);
+  bytes.writeUInt32LE(format, 8);
   bytes.writeUInt32LE(state.stage === 'complete' ? 1 : 0, 12);
   const numbers = [
     BigInt(sequence),
@@ -154,12 +181,13 @@ function readSlot(file: Buffer, offset: number, path: string): ReadSlot | undefi
   const bytes = file.subarray(offset, offset + slotBytes);
   if (bytes.length < slotBytes || !bytes.subarray(0, 8).equals(magic)) return undefined;
   if (bytes.readUInt32LE(slotBytes - 4) !== crc32(bytes.subarray(0, slotBytes - 4))) return undefined;
-  const version = bytes.readUInt32LE(8);
-  if (version !== formatVersion) throw unknownFormat(path, version);
+  const format = bytes.readUInt32LE(8);
+  if (format < 1 || format > dataFormat) throw unknownFormat(path, format);
   const number = (i: number): bigint => bytes.readBigUInt64LE(16 + 8 * i);
   return {
     identity: { clusterId: number(1), memberId: number(2) },
     sequence: Number(number(0)),
+    format,
     state: {
       stage: bytes.readUInt32LE(12) === 1 ? 'complete' : 'creating',
       term: Number(number(3)),

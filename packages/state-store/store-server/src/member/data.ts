@@ -2,7 +2,7 @@
  * Loads a member from disk: opens its files, checks that the log and the applied state are consistent, and creates the
  * Raft core and the state machine from them.
  */
-import { OperatingError, allEnded, assert, endAfter, errorMessageOf } from '@flotilla/base';
+import { OperatingError, allEnded, endAfter, errorMessageOf } from '@flotilla/base';
 import { type Config, type Raft, createRaft, decodeConfig } from '@flotilla/raft';
 import { type OpenedState, isDiskFull, openDiskDatabase, openState } from '@flotilla/mvcc';
 import { StateMachine } from '../driver/state-machine.ts';
@@ -10,9 +10,10 @@ import { type DataDirectory, type StatePlace, openDataDirectory } from '../log/d
 import { type FittingLog, forceNewCluster } from '../bootstrap/force-new-cluster.ts';
 import { recordFounding } from '../bootstrap/founded-marker.ts';
 import { toInitialMembership } from '../cluster/membership.ts';
-import { type IdentityFile, createIdentityFile, openIdentityFile } from '../identity/identity-file.ts';
+import { type IdentityFile, createIdentityFile } from '../identity/identity-file.ts';
 import { type Identity, createIdentity } from '../identity/identity.ts';
 import { dataCorruptError, dataMissingError } from '../log/startup-errors.ts';
+import { openMigrating } from '../migrations/migrate.ts';
 import type { StoreSettings } from '../config/options.ts';
 import { setDamagedStateAside } from './damaged-state.ts';
 import { HeldState } from './held-state.ts';
@@ -48,7 +49,17 @@ export async function openData(
   environment: DataEnvironment,
   fail: (error: unknown) => void,
 ): Promise<OpenedData> {
-  const { files, clock, logger, openStateDirectory, segmentBytes, lag, metrics, diskSpace = enoughSpace } = environment;
+  const {
+    files,
+    clock,
+    randomness,
+    logger,
+    openStateDirectory,
+    segmentBytes,
+    lag,
+    metrics,
+    diskSpace = enoughSpace,
+  } = environment;
   const heldState = new HeldState({ diskSpace, clock, logger, directory: settings.dataDir });
   const openDatabase = heldState.holding(environment.openDatabase ?? openDiskDatabase);
   const identity = { clusterId: settings.membership.clusterId, memberId: settings.membership.self.id };
@@ -93,7 +104,7 @@ export async function openData(
       async openState(place) {
         const creating = place.isNew ? createIdentityFile(home, emptyIdentity(settings, environment)) : undefined;
         const [state, created] = await allEnded([loadOrRebuild(place), Promise.resolve(creating)]);
-        identityFile = created ?? (await openIdentityFile(home));
+        identityFile = created;
         return state;
       },
       ...(segmentBytes !== undefined && { segmentBytes }),
@@ -105,8 +116,9 @@ export async function openData(
       onFailure: fail,
     });
     const { log } = data;
-    await recordFounding(settings, files).catch((error: unknown) => endAfter(error, [() => log.close()]));
-    assert(identityFile !== undefined, 'the identity is opened with the state');
+    const closeLog = (error: unknown): Promise<never> => endAfter(error, [() => log.close()]);
+    identityFile ??= await openMigrating({ place: home, data, settings, randomness, logger }).catch(closeLog);
+    await recordFounding(settings, files).catch(closeLog);
     return { data, opened: data.state, identityFile, heldState };
   } catch (error) {
     await opened?.state.close();

@@ -98,7 +98,7 @@ function run(core: MemberCore, jwtKeys: JwtKeys | undefined): Running {
   parts.driver.start({ ...parts, raft, ticking });
   const autoCompaction = compactAutomatically(core, parts);
   parts.admission.consider();
-  parts.campaigning.consider();
+  if (parts.admission.isAdmitted) parts.campaigning.consider();
   parts.compaction.applied(machine.store.appliedIndex, []);
 
   let closing: Promise<void> | undefined;
@@ -185,7 +185,8 @@ function tick({ settings, environment, raft }: MemberCore, parts: MemberParts): 
       reads.expire(nowMs);
       leases.look(nowMs);
       handover.considerDisk();
-      campaigning.consider();
+      // A sole voter needs no link to win an election, so nothing else would keep it from serving.
+      if (admission.isAdmitted) campaigning.consider();
       admission.consider();
       departure.consider();
       driver.schedule();

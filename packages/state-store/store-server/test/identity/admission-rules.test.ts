@@ -31,6 +31,11 @@ const emptied = member('2', { incarnation: '2/second', mayFound: false });
 const host = member('1', { history });
 const recorder = (id: string, view = {}) => member(id, { history, recorded: ['3/first'] }, view);
 const restored = (id: string, origin = 'x') => member(id, { origin });
+const origin = 'inherited';
+const heir = (id: string, view = {}, identity = {}) => member(id, { origin, ...identity }, view);
+const heirHost = (id: string, identity = {}) =>
+  heir(id, { started: [listed('3')] }, { history: { ...history, origin }, ...identity });
+const alone = { voters: ['1'] };
 const five = { voters: ['1', '2', '3', '4', '5'], appliedIndex: 9 };
 
 const cases: readonly (readonly [string, Introduction, readonly Introduction[], string])[] = [
@@ -59,6 +64,23 @@ const cases: readonly (readonly [string, Introduction, readonly Introduction[], 
   ['one of two other voters is too few', late, [recorder('1')], 'wait'],
   ['both other voters admit', late, [recorder('1'), recorder('2')], 'recorded,history'],
   ['the newest voter list counts', late, [recorder('1'), recorder('2', five)], 'wait'],
+  ['a sole voter with inherited data founds', heir('1', alone), [], 'proposal,history'],
+  ['its learner does not', heir('2', alone), [heir('1', alone)], 'wait'],
+  ['one of three with inherited data waits', heir('1'), [], 'wait'],
+  ['an empty member does not confirm inherited data', heir('1'), [member('2')], 'wait'],
+  ['a majority with inherited data founds', heir('1'), [heir('2')], 'proposal'],
+  ['the newest voter list says what that majority is', heir('1'), [heir('2', five)], 'wait'],
+  ['beside another history, it gives up founding', heir('1'), [heir('2'), recorder('3')], 'mayFound'],
+  ['and then stops', heir('1', {}, { mayFound: false }), [recorder('3')], 'unidentified'],
+  ['a late member with inherited data is recorded', heirHost('1'), [heir('3')], 'recorded'],
+  ['an emptied one is not', heirHost('1'), [late], 'wait'],
+  [
+    'a late member with inherited data is admitted',
+    heir('3'),
+    ['1', '2'].map((id) => heirHost(id, { recorded: ['3/first'] })),
+    'recorded,history',
+  ],
+  ['a copy from before the migration stops', heir('2', {}, { incarnation: '2/second' }), [heirHost('1')], 'lost'],
 ];
 
 void t.test('a member founds, joins, waits or stops according to what its peers know', (t) => {

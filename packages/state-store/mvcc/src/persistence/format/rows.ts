@@ -236,7 +236,8 @@ export function checkFormat(content: Uint8Array, expected: Identity): void {
   const [version = 0] = content;
   if (version !== formatVersion) {
     const reason = `the applied state has format ${version}, this version supports ${formatVersion}`;
-    throw new OperatingError('STATE_FORMAT', `${reason}: start the version that wrote it`);
+    const detour = version < formatVersion ? ', or start a build of commit 3678cf01 once, which converts it' : '';
+    throw new OperatingError('STATE_FORMAT', `${reason}: start the version that wrote it${detour}`);
   }
   const view = new DataView(content.buffer, content.byteOffset, content.byteLength);
   const found = { clusterId: view.getBigUint64(1), memberId: view.getBigUint64(9) };
