@@ -99,7 +99,8 @@ export async function startKubernetes(
 ): Promise<ControlPlane> {
   const directory = mkdtempSync(join(tmpdir(), 'flotilla-bench-'));
   scope.teardown(() => rmSync(directory, { recursive: true }));
-  const { kubeconfig, ca, certificate, key } = await writeCredentials(directory);
+  const credentials = await writeCredentials(directory);
+  const { kubeconfig, ca, key } = credentials;
   const store = await startMembers(scope, etcd(programPath('etcd')), members);
   const processes: Process[] = store.endpoints.map((_, i) => ({ name: `etcd-${i + 1}`, pid: store.pidOf(i) }));
   const options = await readConnectionOptions(kubeconfig);
@@ -108,19 +109,7 @@ export async function startKubernetes(
     processes.push({ name, pid: program.pid });
     await until(`${name} is ready`, () => (program.assertRunning(), isServed(options, readyPath)));
   };
-  await start('kube-apiserver', '/readyz', [
-    `--etcd-servers=${store.endpoints.map((endpoint) => `http://${endpoint}`).join(',')}`,
-    '--bind-address=127.0.0.1',
-    '--advertise-address=192.0.2.1',
-    '--service-cluster-ip-range=10.96.0.0/16',
-    '--authorization-mode=Node,RBAC',
-    `--client-ca-file=${ca}`,
-    `--tls-cert-file=${certificate}`,
-    `--tls-private-key-file=${key}`,
-    '--service-account-issuer=https://kubernetes.default.svc',
-    `--service-account-key-file=${key}`,
-    `--service-account-signing-key-file=${key}`,
-  ]);
+  await start('kube-apiserver', '/readyz', [...apiServerFlags(credentials, store), '--advertise-address=192.0.2.1']);
   if (!isApiServerOnly) {
     const common = [`--kubeconfig=${kubeconfig}`, '--secure-port=0', ...bestComponentFlags];
     await Promise.all([
@@ -137,11 +126,27 @@ export async function startKubernetes(
   return { kubeconfig, store: { endpoints: store.endpoints }, processes: () => processes };
 }
 
-/**
- * Generates certificates and an administrator's kubeconfig for kube-apiserver, and writes them to `directory`.
- * @returns the paths of the kubeconfig, of the CA certificate, and of the server's certificate and key
- */
-async function writeCredentials(directory: string): Promise<Record<'kubeconfig' | 'ca' | keyof KeyPair, string>> {
+/** Returns the flags that both kube-apiserver and `flotilla apiserver` need to serve on 127.0.0.1:6443. */
+export function apiServerFlags({ ca, certificate, key }: Credentials, store: Store): readonly string[] {
+  return [
+    `--etcd-servers=${store.endpoints.map((endpoint) => `http://${endpoint}`).join(',')}`,
+    '--bind-address=127.0.0.1',
+    '--service-cluster-ip-range=10.96.0.0/16',
+    '--authorization-mode=Node,RBAC',
+    `--client-ca-file=${ca}`,
+    `--tls-cert-file=${certificate}`,
+    `--tls-private-key-file=${key}`,
+    '--service-account-issuer=https://kubernetes.default.svc',
+    `--service-account-key-file=${key}`,
+    `--service-account-signing-key-file=${key}`,
+  ];
+}
+
+/** The paths of an administrator's kubeconfig, of the CA certificate, and of the server's certificate and key. */
+type Credentials = Record<'kubeconfig' | 'ca' | keyof KeyPair, string>;
+
+/** Generates certificates and an administrator's kubeconfig for an API server, and writes them to `directory`. */
+export async function writeCredentials(directory: string): Promise<Credentials> {
   const write = (name: string, text: string): string => {
     writeFileSync(join(directory, name), text);
     return join(directory, name);
@@ -161,13 +166,13 @@ async function writeCredentials(directory: string): Promise<Record<'kubeconfig' 
     credential: { 'client-certificate': admin.certificate, 'client-key': admin.key },
   });
   return {
-    ...(await issue({ commonName: 'kube-apiserver' }, { type: 'server', hosts: ['127.0.0.1'] })),
+    ...(await issue({ commonName: 'kube-apiserver' }, { type: 'server', hosts: ['127.0.0.1', 'localhost'] })),
     kubeconfig: write('kubeconfig', JSON.stringify(kubeconfig)),
     ca: write('ca.crt', authority.certificate),
   };
 }
 
-async function isServed(options: ConnectionOptions, path: string): Promise<boolean> {
+export async function isServed(options: ConnectionOptions, path: string): Promise<boolean> {
   try {
     const connection = await Connection.open(options);
     const { code } = await connection.send('GET', path).finally(() => connection.close());

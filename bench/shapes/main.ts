@@ -7,12 +7,13 @@ import { writeFileSync } from 'node:fs';
 import { endWithScopes } from '#support/scope.js';
 import { enterOwnNetwork } from '../kubernetes/control-planes.ts';
 import { roundNumber } from '../results-file.ts';
+import { apiTarget } from './api/index.ts';
 import { diceFor } from './dice.ts';
 import type { Side, Target } from './target.ts';
 import { type OnOutcome, type Trial, runTrials } from './trials.ts';
 import { type Miss, type Outcome, findMisses } from './verdicts.ts';
 
-const targets: Readonly<Record<string, Target>> = {};
+const targets: Readonly<Record<string, Target>> = { api: apiTarget };
 
 /** A miss counts if this many runs in a row show it. */
 const runsToConfirm = 3;

@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { setTimeout as delay } from 'node:timers/promises';
 import { Worker } from 'node:worker_threads';
-import { markHandled, unlessAborted } from '@flotilla/base';
+import { markHandled, timeoutSignal, unlessAborted } from '@flotilla/base';
 import { withScope } from '#support/scope.js';
 import { peakRssMiB, readCpuMs, resetPeakRss } from '../proc.ts';
 import type { Factor, Shape, Site } from './target.ts';
@@ -35,7 +35,7 @@ async function untilQuiet(pids: readonly number[]): Promise<void> {
 
 /** @throws Error if the load or the bystander fails, a server ends, or the time limit passes */
 export function measure(site: Site, shape: Shape, factor: Factor): Promise<Cost> {
-  const signal = AbortSignal.timeout(timeLimitMs);
+  const signal = timeoutSignal(timeLimitMs);
   return withScope(async (scope) => {
     const pids = site.pids();
     const load = await unlessAborted(shape.prepare(site, factor, scope), signal);

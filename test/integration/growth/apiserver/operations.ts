@@ -124,7 +124,7 @@ let storedCount = 0;
  * Returns a `Trial`, which prepares the API requests for `subject`, a family of test objects that differ only in size.
  * Requests for the same object size share one stored object.
  */
-export function startTrial(server: GrowthServer, subject: Subject): Trial {
+export function startTrial(server: Pick<GrowthServer, 'send' | 'erase'>, subject: Subject): Trial {
   const { kind, subresource } = subject;
   const collection = collectionPath(kind);
   const sizes = new Map<number, KubeObject['metadata']>();
