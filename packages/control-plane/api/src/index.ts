@@ -190,7 +190,13 @@ export { podTemplateHash, stableJson } from './pod/template-hash.ts';
 export { podSummary } from './pod/pod-summary.ts';
 export type { PodSummary } from './pod/pod-summary.ts';
 export { decodeProtobuf } from './protobuf/decode.ts';
-export { encodeProtobuf, encodeWatchFrame, hasProtobuf } from './protobuf/encode.ts';
+export {
+  encodeProtobuf,
+  encodeProtobufItems,
+  encodeWatchFrame,
+  frameProtobufItems,
+  hasProtobuf,
+} from './protobuf/encode.ts';
 export { objectJson } from './protobuf/go-json.ts';
 export { fromKubeApiserver, isProtobuf } from './storage/kube-apiserver.ts';
 export { protobufMaxFields } from './protobuf/wire-reader.ts';

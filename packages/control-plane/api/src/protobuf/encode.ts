@@ -2,6 +2,7 @@
  * Encodes objects in the protobuf format of Kubernetes, byte for byte as the Go code does: fields are ordered by
  * number, map entries are sorted by key, and non-pointer fields are written even if they are zero.
  */
+import { assert } from '@flotilla/base';
 import { magic } from './decode.ts';
 import { leaves } from './leaves.ts';
 import { type FieldType, type Message, type MessageField, messageLayout, objectMessage } from './message.ts';
@@ -28,13 +29,50 @@ export function encodeProtobuf(object: TypedObject): Buffer {
 }
 
 function writeEnvelope(writer: WireWriter, object: TypedObject): void {
-  const { apiVersion = '', kind = '' } = object;
+  writeEnvelopeEnd(writer);
+  writer.message(2, () => writeMessage(writer, messageFor(object), { ...object }));
+  writeEnvelopeStart(writer, object);
+}
+
+function messageFor({ apiVersion = '', kind = '' }: TypedObject): Message {
   const message = objectMessage(apiVersion, kind);
   if (!message) throw new Error(`${apiVersion} ${kind} has no protobuf message`);
-  // Envelope fields 4 (`contentType`) and 3 (`contentEncoding`) are written as empty strings, which means protobuf
-  // without further encoding.
+  return message;
+}
+
+/** Encodes some consecutive items of a list, for {@link frameProtobufItems}. */
+export function encodeProtobufItems(list: TypedObject, items: readonly object[]): Buffer {
+  const writer = new WireWriter();
+  const field = messageLayout(messageFor(list)).fields.at(-1);
+  assert(field?.name === 'items', 'the items are the last field of a list');
+  writeItems(writer, field, items);
+  // The copy is half the size of the writer's buffer on average.
+  return Buffer.from(writer.finish());
+}
+
+/**
+ * Returns the buffers that together equal `encodeProtobuf` of a whole list.
+ * @param list the list without its items
+ */
+export function frameProtobufItems(
+  list: TypedObject & { readonly metadata: object },
+  items: readonly Buffer[],
+): readonly Buffer[] {
+  const [start, end] = [new WireWriter(), new WireWriter()];
+  writeMessage(start, messageFor(list), { ...list });
+  start.varint(items.reduce((sum, { length }) => sum + length, start.length));
+  start.tag(2, wireTypes.bytes);
+  writeEnvelopeStart(start, list);
+  writeEnvelopeEnd(end);
+  return [start.finish(), ...items, end.finish()];
+}
+
+/** Writes the fields 4 (`contentType`) and 3 (`contentEncoding`) as empty strings, which means plain protobuf. */
+function writeEnvelopeEnd(writer: WireWriter): void {
   for (const number of [4, 3]) writer.message(number, () => undefined);
-  writer.message(2, () => writeMessage(writer, message, { ...object }));
+}
+
+function writeEnvelopeStart(writer: WireWriter, { apiVersion = '', kind = '' }: TypedObject): void {
   writer.message(1, () => {
     writeLeaf(writer, 2, kind);
     writeLeaf(writer, 1, apiVersion);

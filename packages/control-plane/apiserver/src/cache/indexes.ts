@@ -1,17 +1,18 @@
 /**
- * Indexes cached objects by node, and watchers by name and node. Each kubelet lists and watches its own Node and its
- * own pods, and the indexes make the cost of that independent of the cluster's size: a list reads only one node's
- * objects, and an event is offered only to watchers that may match it.
+ * Indexes cached objects by node, and watchers by namespace and then by name, node or label. A kubelet's list therefore
+ * reads only one node's objects, and an event is offered only to the watchers that may select it.
  */
+import type { LabelRequirements } from '@flotilla/api';
 import type { CacheEvent } from './cache-event.ts';
 import type { Version } from './version.ts';
 import type { Watcher } from './watcher.ts';
 
-/** The values that a field selector requires of the indexed fields. */
+/** The values that selectors require of the indexed fields. */
 export interface IndexedValues {
   readonly name?: string | undefined;
   /** The required `spec.nodeName`. It is never the empty string, because unscheduled pods are not indexed. */
   readonly nodeName?: string | undefined;
+  readonly labels?: LabelRequirements;
 }
 
 export function nodeNameField(version: Version | undefined): string | undefined {
@@ -35,36 +36,93 @@ export class MultiMap<T> {
     if (set?.delete(value) && set.size === 0) this.#sets.delete(key);
   }
 
-  values(): readonly T[] {
-    return [...this.#sets.values()].flatMap((set) => [...set]);
+  count(key: string): number {
+    return this.#sets.get(key)?.size ?? 0;
+  }
+
+  get isEmpty(): boolean {
+    return this.#sets.size === 0;
   }
 }
 
-export class IndexedWatchers {
-  readonly #byName = new MultiMap<Watcher>();
-  /**
-   * Watchers by the node name that they select. Watchers that select neither an object name nor a node are stored under
-   * the empty string.
-   */
-  readonly #byNode = new MultiMap<Watcher>();
+/** The watchers of one key prefix. Each watcher is in one of the indexes. */
+interface Group {
+  readonly all: Set<Watcher>;
+  readonly byName: MultiMap<Watcher>;
+  /** Watchers that no index can narrow are under the empty string. */
+  readonly byNode: MultiMap<Watcher>;
+  /** The keys are `LABEL=VALUE`. */
+  readonly byLabel: MultiMap<Watcher>;
+}
 
-  /** Adds a watcher to the index. It is removed automatically when it ends. */
-  add(watcher: Watcher, { name, nodeName = '' }: IndexedValues): void {
-    const [index, key] = name === undefined ? [this.#byNode, nodeName] : [this.#byName, name];
-    index.add(key, watcher);
-    watcher.onEnd(() => index.delete(key, watcher));
+export class IndexedWatchers {
+  readonly #kindPrefix: string;
+  /** The keys are the prefix of the kind and those of its namespaces. */
+  readonly #groups = new Map<string, Group>();
+
+  constructor(kindPrefix: string) {
+    this.#kindPrefix = kindPrefix;
   }
 
-  offer(event: CacheEvent): void {
-    const { previous, current } = event;
-    const [from, to] = [nodeNameField(previous), nodeNameField(current)];
-    for (const watcher of this.#byName.get((current ?? previous)?.fields['metadata.name'])) watcher.offer(event);
-    for (const node of from === to ? ['', to] : ['', from, to]) {
-      for (const watcher of this.#byNode.get(node)) watcher.offer(event);
-    }
+  /** Adds a watcher to the index. It is removed automatically when it ends. */
+  add(watcher: Watcher, prefix: string, values: IndexedValues): void {
+    const group = this.#groups.get(prefix) ?? {
+      all: new Set(),
+      byName: new MultiMap(),
+      byNode: new MultiMap(),
+      byLabel: new MultiMap(),
+    };
+    this.#groups.set(prefix, group);
+    const { index, keys } = chooseIndex(group, values);
+    group.all.add(watcher);
+    for (const key of keys) index.add(key, watcher);
+    watcher.onEnd(() => {
+      for (const key of keys) index.delete(key, watcher);
+      group.all.delete(watcher);
+      if (group.all.size === 0) this.#groups.delete(prefix);
+    });
+  }
+
+  offer(event: CacheEvent, key: string): void {
+    if (this.#groups.size === 0) return;
+    offerTo(this.#groups.get(this.#kindPrefix), event);
+    const namespaceEnd = key.indexOf('/', this.#kindPrefix.length);
+    if (namespaceEnd >= 0) offerTo(this.#groups.get(key.slice(0, namespaceEnd + 1)), event);
   }
 
   end(): void {
-    for (const watcher of [...this.#byName.values(), ...this.#byNode.values()]) watcher.end();
+    for (const { all } of this.#groups.values()) for (const watcher of all) watcher.end();
   }
+}
+
+/**
+ * Chooses where a watcher is found. Among its labels, it takes the one that the fewest watchers share: of a thousand
+ * watchers of `app=web,instance=N`, only the first is found under `app=web`.
+ */
+function chooseIndex({ byName, byNode, byLabel }: Group, { name, nodeName, labels = [] }: IndexedValues) {
+  if (name !== undefined) return { index: byName, keys: [name] };
+  const choices = labels
+    .filter(({ operator }) => operator === 'in')
+    .map(({ key, values }) => [...values].map((value) => `${key}=${value}`))
+    .map((keys) => ({ index: byLabel, keys, sharers: keys.reduce((sum, key) => sum + byLabel.count(key), 0) }));
+  const [rarest] = choices.sort((a, b) => a.sharers - b.sharers);
+  return rarest && nodeName === undefined ? rarest : { index: byNode, keys: [nodeName ?? ''] };
+}
+
+function offerTo(group: Group | undefined, event: CacheEvent): void {
+  if (!group) return;
+  const { byName, byNode, byLabel } = group;
+  const { previous, current } = event;
+  const [from, to] = [nodeNameField(previous), nodeNameField(current)];
+  for (const watcher of byName.get((current ?? previous)?.fields['metadata.name'])) watcher.offer(event);
+  for (const node of from === to ? ['', to] : ['', from, to]) {
+    for (const watcher of byNode.get(node)) watcher.offer(event);
+  }
+  if (byLabel.isEmpty) return;
+  // The set keeps a watcher that both versions lead to from getting the event twice.
+  const found = new Set<Watcher>();
+  for (const labels of [previous?.labels, current?.labels]) {
+    for (const key in labels) for (const watcher of byLabel.get(`${key}=${labels[key]}`)) found.add(watcher);
+  }
+  for (const watcher of found) watcher.offer(event);
 }

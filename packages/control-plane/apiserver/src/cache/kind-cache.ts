@@ -26,7 +26,9 @@ import {
 import type { Resource } from '@flotilla/api';
 import { type EtcdClient, type KeyValue, prefixRange } from '@flotilla/store-client';
 import type { DecryptedKeyValue } from '../store/decrypted.ts';
-import { CacheEvent, type Selects, type WatchItem } from './cache-event.ts';
+import type { ClientMemory } from '../flow-control/client-memory.ts';
+import { groupsOf, nextStep, stepObjects } from '../request/slices.ts';
+import { CacheEvent, type Selects } from './cache-event.ts';
 import type { WindowLimits } from './event-window.ts';
 import { type IndexedValues, IndexedWatchers, MultiMap, nodeNameField } from './indexes.ts';
 import { createPacker } from './packed-version.ts';
@@ -34,7 +36,7 @@ import { RecentEvents } from './recent-events.ts';
 import { SortedKeys } from './sorted-keys.ts';
 import { type StoreChange, type StoreWatch, type Subscriber, decodeStoreKey } from './store-watch.ts';
 import { type Draft, type Version, storedVersion } from './version.ts';
-import { type Bookmark, type QueueLimits, Watcher } from './watcher.ts';
+import { type Backlog, type History, type QueueLimits, Watcher, replay } from './watcher.ts';
 
 export interface KindCacheOptions {
   readonly resource: Resource;
@@ -47,6 +49,7 @@ export interface KindCacheOptions {
   readonly window: WindowLimits;
   /** Limits of each watcher's queue of undelivered events. */
   readonly queue: QueueLimits;
+  readonly memory: ClientMemory;
 }
 
 export interface WatchStart extends IndexedValues {
@@ -60,9 +63,10 @@ export interface WatchStart extends IndexedValues {
   readonly after?: number;
   /** If true, a bookmark marks the end of the initial events. */
   readonly markInitialEnd?: boolean;
+  readonly disconnect?: (() => void) | undefined;
 }
 
-interface ListBounds extends Pick<IndexedValues, 'nodeName'> {
+interface ListBounds extends IndexedValues {
   readonly limit?: number;
 }
 
@@ -79,11 +83,12 @@ interface Listed {
   readonly revision: number;
 }
 
-const loadPageLimit = 1_000;
+/** The first page of a load is short, and its objects show how many make a page of `maxBytes`. */
+const loadPage = { firstLimit: 50, maxLimit: 1_000, maxBytes: 4 * 1024 * 1024 };
 
-export class KindCache implements Subscriber {
+export class KindCache implements Subscriber, History {
   readonly #options: KindCacheOptions;
-  readonly #watchers = new IndexedWatchers();
+  readonly #watchers: IndexedWatchers;
   readonly #followers: Follower[] = [];
   readonly #recent: RecentEvents;
   #objects = new Map<string, Version>();
@@ -118,6 +123,7 @@ export class KindCache implements Subscriber {
   constructor(options: KindCacheOptions) {
     this.#options = options;
     const { client, clock, logger, resource, window } = options;
+    this.#watchers = new IndexedWatchers(resource.storagePrefix);
     this.#unpackedMax = window.capacity / 4;
     this.#recent = new RecentEvents({
       client,
@@ -218,22 +224,45 @@ export class KindCache implements Subscriber {
     return [...this.#unreadable].filter((key) => key.startsWith(prefix)).length;
   }
 
+  /** Tests the first `limit` objects under a prefix, in the store's key order, and returns those that match `selects`. */
+  list(prefix: string, selects: Selects, bounds: ListBounds = {}): Version[] {
+    return this.#candidates(prefix, bounds).filter(selects);
+  }
+
   /**
-   * Returns the cached objects under a prefix that match `selects`, in the store's key order, up to `limit` objects.
+   * Returns up to `limit` matching objects, and yields between steps. The result is from the revision at which the
+   * first step runs.
    */
-  list(prefix: string, selects: Selects, { limit = Infinity, nodeName }: ListBounds = {}): Version[] {
+  *select(prefix: string, selects: Selects, bounds: ListBounds): Generator<void, Version[]> {
+    const { limit = Infinity } = bounds;
+    // A page that the first objects fill needs no snapshot of the others.
+    const first = limit <= stepObjects ? this.list(prefix, selects, bounds) : [];
+    if (first.length === limit) return first;
+    const selected: Version[] = [];
+    let tested = 0;
+    for (const version of this.#candidates(prefix, { ...bounds, limit: Infinity })) {
+      if (selects(version) && selected.push(version) >= limit) break;
+      if (++tested % stepObjects === 0) yield;
+    }
+    return selected;
+  }
+
+  /** Returns the objects under a prefix that the indexes can't rule out, in the store's key order. */
+  #candidates(prefix: string, { limit = Infinity, name, nodeName }: ListBounds): Version[] {
+    const { namespaced, storagePrefix } = this.#options.resource;
+    if (name !== undefined && (!namespaced || prefix.length > storagePrefix.length)) {
+      const version = this.get(prefix + name);
+      return version ? [version] : [];
+    }
     if (nodeName !== undefined) {
-      const selected = [...this.onNode(nodeName)].filter(
-        (version) => version.key.startsWith(prefix) && selects(version),
-      );
-      return selected.sort((a, b) => (a.key < b.key ? -1 : 1)).slice(0, limit);
+      const onNode = [...this.onNode(nodeName)].filter(({ key }) => key.startsWith(prefix));
+      return onNode.sort((a, b) => (a.key < b.key ? -1 : 1)).slice(0, limit);
     }
     const versions: Version[] = [];
     for (const keys of this.#keys.below(prefix)) {
       for (const key of keys) {
         const version = this.#objects.get(key);
-        if (version && selects(version)) versions.push(version);
-        if (versions.length >= limit) return versions;
+        if (version && versions.push(version) >= limit) return versions;
       }
     }
     return versions;
@@ -284,14 +313,23 @@ export class KindCache implements Subscriber {
   watch(start: WatchStart): Watcher {
     const { prefix, after } = start;
     const selects: Selects = (version) => version.key.startsWith(prefix) && start.selects(version);
+    const { queue: limits, memory, clock } = this.#options;
     const watcher = new Watcher({
       selects,
       after: Math.max(after ?? 0, this.revision),
-      initial: after === undefined ? this.#present(start) : this.#since(after, selects),
-      limits: this.#options.queue,
+      backlog: after === undefined ? this.#present(start) : this.#since(after, selects),
+      limits,
+      history: this,
+      memory,
+      clock,
+      disconnect: start.disconnect,
     });
-    this.#watchers.add(watcher, start);
+    this.#watchers.add(watcher, prefix, start);
     return watcher;
+  }
+
+  eventsAfter(revision: number): readonly CacheEvent[] | undefined {
+    return revision < this.windowStart ? undefined : this.#recent.after(revision);
   }
 
   onChanges(changes: readonly StoreChange[]): void {
@@ -317,17 +355,19 @@ export class KindCache implements Subscriber {
     this.#watchers.end();
   }
 
-  #present({ prefix, selects, nodeName, markInitialEnd }: WatchStart): (WatchItem | Bookmark)[] {
-    const items: (WatchItem | Bookmark)[] = this.list(prefix, selects, { nodeName }).map((version) => ({
-      type: 'ADDED',
-      version,
-    }));
-    if (markInitialEnd === true) items.push({ type: 'BOOKMARK', revision: this.revision, initialEventsEnd: true });
-    return items;
+  #present(start: WatchStart): Backlog {
+    const { revision } = this;
+    const versions = this.#candidates(start.prefix, start);
+    function* initialEvents(): Backlog {
+      for (const version of versions) yield start.selects(version) ? { type: 'ADDED', version } : undefined;
+      if (start.markInitialEnd === true) yield { type: 'BOOKMARK', revision, initialEventsEnd: true };
+    }
+    return initialEvents();
   }
 
-  #since(revision: number, selects: Selects): WatchItem[] {
-    return this.#recent.after(revision).flatMap((event) => event.seenBy(selects) ?? []);
+  #since(revision: number, selects: Selects): Backlog | undefined {
+    const events = this.#recent.after(revision);
+    return events.length > 0 ? replay(events, selects) : undefined;
   }
 
   /** Lists the objects and replaces the cache's contents with them. Only one load runs at a time. */
@@ -370,22 +410,25 @@ export class KindCache implements Subscriber {
     const { client, resource } = this.#options;
     this.#unreadable.clear();
     const objects = new Map<string, Version>();
-    const readPage = (key: string, revision: number) =>
-      client.kv.range({ ...prefixRange(resource.storagePrefix), key, limit: loadPageLimit, revision });
-    let page = await readPage(resource.storagePrefix, 0);
+    const readPage = (key: string, revision: number, limit: number) =>
+      client.kv.range({ ...prefixRange(resource.storagePrefix), key, limit, revision });
+    let page = await readPage(resource.storagePrefix, 0, loadPage.firstLimit);
     const { revision } = page.header;
     for (;;) {
       const last = page.more ? page.kvs.at(-1) : undefined;
-      const next = last && readPage(`${decodeStoreKey(last)}\0`, revision);
+      const next = last && readPage(`${decodeStoreKey(last)}\0`, revision, nextPageLimit(page.kvs));
       if (next) {
         // Yield to the event loop so that the request is sent, and the store reads the next page while this page is
         // decoded.
         markHandled(next);
         await nextTurn();
       }
-      for (const kv of page.kvs) {
-        const version = this.#presentVersion(kv);
-        if (version) objects.set(version.key, objects.size < this.#unpackedMax ? version : this.#pack(version));
+      for (const [index, kvs] of [...groupsOf(page.kvs, ({ value }) => value.length)].entries()) {
+        if (index > 0) await nextStep();
+        for (const kv of kvs) {
+          const version = this.#presentVersion(kv);
+          if (version) objects.set(version.key, objects.size < this.#unpackedMax ? version : this.#pack(version));
+        }
       }
       if (!next) return { objects, revision };
       page = await next;
@@ -452,6 +495,11 @@ export class KindCache implements Subscriber {
     const event = new CacheEvent(revision, previous, current);
     this.#recent.push(event);
     for (const follower of this.#followers) follower.onEvent(event);
-    this.#watchers.offer(event);
+    this.#watchers.offer(event, key);
   }
+}
+
+function nextPageLimit(page: readonly KeyValue[]): number {
+  const bytes = page.reduce((sum, { value }) => sum + value.length, 1);
+  return Math.min(loadPage.maxLimit, Math.ceil((page.length * loadPage.maxBytes) / bytes));
 }

@@ -1,27 +1,39 @@
 /**
  * Converts cached custom resources to the API version of a request. This happens here because it may need a conversion
- * webhook, which is called once for a whole list and once for all watchers. Objects of built-in kinds are instead
+ * webhook, which is called for many objects at a time, and once for all lists and watchers. Objects of built-in kinds are instead
  * converted when they are encoded.
  */
 import type { Kind, KubeObject } from '@flotilla/api';
+import { groupsOf, nextStep } from '../request/slices.ts';
 import { CacheEvent, type Selects } from './cache-event.ts';
+import { sizeOfVersion } from './packed-version.ts';
 import { type Version, parseVersion, translatedVersion } from './version.ts';
 import type { WatchOutput } from './watcher.ts';
 
 const translated = new WeakMap<Version, Map<string, Version>>();
 
-export async function servedVersions(kind: Kind, versions: readonly Version[]): Promise<readonly Version[]> {
+export async function servedVersions(
+  kind: Kind,
+  versions: readonly Version[],
+  signal?: AbortSignal,
+): Promise<readonly Version[]> {
   const { conversion, apiVersion } = kind;
   if (!conversion || versions.every((version) => version.apiVersion === apiVersion)) return versions;
   const known = (version: Version): Version | undefined =>
     version.apiVersion === apiVersion ? version : translated.get(version)?.get(apiVersion);
-  const missing = versions.filter((version) => !known(version));
-  const objects = await conversion.served(missing.map(parseVersion), kind);
-  for (const [index, version] of missing.entries()) {
-    const object = objects[index];
-    if (!object) continue;
-    const forms = translated.get(version) ?? new Map<string, Version>();
-    translated.set(version, forms.set(apiVersion, translatedVersion(kind.resource, version, object)));
+  let isFirst = true;
+  for (const group of groupsOf(versions, sizeOfVersion)) {
+    if (!isFirst) await nextStep();
+    isFirst = false;
+    signal?.throwIfAborted();
+    const missing = group.filter((version) => !known(version));
+    const objects = missing.length === 0 ? [] : await conversion.served(missing.map(parseVersion), kind);
+    for (const [index, version] of missing.entries()) {
+      const object = objects[index];
+      if (!object) continue;
+      const forms = translated.get(version) ?? new Map<string, Version>();
+      translated.set(version, forms.set(apiVersion, translatedVersion(kind.resource, version, object)));
+    }
   }
   return versions.map((version) => known(version) ?? version);
 }

@@ -45,6 +45,8 @@ export interface CallHead {
   readonly method: string;
   /** Aborted when the client disconnects. */
   readonly signal: AbortSignal;
+  /** Returns the size of the request's body or message, or 0 if the client has not declared it. */
+  bodyBytes(): number;
   /** The request headers for impersonation. Undefined unless the call has an `Impersonate-*` header. */
   readonly impersonation: DistinctHeaders | undefined;
   /**
@@ -137,7 +139,10 @@ export class FilteredCall {
     this.onQueued?.();
     const { flow, clock } = this.filters;
     const sinceMs = clock.monotonicMs();
-    this.#seat = await flow.enter({ user, attributes, isMutating, width }, this.head.signal);
+    this.#seat = await flow.enter(
+      { user, attributes, isMutating, width, bodyBytes: this.head.bodyBytes() },
+      this.head.signal,
+    );
     this.queuedMs = clock.monotonicMs() - sinceMs;
     if (this.#isClosed) this.#seat.leave();
   }

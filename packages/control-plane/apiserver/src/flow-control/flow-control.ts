@@ -12,7 +12,9 @@ import type { Clock } from '@flotilla/base';
 import { Metrics } from '@flotilla/base/metrics';
 import type { Attributes } from '../request/attributes.ts';
 import { type User, limitedName } from '../request/user.ts';
+import { Account } from './account.ts';
 import type { Flow } from './classify.ts';
+import { ClientMemory } from './client-memory.ts';
 import { HeartbeatBatcher } from './heartbeats.ts';
 import { type LevelSet, createLevelSet } from './level-set.ts';
 import { type RejectionReason, flowMetrics } from './metrics.ts';
@@ -27,6 +29,8 @@ export interface FlowRequest {
   readonly isMutating: boolean;
   /** The number of seats that the request takes: 1 for most, more for long lists. */
   readonly width: number;
+  /** The size of the request's body, which counts as held memory while the request is queued and while it runs. */
+  readonly bodyBytes?: number;
 }
 
 /**
@@ -36,6 +40,7 @@ export interface FlowRequest {
 export interface FlowControl {
   readonly heartbeats: HeartbeatBatcher;
   readonly pacer: TurnPacer;
+  readonly memory: ClientMemory;
   /**
    * Acquires a seat for a request, queuing the request if no seat is free.
    * @throws ApiError TooManyRequests if the request is rejected.
@@ -53,50 +58,42 @@ export interface FlowControlOptions {
   readonly maxWaitMs: number;
   readonly clock: Clock;
   readonly metrics?: Metrics;
+  readonly memory?: ClientMemory;
 }
 
-/**
- * Maximum total size of the responses that the clients of one priority level have not read yet. A single response may
- * exceed this limit.
- */
-const heldMaxBytes = 256 * 1024 * 1024;
 const userShare = 0.25;
 /** The duration that fair queuing assumes for a request until it finishes and its real duration is known. */
 const expectedMs = 5;
 
 export function createFlowControl(options: FlowControlOptions): FlowControl {
-  const { seats, maxWaitMs, clock } = options;
+  const { seats, maxWaitMs, clock, memory = new ClientMemory(clock) } = options;
   const { levels, classify, configure, fits, letIn } = createLevelSet(seats);
   const inFlight = { reading: 0, mutating: 0 };
   const metrics = flowMetrics(options.metrics ?? new Metrics(), { levels, inFlight });
 
-  const seatIn = (level: PriorityLevel, flow: Flow, request: FlowRequest, queue?: Queue): Seat => {
-    const { user, isMutating, width } = request;
+  const seatIn = (level: PriorityLevel, flow: Flow, request: SizedRequest, queue?: Queue): Seat => {
+    const { user, isMutating, width, account } = request;
     const owner = limitedName(user.name);
     const kind = isMutating ? 'mutating' : 'reading';
     const beganMs = clock.monotonicMs();
-    let held = 0;
     let isTaken = true;
     inFlight[kind]++;
     level.change(owner, width);
     const occupied = metrics.seats.with(flow.schema.metadata.name, level.name);
     occupied.add(width);
     if (queue) queue.work += expectedMs * width;
+    const refuse = (): never => {
+      throw rejection(flow, 'concurrency-limit');
+    };
     return {
       headers: headersOf(flow, level),
-      hold(bytes) {
-        // The seat was already released because the client disconnected. Do not count the bytes, because nothing would
-        // release them.
-        if (!isTaken) return;
-        if (!mayHold(level, flow, owner, bytes)) throw rejection(flow, 'concurrency-limit');
-        held += bytes;
-        level.hold(owner, bytes);
-      },
+      hold: (bytes) => (account.admits(bytes) ? account.add(bytes) : refuse()),
+      holdResponse: (bytes) => (isMutating || account.admits(bytes) ? account.add(bytes) : refuse()),
       leave() {
         if (!isTaken) return;
         isTaken = false;
         inFlight[kind]--;
-        level.hold(owner, -held);
+        account.close();
         level.change(owner, -width);
         occupied.add(-width);
         if (queue) queue.work += (clock.monotonicMs() - beganMs - expectedMs) * width;
@@ -115,22 +112,26 @@ export function createFlowControl(options: FlowControlOptions): FlowControl {
   return {
     heartbeats: new HeartbeatBatcher(clock),
     pacer: new TurnPacer(clock),
+    memory,
     enter(request, signal) {
       const flow = classify(request.user, request.attributes);
       const level = flow && levels.get(flow.schema.spec.priorityLevelConfiguration.name);
       if (!flow || !level) throw tooMany();
-      if (level.isExempt) {
-        // Exempt levels have no configured limit, but the server's memory is finite, so each user is limited to the
-        // server's total number of seats. Non-resource requests such as health checks are not limited. Otherwise
-        // anybody could send requests under the same user name as the health probes, such as `system:anonymous`, and
-        // use up that user's limit.
-        const own = level.takenBy.get(limitedName(request.user.name)) ?? 0;
-        if (request.attributes.type === 'resource' && own >= seats) throw rejection(flow, 'concurrency-limit');
-        return seatIn(level, flow, request);
-      }
-      const width = Math.min(request.width, Math.max(1, level.nominal));
-      const sized = width === request.width ? request : { ...request, width };
-      const isFree = level.line.length === 0 && fits(level, width) && mayHave(level, flow, request.user, width);
+      // Exempt levels have no configured limit, but the server's memory is finite, so each user is limited to the
+      // server's total number of seats. Non-resource requests such as health checks are not limited. Otherwise
+      // anybody could send requests under the same user name as the health probes, such as `system:anonymous`, and
+      // use up that user's limit.
+      const owner = limitedName(request.user.name);
+      const isOverExempt =
+        level.isExempt && request.attributes.type === 'resource' && (level.takenBy.get(owner) ?? 0) >= seats;
+      const account = new Account({ memory, level, flow, owner });
+      const { user, attributes, isMutating, bodyBytes = 0 } = request;
+      if (isOverExempt || !account.admits(bodyBytes)) throw rejection(flow, 'concurrency-limit');
+      account.add(bodyBytes);
+      const width = level.isExempt ? request.width : Math.min(request.width, Math.max(1, level.nominal));
+      const sized = { user, attributes, isMutating, width, account };
+      const isFree =
+        level.isExempt || (level.line.length === 0 && fits(level, width) && mayHave(level, flow, user, width));
       return isFree ? seatIn(level, flow, sized) : waitForSeat(seating, level, flow, sized, signal);
     },
     configure(configurations, schemas) {
@@ -143,10 +144,14 @@ export function createFlowControl(options: FlowControlOptions): FlowControl {
   };
 }
 
+interface SizedRequest extends FlowRequest {
+  readonly account: Account;
+}
+
 /** The parts of a server's flow control that a waiting request needs. */
 interface Seating extends Pick<FlowControlOptions, 'clock' | 'maxWaitMs'>, Pick<LevelSet, 'fits' | 'letIn'> {
   readonly metrics: ReturnType<typeof flowMetrics>;
-  seatIn(level: PriorityLevel, flow: Flow, request: FlowRequest, queue?: Queue): Seat;
+  seatIn(level: PriorityLevel, flow: Flow, request: SizedRequest, queue?: Queue): Seat;
   rejection(flow: Flow, reason: RejectionReason): Error;
 }
 
@@ -158,7 +163,7 @@ function waitForSeat(
   seating: Seating,
   level: PriorityLevel,
   flow: Flow,
-  request: FlowRequest,
+  request: SizedRequest,
   signal: AbortSignal,
 ): Promise<Seat> {
   const { clock, maxWaitMs, metrics, fits, letIn, seatIn, rejection } = seating;
@@ -174,6 +179,7 @@ function waitForSeat(
     };
     const giveUp = (reason: RejectionReason): void => {
       leave?.();
+      request.account.close();
       end();
       reject(rejection(flow, reason));
     };
@@ -204,16 +210,6 @@ function mayHave(level: PriorityLevel, { schema }: Flow, user: User, width: numb
   if (schema.spec.distinguisherMethod?.type !== 'ByUser') return true;
   const own = level.takenBy.get(limitedName(user.name)) ?? 0;
   return own === 0 || own + width <= Math.max(1, Math.floor(level.nominal * userShare));
-}
-
-/**
- * Returns true if a level may buffer `bytes` more of unread responses for a user. If flows are distinguished by user,
- * one user may use at most half of the level's limit.
- */
-function mayHold(level: PriorityLevel, { schema }: Flow, owner: string, bytes: number): boolean {
-  const fits = (held: number, maxBytes: number): boolean => held === 0 || held + bytes <= maxBytes;
-  const isByUser = schema.spec.distinguisherMethod?.type === 'ByUser';
-  return fits(level.heldBytes, heldMaxBytes) && (!isByUser || fits(level.heldBy.get(owner) ?? 0, heldMaxBytes / 2));
 }
 
 function headersOf({ schema }: Flow, { uid }: PriorityLevel): Seat['headers'] {

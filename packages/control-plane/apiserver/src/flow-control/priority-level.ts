@@ -16,9 +16,9 @@ export class PriorityLevel {
   /** Maximum number of seats that the level can occupy, including borrowed seats. */
   most = 0;
   taken = 0;
-  /** The total size of the responses that this level's clients have not read yet. */
+  /** The memory that this level's requests hold: their bodies, and the responses that clients have not read yet. */
   heldBytes = 0;
-  /** The size in bytes of the unread responses of each user. */
+  /** Each user's part of `heldBytes`. */
   readonly heldBy = new Map<string, number>();
   /** The number of seats that each user occupies. */
   readonly takenBy = new Map<string, number>();

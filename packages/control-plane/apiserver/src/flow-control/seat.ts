@@ -7,10 +7,12 @@ import { type ApiError, tooManyRequests } from '@flotilla/api';
 
 export interface Seat {
   /**
-   * Accounts for response bytes that are buffered until the client reads them.
-   * @throws ApiError TooManyRequests if too many bytes are already buffered.
+   * Counts memory that the request holds until it leaves its seat. A negative size releases memory.
+   * @throws ApiError TooManyRequests if the user, the priority level or the server holds too much already.
    */
-  hold(bytes: number): void;
+  readonly hold: (bytes: number) => void;
+  /** Counts a finished response like `hold`, but never refuses that of a write, which has taken effect. */
+  holdResponse(bytes: number): void;
   leave(): void;
   /** The response headers that identify the FlowSchema and priority level; undefined until these objects are stored. */
   readonly headers: Readonly<Record<string, string>> | undefined;

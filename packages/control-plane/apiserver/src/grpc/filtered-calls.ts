@@ -197,6 +197,7 @@ function headOf(context: CallContext, metadata: Metadata): CallHead {
   return {
     method: 'POST',
     signal: context.signal,
+    bodyBytes: () => context.requestBytes.length,
     impersonation: impersonationOf(metadata),
     credentials: () => callCredentials(context),
     source: () => ({

@@ -21,22 +21,25 @@ import {
   Encoded,
   type Handlers,
   flotilla,
+  largestMessageBytes,
   type resourcesService,
   clampInteger,
 } from '@flotilla/wire';
 import { sizeOfVersion } from '../cache/packed-version.ts';
 import { sharedFrame } from '../cache/shared-frames.ts';
 import type { Version } from '../cache/version.ts';
-import { type WatchOutput, batchMax } from '../cache/watcher.ts';
+import { type WatchOutput, isFullBatch } from '../cache/watcher.ts';
 import { withoutManagedFields } from '../cache/without-managed-fields.ts';
 import type { Fence } from '../elections/fence.ts';
 import { type Authorized, type FilteredCall, FilteredRequest } from '../filters/chain.ts';
 import { type Seat, creationsWidth } from '../flow-control/seat.ts';
 import { parseFieldValidation } from '../http/query.ts';
 import { bookmarkObject, bytesIn } from '../http/render.ts';
+import { totalSize } from '../http/render-list.ts';
 import { listObject } from '../registry/list.ts';
 import { type Write, type WriteContext, givenOptions, parseDeleteOptions } from '../registry/request.ts';
 import type { RequestVerb } from '../request/attributes.ts';
+import { groupsOf, runInSteps } from '../request/slices.ts';
 import { electionIdentity } from '../request/user.ts';
 import type { Dispatch } from '../subresources/dispatch.ts';
 import { errorToStatus } from './errors.ts';
@@ -83,7 +86,7 @@ interface TimedCall {
 /** The input of a handler, once its request has passed the filters. */
 interface ResourceCall extends Authorized<ResourceInfo> {
   readonly signal: AbortSignal;
-  readonly seat: Seat | undefined;
+  readonly hold: Seat['hold'] | undefined;
 }
 
 interface Result<Response> {
@@ -161,7 +164,7 @@ async function serve<Response>(
       code = 200,
       response,
       bytes,
-    } = await handle({ user, impersonator, info, audited, signal, seat: call.seat });
+    } = await handle({ user, impersonator, info, audited, signal, hold: call.seat?.hold });
     request.responseBytes = bytes;
     request.complete(code);
     return response;
@@ -183,7 +186,7 @@ async function list(
   { dispatch }: ResourcesService,
   message: flotilla.v1.ListRequest,
   call: ResourceCall,
-): Promise<Result<flotilla.v1.IListResponse>> {
+): Promise<Result<Encoded> & { readonly revision: number }> {
   const { target } = call.info;
   const options = {
     resourceVersion: message.resource_version,
@@ -196,17 +199,25 @@ async function list(
   };
   const page = await dispatch.list(target, options, call);
   call.audited?.answered(() => listObject(target.kind, page));
-  const bytes = page.versions.reduce((sum, version) => sum + sizeOfVersion(version), 0);
-  call.seat?.hold(bytes);
-  return {
-    bytes,
-    response: {
-      resource_version: String(page.revision),
-      continue: page.continue,
-      remaining_item_count: page.remainingItemCount ?? 0,
-      items: page.versions.map((version) => bytesFor(message, target.kind, version)),
-    },
-  };
+  const bytes = totalSize(page.versions);
+  if (bytes > largestMessageBytes)
+    throw badRequest('the list exceeds the limit of 2 GiB for a gRPC response: set a limit, and read it in pages');
+  call.hold?.(bytes);
+  const { revision, remainingItemCount = 0 } = page;
+  // Protobuf decodes concatenated messages as one that has the items of all of them.
+  const encode = (response: flotilla.v1.IListResponse): Uint8Array =>
+    flotilla.v1.ListResponse.encode(response).finish();
+  const parts = [
+    encode({ resource_version: String(revision), continue: page.continue, remaining_item_count: remainingItemCount }),
+  ];
+  function* encodeItems(): Generator<void, void> {
+    for (const group of groupsOf(page.versions, sizeOfVersion)) {
+      if (parts.length > 1) yield;
+      parts.push(encode({ items: group.map((version) => bytesFor(message, target.kind, version)) }));
+    }
+  }
+  await runInSteps(encodeItems(), call.signal);
+  return { bytes, revision, response: new Encoded(...parts) };
 }
 
 /**
@@ -215,7 +226,7 @@ async function list(
  */
 const listWithBookmarks: typeof list = async (service, message, call) => {
   const result = await list(service, message, call);
-  await service.bookmarkWatches(electionIdentity(call), Number(result.response.resource_version), call.signal);
+  await service.bookmarkWatches(electionIdentity(call), result.revision, call.signal);
   return result;
 };
 
@@ -242,7 +253,13 @@ async function* watch(
       sendInitialEvents: message.send_initial_events ? true : undefined,
       timeoutSeconds: Math.max(0, clampInteger(message.timeout_seconds)),
     };
-    const batches = await registry.watch(info.target, options, { user, impersonator, signal: context.signal });
+    const disconnect = (): void => context.disconnect?.();
+    const batches = await registry.watch(info.target, options, {
+      user,
+      impersonator,
+      signal: context.signal,
+      disconnect,
+    });
     audited?.started(200);
     // Send the response headers now, so that the client knows that its watch is established.
     yield { events: [] };
@@ -250,7 +267,7 @@ async function* watch(
     for await (const outputs of batches) {
       yield watchResponse(message, info.target, outputs);
       // Do not pause after a full batch, because more events are probably queued.
-      const pauseMs = outputs.length < batchMax ? nextPauseMs() : 0;
+      const pauseMs = isFullBatch(outputs) ? 0 : nextPauseMs();
       if (pauseMs > 0) await sleep(systemClock, pauseMs, context.signal);
     }
   } catch (error) {

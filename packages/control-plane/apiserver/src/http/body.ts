@@ -16,22 +16,28 @@ import { protobuf, yaml } from './format.ts';
 import { jsonOfYaml } from './yaml.ts';
 
 /** Maximum size of a request body. kube-apiserver uses the same limit. */
-const bodyMaxBytes = 3 * 1024 * 1024;
+export const bodyMaxBytes = 3 * 1024 * 1024;
 
 /**
  * Reads the whole body of a request.
+ * @param hold is called with the size of each chunk. If it throws, so does this function.
  * @throws ApiError RequestEntityTooLarge if the body exceeds the limit. The rest of the body is then left unread.
  */
-export function readBody(request: HttpRequest): Promise<Buffer> {
+export function readBody(request: HttpRequest, hold?: (bytes: number) => void): Promise<Buffer> {
   // Use stream events, because they are much cheaper than the stream's async iterator.
   return new Promise((resolve, reject) => {
-    const tooLarge = (): void => reject(requestEntityTooLarge(`limit is ${bodyMaxBytes}`));
-    if (Number(request.headers['content-length'] ?? 0) > bodyMaxBytes) return tooLarge();
+    const tooLarge = (): Error => requestEntityTooLarge(`limit is ${bodyMaxBytes}`);
+    if (Number(request.headers['content-length'] ?? 0) > bodyMaxBytes) return reject(tooLarge());
     const body = new ByteCollector();
     const take = (chunk: Buffer): void => {
-      if (body.size + chunk.length <= bodyMaxBytes) return body.add(chunk);
-      request.off('data', take).pause();
-      tooLarge();
+      try {
+        if (body.size + chunk.length > bodyMaxBytes) throw tooLarge();
+        hold?.(chunk.length);
+        body.add(chunk);
+      } catch (error) {
+        request.off('data', take).pause();
+        reject(error as Error);
+      }
     };
     const closed = (): void => {
       if (!request.readableEnded) reject(badRequest('the client closed the request before the end of its body'));

@@ -1,9 +1,9 @@
 /** Defines the request that HTTP handlers receive (`Exchange`) and the responses that they return. */
 import type { HttpRequest } from '@flotilla/wire';
 import type { AuditedRequest } from '../audit/auditor.ts';
-import type { Requester } from '../request/user.ts';
+import type { RequestContext } from '../registry/request.ts';
 
-export interface Exchange extends Requester {
+export interface Exchange extends RequestContext {
   readonly request: HttpRequest;
   readonly method: string;
   readonly url: URL;
@@ -22,7 +22,9 @@ export type Headers = Readonly<Record<string, string | readonly string[]>>;
 
 /** A response body that is generated from cached objects while it is sent, so that it needs no buffer of its own. */
 export interface Parts {
-  readonly size: number;
+  /** Undefined if the size is known only at the end. */
+  readonly size: number | undefined;
+  /** Each part takes one step to compute. */
   parts(): Iterable<Buffer>;
 }
 

@@ -1,4 +1,4 @@
-/** Encodes objects, lists and watch events in the negotiated shape and format. */
+/** Encodes objects and watch events in the negotiated shape and format. */
 import {
   type IncludeObject,
   type Kind,
@@ -8,13 +8,11 @@ import {
   buildTable,
 } from '@flotilla/api';
 import type { WatchItem } from '../cache/cache-event.ts';
-import { sizeOfVersion } from '../cache/packed-version.ts';
 import { sharedFrame } from '../cache/shared-frames.ts';
 import { type Version, parseVersion } from '../cache/version.ts';
 import type { WatchOutput } from '../cache/watcher.ts';
-import type { ListResult } from '../registry/list.ts';
 import type { Body } from './exchange.ts';
-import { type Typed, json } from './format.ts';
+import { type Typed, json, protobuf } from './format.ts';
 import type { Negotiated } from './negotiate.ts';
 
 export interface Rendering extends Negotiated {
@@ -37,61 +35,6 @@ export function renderObject(rendering: Rendering, objectOf: () => KubeObject, b
   return rendering.format.encode(shaped(rendering, object, { resourceVersion }, true));
 }
 
-/**
- * Encodes a list result as a response body. For plain JSON, the cached bytes of the objects are sent without being
- * parsed.
- */
-export function renderList(rendering: Rendering, list: ListResult): Body {
-  const { kind, shape, format } = rendering;
-  const metadata = listMeta(list);
-  if (shape !== 'object' || format !== json) {
-    return renderObjects(
-      rendering,
-      list.versions.map((version) => objectIn(kind, version)),
-      metadata,
-    );
-  }
-  const type = { kind: kind.listKind, apiVersion: kind.apiVersion };
-  const head = JSON.stringify({ ...type, metadata });
-  const start = Buffer.from(`${head.slice(0, -1)},"items":[`);
-  const { versions } = list;
-  const sizeIn = (version: Version): number =>
-    version.apiVersion === kind.apiVersion ? sizeOfVersion(version) : bytesIn(kind, version).length;
-  const commas = Math.max(0, versions.length - 1);
-  return {
-    size: versions.reduce((sum, version) => sum + sizeIn(version), start.length + commas + listEnd.length),
-    *parts() {
-      yield start;
-      for (const [index, version] of versions.entries()) {
-        if (index > 0) yield comma;
-        yield bytesIn(kind, version);
-      }
-      yield listEnd;
-    },
-  };
-}
-
-/** Encodes parsed objects as a list or a Table. */
-export function renderObjects(rendering: Rendering, objects: readonly KubeObject[], metadata: ListMeta): Body {
-  const { kind, shape, format } = rendering;
-  if (shape === 'table') return format.encode(table(rendering, objects, metadata, true));
-  const list =
-    shape === 'metadata'
-      ? { kind: 'PartialObjectMetadataList', apiVersion: 'meta.k8s.io/v1', metadata, items: objects.map(metadataOnly) }
-      : { kind: kind.listKind, apiVersion: kind.apiVersion, metadata, items: objects };
-  return format.encode(list);
-}
-
-function listMeta({ revision, continue: token, remainingItemCount }: ListResult): ListMeta {
-  return {
-    resourceVersion: String(revision),
-    ...(token !== '' && { continue: token }),
-    ...(remainingItemCount !== undefined && { remainingItemCount }),
-  };
-}
-
-const comma = Buffer.from(',');
-const listEnd = Buffer.from(']}\n');
 const newline = Buffer.from('\n');
 
 /** Parses a cached object and converts it from the storage version to the API version of `kind`. */
@@ -115,7 +58,7 @@ export function renderWatchOutput(rendering: Rendering, output: WatchOutput, isF
   const { kind, shape, format } = rendering;
   if (output.type === 'BOOKMARK') return [format.frame(output.type, bookmarkObject(rendering, output, isFirst))];
   const { type, version } = output;
-  const isAsStored = shape === 'object' && format === json && version.apiVersion === kind.apiVersion;
+  const isAsStored = shape === 'object' && format !== protobuf && version.apiVersion === kind.apiVersion;
   if (isAsStored) return [heads[type], version.bytes, eventEnd];
   const resourceVersion = String(version.revision);
   const frame = (): Buffer =>
@@ -159,16 +102,16 @@ function shaped(rendering: Rendering, object: KubeObject, metadata: ListMeta, wi
   }
 }
 
-function metadataOnly({ metadata }: KubeObject): KubeObject {
+export function metadataOnly({ metadata }: KubeObject): KubeObject {
   return { kind: 'PartialObjectMetadata', apiVersion: 'meta.k8s.io/v1', metadata };
 }
 
-function table(
+export function table(
   { kind, subresource, includeObject, nowMs }: Omit<Rendering, 'format' | 'shape'>,
   objects: readonly KubeObject[],
   metadata: ListMeta,
   withDefinitions: boolean,
-): Typed {
+): ReturnType<typeof buildTable> {
   const columns = servedColumns(kind, subresource);
   return buildTable({ columns }, objects, { metadata, includeObject, nowMs: nowMs(), withDefinitions });
 }

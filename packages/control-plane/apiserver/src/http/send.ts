@@ -2,47 +2,124 @@
  * Sends HTTP responses in pieces with backpressure, so that a socket buffers only one piece at a time. A client that
  * reads nothing for `unreadMaxMs` is disconnected.
  */
-// oxlint-disable-next-line flotilla/bounded-read -- it collects the server's own answer
-import { buffer } from 'node:stream/consumers';
-import { pipeline } from 'node:stream/promises';
-import { setImmediate as nextTurn } from 'node:timers/promises';
+import { once } from 'node:events';
 import { createGzip } from 'node:zlib';
-import type { Clock } from '@flotilla/base';
+import { type Clock, markHandled } from '@flotilla/base';
 import type { HttpRequest, HttpResponse } from '@flotilla/wire';
+import { type ClientMemory, streamBufferBytes } from '../flow-control/client-memory.ts';
+import { stepBytes } from '../request/slices.ts';
 import type { Answer, Body, Headers, StreamAnswer } from './exchange.ts';
 
-const pieceBytes = 256 * 1024;
+const pieceBytes = 2 * stepBytes;
 /** The time that a client has to read one piece of a response before it is disconnected. */
 const unreadMaxMs = 60_000;
 
-/** Sends a non-streaming response. Resolves when the response has been written or the client has disconnected. */
+/** Minimum size of a response that is compressed, as in kube-apiserver. */
+const gzipMinBytes = 128 * 1024;
+
+export interface Pacing {
+  readonly clock: Clock;
+  readonly memory: ClientMemory;
+}
+
+/**
+ * Sends a non-streaming response. Resolves when the response has been written or the client has disconnected.
+ * @returns the size of the body as it was sent
+ */
 export async function sendWhole(
   request: HttpRequest,
   response: HttpResponse,
-  { code, headers, body }: Answer,
-  clock: Clock,
-): Promise<void> {
+  answer: Answer,
+  pacing: Pacing,
+): Promise<number> {
+  const { code, headers, body } = answer;
   const head = headOf(headers);
-  const size = bodyByteLength(body);
-  if (code !== 304) head['content-length'] = String(size);
+  const size = sizeOf(body);
+  const isLarge = size === undefined || size >= gzipMinBytes;
+  const isGzip = isLarge && code === 200 && acceptsGzip(request);
+  if (isGzip)
+    Object.assign(head, {
+      'content-encoding': 'gzip',
+      vary: [head['vary'] ?? [], 'Accept-Encoding'].flat().join(', '),
+    });
+  else if (code !== 304 && size !== undefined) head['content-length'] = String(size);
   // Close the connection if the request body was not read completely, because the connection cannot be reused then.
   if (!request.complete) head['connection'] = 'close';
   response.writeHead(code, head);
-  const taken = waiter(response, clock);
-  const isSmall = size < pieceBytes;
-  // Cork the response so that the buffers of a small body are sent in one write, when `end` uncorks it.
-  if (isSmall && isBuffers(body)) response.cork();
-  let last: Buffer | string | undefined;
-  for (const piece of request.method === 'HEAD' || code === 304 ? [] : piecesOf(body)) {
-    if (last !== undefined && isSmall) response.write(last);
-    // Yield to the event loop after each piece, so that a fast client cannot monopolize it.
-    else if (last !== undefined) await (response.write(last) ? nextTurn() : taken('drain').then(() => nextTurn()));
-    if (response.destroyed) return;
-    last = piece;
-  }
-  // Pass the last piece to `end`: a separate `end` would cost another write.
-  response.end(last);
+  const taken = waiter(response, pacing.clock);
+  let sentBytes = size ?? 0;
+  if (request.method === 'HEAD' || code === 304) response.end();
+  else if (isLarge) sentBytes = await sendPieces(response, body, { ...pacing, isGzip });
+  else sendAtOnce(response, body);
   if (!response.writableFinished) await taken('finish');
+  return sentBytes;
+}
+
+function acceptsGzip({ headers }: HttpRequest): boolean {
+  return /(?:^|,)\s*gzip\s*(?:,|$)/.test(headers['accept-encoding']?.toString() ?? '');
+}
+
+function sendAtOnce(response: HttpResponse, body: Body): void {
+  if (isWhole(body)) return void response.end(body.length === 0 ? undefined : body);
+  const parts = [...partsOf(body)];
+  const last = parts.pop();
+  // Cork the response so that the buffers are sent in one write, when `end` uncorks it.
+  response.cork();
+  for (const part of parts) response.write(part);
+  // Pass the last part to `end`: a separate `end` would cost another write.
+  response.end(last);
+}
+
+/** Computes each piece in a step of its own, and only when the client has taken the piece before it. */
+async function sendPieces(
+  response: HttpResponse,
+  body: Body,
+  options: Pacing & { readonly isGzip: boolean },
+): Promise<number> {
+  const { clock, memory, isGzip } = options;
+  const taken = waiter(response, clock);
+  const holding = memory.openPiece(() => response.destroy());
+  const gzip = isGzip ? createCompressor() : undefined;
+  let sentBytes = 0;
+  try {
+    await memory.nextPiece();
+    for (const plain of piecesOf(body)) {
+      holding.set(plain.length + streamBufferBytes);
+      const piece = gzip ? await gzip.compress(plain) : plain;
+      sentBytes += piece.length;
+      if (piece.length > 0 && !response.write(piece)) await taken('drain');
+      holding.set(0);
+      await memory.nextPiece();
+      if (response.destroyed) return sentBytes;
+    }
+    const last = await gzip?.finish();
+    response.end(last);
+    return sentBytes + (last?.length ?? 0);
+  } finally {
+    holding.set(0);
+    gzip?.close();
+  }
+}
+
+/** Creates a gzip stream whose methods resolve with the output that has become available. */
+function createCompressor() {
+  const gzip = createGzip({ level: 1, chunkSize: 64 * 1024 });
+  const output: Buffer[] = [];
+  gzip.on('data', (chunk: Buffer) => output.push(chunk));
+  const ended = once(gzip, 'end');
+  markHandled(ended);
+  return {
+    async compress(piece: Buffer): Promise<Buffer> {
+      await new Promise<void>((resolve, reject) => gzip.write(piece, (error) => (error ? reject(error) : resolve())));
+      return Buffer.concat(output.splice(0));
+    },
+    async finish(): Promise<Buffer> {
+      gzip.end();
+      await ended;
+      return Buffer.concat(output.splice(0));
+    },
+    close: () => gzip.destroy(),
+  };
 }
 
 export async function sendStream(
@@ -80,7 +157,7 @@ function writeTogether(response: HttpResponse, pieces: readonly Buffer[]): boole
  * objects counts as 0.
  */
 export function ownBytes(body: Body): number {
-  return isWhole(body) || isBuffers(body) ? bodyByteLength(body) : 0;
+  return isWhole(body) || isBuffers(body) ? (sizeOf(body) ?? 0) : 0;
 }
 
 function isWhole(body: Body): body is Buffer | string {
@@ -91,7 +168,7 @@ function isBuffers(body: Body): body is readonly Buffer[] {
   return Array.isArray(body);
 }
 
-export function bodyByteLength(body: Body): number {
+function sizeOf(body: Body): number | undefined {
   if (isBuffers(body)) return body.reduce((sum, { length }) => sum + length, 0);
   return isWhole(body) ? Buffer.byteLength(body) : body.size;
 }
@@ -102,27 +179,11 @@ function partsOf(body: Body): Iterable<Buffer> {
   return Buffer.isBuffer(body) ? [body] : body.parts();
 }
 
-function piecesOf(body: Body): Iterable<Buffer | string> {
-  if (isBuffers(body) && bodyByteLength(body) < pieceBytes) return body;
-  if (!isWhole(body) || body.length >= pieceBytes) return slicesOf(body);
-  return body.length === 0 ? [] : [body];
-}
-
-function* slicesOf(body: Body): Generator<Buffer, void> {
-  let parts: Buffer[] = [];
-  let size = 0;
+/** Splits the parts that are much larger than a step. */
+function* piecesOf(body: Body): Generator<Buffer, void> {
   for (const part of partsOf(body)) {
-    for (let start = 0; start < part.length; start += pieceBytes) {
-      const slice = part.length <= pieceBytes ? part : part.subarray(start, start + pieceBytes);
-      parts.push(slice);
-      size += slice.length;
-      if (size < pieceBytes) continue;
-      yield Buffer.concat(parts);
-      parts = [];
-      size = 0;
-    }
+    for (let start = 0; start < part.length; start += pieceBytes) yield part.subarray(start, start + pieceBytes);
   }
-  if (size > 0) yield Buffer.concat(parts);
 }
 
 function headOf(headers: Headers): Record<string, string | string[]> {
@@ -152,19 +213,4 @@ function waiter(response: HttpResponse, clock: Clock): (event: 'drain' | 'finish
       response.on('close', finish);
       if (response.destroyed) finish();
     });
-}
-
-/** Minimum size of a response that is compressed. Smaller responses are not worth the CPU time. */
-const minBytes = 128 * 1024;
-
-/** Compresses a large response with gzip if the client accepts that, as kube-apiserver does. */
-export function compressIfAccepted({ headers }: HttpRequest, answer: Answer): Answer | Promise<Answer> {
-  if (answer.code !== 200 || bodyByteLength(answer.body) < minBytes) return answer;
-  return /(?:^|,)\s*gzip\s*(?:,|$)/.test(headers['accept-encoding']?.toString() ?? '') ? gzipped(answer) : answer;
-}
-
-async function gzipped(answer: Answer): Promise<Answer> {
-  const body = await pipeline(slicesOf(answer.body), createGzip({ level: 1, chunkSize: pieceBytes }), buffer);
-  const vary = [answer.headers['vary'] ?? [], 'Accept-Encoding'].flat().join(', ');
-  return { ...answer, headers: { ...answer.headers, 'content-encoding': 'gzip', vary }, body };
 }

@@ -14,17 +14,18 @@
  * If the first page comes from the cache, later pages come from the store. That is consistent, because the cache at
  * revision N equals the store at revision N.
  */
-import { ApiError, type Target, badRequest, expired, resourceVersionTooLarge } from '@flotilla/api';
+import { ApiError, type Resource, type Target, badRequest, expired, resourceVersionTooLarge } from '@flotilla/api';
 import { errorCodeOf, unlessAborted } from '@flotilla/base';
-import { CompactedError, type EtcdClient, prefixRange } from '@flotilla/store-client';
-import type { Selects } from '../cache/cache-event.ts';
+import { CompactedError, type EtcdClient, type KeyValue, type RangeRequest, prefixRange } from '@flotilla/store-client';
 import type { KindCache } from '../cache/kind-cache.ts';
 import { type Version, ifDecodable, parseVersion, storedVersion } from '../cache/version.ts';
 import type { Freshness } from '../cache/freshness.ts';
 import { cachedResource } from '../cache/cached-resource.ts';
 import { servedVersions } from '../cache/served-versions.ts';
+import { decodeStoreKey } from '../cache/store-watch.ts';
 import { type ListOptions, checkListOptions, parseResourceVersion } from './read-options.ts';
 import { type RequestContext } from './request.ts';
+import { groupsOf, nextStep, runInSteps } from '../request/slices.ts';
 import { collectionPrefix } from '../store/keys.ts';
 import { type Selection, parseSelection } from './selection.ts';
 
@@ -43,8 +44,10 @@ export interface ListSources {
   readonly freshness: Freshness;
 }
 
-/** Maximum number of objects in one range request to the store. */
+/** Maximum number of keys in one range request to the store. */
 const storePageLimit = 1_000;
+/** Maximum number of values that are requested from the store at a time. */
+const valuesAtOnce = 32;
 
 const inconsistentPage =
   'The provided continue parameter is too old to display a consistent list result. You can start a new list without the continue parameter, or use the continue token in this response to retrieve the remainder of the results. Continuing with the provided token results in an inconsistent list - objects that were created, modified, or deleted between the time the first chunk was returned and now may show up in the list.';
@@ -58,7 +61,7 @@ export async function listObjects(
   checkListOptions(options);
   const selected = parseSelection(target.kind, options.labelSelector, options.fieldSelector);
   const page = await unconvertedPage(sources, target, selected, options, context);
-  const versions = await servedVersions(target.kind, page.versions);
+  const versions = await servedVersions(target.kind, page.versions, context.signal);
   // Filtering after conversion can make the page shorter than its limit, which the API allows.
   return { ...page, versions: selected.selectsConverted ? versions.filter(selected.selectsConverted) : versions };
 }
@@ -88,39 +91,26 @@ async function unconvertedPage(
   } else {
     await unlessAborted(cache.ready(), context.signal);
   }
-  return cachedPage(cache, target, selected, limit);
+  return cachedPage(cache, target, selected, limit, context);
 }
 
-function cachedPage(
+async function cachedPage(
   cache: KindCache,
   target: Target,
   { selects, isEverything, name, nodeName }: Selection,
   limit: number,
-): ListResult {
+  { signal }: RequestContext,
+): Promise<ListResult> {
   const prefix = collectionPrefix(target);
   const { revision } = cache;
+  const remainingItemCount = isEverything && limit > 0 ? cache.count(prefix) - limit : undefined;
   // Read one more than the page holds: the extra object shows where the next page begins.
-  const versions = isOneKey(target, name)
-    ? present(cache, prefix + name, selects)
-    : cache.list(prefix, selects, { nodeName, limit: limit > 0 ? limit + 1 : Infinity });
+  const bounds = { name, nodeName, limit: limit > 0 ? limit + 1 : Infinity };
+  const versions = await runInSteps(cache.select(prefix, selects, bounds), signal);
   const next = limit > 0 ? versions[limit] : undefined;
   if (!next) return { revision, continue: '', remainingItemCount: undefined, versions };
-  return {
-    revision,
-    continue: encodeContinue({ revision, start: next.key.slice(prefix.length) }),
-    remainingItemCount: isEverything ? cache.count(prefix) - limit : undefined,
-    versions: versions.slice(0, limit),
-  };
-}
-
-/** Returns true if a selected name, together with the target's namespace, identifies a single storage key. */
-function isOneKey({ kind, namespace }: Target, name: string | undefined): name is string {
-  return name !== undefined && (!kind.namespaced || namespace !== '');
-}
-
-function present(cache: KindCache, key: string, selects: Selects): Version[] {
-  const version = cache.get(key);
-  return version && selects(version) ? [version] : [];
+  const token = encodeContinue({ revision, start: next.key.slice(prefix.length) });
+  return { revision, continue: token, remainingItemCount, versions: versions.slice(0, limit) };
 }
 
 async function continuedPage(
@@ -142,8 +132,9 @@ async function continuedPage(
 }
 
 /**
- * Reads one page of a list from the store. It repeats range requests until the page is full, because a selector may
- * filter out most of the returned objects.
+ * Reads one page of a list at a revision of the store. It repeats range requests until the page is full, because a
+ * selector may filter out most objects. The ranges return only keys and revisions, and a value is read only if the cache
+ * doesn't have that revision of the object.
  */
 async function storePage(
   { client, cache }: ListSources,
@@ -151,7 +142,7 @@ async function storePage(
   { selects, isEverything }: Selection,
   from: ContinueToken,
   limit: number,
-  { signal }: RequestContext,
+  { signal, hold }: RequestContext,
 ): Promise<ListResult> {
   const prefix = collectionPrefix(target);
   const { rangeEnd } = prefixRange(prefix);
@@ -159,18 +150,32 @@ async function storePage(
   const resource = cachedResource(target.kind.resource);
   const versions: Version[] = [];
   let revision = from.revision === anyRevision ? 0 : from.revision;
-  let key = prefix + from.start;
-  for (;;) {
-    const request = { key, ...(rangeEnd && { rangeEnd }), revision, limit: Math.min(storePageLimit, wanted) };
-    const page = await readPage(() => client.kv.range(request, { signal }), {
+  const read = (request: RangeRequest) =>
+    readPage(() => client.kv.range({ ...request, revision }, { signal }), {
       requested: revision,
       current: cache.revision,
     });
+  let key = prefix + from.start;
+  for (;;) {
+    const pageLimit = isEverything ? Math.min(storePageLimit, wanted - versions.length) : storePageLimit;
+    const page = await read({ key, ...(rangeEnd && { rangeEnd }), limit: pageLimit, keysOnly: true });
     if (revision === 0) revision = page.header.revision;
-    for (const [index, kv] of page.kvs.entries()) {
-      const stored = Buffer.from(kv.key).toString();
-      const version = ifDecodable(() => storedVersion(resource, stored, kv.value, kv.modRevision));
-      if (version && selects(version)) versions.push(version);
+    const keys = page.kvs.map((kv) => {
+      const version = cache.isReady ? cache.get(decodeStoreKey(kv)) : undefined;
+      return { stored: decodeStoreKey(kv), cached: version?.revision === kv.modRevision ? version : undefined };
+    });
+    const uncached = readVersions(
+      resource,
+      keys.flatMap(({ stored, cached }) => (cached ? [] : stored)),
+      read,
+    );
+    await nextStep();
+    for (const [index, { stored, cached }] of keys.entries()) {
+      const version = cached ?? (await uncached.next()).value;
+      if (version && selects(version)) {
+        if (!cached) hold?.(version.bytes.length);
+        versions.push(version);
+      }
       key = `${stored}\0`;
       const left = page.count - index - 1;
       if (versions.length < wanted || left === 0) continue;
@@ -178,6 +183,24 @@ async function storePage(
       return { revision, continue: token, remainingItemCount: isEverything ? left : undefined, versions };
     }
     if (!page.more) return { revision, continue: '', remainingItemCount: undefined, versions };
+  }
+}
+
+/** Yields the object at each key, or undefined if its value can't be decoded. */
+async function* readVersions(
+  resource: Resource,
+  keys: readonly string[],
+  read: (request: RangeRequest) => Promise<{ readonly kvs: readonly KeyValue[] }>,
+): AsyncGenerator<Version | undefined, undefined> {
+  for (let first = 0; first < keys.length; first += valuesAtOnce) {
+    const responses = await Promise.all(keys.slice(first, first + valuesAtOnce).map((key) => read({ key })));
+    for (const group of groupsOf(responses, ({ kvs }) => kvs[0]?.value.length ?? 0)) {
+      await nextStep();
+      for (const {
+        kvs: [kv],
+      } of group)
+        yield kv && ifDecodable(() => storedVersion(resource, decodeStoreKey(kv), kv.value, kv.modRevision));
+    }
   }
 }
 

@@ -24,7 +24,7 @@ import type { AdmissionAttributes, ShownType } from '../admission/plugin.ts';
 import { clusterReaders } from '../admission/cluster-reader.ts';
 import type { KindCache } from '../cache/kind-cache.ts';
 import type { KindCaches } from '../cache/kind-caches.ts';
-import { type Version, parseVersion, storedVersion } from '../cache/version.ts';
+import { type Version, answeredVersion, parseVersion, storedVersion } from '../cache/version.ts';
 import type { WatchOutput } from '../cache/watcher.ts';
 import { type Holder, definitionLife, namespaceLife } from './life-guard.ts';
 import { cachedResource } from '../cache/cached-resource.ts';
@@ -100,12 +100,13 @@ export interface Registry {
     context: WriteContext,
     request?: AdmittedRequest,
   ): Promise<KubeObject | Status>;
+  /** Deletes the selected objects, and returns them as they were last stored. */
   deleteCollection(
     target: Target,
     selector: ListOptions,
     options: DeleteOptions,
     context: WriteContext,
-  ): Promise<readonly KubeObject[]>;
+  ): Promise<readonly Version[]>;
 }
 
 const definitionsPlace = { group: 'apiextensions.k8s.io', version: 'v1', resource: 'customresourcedefinitions' };
@@ -190,11 +191,11 @@ export function createRegistry(options: RegistryOptions): Registry {
 
     async deleteCollection(target, selector, deleteOptions, context) {
       const { versions } = await registry.list(target, selector, context);
-      const ended: KubeObject[] = [];
+      const ended: Version[] = [];
       for (const version of versions) {
         const { name, namespace = '' } = parseVersion(version).metadata;
         const one = await removeIfThere({ ...target, name, namespace }, deleteOptions, context);
-        if (one) ended.push(one);
+        if (one) ended.push(answeredVersion(cachedResource(target.kind.resource), one));
       }
       return ended;
     },
@@ -253,7 +254,7 @@ function objectRemover(
     context: WriteContext,
   ): Promise<KubeObject | undefined> {
     try {
-      return target.kind.fromStored((await remove(target, deleteOptions, context)).object);
+      return (await remove(target, deleteOptions, context)).object;
     } catch (error) {
       if (isReason(error, 'NotFound')) return undefined;
       throw error;

@@ -14,6 +14,10 @@ import type { Fence } from '../elections/fence.ts';
 export interface RequestContext extends Requester {
   /** Aborted when the client disconnects or the request times out. */
   readonly signal: AbortSignal;
+  /** Counts memory that the request holds until it ends, like `Seat.hold`. The server's own requests count none. */
+  readonly hold?: ((bytes: number) => void) | undefined;
+  /** Breaks off the response, and discards what the client has not read. */
+  readonly disconnect?: (() => void) | undefined;
 }
 
 export interface WriteContext extends RequestContext {

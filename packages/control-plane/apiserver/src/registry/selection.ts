@@ -12,7 +12,7 @@ import type { Selects } from '../cache/cache-event.ts';
 import type { IndexedValues } from '../cache/indexes.ts';
 import type { Version } from '../cache/version.ts';
 
-export interface Selection extends IndexedValues {
+export interface Selection extends Required<IndexedValues> {
   readonly selects: Selects;
   /**
    * The part of the selector that can be evaluated only after a webhook has converted the object. Undefined if
@@ -47,6 +47,7 @@ export function parseSelection(kind: Kind, labelSelector: string, fieldSelector:
   const required = (field: string) => stored.find(({ label, equal }) => label === field && equal)?.value;
   return {
     isEverything: labels.length === 0 && fields.length === 0,
+    labels,
     name: required('metadata.name'),
     nodeName: required('spec.nodeName') || undefined,
     selects: (version) => fieldsMatch(stored, version) && matchesLabels(labels, version.labels),

@@ -47,7 +47,7 @@ export async function watchObjects(
   context: RequestContext,
 ): Promise<AsyncIterable<readonly WatchOutput[]>> {
   checkWatchOptions(options);
-  const { selects, selectsConverted, name, nodeName } = parseSelection(
+  const { selects, selectsConverted, name, nodeName, labels } = parseSelection(
     target.kind,
     options.labelSelector,
     options.fieldSelector,
@@ -74,6 +74,8 @@ export async function watchObjects(
     selects,
     name,
     nodeName,
+    labels,
+    disconnect: context.disconnect,
     ...(start !== undefined && { after: start }),
     markInitialEnd: options.sendInitialEvents === true && options.allowWatchBookmarks,
   });
@@ -93,6 +95,7 @@ function limit(
   const seconds = Math.min(asked, maxTimeoutSeconds);
   const bookmark = (): void => watcher.bookmark(cache.revision);
   const end = (): void => watcher.end();
+  const close = (): void => watcher.close();
   const timers = [clock.after(seconds * 1_000, end)];
   if (allowWatchBookmarks) {
     if (bookmarksAtOnce) {
@@ -104,8 +107,9 @@ function limit(
   }
   watcher.onEnd(() => {
     for (const timer of timers) timer.cancel();
-    signal.removeEventListener('abort', end);
   });
-  signal.addEventListener('abort', end, { once: true });
-  if (signal.aborted) end();
+  // A watcher that has ended still holds its queue, so this listener stays until the reader has finished.
+  watcher.onClose(() => signal.removeEventListener('abort', close));
+  signal.addEventListener('abort', close, { once: true });
+  if (signal.aborted) close();
 }

@@ -12,11 +12,12 @@ import {
   type RequestResolver,
 } from '../filters/chain.ts';
 import { isImpersonationHeader } from '../filters/impersonation.ts';
-import { readBody } from '../http/body.ts';
+import type { Seat } from '../flow-control/seat.ts';
+import { bodyMaxBytes, readBody } from '../http/body.ts';
 import type { Answer, Exchange, Headers, StreamAnswer } from '../http/exchange.ts';
 import { failureFormat } from '../http/negotiate.ts';
 import { parseTimeoutMs } from '../http/query.ts';
-import { bodyByteLength, compressIfAccepted, ownBytes, sendStream, sendWhole } from '../http/send.ts';
+import { ownBytes, sendStream, sendWhole } from '../http/send.ts';
 import { isTakenOver } from '../http/upgrade.ts';
 import { toFailure, plainFailure } from '../request/failure.ts';
 import type { KnownHosts } from './known-hosts.ts';
@@ -81,8 +82,8 @@ async function serve(options: ListenerOptions, { request, response, running }: S
   let failure: Status | undefined;
   try {
     await options.filters.flow.pacer.inLockstep();
-    answer = await handle(options, await filtered.run(), { request, response, controller });
-    if ('body' in answer) call.seat?.hold(ownBytes(answer.body));
+    answer = await handle(options, await filtered.run(), { request, response, controller, seat: call.seat });
+    if ('body' in answer) call.seat?.holdResponse(ownBytes(answer.body));
   } catch (error) {
     ({ answer, failure } = failureAnswer(options, request, error));
   }
@@ -97,8 +98,10 @@ async function serve(options: ListenerOptions, { request, response, running }: S
       audited?.started(answer.code);
       await sendStream(response, answer, { signal: controller.signal, clock });
     } else {
-      filtered.responseBytes = bodyByteLength(answer.body);
-      await sendWhole(request, response, answer, clock);
+      filtered.responseBytes = await sendWhole(request, response, answer, {
+        clock,
+        memory: options.filters.flow.memory,
+      });
     }
   } finally {
     call.close();
@@ -112,6 +115,7 @@ function headOf({ hosts, frontProxies }: ListenerOptions, request: HttpRequest, 
   return {
     method: request.method ?? 'GET',
     signal,
+    bodyBytes: () => Math.min(Number(headers['content-length']) || 0, bodyMaxBytes),
     impersonation: Object.keys(headers).some(isImpersonationHeader) ? request.headersDistinct : undefined,
     credentials() {
       if (!hosts.has(headers.host)) throw misdirected(headers.host);
@@ -143,10 +147,15 @@ function resolverOf({ route }: ListenerOptions, request: HttpRequest): RequestRe
   };
 }
 
-async function handle(
+interface Handled extends Omit<Served, 'running'> {
+  readonly controller: AbortController;
+  readonly seat: Seat | undefined;
+}
+
+function handle(
   { clock, requestTimeoutMs }: ListenerOptions,
   { user, impersonator, audited, info: route }: Authorized<RoutedRequest>,
-  { request, response, controller }: { request: HttpRequest; response: HttpResponse; controller: AbortController },
+  { request, response, controller, seat }: Handled,
 ): Promise<Answer | StreamAnswer> {
   const { url } = route;
   const exchange: Exchange = {
@@ -157,15 +166,17 @@ async function handle(
     impersonator,
     audited,
     signal: controller.signal,
+    hold: seat?.hold,
+    disconnect: () => response.destroy(),
     readBody: () => {
       if (request.headers.expect !== undefined) response.writeContinue();
-      return readBody(request);
+      // A body of a declared size has been counted since before the request was queued.
+      return readBody(request, request.headers['content-length'] === undefined ? seat?.hold : undefined);
     },
   };
   const limitMs = route.isLongRunning ? undefined : Math.min(requestTimeoutMs, parseTimeoutMs(url.searchParams));
   const work = route.answer(exchange);
-  const answer = await (limitMs === undefined ? work : withTimeout(work, { clock, limitMs, controller }));
-  return 'body' in answer ? compressIfAccepted(request, answer) : answer;
+  return limitMs === undefined ? work : withTimeout(work, { clock, limitMs, controller });
 }
 
 function misdirected(host: string | undefined): ApiError {

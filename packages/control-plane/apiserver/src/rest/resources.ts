@@ -32,7 +32,8 @@ import {
   parseListOptions,
   parseWatchOptions,
 } from '../http/query.ts';
-import { type Rendering, renderList, renderObject, renderObjects, renderWatchOutput } from '../http/render.ts';
+import { type Rendering, objectIn, renderObject, renderWatchOutput } from '../http/render.ts';
+import { listMeta, renderList } from '../http/render-list.ts';
 import type { ResourcePath } from '../http/resource-path.ts';
 import { warningHeaders } from '../http/warnings.ts';
 import type { Fence } from '../elections/fence.ts';
@@ -174,7 +175,8 @@ class ResourceRequest {
       this.#warnings.push(`${unreadable} of the ${this.target.kind.plural} are left out: ${why}`);
     }
     this.#exchange.audited?.answered(() => listObject(this.target.kind, list));
-    return this.#answer(200, renderList(this.#rendering, list));
+    const listed = { versions: list.versions, metadata: listMeta(list) };
+    return this.#answer(200, await renderList(this.#rendering, listed, this.#exchange));
   }
 
   async watch(): Promise<StreamAnswer> {
@@ -215,15 +217,23 @@ class ResourceRequest {
 
   async deleteCollection(): Promise<Answer> {
     const body = parseDeleteOptions(await this.#objectBody());
-    const items = await this.#options.registry.deleteCollection(
+    const versions = await this.#options.registry.deleteCollection(
       this.target,
       parseListOptions(this.#query),
       parseDeleteQuery(this.#query, body),
       this.#write(),
     );
-    const { listKind, apiVersion } = this.target.kind;
-    this.#exchange.audited?.answered(() => ({ kind: listKind, apiVersion, metadata: {}, items }));
-    return this.#answer(200, renderObjects(this.#rendering, items, {}));
+    const { kind } = this.target;
+    const items = () => versions.map((version) => objectIn(kind, version));
+    this.#exchange.audited?.answered(() => ({
+      kind: kind.listKind,
+      apiVersion: kind.apiVersion,
+      metadata: {},
+      items: items(),
+    }));
+    // The objects are gone, so the response is not refused for lack of memory.
+    const context = { ...this.#exchange, hold: undefined };
+    return this.#answer(200, await renderList(this.#rendering, { versions, metadata: {} }, context));
   }
 
   get #query(): URLSearchParams {

@@ -41,6 +41,7 @@ import { type ClusterDial, dialDirect } from '../egress/dial.ts';
 import { type WebhookClient, createWebhookClient } from '../egress/post-json.ts';
 import { encryptingClient } from '../encryption/encrypting-client.ts';
 import { ElectionMonitor } from '../elections/election-monitor.ts';
+import { ClientMemory } from '../flow-control/client-memory.ts';
 import { type FlowControl, createFlowControl } from '../flow-control/flow-control.ts';
 import { type Behavior, plainBehavior } from '../registry/behavior.ts';
 import { sharedLeases } from '../registry/event-leases.ts';
@@ -65,6 +66,7 @@ interface Settings {
   readonly randomness: Randomness;
   readonly logger: Logger;
   readonly metrics: Metrics;
+  readonly memory: ClientMemory;
 }
 
 interface Storage {
@@ -120,6 +122,7 @@ export function startCore(options: ApiServerOptions, address: () => string): Cor
     maxWaitMs: settings.requestTimeoutMs / 4,
     clock: settings.clock,
     metrics: settings.metrics,
+    memory: settings.memory,
   });
 
   const tasks = createTaskGroup();
@@ -151,6 +154,7 @@ function settingsOf(options: ApiServerOptions): Settings {
     randomness: options.randomness ?? systemRandomness,
     logger: options.logger ?? silentLogger,
     metrics: new Metrics(),
+    memory: new ClientMemory(clock, options.clientMemoryBytes),
   };
 }
 
@@ -190,9 +194,9 @@ function createAdmission(
  */
 const windowMaxAgeMs = 300_000;
 /** Maximum total size of the objects queued for one watcher. */
-const watcherMaxBytes = 16 * 1024 * 1024;
+const watcherMaxBytes = 32 * 1024 * 1024;
 
-function openStorage(options: ApiServerOptions, { kinds, clock, randomness, logger }: Settings): Storage {
+function openStorage(options: ApiServerOptions, { kinds, clock, memory, randomness, logger }: Settings): Storage {
   const { etcdServers: endpoints, etcdTls: tls, encryption } = options;
   const rawClient = createEtcdClient({
     endpoints,
@@ -218,12 +222,13 @@ function openStorage(options: ApiServerOptions, { kinds, clock, randomness, logg
     logger,
     clock,
     randomness,
+    memory,
     window: {
       capacity: options.windowCapacity ?? 8_192,
       maxBytes: options.windowMaxBytes ?? 16 * 1024 * 1024,
       maxAgeMs: windowMaxAgeMs,
     },
-    queue: { capacity: options.watcherCapacity ?? 4_096, maxBytes: watcherMaxBytes },
+    queue: { capacity: options.watcherCapacity ?? 8_192, maxBytes: watcherMaxBytes },
   });
   return { rawClient, client, checkStore, storeWatch, caches, freshness: createFreshness(createFreshRevision(client)) };
 }

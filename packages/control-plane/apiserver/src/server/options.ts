@@ -75,8 +75,10 @@ export interface ApiServerOptions extends AccessOptions {
   readonly windowCapacity?: number;
   /** Maximum memory that the events in the watch cache may retain, per kind. Default: 16 MiB. */
   readonly windowMaxBytes?: number;
-  /** Number of events that may queue for one watcher before it is terminated. Default: 4,096. */
+  /** Number of events that may queue for one watcher before it is terminated. Default: 8,192. */
   readonly watcherCapacity?: number;
+  /** Maximum memory that all clients together hold in requests, unread responses and events. Default: 320 MiB. */
+  readonly clientMemoryBytes?: number;
   /** The served kinds; the server follows changes to them. Default: the built-in kinds. */
   readonly kinds?: LiveKinds;
   /** The directory with the dashboard's static files. Default: no dashboard. */

@@ -169,7 +169,10 @@ t.test('a list that is too large for one conversion webhook response is converte
     json.items.map(({ metadata, spec }) => `${metadata.name} ${'port' in spec ? String(spec.port) : ''}`),
     names.map((name) => `${name} ${name}`),
   );
-  t.same(converter.asked, [2, 2, 2, 2, 1]);
+  t.same(
+    converter.asked,
+    Array.from(names, () => 1),
+  );
 });
 
 t.test(

@@ -6,6 +6,7 @@ import type { EtcdClient, KeyValue } from '@flotilla/store-client';
 import t, { type Test } from 'tap';
 import { KindCache } from '../../dist/cache/kind-cache.js';
 import type { StoreChange } from '../../dist/cache/store-watch.js';
+import { ClientMemory } from '../../dist/flow-control/client-memory.js';
 
 const { resource } = configMaps;
 const keyOf = (name: string): string => `${resource.storagePrefix}default/${name}`;
@@ -38,6 +39,7 @@ function openCache(t: Test) {
     clock,
     randomness: seededRandomness(1),
     window: { capacity: 100, maxBytes: 1 << 20, maxAgeMs: 60_000 },
+    memory: new ClientMemory(clock),
     queue: { capacity: 100, maxBytes: 1 << 20 },
   });
   t.teardown(() => cache.close());

@@ -5,6 +5,7 @@
 import { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { type ClientCertificate, isTlsSocket, shownCertificate } from '../sockets/tls-socket.ts';
+import { ErrorCode } from '../http2/protocol.ts';
 import type { Http2Stream } from '../http2/stream.ts';
 import type { CallContext } from '../rpc/service.ts';
 import { type Route, readMetadataValue } from './route.ts';
@@ -51,6 +52,12 @@ export class ServerCallContext implements CallContext {
 
   metadata(key: string): string | undefined {
     return readMetadataValue(this.#route, key);
+  }
+
+  disconnect(): void {
+    if (!this.#stream.open) return;
+    this.#stream.reset(ErrorCode.ENHANCE_YOUR_CALM);
+    this.#stream.receiver?.onClosed();
   }
 
   abort(): void {

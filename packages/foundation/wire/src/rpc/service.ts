@@ -98,6 +98,11 @@ export interface CallContext {
   readonly peer: string;
   /** The client's identity if the connection uses TLS with a verified client certificate, and undefined otherwise. */
   readonly clientCertificate: ClientCertificate | undefined;
+  /**
+   * Resets the call's stream and discards its unsent responses. The client sees RESOURCE_EXHAUSTED. Only the built-in
+   * server has this method.
+   */
+  disconnect?(): void;
 }
 
 export type UnaryHandler<Req, ResIn> = (

@@ -1,0 +1,95 @@
+/**
+ * Encodes a list in the negotiated shape and format. The objects are parsed, converted and encoded one group at a time,
+ * so the cost of a step doesn't depend on the length of the list.
+ */
+import { type ListMeta, encodeProtobufItems, frameProtobufItems } from '@flotilla/api';
+import { sizeOfVersion } from '../cache/packed-version.ts';
+import type { Version } from '../cache/version.ts';
+import type { ListResult } from '../registry/list.ts';
+import type { RequestContext } from '../registry/request.ts';
+import { groupsOf, runInSteps, stepBytes } from '../request/slices.ts';
+import type { Body } from './exchange.ts';
+import { protobuf } from './format.ts';
+import { type Rendering, bytesIn, metadataOnly, objectIn, table } from './render.ts';
+
+export function listMeta({ revision, continue: token, remainingItemCount }: ListResult): ListMeta {
+  return {
+    resourceVersion: String(revision),
+    ...(token !== '' && { continue: token }),
+    ...(remainingItemCount !== undefined && { remainingItemCount }),
+  };
+}
+
+export interface Listed {
+  readonly versions: readonly Version[];
+  readonly metadata: ListMeta;
+}
+
+export const totalSize = (versions: readonly Version[]): number =>
+  versions.reduce((sum, version) => sum + sizeOfVersion(version), 0);
+
+/** @throws ApiError TooManyRequests if a list must be built in full, and the server has no memory left for that. */
+export function renderList(rendering: Rendering, list: Listed, context: RequestContext): Body | Promise<Body> {
+  return rendering.format === protobuf ? protobufList(rendering, list, context) : jsonList(rendering, list);
+}
+
+function listType({ kind, shape }: Rendering) {
+  if (shape === 'metadata') return { kind: 'PartialObjectMetadataList', apiVersion: 'meta.k8s.io/v1' };
+  return { kind: kind.listKind, apiVersion: kind.apiVersion };
+}
+
+/** A protobuf list starts with its length, so all of it is encoded before its first byte is sent. */
+async function protobufList(
+  rendering: Rendering,
+  { versions, metadata }: Listed,
+  context: RequestContext,
+): Promise<Body> {
+  const type = listType(rendering);
+  const items: Buffer[] = [];
+  function* encodeItems(): Generator<void, void> {
+    for (const group of groupsOf(versions, sizeOfVersion)) {
+      if (items.length > 0) yield;
+      const objects = group.map((version) => objectIn(rendering.kind, version));
+      items.push(encodeProtobufItems(type, rendering.shape === 'metadata' ? objects.map(metadataOnly) : objects));
+    }
+  }
+  // The size of the JSON stands in for that of the protobuf until the listener counts the finished response.
+  const estimate = totalSize(versions);
+  context.hold?.(estimate);
+  await runInSteps(encodeItems(), context.signal);
+  context.hold?.(-estimate);
+  return frameProtobufItems({ ...type, metadata }, items);
+}
+
+const comma = Buffer.from(',');
+const listEnd = Buffer.from(']}\n');
+
+function jsonList(rendering: Rendering, { versions, metadata }: Listed): Body {
+  const { kind, shape } = rendering;
+  const empty =
+    shape === 'table' ? table(rendering, [], metadata, true) : { ...listType(rendering), metadata, items: [] };
+  // The items or rows are the last field.
+  const start = Buffer.from(JSON.stringify(empty).slice(0, -']}'.length));
+  function* parts(): Generator<Buffer, void> {
+    let [before, left] = [start, versions.length];
+    for (const group of groupsOf(versions, sizeOfVersion)) {
+      left -= group.length;
+      yield Buffer.concat([before, ...jsonItems(rendering, group), ...(left === 0 ? [listEnd] : [])]);
+      before = comma;
+    }
+  }
+  const bytes = totalSize(versions);
+  if (versions.length === 0) return [start, listEnd];
+  if (bytes < stepBytes) return [...parts()];
+  const isAsStored = shape === 'object' && versions.every(({ apiVersion }) => apiVersion === kind.apiVersion);
+  return { parts, size: isAsStored ? start.length + bytes + versions.length - 1 + listEnd.length : undefined };
+}
+
+/** Returns the JSON of the items or rows, with commas between them. Objects that need no conversion are not parsed. */
+function jsonItems(rendering: Rendering, versions: readonly Version[]): readonly Buffer[] {
+  const { kind, shape } = rendering;
+  if (shape === 'object') return versions.flatMap((version) => [comma, bytesIn(kind, version)]).slice(1);
+  const objects = versions.map((version) => objectIn(kind, version));
+  const items = shape === 'table' ? table(rendering, objects, {}, false).rows : objects.map(metadataOnly);
+  return [Buffer.from(JSON.stringify(items)).subarray(1, -1)];
+}
