@@ -1,8 +1,11 @@
 /**
- * Reads the upgrade fixtures in test/support/fixtures: store data directories, with a JSON file that describes the contents of
- * each one that a member can open. There is one fixture for each release. Create one with
- * `node dist-test/integration/upgrade/make-fixture.js NAME`.
+ * Reads the store's upgrade fixtures in test/support/fixtures. Each is an archive, and a JSON file with what the build
+ * that wrote it has served:
+ *
+ *   store-COMMIT            a store of one member, its snapshot, and a store of three, from `make-fixture.ts`
+ *   data-directory-NAME     one member whose log has several segments and was compacted
  */
+import { createHash } from 'node:crypto';
 import { readdirSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { type StoreOptionValues, storeSettings, startStore } from '@flotilla/store-server';
@@ -15,15 +18,14 @@ import { fromId, toId } from '@flotilla/wire';
 export const formatVersion = 2;
 
 const fixtures = fileURLToPath(new URL('../../../test/support/fixtures/', import.meta.url));
-const archiveName = /^data-directory-(.+)\.tar\.gz$/;
 
-/** The names of all existing fixtures, such as `0.1.0`. */
-export const fixtureNames: readonly string[] = readdirSync(fixtures)
-  .map((file) => archiveName.exec(file)?.[1])
-  .filter((name) => name !== undefined);
+/** Returns the names of the fixtures of one kind, such as `store-3678cf01`. */
+export function listFixtures(kind: 'store' | 'data-directory'): readonly string[] {
+  return readdirSync(fixtures).flatMap((file) => new RegExp(`^(${kind}-.+)\\.tar\\.gz$`).exec(file)?.[1] ?? []);
+}
 
 export function fixturePath(name: string, kind: 'tar.gz' | 'json'): string {
-  return `${fixtures}data-directory-${name}.${kind}`;
+  return `${fixtures}${name}.${kind}`;
 }
 
 /** The contents of a data directory, as an etcd client sees them. */
@@ -38,6 +40,17 @@ export interface Contents {
   readonly users: readonly string[];
   readonly roles: readonly string[];
 }
+
+export interface RecordedStore {
+  /** The flags from which each member has derived its identity, by the member's name. */
+  readonly flags: Readonly<Record<string, Partial<StoreOptionValues>>>;
+  /** Each member's name and id. */
+  readonly members: readonly string[];
+  readonly contents: Contents;
+}
+
+/** The JSON file of a `store-COMMIT` fixture. The snapshot has the contents of `one`. */
+export type RecordedStores = Readonly<Record<'one' | 'three', RecordedStore>>;
 
 export type Client = ReturnType<typeof connect>;
 
@@ -95,5 +108,17 @@ export async function readStoreContents({ kv, lease, auth, maintenance }: Client
     leases: described.sort(([a], [b]) => (a < b ? -1 : 1)),
     users: (await auth.UserList({})).users,
     roles: (await auth.RoleList({})).roles,
+  };
+}
+
+/** Like {@link readStoreContents}, but with a digest in place of each long value, and with the members. */
+export async function describeStore(client: Client): Promise<Omit<RecordedStore, 'flags'>> {
+  const contents = await readStoreContents(client);
+  const shorten = (value: string): string =>
+    value.length > 64 ? createHash('sha256').update(value).digest('hex') : value;
+  const { members } = await client.cluster.MemberList({ linearizable: true });
+  return {
+    members: members.map(({ name, ID }) => `${name} ${ID?.toString()}`).sort(),
+    contents: { ...contents, rows: contents.rows.map((row) => ({ ...row, value: shorten(row.value) })) },
   };
 }

@@ -3,16 +3,28 @@ import { spawnSync } from 'node:child_process';
 import { readFileSync, readdirSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
-import { crc32 } from '@flotilla/base';
+import { crc32, silentLogger } from '@flotilla/base';
+import { restoreMember, storeSettings } from '@flotilla/store-server';
+import { connect, planCluster, startAll } from '@flotilla/store-server/test/support/cluster';
 import { openDiskDatabase } from '@flotilla/mvcc';
-import { type Contents, readStoreContents, fixtureNames, fixturePath, formatVersion, withMember } from './fixture.ts';
+import {
+  type Contents,
+  type RecordedStore,
+  type RecordedStores,
+  describeStore,
+  readStoreContents,
+  listFixtures,
+  fixturePath,
+  formatVersion,
+  withMember,
+} from './fixture.ts';
 
-/** Unpacks a fixture into a temporary directory, and returns the path of its data directory. */
+/** Unpacks a fixture into a temporary directory, and returns that directory. */
 function unpacked(t: Test, name: string): string {
   const parent = t.testdir();
   const { status } = spawnSync('tar', ['-xzf', fixturePath(name, 'tar.gz'), '-C', parent], { stdio: 'inherit' });
   t.equal(status, 0);
-  return join(parent, 'data');
+  return parent;
 }
 
 /** Returns every path below a directory, with the content of each file. */
@@ -22,9 +34,9 @@ function readTree(directory: string): unknown {
     .map((path) => [path, statSync(path).isFile() && readFileSync(path, 'base64')]);
 }
 
-for (const name of fixtureNames) {
+for (const name of listFixtures('data-directory')) {
   t.test(`a store member reads all of the fixture ${name} and can write to it`, async (t) => {
-    const directory = unpacked(t, name);
+    const directory = join(unpacked(t, name), 'data');
     const expected = JSON.parse(readFileSync(fixturePath(name, 'json'), 'utf8')) as Contents;
     t.strictSame(await withMember(directory, readStoreContents), expected);
     const written = await withMember(directory, async (client) => {
@@ -33,6 +45,47 @@ for (const name of fixtureNames) {
     });
     t.equal(written.revision, String(Number(expected.revision) + 1));
     t.strictSame(await withMember(directory, readStoreContents), written, 'it goes on from there');
+  });
+}
+
+/** Starts the members in `directory` with their recorded flags but at new ports, and returns what each one serves. */
+async function describeMembers(directory: string, flags: RecordedStore['flags']): Promise<readonly unknown[]> {
+  const names = Object.keys(flags);
+  const plan = await planCluster(names.length);
+  const moved = plan.members.map(({ peerPort }, i) => `${names[i]}=http://127.0.0.1:${peerPort}`).join();
+  const members = plan.members.map((member, i) => {
+    const name = names[i] ?? '';
+    const own = { ...flags[name], name, 'data-dir': join(directory, name), 'peer-url-overrides': moved };
+    return { ...member, options: { ...member.options, ...own } };
+  });
+  const stores = await startAll({ ...plan, members });
+  const clients = plan.endpoints.map(connect);
+  try {
+    return await Promise.all(clients.map(describeStore));
+  } finally {
+    for (const client of clients) client.close();
+    await Promise.all(stores.map((store) => store.close()));
+    await plan.clean();
+  }
+}
+
+for (const name of listFixtures('store')) {
+  const recorded = JSON.parse(readFileSync(fixturePath(name, 'json'), 'utf8')) as RecordedStores;
+  for (const [store, { flags, ...expected }] of Object.entries(recorded)) {
+    t.test(`each member of the store of ${store} in the fixture ${name} serves all that it held`, async (t) => {
+      const directory = join(unpacked(t, name), store);
+      const fromEach = Object.keys(flags).map(() => expected);
+      t.strictSame(await describeMembers(directory, flags), fromEach);
+      t.strictSame(await describeMembers(directory, flags), fromEach, 'and again after a restart');
+    });
+  }
+
+  t.test(`the snapshot in the fixture ${name} is restored with all that it held`, async (t) => {
+    const directory = unpacked(t, name);
+    const { flags, ...expected } = recorded.one;
+    const settings = storeSettings({ ...flags['m1'], name: 'm1', 'data-dir': join(directory, 'm1') });
+    await restoreMember(settings, { file: join(directory, 'snapshot.db'), logger: silentLogger });
+    t.strictSame(await describeMembers(directory, flags), [expected]);
   });
 }
 
@@ -82,7 +135,7 @@ const later: Readonly<Record<string, Ageing>> = {
 
 for (const [what, age] of Object.entries(later)) {
   t.test(`a store member refuses to start if ${what} has a later format version`, async (t) => {
-    const directory = unpacked(t, '0.1.0');
+    const directory = join(unpacked(t, 'data-directory-0.1.0'), 'data');
     await age(directory);
     const opened = withMember(directory, () => Promise.resolve());
     await t.rejects(opened, { code: /^(DATA|STATE)_FORMAT$/, message: /start the version that wrote it/ });
@@ -91,7 +144,7 @@ for (const [what, age] of Object.entries(later)) {
 }
 
 t.test('a store member changes nothing in a directory of a later format', async (t) => {
-  const directory = unpacked(t, '0.1.0');
+  const directory = join(unpacked(t, 'data-directory-0.1.0'), 'data');
   await later['the witness']?.(directory);
   const before = readTree(directory);
   await t.rejects(withMember(directory, readStoreContents), { code: 'DATA_FORMAT' });

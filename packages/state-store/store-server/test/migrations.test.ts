@@ -7,21 +7,24 @@ import { join } from 'node:path';
 import { type Logger, crc32, silentLogger } from '@flotilla/base';
 import { until } from '@flotilla/base/test/support/until';
 import { type Store, restoreMember, storeSettings } from '@flotilla/store-server';
+import { startStore as startEmbedded } from '@flotilla/store-server/embedded';
 import t, { type Test } from 'tap';
 import { type MemberPlan, connect, planCluster, startMember } from './support/cluster.ts';
 import { addMember, planNewcomer } from './support/growing.ts';
 
+type Stopped = Pick<MemberPlan, 'dataDir'>;
+
 const slots = [0, 4096];
 
-function readFormats({ dataDir }: MemberPlan): readonly number[] {
+function readFormats({ dataDir }: Stopped): readonly number[] {
   return slots.map((at) => readFileSync(join(dataDir, 'witness')).readUInt32LE(at + 8));
 }
 
-function loseIdentity({ dataDir }: MemberPlan): void {
+function loseIdentity({ dataDir }: Stopped): void {
   for (const name of ['identity', 'identity.copy']) rmSync(join(dataDir, name));
 }
 
-function turnBack(member: MemberPlan, format: 0 | 1): void {
+function turnBack(member: Stopped, format: 0 | 1): void {
   const witness = readFileSync(join(member.dataDir, 'witness'));
   for (const at of slots) {
     witness.writeUInt32LE(1, at + 8);
@@ -108,6 +111,25 @@ t.test('members of format 0 migrate under new names and at new peer ports', asyn
   });
   const flags = { 'initial-cluster': list(plan.members), 'peer-url-overrides': list(moved) };
   t.strictSame(await serve(renamed, flags), [1, 1, 1]);
+});
+
+t.test('an embedded store of format 0 migrates', async (t) => {
+  const options = { members: 3, dataDir: t.testdir() };
+  /** Returns the store's revision after one more write. */
+  const write = async (): Promise<string | undefined> => {
+    const store = await startEmbedded(options);
+    const client = connect(store.endpoints[0] ?? '');
+    const { header } = await client.kv.Put({ key: Buffer.from('key') });
+    client.close();
+    await store.close();
+    return header?.revision?.toString();
+  };
+  await write();
+  const members = ['m1', 'm2', 'm3'].map((name) => ({ dataDir: join(options.dataDir, name) }));
+  for (const member of members) turnBack(member, 0);
+  for (const name of ['founded', 'lock']) rmSync(join(options.dataDir, name), { recursive: true });
+  t.equal(await write(), '3');
+  t.strictSame(members.flatMap(readFormats), [2, 2, 2, 2, 2, 2]);
 });
 
 t.test('a member of format 1 that has lost its identity gets none beside a peer with a history', async (t) => {
