@@ -181,7 +181,8 @@ NEWEST_NODE := $(call node,26)
 other-nodes: $(OLDEST_NODE) $(call node,22) $(NODE24) $(NEWEST_NODE)
 
 # docs/internals/releasing.md describes the steps of a release.
-release: tools $(OLDEST_NODE) $(NEWEST_NODE) ## build the package twice, run the README's examples on it, and write release/; publishes nothing
+release: tools $(OLDEST_NODE) $(NEWEST_NODE) ## check the limits on time and memory, build the package twice, run the README's examples on it, and write release/; publishes nothing
+	@node bench/dist/main.js limits
 	@node dist-tools/release/main.js $(OLDEST_NODE) $(NEWEST_NODE)
 
 # Downloads a Node release and extracts only its binary. `npm install` would take a minute, because it also writes

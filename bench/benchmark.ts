@@ -55,5 +55,7 @@ export interface BenchmarkContext {
 export interface Benchmark {
   /** The default number of measurements. */
   readonly runs: number;
+  /** True if the benchmark only passes or fails. Its results are not saved. */
+  readonly isCheck?: boolean;
   run(context: BenchmarkContext): Promise<readonly Row[]>;
 }

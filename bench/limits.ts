@@ -1,6 +1,6 @@
 /**
  * Checks the limits on time and memory that a busy machine would break in a test. It runs the tests that report these
- * quantities, and makes the command fail if one exceeds its limit.
+ * quantities, and makes the command fail if one exceeds its limit. `make release` runs it.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -24,9 +24,6 @@ const limitsByFile: Readonly<Record<string, readonly Limit[]>> = {
   'packages/control-plane/cel/test/expressions.test.ts': [
     { name: 'CPU time until CEL reaches its cost limit', unit: 'ms', of: 'max', bound: 5000 },
   ],
-  'packages/foundation/wire/test/http2-costs.test.ts': [
-    { name: 'CPU time of window updates, relative to as many calls', unit: 'times', of: 'max', bound: 1 },
-  ],
   'packages/control-plane/scheduler/test/support/many-pods-process.ts': [
     { name: 'peak memory of a scheduler with 150,000 pods', unit: 'MiB', of: 'max', bound: 1e9 / 2 ** 20 },
   ],
@@ -37,14 +34,7 @@ const limitsByFile: Readonly<Record<string, readonly Limit[]>> = {
     { name: 'share of the longest turn in writing a large volume', unit: '%', of: 'max', bound: 50 },
   ],
   'test/integration/hostile/floods.test.ts': [
-    { name: 'growth of a member after the second flood', unit: 'MiB', of: 'max', bound: 8 },
     { name: 'resident memory of a flooded member', unit: 'MiB', of: 'max', bound: 700 },
-  ],
-  'test/integration/hostile/requests.test.ts': [
-    { name: 'growth of a member under forged requests', unit: 'MiB', of: 'max', bound: 16 },
-  ],
-  'test/integration/hostile/http2-floods.test.ts': [
-    { name: 'memory that an HTTP/2 flood holds', unit: 'MiB', of: 'max', bound: 48 },
   ],
   'test/e2e/default-cluster.long.test.ts': [
     { name: 'gap in writes after the leader is killed', unit: 'ms', of: 'median', bound: 1000 },
@@ -65,6 +55,7 @@ const limitsByFile: Readonly<Record<string, readonly Limit[]>> = {
 
 export const benchmark: Benchmark = {
   runs: 1,
+  isCheck: true,
   async run(context) {
     const rows: Row[] = [];
     for (const [file, limits] of Object.entries(limitsByFile)) {

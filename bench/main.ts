@@ -81,7 +81,10 @@ async function runOne(name: string, { runs, scale }: Order): Promise<Measured> {
   const machine = describeMachine();
   const rows = await benchmark.run({ runs: count, scale, say: (line) => say(`  ${line}`) });
   // A benchmark returns no rows if a program that it needs is missing.
-  if (scale === 1 && rows.length > 0) resultsFile.save(name, { machine, rows: reportedRows(rows) });
+  if (scale === 1 && rows.length > 0 && benchmark.isCheck !== true) {
+    resultsFile.save(name, { machine, rows: reportedRows(rows) });
+    say(`  saved in ${resultsFile.path}`);
+  }
   return { benchmark: name, rows };
 }
 
@@ -115,8 +118,7 @@ async function main(): Promise<void> {
   const measured = await runAll(order);
   if (measured.length === 0) return;
   process.stdout.write(`\n${titleOf(machine)}\n\n${table(measured)}\n`);
-  if (order.scale === 1) say(`\nSaved the results in ${resultsFile.path}`);
-  else say('\nThe results were not saved, because the benchmarks did not run at their full scale.');
+  if (order.scale !== 1) say('\nThe results were not saved, because the benchmarks did not run at their full scale.');
 }
 
 endWithScopes(say);

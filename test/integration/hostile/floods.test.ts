@@ -1,12 +1,13 @@
 /**
  * Floods a store member with clients that tie up resources: connections that send half a request, thousands of idle
- * streams, and readers that never read. The member must keep serving. `bench/limits.ts` checks that its memory does
- * not grow from one flood to the next.
+ * streams, and readers that never read. The member must keep serving, and must not retain more memory from one flood to
+ * the next.
  */
 import { once } from 'node:events';
 import type { ClientHttp2Session } from 'node:http2';
 import { type Socket, connect as connectTcp } from 'node:net';
 import { reportMeasurement } from '@flotilla/base/test/support/measurements';
+import { until } from '@flotilla/base/test/support/until';
 import t, { type Test } from 'tap';
 import { connect } from '@flotilla/store-server/test/support/cluster';
 import { etcdserverpb } from '@flotilla/wire';
@@ -27,7 +28,11 @@ async function again(t: Test, victim: Victim, attack: () => Promise<void>): Prom
   const text = (values: readonly number[]): string => values.map((value) => value.toFixed(0)).join(', ');
   t.comment(`in use: ${text(memory)} MiB; resident: ${text(resident)} MiB`);
   const [, second = 0] = memory;
-  reportMeasurement(t, 'growth of a member after the second flood', (memory.at(-1) ?? Infinity) - second);
+  // A busy member may not have seen all connections close yet, but what it has leaked stays.
+  await until(
+    'the member retains at most 8 MiB more than after the second flood',
+    async () => (await victim.usedMebibytes()) - second <= 8,
+  );
   reportMeasurement(t, 'resident memory of a flooded member', Math.max(...resident));
   t.strictSame(victim.bugs(), []);
 }

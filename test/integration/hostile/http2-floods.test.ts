@@ -8,7 +8,6 @@ import { createServer } from 'node:http';
 import { connect as connectHttp2 } from 'node:http2';
 import { type AddressInfo, type Socket, connect as connectTcp } from 'node:net';
 import { connect as connectTls } from 'node:tls';
-import { reportMeasurement } from '@flotilla/base/test/support/measurements';
 import t, { type Test } from 'tap';
 import { startCluster } from '@flotilla/apiserver/test/support/cluster';
 import { dialTcp, silentLogger, systemClock } from '@flotilla/base';
@@ -37,6 +36,8 @@ interface Listener {
    */
   readonly absorbs: RegExp;
 }
+
+const heldMaxBytes = 48 * 2 ** 20;
 
 const get = (path: string): Fields => ({
   ':method': 'GET',
@@ -147,7 +148,7 @@ for (const [name, start] of Object.entries(listeners)) {
           isDisconnected || listener.absorbs.test(title),
           'the attacker is disconnected, unless the flood is harmless',
         );
-        reportMeasurement(t, 'memory that an HTTP/2 flood holds', grown / 2 ** 20);
+        t.ok(grown <= heldMaxBytes, `the flood holds ${grown} bytes after a garbage collection`);
         const announced = frames.find(({ type }) => type === FrameType.SETTINGS)?.payload;
         const limit = Buffer.alloc(6);
         limit.writeUInt32BE(listener.maxStreams, limit.writeUInt16BE(3));

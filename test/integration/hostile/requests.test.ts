@@ -2,7 +2,7 @@
  * Fuzzes every gRPC method and HTTP path of a store member. Each request must get a status, and none may trigger a bug
  * or leak memory.
  */
-import { reportMeasurement } from '@flotilla/base/test/support/measurements';
+import { until } from '@flotilla/base/test/support/until';
 import t from 'tap';
 import { seededRandomness } from '@flotilla/base';
 import { seed, sized } from '@flotilla/base/test/support/test-run';
@@ -89,7 +89,11 @@ t.test(
       memory.push(await victim.usedMebibytes());
     }
     t.comment(`in use after each round: ${memory.map((value) => value.toFixed(0)).join(', ')} MiB`);
-    reportMeasurement(t, 'growth of a member under forged requests', (memory.at(-1) ?? Infinity) - (memory[1] ?? 0));
+    const [, second = 0] = memory;
+    await until(
+      'the member retains at most 16 MiB more than after the second round',
+      async () => (await victim.usedMebibytes()) - second <= 16,
+    );
     t.strictSame(victim.bugs(), [], `SEED=${seed}`);
   },
 );

@@ -3,7 +3,6 @@
  * send but expensive to process or store.
  */
 import { gzipSync } from 'node:zlib';
-import { reportMeasurement } from '@flotilla/base/test/support/measurements';
 import t from 'tap';
 import { retainedBytes } from '@flotilla/base/test/support/retained-bytes';
 import {
@@ -19,6 +18,7 @@ import {
   watchService,
 } from '@flotilla/wire';
 import { sampled } from '@flotilla/base/test/support/test-run';
+import { Http2Stream } from '../dist/http2/stream.js';
 import { compressedHealthAnswer, floodsOfServers, hpackBomb, serveHostileAnswer } from './support/hostile-server.ts';
 import {
   ErrorCode,
@@ -60,14 +60,10 @@ function open(t: Teardown, options: RpcServerOptions = {}): RawConnection {
   return connection;
 }
 
-/** Returns the CPU time, in microseconds, that the server needs to process the frames. */
-async function cpuTimeOf(connection: RawConnection, frames: readonly Buffer[]): Promise<number> {
-  const bytes = Buffer.concat(frames);
-  const before = process.cpuUsage();
-  connection.send(bytes);
+/** Sends the frames in one piece, and lets the server process them. */
+async function deliver(connection: RawConnection, frames: readonly Buffer[]): Promise<void> {
+  connection.send(Buffer.concat(frames));
   await turn();
-  const { user, system } = process.cpuUsage(before);
-  return user + system;
 }
 
 // This test must run first. Otherwise memory that earlier tests release could hide the growth that it measures.
@@ -98,14 +94,20 @@ t.test(
     const connection = open(t);
     const ids = streamIds(8000);
     const calls = ids.flatMap((id) => [headers(id), data(id, message(Buffer.alloc(0)))]);
-    const opening = await cpuTimeOf(connection, [settings({ 4: 0 }), ...calls]);
-    const updating = await cpuTimeOf(
-      connection,
-      ids.map(() => windowUpdate(0, 1)),
+    await deliver(connection, [settings({ 4: 0 }), ...calls]);
+    const visits = t.capture(
+      Http2Stream.prototype,
+      'sendQueuedFrame',
+      Reflect.get(Http2Stream.prototype, 'sendQueuedFrame'),
     );
-    reportMeasurement(t, 'CPU time of window updates, relative to as many calls', updating / opening);
+    await deliver(
+      connection,
+      ids.slice(0, 10).map(() => windowUpdate(0, 1)),
+    );
+    t.equal(visits().length, 0, 'no blocked stream is visited');
     connection.send(windowUpdate(1, 100));
     await connection.until(({ of }) => framesToAnswer(of(1)).ended);
+    t.ok(visits().length > 0);
     t.equal(framesToAnswer(connection.of(1)).fields['grpc-status'], '0', 'a stream continues when its window opens');
   },
 );
@@ -116,9 +118,9 @@ t.test(
     const connection = open(t);
     connection.send(...streamIds(8000).map((id) => headers(id, watching)));
     const change = (count: number): Buffer[] => Array.from({ length: count }, (_, i) => settings({ 4: 1000 + i }));
-    await cpuTimeOf(connection, change(10));
+    await deliver(connection, change(10));
     t.equal(connection.ended, false);
-    await cpuTimeOf(connection, change(1000));
+    await deliver(connection, change(1000));
     t.equal(goAwayCode(connection.frames), ErrorCode.ENHANCE_YOUR_CALM);
   },
 );
