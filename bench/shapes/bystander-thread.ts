@@ -2,12 +2,16 @@
  * The bystander's thread. It sends one small request after another, and reports the most CPU time that any one server
  * spent while a request was waiting. Unlike elapsed time, that hardly depends on what else the machine does.
  */
+import { setPriority } from 'node:os';
 import { setTimeout as delay } from 'node:timers/promises';
 import { parentPort, workerData } from 'node:worker_threads';
 import { readCpuMs } from '../proc.ts';
 import type { Bystander, ConnectBystander } from './target.ts';
 
 const pauseMs = 10;
+
+// On Linux this affects only this thread. Time in which it waits for a processor would be blamed on the server.
+if (process.getuid?.() === 0) setPriority(-10);
 
 const { module, options, pids } = workerData as Bystander & { readonly pids: readonly number[] };
 const { connect } = (await import(module)) as { readonly connect: ConnectBystander<unknown> };

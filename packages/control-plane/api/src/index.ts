@@ -162,8 +162,9 @@ export { listModel } from './object.ts';
 export type * from './object.ts';
 export { loadDescriptions } from './openapi/descriptions.ts';
 export type { Descriptions } from './openapi/descriptions.ts';
-export { openApiDocument, openApiPath, openApiHash } from './openapi/document.ts';
+export { openApiDocument, openApiPath } from './openapi/document.ts';
 export type { OpenApiDocument } from './openapi/document.ts';
+export { type Steps, atOnce } from './steps.ts';
 export { openApiV2Document } from './openapi/v2/document.ts';
 export type {
   OpenApiV2Document,

@@ -1,10 +1,10 @@
 /** Tests the OpenAPI v2 document of the built-in kinds. */
-import { kinds, loadDescriptions, openApiDocument, openApiV2Document } from '@flotilla/api';
+import { atOnce, kinds, loadDescriptions, openApiDocument, openApiV2Document } from '@flotilla/api';
 import t from 'tap';
 
 const descriptions = await loadDescriptions();
 
-const document = openApiV2Document(kinds, descriptions);
+const document = atOnce(openApiV2Document(kinds, descriptions));
 const apiVersions = [...new Set(kinds.map(({ apiVersion }) => apiVersion))];
 
 /** Returns every value of the schema keyword `word` in a document, at any depth. */
@@ -31,7 +31,7 @@ void t.test('every $ref in the OpenAPI v2 document resolves to a definition', (t
 });
 
 void t.test('the OpenAPI v2 document has the same paths, models and operations as the v3 documents', (t) => {
-  const v3 = apiVersions.map((apiVersion) => openApiDocument(kinds, apiVersion, descriptions));
+  const v3 = apiVersions.map((apiVersion) => atOnce(openApiDocument(kinds, apiVersion, descriptions)));
   const keys = (records: readonly (Readonly<Record<string, unknown>> | undefined)[]): string[] =>
     [...new Set(records.flatMap((record) => Object.keys(record ?? {})))].sort();
   t.same(keys([document.paths]), keys(v3.map((one) => one?.paths)));

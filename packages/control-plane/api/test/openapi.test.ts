@@ -1,5 +1,5 @@
 /** Tests the OpenAPI v3 documents of the built-in kinds. */
-import { kinds, loadDescriptions, openApiDocument } from '@flotilla/api';
+import { atOnce, kinds, loadDescriptions, openApiDocument } from '@flotilla/api';
 import t from 'tap';
 
 const descriptions = await loadDescriptions();
@@ -25,13 +25,13 @@ function references(value: unknown): readonly string[] {
 const patchable = kinds.filter(({ resource }) => resource.verbs.includes('patch'));
 
 void t.test('openApiDocument returns undefined for an API version that is not served', (t) => {
-  t.equal(openApiDocument(kinds, 'batch/v3', descriptions), undefined);
+  t.equal(atOnce(openApiDocument(kinds, 'batch/v3', descriptions)), undefined);
   t.end();
 });
 
 void t.test('every $ref in an OpenAPI v3 document resolves to a schema in the same document', (t) => {
   for (const apiVersion of apiVersions) {
-    const document = openApiDocument(kinds, apiVersion, descriptions);
+    const document = atOnce(openApiDocument(kinds, apiVersion, descriptions));
     const known = new Set(
       Object.keys(document?.components.schemas ?? {}).map((name) => `#/components/schemas/${name}`),
     );
@@ -50,7 +50,7 @@ void t.test(
     for (const { group, version, kind, apiVersion, plural, namespaced } of patchable) {
       const root = group === '' ? '/api/v1' : `/apis/${apiVersion}`;
       const path = namespaced ? `${root}/namespaces/{namespace}/${plural}/{name}` : `${root}/${plural}/{name}`;
-      const patch = at(openApiDocument(kinds, apiVersion, descriptions), 'paths', path, 'patch');
+      const patch = at(atOnce(openApiDocument(kinds, apiVersion, descriptions)), 'paths', path, 'patch');
       t.same(at(patch, 'x-kubernetes-group-version-kind'), { group, version, kind }, kind);
       t.equal(at(patch, 'x-kubernetes-action'), 'patch');
       const parameters = at(patch, 'parameters') as readonly { readonly name: string; readonly in: string }[];
@@ -71,7 +71,7 @@ void t.test(
 );
 
 void t.test('OpenAPI v3 schemas have the extensions that kubectl needs to compute patches', (t) => {
-  const schemas = openApiDocument(kinds, 'v1', descriptions)?.components.schemas ?? {};
+  const schemas = atOnce(openApiDocument(kinds, 'v1', descriptions))?.components.schemas ?? {};
   const property = (model: string, name: string): Json =>
     at(schemas[`io.k8s.api.core.v1.${model}`], 'properties', name) as Json;
   t.match(property('PodSpec', 'containers'), {
@@ -104,7 +104,7 @@ void t.test('OpenAPI v3 schemas have the extensions that kubectl needs to comput
 });
 
 void t.test('the OpenAPI v3 delete operation of a kind declares whether it returns the object or a Status', (t) => {
-  const document = openApiDocument(kinds, 'v1', descriptions);
+  const document = atOnce(openApiDocument(kinds, 'v1', descriptions));
   const answers = (plural: string) =>
     references(at(document, 'paths', `/api/v1/namespaces/{namespace}/${plural}/{name}`, 'delete', 'responses'));
   t.match(answers('pods'), [/\.Pod$/u]);

@@ -1,10 +1,10 @@
 /** Builds the OpenAPI v3 documents. There is one document for each API group version. */
-import { createHash } from 'node:crypto';
 import type { Kind } from '../kind.ts';
+import type { Steps } from '../steps.ts';
 import type { Descriptions } from './descriptions.ts';
 import { groupVersionRoot } from './operations.ts';
 import { buildOpenApiV3Paths } from './paths.ts';
-import { protocolModels, publishedInfo, publishedModels } from './published-models.ts';
+import { protocolModels, publishedInfo, publishedPaths, publishedSchemas } from './published-models.ts';
 import { toOpenApiV3Component, scalarComponents, type OpenApiSchema } from './schemas.ts';
 
 export interface OpenApiDocument {
@@ -18,21 +18,19 @@ export interface OpenApiDocument {
  * Builds the OpenAPI v3 document for an `apiVersion` such as `v1` or `apps/v1`. Returns undefined if that version is
  * not served.
  */
-export function openApiDocument(
+export function* openApiDocument(
   kinds: readonly Kind[],
   apiVersion: string,
   descriptions: Descriptions,
-): OpenApiDocument | undefined {
+): Steps<OpenApiDocument | undefined> {
   const members = kinds.filter((kind) => kind.apiVersion === apiVersion);
   if (members.length === 0) return undefined;
-  const components = publishedModels(members, descriptions).map(
-    (model) => [model.model.name, toOpenApiV3Component(model)] as const,
-  );
+  const schemas = yield* publishedSchemas(members, descriptions, toOpenApiV3Component);
   return {
     openapi: '3.0.0',
     info: publishedInfo,
-    paths: Object.assign({}, ...members.map(buildOpenApiV3Paths)) as OpenApiDocument['paths'],
-    components: { schemas: { ...Object.fromEntries(components), ...scalarComponents, ...protocolModels } },
+    paths: yield* publishedPaths(members, buildOpenApiV3Paths),
+    components: { schemas: { ...schemas, ...scalarComponents, ...protocolModels } },
   };
 }
 
@@ -42,9 +40,4 @@ export function openApiDocument(
  */
 export function openApiPath(apiVersion: string): string {
   return groupVersionRoot(apiVersion).slice(1);
-}
-
-/** Returns the hash of an OpenAPI document's content, which is part of the document's URL. */
-export function openApiHash(document: OpenApiDocument): string {
-  return createHash('sha256').update(JSON.stringify(document)).digest('hex').toUpperCase();
 }

@@ -9,6 +9,7 @@ import { loadModel } from '../schema/model-of.ts';
 import type { Model, PublishedSchema, Schema } from '../schema/schema.ts';
 import { type DescribedModel, type Descriptions, describedModel } from './descriptions.ts';
 import { servedSubresources, servesVerb } from '../served-version.ts';
+import type { Steps } from '../steps.ts';
 
 /**
  * The model names of Patch and WatchEvent. No generated model describes these two protocol types, so their schemas are
@@ -35,14 +36,41 @@ export interface PublishedModel {
   readonly own: PublishedSchema | undefined;
 }
 
-/** Returns the models of `kinds`, and all models that they reference directly or indirectly. */
-export function publishedModels(kinds: readonly Kind[], descriptions: Descriptions): readonly PublishedModel[] {
+/** Renders the models of `kinds`, and all models that they reference directly or indirectly, each in a step. */
+export function* publishedSchemas<T>(
+  kinds: readonly Kind[],
+  descriptions: Descriptions,
+  render: (model: PublishedModel) => T,
+): Steps<Readonly<Record<string, T>>> {
+  const found = new Map<string, Model>();
+  for (const root of rootModels(kinds)) {
+    addReachable(root, found);
+    yield;
+  }
   const gvks = modelKinds(kinds);
-  return reachableModels(rootModels(kinds)).map((model) => ({
-    model: describedModel(model, descriptions),
-    gvks: gvks.get(model.name) ?? [],
-    own: model.published,
-  }));
+  const schemas: Record<string, T> = {};
+  for (const [name, model] of found) {
+    schemas[name] = render({
+      model: describedModel(model, descriptions),
+      gvks: gvks.get(name) ?? [],
+      own: model.published,
+    });
+    yield;
+  }
+  return schemas;
+}
+
+/** Renders the paths of each kind in a step. */
+export function* publishedPaths<T>(
+  kinds: readonly Kind[],
+  render: (kind: Kind) => Readonly<Record<string, T>>,
+): Steps<Readonly<Record<string, T>>> {
+  const paths: Record<string, T> = {};
+  for (const kind of kinds) {
+    Object.assign(paths, render(kind));
+    yield;
+  }
+  return paths;
 }
 
 function modelKinds(kinds: readonly Kind[]): Map<string, GroupVersionKind[]> {
@@ -70,19 +98,14 @@ function rootModels(kinds: readonly Kind[]): readonly Model[] {
   return [...ofKinds, loadModel('meta/v1', 'DeleteOptions'), loadModel('meta/v1', 'Status')];
 }
 
-/** Returns the root models and every model that is reachable through their fields. */
-function reachableModels(roots: readonly Model[]): readonly Model[] {
-  const found = new Map<string, Model>();
-  const visit = (schema: Schema): void => {
-    if (schema.type === 'list') return visit(schema.items);
-    if (schema.type === 'map') return visit(schema.values);
-    if (schema.type !== 'model' || found.has(schema.name)) return;
-    found.set(schema.name, schema);
-    // The model's fields are not visited if it has a ready-made OpenAPI schema (`published`), because such a schema
-    // references no model other than `ObjectMeta`.
-    if (schema.published) return visit(loadModel('meta/v1', 'ObjectMeta'));
-    for (const field of Object.values(schema.fields)) visit(field.schema);
-  };
-  roots.forEach(visit);
-  return [...found.values()];
+/** Adds every model that is reachable from a schema, through fields, to `found`. */
+function addReachable(schema: Schema, found: Map<string, Model>): void {
+  if (schema.type === 'list') return addReachable(schema.items, found);
+  if (schema.type === 'map') return addReachable(schema.values, found);
+  if (schema.type !== 'model' || found.has(schema.name)) return;
+  found.set(schema.name, schema);
+  // The model's fields are not visited if it has a ready-made OpenAPI schema (`published`), because such a schema
+  // references no model other than `ObjectMeta`.
+  if (schema.published) return addReachable(loadModel('meta/v1', 'ObjectMeta'), found);
+  for (const field of Object.values(schema.fields)) addReachable(field.schema, found);
 }

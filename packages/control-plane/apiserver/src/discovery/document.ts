@@ -1,7 +1,8 @@
 /** Builds and serves static documents, such as discovery and OpenAPI, with an ETag so that clients can cache them. */
-import { createHash } from 'node:crypto';
+import { type Hash, createHash } from 'node:crypto';
 import process from 'node:process';
-import { gitVersion, kubernetesVersion } from '@flotilla/api';
+import { type Steps, gitVersion, kubernetesVersion } from '@flotilla/api';
+import { ByteCollector, isRecord } from '@flotilla/base';
 import { type Answer, type Exchange, jsonType } from '../http/exchange.ts';
 
 export interface Document {
@@ -10,11 +11,45 @@ export interface Document {
 }
 
 export function createDocument(body: Buffer | string): Document {
-  return { body, etag: `"${createHash('sha256').update(body).digest('hex').toUpperCase()}"` };
+  return { body, etag: etagOf(createHash('sha256').update(body)) };
 }
+
+const etagOf = (hash: Hash): string => `"${hash.digest('hex').toUpperCase()}"`;
+
+/** Returns the hash in a document's URL. */
+export const contentHash = ({ etag }: Document): string => etag.slice(1, -1);
 
 export function jsonDocument(value: unknown): Document {
   return createDocument(JSON.stringify(value));
+}
+
+/** Joins the pieces of a large document, which may be megabytes in size, and yields after each. */
+export function* joinDocument(pieces: Iterable<Uint8Array>): Steps<Document> {
+  const [hash, body] = [createHash('sha256'), new ByteCollector()];
+  for (const piece of pieces) {
+    hash.update(piece);
+    body.add(Buffer.from(piece.buffer, piece.byteOffset, piece.length));
+    yield;
+  }
+  return { body: body.take(), etag: etagOf(hash) };
+}
+
+/** Returns the same as `jsonDocument`, and serializes each path and each schema in a step. */
+export function largeJsonDocument(value: object): Steps<Document> {
+  return joinDocument(jsonPieces(value));
+}
+
+const splitFields: ReadonlySet<string> = new Set(['paths', 'definitions', 'components', 'schemas']);
+
+function* jsonPieces(value: object, before = ''): Generator<Buffer, void> {
+  let separator = `${before}{`;
+  for (const [key, inner] of Object.entries(value) as [string, unknown][]) {
+    const start = `${separator}${JSON.stringify(key)}:`;
+    if (splitFields.has(key) && isRecord(inner)) yield* jsonPieces(inner, start);
+    else yield Buffer.from(start + JSON.stringify(inner));
+    separator = ',';
+  }
+  yield Buffer.from(separator === ',' ? '}' : `${separator}}`);
 }
 
 export function documentAnswer({ body, etag }: Document, { request }: Exchange, contentType = jsonType): Answer {

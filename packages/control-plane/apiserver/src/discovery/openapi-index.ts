@@ -1,10 +1,11 @@
 /**
  * Builds the OpenAPI v3 index, which contains the hash of each group version's document. Generating the documents for a
  * thousand CustomResourceDefinitions takes seconds. So each hash is cached until the kinds of its group version change,
- * and the event loop can serve other requests between two documents.
+ * and the documents are generated in steps.
  */
-import { setImmediate } from 'node:timers/promises';
-import { type Kind, loadDescriptions, openApiDocument, openApiHash, openApiPath } from '@flotilla/api';
+import { type Kind, loadDescriptions, openApiDocument, openApiPath } from '@flotilla/api';
+import { runInSteps } from '../request/slices.ts';
+import { type Document, contentHash, largeJsonDocument } from './document.ts';
 
 export type IndexPaths = Readonly<Record<string, { readonly serverRelativeURL: string }>>;
 
@@ -26,13 +27,17 @@ function byGroupVersion(kinds: readonly Kind[]): Iterable<readonly [Kind, ...Kin
   return groups.values();
 }
 
+/** Generates the OpenAPI v3 document of a group version, or returns undefined if none of the kinds is in it. */
+export async function generateDocument(kinds: readonly Kind[], apiVersion: string): Promise<Document | undefined> {
+  const content = await runInSteps(openApiDocument(kinds, apiVersion, await loadDescriptions()));
+  return content && runInSteps(largeJsonDocument(content));
+}
+
 export async function indexPaths(kinds: readonly Kind[]): Promise<IndexPaths> {
-  const descriptions = await loadDescriptions();
   const madeHash = async (first: Kind, members: readonly Kind[]): Promise<string> => {
-    const document = openApiDocument(members, first.apiVersion, descriptions);
-    const hash = document ? openApiHash(document) : '';
+    const document = await generateDocument(members, first.apiVersion);
+    const hash = document ? contentHash(document) : '';
     known.set(first, { members, hash });
-    await setImmediate();
     return hash;
   };
   const paths: Record<string, IndexPaths[string]> = {};

@@ -9,6 +9,7 @@ import type {
   OpenApiV2PathItem,
   OpenApiV2Response,
   OpenApiV2Schema,
+  Steps,
 } from '@flotilla/api';
 import { openapi } from '@flotilla/wire/openapi';
 
@@ -21,14 +22,40 @@ const { v2 } = openapi;
 type Message<T> = T extends { encode(message: infer M, ...rest: never): unknown } ? M : never;
 type Named<T> = { readonly name: string; readonly value: T }[];
 
-export function encodeOpenApiV2({ swagger, info, paths, definitions }: OpenApiV2Document): Buffer {
-  const document = {
-    swagger,
-    info: { ...info },
-    paths: { path: named(paths, pathItem) },
-    definitions: { additional_properties: named(definitions, schema) },
-  };
-  return Buffer.from(v2.Document.encode(document).finish());
+/** The tags of the fields 8 and 9 of `Document`. */
+const tags = { paths: (8 << 3) | 2, definitions: (9 << 3) | 2 };
+
+/** Returns the pieces of the encoded document. Each path and each definition is encoded in a step. */
+export function* encodeOpenApiV2({
+  swagger,
+  info,
+  paths,
+  definitions,
+}: OpenApiV2Document): Steps<readonly Uint8Array[]> {
+  return [
+    v2.Document.encode({ swagger, info: { ...info } }).finish(),
+    ...(yield* embedded(tags.paths, paths, (name, item) =>
+      v2.Paths.encode({ path: [{ name, value: pathItem(item) }] }),
+    )),
+    ...(yield* embedded(tags.definitions, definitions, (name, one) =>
+      v2.Definitions.encode({ additional_properties: [{ name, value: schema(one) }] }),
+    )),
+  ];
+}
+
+/** Encodes a field whose message is a list of named values. */
+function* embedded<T>(
+  tag: number,
+  values: Readonly<Record<string, T>>,
+  encode: (name: string, value: T) => { finish(): Uint8Array },
+): Steps<readonly Uint8Array[]> {
+  const pieces: Uint8Array[] = [];
+  for (const [name, value] of Object.entries(values)) {
+    pieces.push(encode(name, value).finish());
+    yield;
+  }
+  const length = pieces.reduce((sum, piece) => sum + piece.length, 0);
+  return [v2.Document.encode({}).uint32(tag).uint32(length).finish(), ...pieces];
 }
 
 function named<T, M>(values: Readonly<Record<string, T>>, encode: (value: T) => M): Named<M> {

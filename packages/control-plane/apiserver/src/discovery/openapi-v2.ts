@@ -5,7 +5,8 @@
 import { type Kind, type OpenApiV2Document, loadDescriptions, notAcceptable, openApiV2Document } from '@flotilla/api';
 import { type Answer, type Exchange, jsonType } from '../http/exchange.ts';
 import { type MediaType, isJson, parseAccept } from '../http/negotiate.ts';
-import { type Document, documentAnswer, createDocument, jsonDocument } from './document.ts';
+import { runInSteps } from '../request/slices.ts';
+import { type Document, documentAnswer, joinDocument, largeJsonDocument } from './document.ts';
 import { type PublishedElsewhere, mergedOpenApiV2 } from '../aggregation/merged-openapi-v2.ts';
 
 /**
@@ -32,12 +33,12 @@ export function createOpenApiV2(kinds: readonly Kind[]): OpenApiV2 {
 
   const makeContent = async (): Promise<OpenApiV2Document> => {
     const others = joined;
-    return mergedOpenApiV2(openApiV2Document(kinds, await loadDescriptions()), others);
+    return mergedOpenApiV2(await runInSteps(openApiV2Document(kinds, await loadDescriptions())), others);
   };
-  const makeJson = async (): Promise<Document> => jsonDocument(await makeContent());
+  const makeJson = async (): Promise<Document> => runInSteps(largeJsonDocument(await makeContent()));
   const makeProtobuf = async (): Promise<Document> => {
     const { encodeOpenApiV2 } = await import('./openapi-v2-protobuf.ts');
-    return createDocument(encodeOpenApiV2(await makeContent()));
+    return runInSteps(joinDocument(await runInSteps(encodeOpenApiV2(await makeContent()))));
   };
 
   return async (exchange, elsewhere) => {

@@ -2,19 +2,11 @@
  * Serves the OpenAPI v3 index at `/openapi/v3` and the document of each group version under it. Each document is
  * generated on its first request.
  */
-import {
-  type Kind,
-  apiVersionOf,
-  loadDescriptions,
-  openApiDocument,
-  openApiHash,
-  openApiPath,
-  unknownResource,
-} from '@flotilla/api';
+import { type Kind, apiVersionOf, openApiPath, unknownResource } from '@flotilla/api';
 import type { AggregatedVersion } from '../aggregation/api-view.ts';
 import type { Answer, Exchange } from '../http/exchange.ts';
-import { type Document, documentAnswer, jsonDocument } from './document.ts';
-import { type IndexPaths, indexPaths } from './openapi-index.ts';
+import { type Document, contentHash, documentAnswer, jsonDocument } from './document.ts';
+import { type IndexPaths, generateDocument, indexPaths } from './openapi-index.ts';
 
 /**
  * Serves the OpenAPI v3 index or the document of one group version.
@@ -22,18 +14,13 @@ import { type IndexPaths, indexPaths } from './openapi-index.ts';
  */
 export type OpenApiV3 = (exchange: Exchange, path: string, aggregated: readonly AggregatedVersion[]) => Promise<Answer>;
 
-interface TaggedDocument extends Document {
-  /** The content hash that is used in the `hash` query parameter of the document's URL. */
-  readonly hash: string;
-}
-
 /**
  * Creates the OpenAPI v3 handler. The index also lists the documents of aggregated servers, but those servers serve the
  * documents themselves.
  */
 export function createOpenApiV3(kinds: readonly Kind[]): OpenApiV3 {
   let index: Promise<IndexPaths> | undefined;
-  const documents = new Map<string, TaggedDocument>();
+  const documents = new Map<string, Promise<Document | undefined>>();
   const apiVersions = new Map<string, string>(
     kinds.map(({ apiVersion }) => [`/openapi/v3/${openApiPath(apiVersion)}`, apiVersion]),
   );
@@ -47,16 +34,12 @@ export function createOpenApiV3(kinds: readonly Kind[]): OpenApiV3 {
     );
     return jsonDocument({ paths: { ...paths, ...Object.fromEntries(others) } });
   };
-  const find = async (path: string): Promise<TaggedDocument> => {
-    const known = documents.get(path);
-    if (known) return known;
+  const find = async (path: string): Promise<Document> => {
     const apiVersion = apiVersions.get(path);
-    if (apiVersion === undefined) throw unknownResource();
-    const content = openApiDocument(kinds, apiVersion, await loadDescriptions());
-    if (!content) throw unknownResource();
-    const made = { ...jsonDocument(content), hash: openApiHash(content) };
-    documents.set(path, made);
-    return made;
+    if (apiVersion !== undefined && !documents.has(path)) documents.set(path, generateDocument(kinds, apiVersion));
+    const document = await documents.get(path);
+    if (!document) throw unknownResource();
+    return document;
   };
 
   return async (exchange, path, aggregated) => {
@@ -64,8 +47,8 @@ export function createOpenApiV3(kinds: readonly Kind[]): OpenApiV3 {
     const document = await find(path);
     const hash = exchange.url.searchParams.get('hash');
     // A URL with the current hash may be cached for ever. An outdated hash is redirected to the current one.
-    if (hash !== null && hash !== document.hash) {
-      return { code: 301, headers: { location: `${path}?hash=${document.hash}` }, body: '' };
+    if (hash !== null && hash !== contentHash(document)) {
+      return { code: 301, headers: { location: `${path}?hash=${contentHash(document)}` }, body: '' };
     }
     const answer = documentAnswer(document, exchange);
     if (hash === null) return answer;

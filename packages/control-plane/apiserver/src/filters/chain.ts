@@ -188,6 +188,8 @@ export class FilteredRequest<Info extends RequestInfo> {
   async run(): Promise<Authorized<Info>> {
     const { filters, head } = this.#call;
     const request = this.#seated ?? (await this.#runUntilSeated());
+    const paced = this.#call.seat?.bursts.pace();
+    if (paced) await paced;
     const reason = await authorize(filters.authorizer, request.user, request.info.attributes, head.signal);
     request.audited?.allowed(reason);
     this.#isAuthorized = true;

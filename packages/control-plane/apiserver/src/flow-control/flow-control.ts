@@ -87,6 +87,7 @@ export function createFlowControl(options: FlowControlOptions): FlowControl {
     };
     return {
       headers: headersOf(flow, level),
+      bursts: level.bursts,
       hold: (bytes) => (account.admits(bytes) ? account.add(bytes) : refuse()),
       holdResponse: (bytes) => (isMutating || account.admits(bytes) ? account.add(bytes) : refuse()),
       leave() {

@@ -3,6 +3,7 @@
  * are queued for a seat.
  */
 import type { PriorityLevelConfiguration } from '@flotilla/api';
+import { BurstPacer } from './burst.ts';
 import { type QueueLimits, WaitingLine } from './waiting-line.ts';
 
 const nobodyWaits: QueueLimits = { queues: 1, handSize: 1, queueLengthLimit: 0 };
@@ -22,6 +23,7 @@ export class PriorityLevel {
   readonly heldBy = new Map<string, number>();
   /** The number of seats that each user occupies. */
   readonly takenBy = new Map<string, number>();
+  readonly bursts = new BurstPacer();
   readonly line = new WaitingLine(nobodyWaits);
   #configuration: PriorityLevelConfiguration;
 

@@ -4,6 +4,7 @@
  * response.
  */
 import { type ApiError, tooManyRequests } from '@flotilla/api';
+import type { BurstPacer } from './burst.ts';
 
 export interface Seat {
   /**
@@ -13,6 +14,8 @@ export interface Seat {
   readonly hold: (bytes: number) => void;
   /** Counts a finished response like `hold`, but never refuses that of a write, which has taken effect. */
   holdResponse(bytes: number): void;
+  /** The pacer of the seat's priority level, which each request of a batch must pass. */
+  readonly bursts: BurstPacer;
   leave(): void;
   /** The response headers that identify the FlowSchema and priority level; undefined until these objects are stored. */
   readonly headers: Readonly<Record<string, string>> | undefined;

@@ -383,8 +383,7 @@ async function writeMany<Message extends ResourceMessage>(
   }
   // Disable the listener limit warning, because each write's transaction adds a listener to this signal.
   setMaxListeners(0, timed.signal);
-  // Start all writes in the same event loop iteration, so that their transactions reach the store together and share
-  // one log record.
+  // Start all writes at once, so that those of one event loop iteration reach the store together and share a log record.
   const outcomes = messages.map((message, index) =>
     serve(service, index === 0 ? first : requestOf(message), timed, (call) => handle(service, message, call)).catch(
       (error: unknown) => ({ rejection: Buffer.from(JSON.stringify(errorToStatus(error))) }),

@@ -16,6 +16,9 @@ export const stepObjects = 512;
 /** A slice lasts as long as the rest of its iteration did, within these limits, so a busy server can't starve the jobs. */
 const sliceMs = { least: 4, most: 16 };
 
+/** Shorter steps run together, or a job with thousands of them would wait that often for all other jobs. */
+const shortestStepMs = 1;
+
 const waiting: (() => void)[] = [];
 let isScheduled = false;
 
@@ -47,12 +50,15 @@ function runUntil(endMs: number): void {
  * Runs a computation that yields between its steps. The first step runs at once, so a small request never waits.
  * @throws the signal's reason if it is aborted between two steps
  */
-export async function runInSteps<T>(steps: Iterator<void, T>, signal: AbortSignal): Promise<T> {
+export async function runInSteps<T>(steps: Iterator<void, T>, signal?: AbortSignal): Promise<T> {
   for (;;) {
-    const step = steps.next();
-    if (step.done === true) return step.value;
+    const endMs = performance.now() + shortestStepMs;
+    do {
+      const step = steps.next();
+      if (step.done === true) return step.value;
+    } while (performance.now() < endMs);
     await nextStep();
-    signal.throwIfAborted();
+    signal?.throwIfAborted();
   }
 }
 

@@ -1,7 +1,11 @@
 /** Tests the OpenAPI v3 index, which lists the hashed URL of the document for each API group version. */
-import { type Kind, kinds, loadDescriptions, openApiDocument, openApiHash } from '@flotilla/api';
+import { createHash } from 'node:crypto';
+import { type Kind, atOnce, configMaps, kinds, loadDescriptions, openApiDocument } from '@flotilla/api';
 import t from 'tap';
-import { indexPaths } from '../../dist/discovery/openapi-index.js';
+import { generateDocument, indexPaths } from '../../dist/discovery/openapi-index.js';
+import { createOpenApiV2 } from '../../dist/discovery/openapi-v2.js';
+import type { Exchange } from '../../dist/http/exchange.js';
+import { countInTurns } from '../support/turns.ts';
 
 t.test(
   'the OpenAPI v3 index lists one document per group version, with the hash of its content in the URL',
@@ -9,11 +13,9 @@ t.test(
     const paths = await indexPaths(kinds);
     const [, ...named] = new Set(kinds.map(({ apiVersion }) => apiVersion));
     t.same(Object.keys(paths), ['api/v1', ...named.map((apiVersion) => `apis/${apiVersion}`)]);
-    const document = openApiDocument(kinds, 'apps/v1', await loadDescriptions());
-    t.equal(
-      paths['apis/apps/v1']?.serverRelativeURL,
-      `/openapi/v3/apis/apps/v1?hash=${document && openApiHash(document)}`,
-    );
+    const document = atOnce(openApiDocument(kinds, 'apps/v1', await loadDescriptions()));
+    const hash = createHash('sha256').update(JSON.stringify(document)).digest('hex').toUpperCase();
+    t.equal(paths['apis/apps/v1']?.serverRelativeURL, `/openapi/v3/apis/apps/v1?hash=${hash}`);
   },
 );
 
@@ -39,3 +41,33 @@ t.test(
     t.notSame(after['apis/batch/v1'], before['apis/batch/v1']);
   },
 );
+
+t.test('the OpenAPI documents of 600 kinds are generated in slices', async (t) => {
+  const version2 = (accept: string) => (many: readonly Kind[]) =>
+    createOpenApiV2(many)({ request: { headers: { accept } } } as Exchange, []);
+  const generators = {
+    v3: (many: readonly Kind[]) => generateDocument(many, 'v1'),
+    v2: version2('application/json'),
+    'v2 in protobuf': version2('application/com.github.proto-openapi.spec.v2.v1.0+protobuf'),
+  };
+  for (const [name, generate] of Object.entries(generators)) {
+    const { total, mostInTurn } = await countInTurns(async (count) => {
+      const many = Array.from({ length: 600 }, (_, index): Kind => {
+        let isRendered = false;
+        return {
+          ...configMaps,
+          get plural() {
+            if (!isRendered) count();
+            isRendered = true;
+            return `things${index}`;
+          },
+        };
+      });
+      await generate(many);
+    });
+    t.ok(
+      total === 600 && mostInTurn <= 200,
+      `${name}: the paths of ${mostInTurn} of ${total} kinds were rendered in one turn`,
+    );
+  }
+});
