@@ -4,6 +4,7 @@
  *
  *   store-COMMIT            a store of one member, its snapshot, and a store of three, from `make-fixture.ts`
  *   data-directory-NAME     one member whose log has several segments and was compacted
+ *   refused-before-COMMIT   a member whose state is older than format 0; it has no JSON file
  */
 import { createHash } from 'node:crypto';
 import { readdirSync } from 'node:fs';

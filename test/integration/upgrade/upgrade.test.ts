@@ -150,3 +150,15 @@ t.test('a store member changes nothing in a directory of a later format', async 
   await t.rejects(withMember(directory, readStoreContents), { code: 'DATA_FORMAT' });
   t.strictSame(readTree(directory), before);
 });
+
+t.test('a store member refuses a state from before format 0, keeps its data, and names the detour', async (t) => {
+  const directory = join(unpacked(t, 'refused-before-3f4961ad'), 'data');
+  const read = () => [
+    readdirSync(directory),
+    readFileSync(join(directory, 'witness')),
+    readTree(join(directory, 'log')),
+  ];
+  const before = read();
+  await t.rejects(withMember(directory, readStoreContents), { code: 'STATE_FORMAT', message: /commit 3678cf01 once/ });
+  t.strictSame(read(), before);
+});
