@@ -276,7 +276,7 @@ const undeclaredKeys = {
  * command in backticks, a command at the start of a line or after a colon, and arguments that are prepared for one.
  */
 const commandPatterns = [
-  /`(?:\x01|(?:sudo|flotilla|compose|up|down|volume|backup|kubectl|etcdctl|docker|helm|restic|systemctl|journalctl|loginctl|kill|rm|mv|cp|chmod|chown|mkdir|mount|umount|ip|nft|sysctl|df|du|ls|cd|export) )[^`]*/g,
+  /`(?:\x01|(?:sudo|flotilla|compose|up|down|volume|backup|kubectl|etcdctl|docker|helm|restic|systemctl|journalctl|loginctl|kill|test|rm|mv|cp|chmod|chown|mkdir|mount|umount|ip|nft|sysctl|df|du|ls|cd|export) )[^`]*/g,
   /(?:^ *|\n *|: )(?:\x01|sudo |kubectl |etcdctl |flotilla (?:clusters|volume|backup|node|store|token|join) )[^`\n#]*/g,
   /^\0? *-(?:n|-[a-z-]+)[ =]\0(?:\0| -(?:n|-[a-z-]+)(?:[ =]\0)?)*(?<= .*)$/g,
 ];

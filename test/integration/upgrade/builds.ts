@@ -1,17 +1,21 @@
 /** The builds of Flotilla between which the upgrade tests move, and their installation on a test host. */
-import { execFileSync } from 'node:child_process';
-import { cpSync, mkdirSync, readFileSync, readdirSync, writeFileSync } from 'node:fs';
+import { execFileSync, spawnSync } from 'node:child_process';
+import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Teardown } from '../../support/cluster.ts';
-import { installPackage } from '../../e2e/embedding/installed-package.ts';
+import { installPackage, repository } from '../../e2e/embedding/installed-package.ts';
 import type { Commands } from '../../support/hosts/commands.ts';
+import { programsDirectory } from '../../support/programs.ts';
 
-/** The builds of Flotilla that the upgrade tests switch between. Each is the directory of an unpacked npm package. */
+/** The commits that wrote each format of a cluster's state. */
+export const formatCommits = ['3678cf01', 'b6810ad7'] as const;
+export type FormatCommit = (typeof formatCommits)[number];
+
+/** Each build is the directory of an unpacked npm package. */
 export interface Builds {
-  /** The build of the current working tree. */
+  readonly earlier: string;
+  /** The build of the working tree. */
   readonly current: string;
-  /** A second build of this release: the tarball that `OTHER_BUILD` names, or else a copy of `current` whose scripts differ in a comment. */
-  readonly other: string;
 }
 
 const packagePath = '/var/lib/node_modules/flotilla';
@@ -19,26 +23,33 @@ const packagePath = '/var/lib/node_modules/flotilla';
 /** The path of the `flotilla` command on a host, after {@link installBuild}. */
 export const installedCommand = `${packagePath}/packages/cli/bin/flotilla.js`;
 
-export async function prepareBuilds(t: Teardown): Promise<Builds> {
-  const { directory, remove } = await installPackage([]);
-  t.teardown(remove);
-  const [current, other] = [join(directory, 'node_modules/flotilla'), join(directory, 'other')];
-  const tarball = process.env['OTHER_BUILD'];
-  mkdirSync(other);
-  if (tarball) execFileSync('tar', ['-xzf', tarball, '--strip-components=1', '--directory', other]);
-  else deriveBuild(current, other);
-  return { current, other };
+export function historyMissing(): string | false {
+  const { status } = spawnSync('git', ['cat-file', '-e', formatCommits[0]], { cwd: repository });
+  return status !== 0 && "needs the repository's Git history";
 }
 
-function deriveBuild(from: string, to: string): void {
-  cpSync(from, to, { recursive: true });
-  const bundle = join(to, 'packages/cli/dist/bundle');
-  for (const name of readdirSync(bundle).filter((name) => /\.c?js$/.test(name))) {
-    // Change the digest in the script's first line, if it has one, so that the cache of compiled code treats the copy
-    // as a different build.
-    const script = readFileSync(join(bundle, name), 'utf8').replace(/^\/\/(?=\w{32,}\n)/, '//0');
-    writeFileSync(join(bundle, name), `${script}\n// another build\n`);
+export async function prepareBuilds(t: Teardown, commit: FormatCommit): Promise<Builds> {
+  const { directory, remove } = await installPackage([]);
+  t.teardown(remove);
+  return { earlier: buildCommit(commit), current: join(directory, 'node_modules/flotilla') };
+}
+
+/** Builds a commit once, which takes a few minutes, and keeps its package beside the test tools. */
+function buildCommit(commit: string): string {
+  const builds = join(programsDirectory, '../builds');
+  const target = join(builds, commit);
+  if (existsSync(target)) return target;
+  mkdirSync(builds, { recursive: true });
+  const work = mkdtempSync(`${target}.`);
+  const steps = `git -C "$0" archive "$1" | tar -x; make bundle; tar -xzf "$(npm pack --ignore-scripts --loglevel=error)"`;
+  const env = { ...process.env, MAKEFLAGS: undefined, MAKELEVEL: undefined };
+  try {
+    execFileSync('sh', ['-ec', steps, repository, commit], { cwd: work, env, stdio: ['ignore', 2, 2] });
+    if (!existsSync(target)) renameSync(join(work, 'package'), target);
+  } finally {
+    rmSync(work, { recursive: true });
   }
+  return target;
 }
 
 /** Replaces the host's package at the same path and while Flotilla runs, as `npm install --global` does. */

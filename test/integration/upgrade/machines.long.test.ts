@@ -1,5 +1,5 @@
 /**
- * Tests the rolling upgrade that docs/guides/upgrading.md describes, between two builds of this release, on three
+ * Tests the rolling upgrade that docs/guides/upgrading.md describes, from an earlier build to this one, on three
  * servers under systemd. Clients write to every API server and send requests to every machine's LoadBalancer port
  * meanwhile. `LOGS=DIRECTORY` keeps the machines' logs.
  */
@@ -8,7 +8,6 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { configMaps } from '@flotilla/api';
 import type { ApiClient } from '@flotilla/api-client';
 import { timeoutSignal } from '@flotilla/base';
-import { fullSizeOnly } from '@flotilla/base/test/support/test-run';
 import { extendWaits, until } from '@flotilla/base/test/support/until';
 import type { RunningCluster } from '@flotilla/cluster';
 import t, { type Test } from 'tap';
@@ -20,11 +19,11 @@ import { postgresMissing, writePostgresArchive } from '../../e2e/workloads/postg
 import { sourceFile } from '../../support/hosts/commands.ts';
 import type { Host } from '../../support/hosts/host.ts';
 import { type Hosts, hostsMissing, openHosts } from '../../support/hosts/hosts.ts';
-import { installBuild, installedCommand, prepareBuilds } from './builds.ts';
+import { installBuild, installedCommand, prepareBuilds, historyMissing, type FormatCommit } from './builds.ts';
 import { startWorkload } from './workload.ts';
 
 const skip =
-  fullSizeOnly.skip || hostsMissing() || postgresMissing || missingTools('systemd-analyze', 'curl', 'etcdctl');
+  historyMissing() || hostsMissing() || postgresMissing || missingTools('systemd-analyze', 'curl', 'etcdctl');
 
 // Allow longer waits, because the first start of each build is slow: its compiled code is not cached yet.
 extendWaits(300_000);
@@ -41,17 +40,18 @@ async function bootServer(hosts: Hosts, name: string, build: string): Promise<Ho
   };
 }
 
-/** Installs a build on a server, restarts Flotilla, and waits until all of its processes are ready. */
-async function switchBuild(server: Host, build: string): Promise<void> {
+/** Installs a build on a server and restarts Flotilla. Returns a function that waits until all of its processes are ready. */
+async function switchBuild(server: Host, build: string): Promise<() => Promise<void>> {
   const readRunning = (): RunningCluster =>
     JSON.parse(readFileSync(server.path(`${stateDirectory}/running.json`), 'utf8')) as RunningCluster;
   const before = readRunning().identity;
   await installBuild(server, build);
   await server.sh('systemctl restart flotilla');
-  await eventually(`Flotilla is ready again on ${server.name}`, async () => {
-    const { identity, ready, processes } = readRunning();
-    return identity !== before && ready && processes.every(({ state }) => state === 'ready');
-  });
+  return () =>
+    eventually(`Flotilla is ready again on ${server.name}`, async () => {
+      const { identity, ready, processes } = readRunning();
+      return identity !== before && ready && processes.every(({ state }) => state === 'ready');
+    });
 }
 
 /**
@@ -100,24 +100,30 @@ function startWriters(clients: readonly ApiClient[]) {
   };
 }
 
+async function startServers(t: Test, commit: FormatCommit) {
+  const builds = await prepareBuilds(t, commit);
+  const hosts = await openHosts(t);
+  const boot = (name: string): Promise<Host> => bootServer(hosts, name, builds.earlier);
+  const servers = await Promise.all([boot('a'), boot('b'), boot('c')]);
+  const [first, ...others] = servers;
+  const saveLogs = `[ -z "$1" ] || { mkdir -p "$1"; cp -R ${stateDirectory}/logs "$1/$(hostname)"; }`;
+  t.teardown(async () => void (await Promise.all(servers.map((one) => one.sh(saveLogs, process.env['LOGS'] ?? '')))));
+  await first.sh('flotilla init');
+  for (const server of others)
+    await server.sh('flotilla join "$1"', await first.sh('flotilla token create --role server'));
+  await first.sh('flotilla image load "$1"', await writePostgresArchive(hosts.directory));
+  const kubectl = kubectlOn(first, 'default');
+  const ledger = `${hosts.directory}/ledger`;
+  const workload = await startWorkload(kubectl, { path: ledger, pathOnNodes: ledger });
+  return { builds, hosts, servers, kubectl, workload };
+}
+
 void t.test(
   'three machines are upgraded one at a time under load, lose no data and restart no pod',
   { skip },
   async (t) => {
-    const builds = await prepareBuilds(t);
-    const hosts = await openHosts(t);
-    const boot = (name: string): Promise<Host> => bootServer(hosts, name, builds.current);
-    const servers = await Promise.all([boot('a'), boot('b'), boot('c')]);
-    const [first, ...others] = servers;
-    const saveLogs = `[ -z "$1" ] || { mkdir -p "$1"; cp -R ${stateDirectory}/logs "$1/$(hostname)"; }`;
-    t.teardown(async () => void (await Promise.all(servers.map((one) => one.sh(saveLogs, process.env['LOGS'] ?? '')))));
-    await first.sh('flotilla init');
-    for (const server of others)
-      await server.sh('flotilla join "$1"', await first.sh('flotilla token create --role server'));
-    await first.sh('flotilla image load "$1"', await writePostgresArchive(hosts.directory));
-    const kubectl = kubectlOn(first, 'default');
-    const ledger = `${hosts.directory}/ledger`;
-    const workload = await startWorkload(kubectl, { path: ledger, pathOnNodes: ledger });
+    const { builds, hosts, servers, kubectl, workload } = await startServers(t, 'b6810ad7');
+    const [first] = servers;
     const addresses = servers.map(({ address }) => address);
     for (const address of addresses) {
       const request = () => hosts.outside.sh(`curl -sSf --max-time 5 http://${address}:${webPort}`);
@@ -131,7 +137,8 @@ void t.test(
     const load = startHttpLoad(hosts, { addresses, intervalMs: 250, timeoutMs: 60_000 });
     try {
       for (const server of servers) {
-        await switchBuild(server, builds.other);
+        const untilReady = await switchBuild(server, builds.current);
+        await untilReady();
         await untilStatusIsClean(t, server);
         // The cluster must work while its machines run different builds.
         await writers.untilEachHasWritten();
@@ -146,6 +153,33 @@ void t.test(
     const stored = new Set((await kubectl('get', 'configmaps', '-o', 'name')).split('\n'));
     const lost = acknowledged.filter((name) => !stored.has(`configmap/${name}`));
     t.strictSame(lost, [], `the cluster has all ${acknowledged.length} acknowledged writes`);
+    t.strictSame(await describeMembers({ host: first }), ['a voter', 'b voter', 'c voter']);
+  },
+);
+
+void t.test(
+  'the first upgraded server of format 0 waits for a second one, and can still go back',
+  { skip },
+  async (t) => {
+    const { builds, servers, workload } = await startServers(t, '3678cf01');
+    const [first, second, third] = servers;
+    await switchBuild(first, builds.current);
+    const readLog = () => first.sh(`cat ${stateDirectory}/logs/a.log`);
+    await until('the member waits', readLog, {
+      includes: 'waiting for the other members to be upgraded',
+      pauseMs: 500,
+    });
+    t.match(await first.sh('flotilla status 2>&1 || true'), 'upgrade and restart the other servers');
+    const untilBack = await switchBuild(first, builds.earlier);
+    await untilBack();
+    await workload.exercise();
+
+    const waits = [await switchBuild(first, builds.current), await switchBuild(second, builds.current)];
+    for (const untilReady of waits) await untilReady();
+    const untilLastIsReady = await switchBuild(third, builds.current);
+    await untilLastIsReady();
+    await untilStatusIsClean(t, first);
+    await workload.check(t, { restarts: 0 });
     t.strictSame(await describeMembers({ host: first }), ['a voter', 'b voter', 'c voter']);
   },
 );

@@ -305,9 +305,7 @@ export const allowedSkips: readonly AllowedSkips[] = [
       'upgrade/local-cluster.long.test.ts': [
         'upgrading a local cluster restarts each pod once, gracefully, and loses no data',
         'a local cluster with the keepPods setting is upgraded without restarting any pod',
-      ],
-      'upgrade/machines.long.test.ts': [
-        'three machines are upgraded one at a time under load, lose no data and restart no pod',
+        'a local cluster of format 0 with three store members is upgraded without a loss',
       ],
       'official-list/scenarios.long.test.ts': [
         'Flotilla passes the conformance scenarios',

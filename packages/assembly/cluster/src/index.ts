@@ -109,6 +109,7 @@ export {
   saveForeignEntries,
 } from './state/admin-kubeconfig.ts';
 export { forgetApiServer, readApiServers, rememberApiServers, splitHostPort } from './state/api-servers.ts';
+export { awaitsMemberMigration, checkStateStarts, migrateState } from './migration/format-0-files.ts';
 export { checkStateFormat, developmentStore, isDevelopmentState } from './state/format.ts';
 export {
   type ClusterSettings,

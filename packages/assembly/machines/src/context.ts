@@ -1,4 +1,5 @@
 /** Defines the context that every command on a machine receives, and the checks of the machine's record. */
+import { existsSync } from 'node:fs';
 import { OperatingError, shellQuote } from '@flotilla/base';
 import {
   type CommandContext,
@@ -8,6 +9,7 @@ import {
   readMachineRecord,
   readRunning,
   type RecordAccess,
+  migrateState,
 } from '@flotilla/cluster';
 
 export interface MachineContext extends CommandContext {
@@ -51,4 +53,9 @@ export function refuseCopiedState(state: StateDirectory): void {
     `${state.root} is a copy of a machine's state, and two machines with one identity would damage their cluster: remove it, and use \`flotilla join\`. ` +
       `If it was moved here and the original has not run since, \`rm ${shellQuote(state.origin)}\` accepts it`,
   );
+}
+
+/** Migrates the state of a stopped machine, if it has an earlier format. A copy is left alone, because it is refused. */
+export async function migrateMachine({ state }: Pick<MachineContext, 'state'>): Promise<void> {
+  if (existsSync(state.machine) && !isCopy(state)) await migrateState(state);
 }

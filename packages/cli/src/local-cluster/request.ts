@@ -12,7 +12,7 @@ import {
   isCopy,
   shippedConfig,
   stateDirectory,
-  checkStateFormat,
+  checkStateStarts,
 } from '@flotilla/cluster';
 import {
   type ClusterConfig,
@@ -66,7 +66,7 @@ export interface StartRequest {
  * @param base the directory in which a new cluster's state directory is created
  * @throws OperatingError `INVALID_OPTIONS` if a flag is invalid
  * @throws OperatingError `CONFIG_UNREADABLE` or `CONFIG_INVALID` if the config cannot be loaded
- * @throws OperatingError `STATE_TOO_OLD` or `STATE_TOO_NEW` if the cluster's state has another format
+ * @throws OperatingError `STATE_TOO_OLD` or `STATE_TOO_NEW` if the cluster's state can't be migrated
  */
 export function toStartRequest(flags: StartFlags, base: string): StartRequest {
   const given = flags.config === undefined ? undefined : loadClusterConfig(flags.config);
@@ -81,9 +81,9 @@ export function toStartRequest(flags: StartFlags, base: string): StartRequest {
   const existing = known.find((one) => one.name === name);
   if (!existing) checkNewName(name, flags);
   const state = findState(flags.stateDir, name) ?? stateDirectory(name, base);
-  checkStateFormat(state);
+  checkStateStarts(state);
   // A user who names no cluster expects the one that is here, and must not get an empty one in its place.
-  if (!existing && flags.name === undefined && !given) for (const other of known) checkStateFormat(other.state);
+  if (!existing && flags.name === undefined && !given) for (const other of known) checkStateStarts(other.state);
   const last = existing?.last;
   const configFile = flags.config ?? last?.config ?? shippedConfig(defaultConfigName);
   // Reuse the remembered `--nodes` and `--members` only if the config file is the same. A different config defines the

@@ -12,6 +12,7 @@ function addDevelopmentCluster(name: string, base?: string): StateDirectory {
   const state = addCluster(name, base);
   rmSync(state.format);
   write(`${state.root}/brain/brain-1/witness`);
+  write(`${state.node('node-1')}/pods/1/etc-hosts`);
   write(`${state.volumes}/pvc-1_shop_db/rows`, '42');
   return state;
 }
@@ -72,6 +73,17 @@ void t.test(
     t.notOk(existsSync(state.root));
   },
 );
+
+void t.test('a cluster of format 0 that is still running says how to upgrade it, and can be stopped', async (t) => {
+  const state = addDevelopmentCluster('single');
+  mkdirSync(`${state.node('node-1')}/var-log`);
+  markUp(state, { pid: startProcess(t).pid, brainEndpoints: [] });
+  const before = listChangeTimes(state);
+  for (const line of ['up --detach', 'status', 'get pods'])
+    t.match(await failure(line), 'is upgraded at its next start: run `flotilla down` and `flotilla up`', line);
+  t.strictSame(listChangeTimes(state), before);
+  t.match(await output('down'), 'is down');
+});
 
 void t.test('flotilla up refuses a newer format and a damaged format version', async (t) => {
   const { format } = addCluster('single');

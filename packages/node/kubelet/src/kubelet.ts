@@ -51,6 +51,7 @@ import { openPodLogs, type PodLogs } from './pod/pod-logs.ts';
 import { createAccess, type AuthorizationMode } from './server/access.ts';
 import { kubeletMetrics, type KubeletMetrics, volumeMetrics } from './stats/own-metrics.ts';
 import { withOperationMetrics } from './stats/runtime-metrics.ts';
+import type { FormerLayers } from './docker/replicas.ts';
 import { startKubeletServer, type KubeletServer, type KubeletTls } from './server/kubelet-server.ts';
 import { createUsage, type Usage } from './stats/usage.ts';
 import type { NodeCsi } from './volume/csi-volumes.ts';
@@ -156,6 +157,7 @@ export interface KubeletOptions {
    * Default: shared images are not used.
    */
   readonly imageServers?: (() => Promise<ImageServers>) | undefined;
+  readonly formerLayers?: FormerLayers | undefined;
   readonly imageGc?: ImageGcLimits;
   /** Node-pressure eviction thresholds. Default: none. */
   readonly eviction?: EvictionSettings;
@@ -375,6 +377,7 @@ function managePods(
   const { allowedUnsafeSysctls = [] } = options;
   const pods: PodManager = createPodManager({
     ...directoriesOf(options),
+    formerLayers: options.formerLayers,
     logs,
     devices,
     nodeRuntime,

@@ -21,7 +21,7 @@ import { createPolicyGate } from './container/policy-gate.ts';
 import { createContainerStops, type ContainerStops } from './container/container-stops.ts';
 import { withHostPrograms } from './container/host-programs.ts';
 import { createImagePuller } from './container/image-pull.ts';
-import { type Replicas, openReplicas } from './docker/replicas.ts';
+import { type Replicas, openReplicas, type FormerLayers } from './docker/replicas.ts';
 import { createResizer } from './container/resizer.ts';
 import type { SharedImages } from './container/shared-images.ts';
 import type { DeviceManager } from './devices/device-manager.ts';
@@ -65,6 +65,7 @@ export interface PodManagerOptions {
   readonly nodeDirectories: NodeDirectories;
   readonly localMounts: LocalMounts;
   readonly replicasDirectory: string;
+  readonly formerLayers?: FormerLayers | undefined;
   readonly userRangesDirectory: string;
   readonly provisionedDirectory: string | undefined;
   readonly staticPodPath: string | undefined;

@@ -45,7 +45,7 @@
 import { existsSync, mkdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { OperatingError, errorCodeOf, errorMessageOf, writeFileAtomically } from '@flotilla/base';
-import { checkStateFormat, developmentStore, stateFormat } from './format.ts';
+import { checkStateFormat, developmentStore, stateFormat, hasFormat0 } from './format.ts';
 import { checkOwnDirectory } from './ownership.ts';
 
 export interface StateDirectory {
@@ -180,7 +180,7 @@ const credentialDirectories = ({ root, pki, storePki }: StateDirectory) => [pki,
 export function makeStateDirectory(state: StateDirectory, { flush } = { flush: false }): void {
   makeDirectory(state.root);
   // The format comes first, so that an interrupted first start is not taken for the state of a development build.
-  if (!existsSync(state.format)) replaceFile(state.format, `${stateFormat}\n`, { flush });
+  if (!existsSync(state.format) && !hasFormat0(state)) replaceFile(state.format, `${stateFormat}\n`, { flush });
   for (const directory of [...credentialDirectories(state), state.logs]) makeDirectory(directory);
 }
 
@@ -191,7 +191,8 @@ export function makeStateDirectory(state: StateDirectory, { flush } = { flush: f
  */
 export function prepareStateDirectory(state: StateDirectory): void {
   const { root } = state;
-  checkStateFormat(state);
+  // The start that follows migrates an earlier format.
+  if (!hasFormat0(state)) checkStateFormat(state);
   try {
     makeStateDirectory(state, { flush: true });
     // Add a .gitignore, because the directory contains keys and may be inside a Git repository.

@@ -19,8 +19,12 @@ t.test(
       [{ format: '1\n', 'pki/store/': '' }, /^no failure/],
       [{ format: '2\n' }, /^STATE_TOO_NEW: .*format 2; this one reads format 1/],
       [{ format: '' }, /^STATE_BROKEN: .* write 1 into that file/],
-      [{ 'pki/store/': '' }, /^STATE_TOO_OLD: .* has no format version.*\n`up --name OTHER`/, /^no failure/],
-      [{ 'machine.json': '{}' }, /^STATE_TOO_OLD: .*\n.*`flotilla backup`.*`flotilla leave`/, /a field is missing/],
+      [
+        { 'pki/store/': '' },
+        /^STATE_TOO_OLD: .* before commit 3678cf01.*\n.*once with a build of commit 3678cf01. `up --name OTHER`/,
+        /^no failure/,
+      ],
+      [{ 'machine.json': '{}' }, /^STATE_TOO_OLD: .*\n.*commit 3678cf01.*`flotilla leave`/, /a field is missing/],
     ] as const) {
       const state = stateDirectoryAt(createDirectory(t, files));
       t.match(await describeFailure(() => readMachineRecord(state)), failure);

@@ -25,6 +25,7 @@ import {
   replaceFile,
   runningRecord,
   stateDirectory,
+  migrateState,
 } from '@flotilla/cluster';
 import { removeMemoryDirectoriesBelow } from '@flotilla/linux';
 import type { ClusterConfig } from '../config/cluster-config.ts';
@@ -153,6 +154,11 @@ async function launchCluster(
   const { configFile, onProgress, simulatedNodes, grpcEngine, resetsNodes = false } = options;
   const startedAtMs = options.clock.wallMs();
   const state = stateDirectory(options.config.name, options.stateBase);
+  if (!existsSync(state.machine))
+    await migrateState(
+      state,
+      options.config.store.members.map(({ name }) => name),
+    );
   const nodeChanges = resetsNodes ? noNodeChanges : readNodeChanges(state);
   const requested = withNodes(options.config, nodeChanges.added);
   const config = await prepareStart({ ...options, portLocks, config: requested }, state);

@@ -13,7 +13,7 @@ import { removeTree } from '@flotilla/linux';
 import { createStore, snapshotOfStopped } from '../snapshots/new-store.ts';
 import { snapshotFile } from '../snapshots/snapshot-files.ts';
 import { findServer } from '../clients/clients.ts';
-import type { MachineContext } from '../context.ts';
+import { type MachineContext, migrateMachine } from '../context.ts';
 import { throwOnProblems } from '../set-up/preflight.ts';
 import { ownMember, resumedCluster } from '../supervisor/read-spec.ts';
 import { awaitNode, awaitProcesses } from '../supervisor/readiness.ts';
@@ -44,6 +44,7 @@ type Recovering = MachineContext & { readonly service: MachineService };
  */
 export async function recoverCluster({ snapshot, force }: RecoverRequest, context: Recovering): Promise<Recovered> {
   const { state, clock, service, report } = context;
+  await migrateMachine(context);
   const record = requireMember(state);
   throwOnProblems([...service.problems(), ...(force ? [] : await servingProblems(record, context))]);
   if (snapshot !== undefined) await snapshotStatus(snapshot);

@@ -30,7 +30,7 @@ import { type MachineContext, requireRecord } from '../context.ts';
 import { serverLabel } from '../set-up/leave.ts';
 import { askMembers, checkMachines, memberFindings, readPublished, reportedTimeMs } from '../status/cluster-checks.ts';
 import { addFirewallCommands } from '../status/firewall-remedies.ts';
-import { describeLostData } from '../supervisor/read-spec.ts';
+import { describeLostData, describeUpgradeWait } from '../supervisor/read-spec.ts';
 import { processTitle } from '../supervisor/supervisor.ts';
 import { newestGeneration, ownGeneration } from '../trust/generation.ts';
 import { checkBackupRepository } from './repository-status.ts';
@@ -173,8 +173,8 @@ function ownFindings(
       'the cluster was restored or recovered without this server',
       'run `flotilla leave --force`, and join again',
     );
-  const loss = describeLostData(state, record);
-  if (loss) add('member-unhealthy', loss.cause, loss.remedy);
+  const obstacle = describeLostData(state, record) ?? describeUpgradeWait(state);
+  if (obstacle) add('member-unhealthy', obstacle.cause, obstacle.remedy);
   if (!processes)
     add(
       'not-running',

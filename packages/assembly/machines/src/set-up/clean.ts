@@ -2,7 +2,7 @@
  * Removes everything that Flotilla has put on a machine, except the data of PersistentVolumes. The machine's supervisor
  * must already have stopped.
  */
-import { existsSync, readdirSync, rmSync } from 'node:fs';
+import { existsSync, readdirSync, rmSync, lstatSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { errorCodeOf, errorMessageOf, removeIfEmpty, sleep } from '@flotilla/base';
 import {
@@ -10,8 +10,8 @@ import {
   type StateDirectory,
   machineRunDirectory,
   developmentStore,
-  isDevelopmentState,
   saveForeignEntries,
+  isDevelopmentState,
 } from '@flotilla/cluster';
 import { endPods } from '@flotilla/cluster/kubelet';
 import { csiRecordsIn, removeLogsOfKubelet } from '@flotilla/kubelet';
@@ -72,7 +72,9 @@ export async function cleanMachine(context: MachineContext, record: MachineRecor
   const forwarding = restoreForwarding();
   if (forwarding !== undefined) report(forwarding);
   for (const directory of [...ownDirectories(state), restoreScratch(state)]) await remove(directory);
-  if (isDevelopmentState(state)) await remove(developmentStore(state));
+  const formerStore = developmentStore(state);
+  if (isDevelopmentState(state) || lstatSync(formerStore, { throwIfNoEntry: false })?.isSymbolicLink())
+    await remove(formerStore);
   await removeImages(context, record);
   if (hasSystemd()) await removeCgroupOfPods(context);
   const saved = await saveForeignEntries(state);

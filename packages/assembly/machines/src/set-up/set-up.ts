@@ -25,7 +25,7 @@ import { type ClusterClients, withClients } from '../clients/clients.ts';
 import { type CheckedConfig, acceptConfig } from '../config/accepted-config.ts';
 import { checkMachineConfig } from '../config/check-config.ts';
 import { unusedFolderWarnings } from '../config/machine-config.ts';
-import { type MachineContext, machinePids, refuseCopiedState, requireRecord } from '../context.ts';
+import { type MachineContext, machinePids, refuseCopiedState, requireRecord, migrateMachine } from '../context.ts';
 import { readDatastore, saveDatastore } from '../datastore.ts';
 import { learnersDue, listMembers, markCandidate } from '../membership/members.ts';
 import { faultTolerance } from '../membership/voters.ts';
@@ -78,8 +78,9 @@ export interface SetUpResult {
 export async function setUpMachine(request: MachineRequest, options: SetUpOptions): Promise<SetUpResult> {
   const { state, service } = options;
   preflight.throwOnProblems(preflight.privilegeProblems());
-  const known = readMachineRecord(state);
+  await migrateMachine(options);
   refuseCopiedState(state);
+  const known = readMachineRecord(state);
   preflight.throwOnProblems([...preflight.toolProblems(), ...service.problems()]);
   preflight.throwOnProblems(externalAddressProblems(request.externalAddresses));
   const config = await checkConfig(request, options);

@@ -22,12 +22,12 @@ import {
   writeRunning,
 } from '@flotilla/cluster';
 import { daemonOomScore, setOwnOomScore } from '@flotilla/linux';
-import { type MachineContext, requireRecord } from '../context.ts';
+import { type MachineContext, requireRecord, migrateMachine } from '../context.ts';
 import { machineCatalog } from '../plan/catalog.ts';
 import { noteForwarding } from '../system/forwarding.ts';
 import { startShutdownUnit } from '../system/systemd-units.ts';
 import { type AddressFollower, createAddressFollower } from './follow-address.ts';
-import { describeLostData, isMemberRemoved, readMachineSpec } from './read-spec.ts';
+import { describeLostData, isMemberRemoved, readMachineSpec, describeUpgradeWait } from './read-spec.ts';
 import { refreshConfig } from './refresh-config.ts';
 
 export type { MachineContext };
@@ -48,6 +48,7 @@ export function refuseIfRunning(state: StateDirectory): void {
  */
 export async function runMachine(context: MachineContext): Promise<void> {
   const { state, signal } = context;
+  await migrateMachine(context);
   const firstRecord = requireRecord(state);
   refuseIfRunning(state);
   prepareStateDirectory(state);
@@ -65,6 +66,8 @@ export async function runMachine(context: MachineContext): Promise<void> {
     context.report(`a reboot may kill the pods without their grace periods: ${errorMessageOf(error)}`),
   );
   try {
+    const wait = describeUpgradeWait(state);
+    if (wait) context.report(`${wait.cause}: ${wait.remedy}`);
     const configProblem = await refreshConfig(context);
     const follower = createAddressFollower(context);
     while (!signal.aborted) {

@@ -1,5 +1,5 @@
 /** Tells the operator why a member does not take part, and what to do. No remedy deletes anything. */
-import { OperatingError } from '@flotilla/base';
+import { OperatingError, shellWord } from '@flotilla/base';
 import type { StoreSettings } from '../config/options.ts';
 import { idText, lostQuorumRemedy } from '../log/startup-errors.ts';
 import { type Introduction, inheritedOrigin } from './identity.ts';
@@ -9,10 +9,13 @@ type Self = Pick<StoreSettings, 'dataDir' | 'walDir' | 'foundedMarker' | 'member
 /** Returns the commands that replace this member, which its cluster knows as `id`. */
 function replacement({ dataDir, walDir, foundedMarker, membership: { self } }: Self, id = idText(self.id)): string {
   const paths = [foundedMarker, walDir, dataDir].flatMap((path) => path?.replace(/\/+$/, '') ?? []);
-  const moves = paths.map((path) => `\`test ! -e ${path} || mv ${path} ${path}.${id}\``).join(', ');
+  const moves = paths
+    .map(shellWord)
+    .map((word) => `\`test ! -e ${word} || mv ${word} ${word}.${shellWord(id)}\``)
+    .join(', ');
   return (
-    `To replace this member, stop its service, run \`etcdctl member remove ${id}\`, ${moves} (of a mount ` +
-    `point, move the contents) and \`etcdctl member add ${self.name} --peer-urls=${self.peerUrls.join()}\`, and ` +
+    `To replace this member, stop its service, run \`etcdctl member remove ${shellWord(id)}\`, ${moves} (of a mount ` +
+    `point, move the contents) and \`etcdctl member add ${shellWord(self.name)} --peer-urls=${shellWord(self.peerUrls.join())}\`, and ` +
     `start it with the settings that the last command prints. ${lostQuorumRemedy}`
   );
 }

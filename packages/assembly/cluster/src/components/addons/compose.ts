@@ -22,6 +22,7 @@ import { ensureObject } from '../../objects/ensure-object.ts';
 import type { WantedObject } from '../../objects/wanted-objects.ts';
 import { startWithClient } from '../api-client.ts';
 import { type ReplicaSettings, createReplication } from '../replication.ts';
+import { withMigratedServices } from '../../migration/format-0-compose.ts';
 
 export interface ComposeOptions extends Pick<ComposeControllerOptions, 'identity' | 'leaseTtlSeconds' | 'host'> {
   readonly kubeconfig: string;
@@ -33,7 +34,10 @@ export interface ComposeOptions extends Pick<ComposeControllerOptions, 'identity
 export const compose: Component<ComposeOptions> = {
   async start({ kubeconfig, userName, replicas, ...settings }, context) {
     const options = { ...settings, replication: createReplication(replicas) };
-    for (const wanted of installation(userName)) await ensureObject(adminApi(context), wanted);
+    const api = adminApi(context);
+    await withMigratedServices(api, async () => {
+      for (const wanted of installation(userName)) await ensureObject(api, wanted);
+    });
     const clientOptions = {
       kubeconfig,
       transport: 'grpc',

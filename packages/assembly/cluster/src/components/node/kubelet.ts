@@ -51,6 +51,7 @@ import { type RuntimeChoice, defaultSandboxCidr, openRuntime, recordRuntimeChoic
 import { serveShutdown } from './kubelet-shutdown.ts';
 import { startNetworkReport } from './network-report.ts';
 import { startNodeReporter } from './node-reporter.ts';
+import { openFormerLayers } from '../../migration/format-0-layers.ts';
 
 const table = { ...kubeletOptions, ...clientFlags } as const satisfies OptionTable;
 
@@ -220,6 +221,7 @@ async function runKubelet(flags: KubeletFlags, parts: KubeletParts): Promise<Sta
     seccompDefault: flags['seccomp-default'],
     policiesLoadedFile: flags['policies-loaded-file'],
     imageServers: imageServersOf(flags),
+    formerLayers: openFormerLayers(flags['root-dir']),
     nodeLeaseDurationSeconds: flags['node-lease-duration-seconds'],
     restartLeaseDurationSeconds: flags['restart-lease-duration-seconds'],
     leaseThreadAccess: flags['node-lease-thread'] ? node.access : undefined,
