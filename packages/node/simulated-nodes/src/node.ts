@@ -12,7 +12,7 @@ export interface Machine {
   readonly isAdopted?: boolean;
 }
 
-const runtimeVersion = 'simulated://0.1.0';
+const runtimeVersion = 'simulated://0.2.0';
 
 /** Returns true if a Node has kwok's annotation, and was not registered by a simulation. */
 export function isAdoptable({ metadata, status }: Node): boolean {
