@@ -13,7 +13,7 @@ unexport CDPATH
 .DEFAULT_GOAL := help
 .PHONY: help up down build check test test-all test-long tools mutation sim chaos chaos-cluster differential bench docs release clean
 # These are steps of the targets above.
-.PHONY: generated runnable testable bundle other-nodes
+.PHONY: generated runnable testable bundle other-nodes prepare
 
 help: ## print this list; the values in parentheses are example settings, and not always the defaults
 	@sed -nE 's/^([a-z-]+):.* ## (.*)/\1\t\2/p' Makefile | expand -t 18
@@ -23,7 +23,8 @@ MANIFESTS := package.json package-lock.json $(PACKAGES:=/package.json)
 # The marker file of the npm installation that code generation depends on. In a fresh clone, `make up` overrides it with
 # the marker of a smaller installation.
 INSTALLED := node_modules/.installed
-NPM_FLAGS := --prefer-offline --no-audit --no-fund --no-update-notifier --loglevel=error
+# Without --ignore-scripts, `npm ci` would run `make prepare`. No dependency needs its install script.
+NPM_FLAGS := --ignore-scripts --prefer-offline --no-audit --no-fund --no-update-notifier --loglevel=error
 
 MIN_NODE := $(shell sed -nE 's/.*"node": ">=([0-9.]+)".*/\1/p' package.json)
 check-node = node -e 'process.exit(+(process.versions.node.localeCompare("$(MIN_NODE)", "en", { numeric: true }) < 0))' || \
@@ -75,7 +76,26 @@ bundle: generated
 	$(TSC) packages/cli
 	@[ -z "$$($(call newer,LICENSES.txt))" ] || { set -x; node packages/cli/scripts/bundle.js; }
 
-generated: node_modules/.installed $(PROTO) $(API)/gen/fields.js
+generated: $(INSTALLED) $(PROTO) $(API)/gen/fields.js
+
+# npm runs this before it packs the package, twice when it installs it from a Git URL, and after an installation in a
+# clone. Except when packing, npm has usually installed the libraries already. It prints to standard error, because
+# `npm pack --json` owns standard output, and npm 10 runs it in spite of --ignore-scripts.
+#
+# For `npm install --global GIT-URL`, npm installs its temporary clone globally too, as a link, and would then unpack the
+# package through that link and delete it. So the last step replaces the link with the directory that npm expects.
+prepare:
+ifneq ($(npm_config_ignore_scripts),true)
+ifneq ($(filter pack publish,$(npm_command)),)
+	@$(MAKE) --no-print-directory bundle >&2
+else
+	@$(check-node)
+	@[ -e node_modules/.bin/tsc ] || npm ci --global=false --location=project --include=dev --include=optional $(NPM_FLAGS) >&2
+	@$(MAKE) --no-print-directory bundle INSTALLED=package-lock.json >&2
+	@case "$$npm_package_resolved" in */git-clone*) link="$$npm_config_global_prefix/lib/node_modules/flotilla"; \
+	if [ -L "$$link" ] && [ "$$link" -ef . ]; then rm "$$link" && mkdir "$$link"; fi; esac
+endif
+endif
 
 # Builds only what is needed to run a cluster, without tests, benchmarks or a type check. If the full set of npm
 # packages is already installed, it is used instead of the smaller set.
@@ -94,13 +114,14 @@ up: runnable ## start a three-node cluster on this machine, or the cluster in CO
 down: runnable ## stop a cluster that runs in the background
 	$(FLOTILLA) down --config $(CONFIG)
 
-check: build ## check types, lint rules, formatting, import rules and links, and look for unused code
+check: build ## check types, lint rules, formatting, import rules, links and public names, and look for unused code
 	node_modules/.bin/oxlint -c .oxlintrc.json
 	node_modules/.bin/oxfmt --check
 	node_modules/.bin/knip
 	node dist-tools/lint/check-imports.js
 	node dist-tools/lint/check-perl.js
 	node dist-tools/docs/check-links.js
+	node dist-tools/reference/check-public-names.js
 	@! grep -rnE --include='*.ts' --include='*.tsx' '/\*\* (Of|What|Who|Whom|Whose|Told|By|Where) ' $(PACKAGES:=/src) $(wildcard $(PACKAGES:=/test)) test tools || \
 	{ echo 'make: begin these comments with their subject'; exit 1; }
 

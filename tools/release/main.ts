@@ -12,6 +12,7 @@ import { tmpdir } from 'node:os';
 import { basename, join, resolve } from 'node:path';
 import { errorMessageOf } from '@flotilla/base';
 import { root } from '#support/runner/suites.js';
+import { checkGitInstalls } from './git-install.ts';
 import { type Tarballs, packCommit } from './pack-commit.ts';
 import { examplesMissing, runReadmeExamples } from './readme-examples.ts';
 
@@ -82,6 +83,8 @@ function release(nodes: readonly string[]): void {
     runReadmeExamples({ tarball, node, directory: join(work, `project-${index}`) });
     testStorePackage(tarballs, node);
   }
+  report('installing the commit from its Git URL');
+  checkGitInstalls({ commit, tarball, directory: join(work, 'from-git') });
   writeRelease(tarballs, target);
   const tools = `Node ${outputOf('node', '--version').trim()} and npm ${outputOf('npm', '--version').trim()}`;
   const record = [

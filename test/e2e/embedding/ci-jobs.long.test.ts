@@ -48,6 +48,8 @@ async function runJob(name: string, { commands, cleanUp }: Job): Promise<string>
   const script = [
     'ip link set lo up',
     prefix,
+    // `make release` tries the Git URL, which takes minutes.
+    `FLOTILLA_SOURCE=./vendor/${basename(tarball)}`,
     `clean_up() { ${cleanUp.join('; ')}; }`,
     'trap clean_up EXIT',
     ...commands,

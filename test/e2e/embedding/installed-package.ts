@@ -34,7 +34,7 @@ interface Packed {
 }
 
 async function pack(directory: string): Promise<void> {
-  // Skip the prepack script, `make build`. The build is already done, and other tests are using it concurrently.
+  // Skip the prepare script. The build is already done, and other tests are using it concurrently.
   const args = ['pack', '--json', '--ignore-scripts', '--pack-destination', directory];
   await writeFile(join(directory, 'packed.json'), (await run('npm', args, { cwd: repository })).stdout);
 }
