@@ -24,6 +24,7 @@ export {
   waitFor,
   waitUntil,
 } from './async/wait-until.ts';
+export { type Account, ClientBudget } from './limits/client-budget.ts';
 export { type BoundedMap, createBoundedMap, memoizeRecent, memoizedWeakly } from './cache/bounded-map.ts';
 export { InFlightMap } from './cache/in-flight-map.ts';
 export { type TtlCache, type TtlCacheOptions, createTtlCache } from './cache/ttl-cache.ts';
