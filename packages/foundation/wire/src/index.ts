@@ -46,6 +46,8 @@ export {
   type HandlerOf,
   type Handlers,
   type Method,
+  Paced,
+  type PieceSink,
   type PushHandler,
   Pushed,
   type RequestStream,

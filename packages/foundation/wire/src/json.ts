@@ -6,6 +6,7 @@
 import { isRecord } from '@flotilla/base';
 import { type Field, type Message, methodTypes } from './descriptor.ts';
 import { fromId, fromUnsignedId } from './integers.ts';
+import { JsonTranscoder } from './json-transcoder.ts';
 
 /** Thrown for JSON that does not match the message type. */
 export class JsonMismatch extends Error {
@@ -18,59 +19,17 @@ export interface JsonCodec {
    * @throws JsonMismatch if the JSON does not match the request type
    */
   requestOf(value: unknown): object;
-  /** Converts a decoded response message to its JSON form. */
-  responseToJson(message: object): JsonObject;
+  /** Returns a converter for one encoded response of the given size. */
+  transcoder(length: number): JsonTranscoder;
 }
-
-export type JsonObject = { readonly [name: string]: unknown };
 
 /** Returns the JSON codec for the method with the given gRPC path. */
 export function jsonCodec(path: string): JsonCodec {
   const { request, response } = methodTypes(path);
   return {
     requestOf: (value) => fromJson(request, value, ''),
-    responseToJson: (message) => toJson(response, message),
+    transcoder: (length) => new JsonTranscoder(response, length),
   };
-}
-
-function toJson(type: Message, message: object): JsonObject {
-  const json: Record<string, unknown> = {};
-  const values = message as Readonly<Record<string, unknown>>;
-  for (const field of type.fields) {
-    const value = Object.hasOwn(message, field.name) ? values[field.name] : undefined;
-    if (value === undefined || value === null) continue;
-    if (Array.isArray(value)) {
-      if (value.length > 0) json[field.name] = value.map((item: unknown) => valueToJson(field, item));
-    } else if (field.hasPresence || !isZero(value)) {
-      json[field.name] = valueToJson(field, value);
-    }
-  }
-  return json;
-}
-
-function isZero(value: unknown): boolean {
-  if (value instanceof Uint8Array) return value.length === 0;
-  return value === false || value === '' || String(value) === '0';
-}
-
-function valueToJson(field: Field, value: unknown): unknown {
-  const message = field.message();
-  if (message) return toJson(message, value as object);
-  if (field.values) return nameOfNumber(field.values, Number(value)) ?? Number(value);
-  switch (field.type) {
-    case 'bytes':
-      return Buffer.from(value as Uint8Array).toString('base64');
-    case 'int64':
-    case 'uint64':
-      return String(value);
-    default:
-      return value;
-  }
-}
-
-function nameOfNumber(values: ReadonlyMap<string, number>, wanted: number): string | undefined {
-  for (const [name, number] of values) if (number === wanted) return name;
-  return undefined;
 }
 
 function fromJson(type: Message, value: unknown, place: string): object {

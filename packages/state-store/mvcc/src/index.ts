@@ -5,7 +5,12 @@ export { toEtcdDatabase } from './persistence/etcd-export.ts';
 export { convertEtcdSnapshot } from './persistence/etcd-snapshot.ts';
 export { type RestoredState, restoreState } from './persistence/restore-state.ts';
 export type { StoredHash } from './persistence/stored-hash.ts';
-export { type AnsweredType, encodeAnswer } from './answer-encoding.ts';
+export { type AnsweredType, encodeAnswer } from './reads/answer-encoding.ts';
+export { isPlainPoint } from './reads/range.ts';
+export { type JobCall, ReadScheduler, pieceBytes } from './reads/read-scheduler.ts';
+export type { Reading } from './reads/reading.ts';
+export { workOf } from './reads/slice.ts';
+export { toMessage } from './mvcc/key-value.ts';
 export { withHeader } from './encoding/framing.ts';
 export { toWirePermissions } from './auth/apply-auth.ts';
 export { type AuthObserver, type AuthView, type Role, type User, root } from './auth/auth-state.ts';
@@ -22,6 +27,7 @@ export {
   isFrom,
   maxCallerNameBytes,
   proposalName,
+  requestIdOf,
   buildEntrySource,
 } from './requests/entry.ts';
 export { type LeaseRemainder, encodeLeaseCheckpoint, maxCheckpointLeases } from './requests/lease-checkpoint.ts';
@@ -89,7 +95,15 @@ export {
   isSerializableTxn,
   maxLeaseTtlSeconds,
 } from './requests/request-checks.ts';
-export type { Applied, CommittedEntry, EntryResponse, RangeResponse, Store, TxnResponse } from './store.ts';
+export type {
+  Applied,
+  CommittedEntry,
+  EntryOutcome,
+  EntryResponse,
+  RangeResponse,
+  Store,
+  TxnResponse,
+} from './store.ts';
 export { type SnapshotSummary, summarizeSnapshot } from './persistence/snapshot-summary.ts';
 export { hashRevisions, hashState } from './state-hash.ts';
 export type { CompactionObserver } from './mvcc/keyspace.ts';

@@ -9,18 +9,30 @@ import { type AlarmChange, AlarmTable, applyAlarm, forbiddenBy } from './alarms.
 import { applyAuth, authenticate } from './auth/apply-auth.ts';
 import { type AuthChanges, AuthState } from './auth/auth-state.ts';
 import { type Access, rejectedEntry, rejectedRange, rejectedTxn } from './auth/request-access.ts';
+import { noBytes } from './encoding/bytes.ts';
 import { MemberTable, type MembershipChanges } from './membership.ts';
 import { startCompaction } from './mvcc/compaction.ts';
-import { type EncodedHeader, encodedRange } from './mvcc/encoded-range.ts';
+import { countComparedKeys } from './mvcc/compare.ts';
+import { toMessage } from './mvcc/key-value.ts';
 import { type CompactionObserver, Keyspace, type KeyspaceOptions } from './mvcc/keyspace.ts';
 import { type Lease, LeaseTable, type LeaseView, plainLease, viewLeases, wholeLease } from './mvcc/lease-table.ts';
 import type { OperationCounts } from './mvcc/operation-counts.ts';
-import { type RangeResponse, type ReadView, readRange } from './mvcc/range.ts';
-import { type SliceLimits, type SlicedRange, slicedRange } from './mvcc/sliced-range.ts';
-import { type TxnResponse, applyReadOnlyTxn, applyTxn, rejectedSinglePut } from './mvcc/txn.ts';
+import { applyTxn, oldestRevisionOf, planReadOnlyTxn, rejectedSinglePut } from './mvcc/txn.ts';
 import { WriteTxn } from './mvcc/write-txn.ts';
+import { type AnsweredType, describeAnswer, encodePoint } from './reads/answer-encoding.ts';
+import {
+  type RangeRead,
+  type RangeRequest,
+  type RangeResponse,
+  readVersions,
+  resolveReadRevision,
+} from './reads/range.ts';
+import { type LeaseRead, planLeaseKeys, planLeaseList } from './reads/lease-lists.ts';
+import { Reading, type StreamedRange } from './reads/reading.ts';
+import { endlessSlice } from './reads/slice.ts';
+import { type ReadState, View } from './reads/view.ts';
 import { type AuthEntryType, type Caller, type EntryType, decodeEntry, isAuthEntry } from './requests/entry.ts';
-import { type Outcome, type StoreErrorCode, storeRejection } from './requests/errors.ts';
+import { type Answer, type Outcome, type StoreErrorCode, storeRejection } from './requests/errors.ts';
 import { decodeLeaseCheckpoint } from './requests/lease-checkpoint.ts';
 import { maxLeaseTtlSeconds } from './requests/request-checks.ts';
 import { decodePut, decodeTxn } from './requests/request-decoding.ts';
@@ -56,6 +68,9 @@ export interface StatePosition {
   readonly appliedTerm: number;
 }
 
+/** The outcome of an entry, with the oldest revision that its response reads if it has key-value pairs. */
+type Written = Outcome<EntryResponse> | (Answer<EntryResponse> & { readonly oldestRead: number });
+
 /** A shared empty list, which avoids allocations because most batches change no lease or alarm. */
 const none: readonly never[] = [];
 
@@ -72,6 +87,7 @@ export class StateMachine implements Store {
   readonly #listeners = new Set<(batch: AppliedBatch) => void>();
   #revision = emptyPosition.revision;
   #compactRevision = emptyPosition.compactRevision;
+  #compactedTo = emptyPosition.compactRevision;
   #appliedIndex = emptyPosition.appliedIndex;
   #appliedTerm = emptyPosition.appliedTerm;
   readonly #changedLeases: [bigint, Lease | undefined][] = [];
@@ -79,7 +95,7 @@ export class StateMachine implements Store {
 
   constructor(options: KeyspaceOptions = {}) {
     this.keyspace = new Keyspace(this.leaseTable, options);
-    this.leases = viewLeases(this.leaseTable, (id) => this.keyspace.keyCopy(id));
+    this.leases = viewLeases(this.leaseTable, (id) => this.keyspace.table.key(id));
     this.#compactsAtOnce = !options.archive;
   }
 
@@ -121,7 +137,7 @@ export class StateMachine implements Store {
   restore(position: StatePosition): void {
     assert(this.appliedIndex === 0, 'a state is restored over another');
     this.#revision = position.revision;
-    this.#compactRevision = position.compactRevision;
+    this.#compactRevision = this.#compactedTo = position.compactRevision;
     this.#appliedTo(position.appliedIndex, position.appliedTerm);
   }
 
@@ -135,10 +151,14 @@ export class StateMachine implements Store {
     }
   }
 
-  apply(entries: readonly CommittedEntry[]): readonly Applied[] {
+  apply(
+    entries: readonly CommittedEntry[],
+    hasCaller: (data: Uint8Array) => boolean = () => false,
+  ): readonly Applied[] {
     const revisionBefore = this.revision;
-    const applied = entries.map((entry) => this.#applyEntry(entry));
-    if (applied.length > 0) this.#tellFollowers(revisionBefore);
+    const applied = entries.map((entry) => this.#applyEntry(entry, hasCaller));
+    if (applied.length > 0) this.#notifyListeners(revisionBefore);
+    if (this.#compactsAtOnce) this.#compactNow();
     return applied;
   }
 
@@ -148,13 +168,13 @@ export class StateMachine implements Store {
     const rejected = entry && this.membership.change(entry.type, entry.body);
     this.membership.configure(settle(rejected === undefined));
     this.#appliedTo(index, term);
-    this.#tellFollowers(this.revision);
+    this.#notifyListeners(this.revision);
     const outcome = rejected ? storeRejection(rejected) : this.#answer({});
     return { type: entry?.type ?? 'noop', requestId: entry?.requestId ?? 0, outcome };
   }
 
   /** Passes the changes since the last call to the listeners. */
-  #tellFollowers(revisionBefore: number): void {
+  #notifyListeners(revisionBefore: number): void {
     const { revision, compactRevision, appliedIndex: index, appliedTerm: term } = this;
     const leases = this.#changedLeases.length > 0 ? this.#changedLeases.splice(0) : none;
     const alarms = this.#changedAlarms.length > 0 ? this.#changedAlarms.splice(0) : none;
@@ -164,42 +184,91 @@ export class StateMachine implements Store {
     for (const listener of this.#listeners) listener(batch);
   }
 
-  range(request: etcdserverpb.RangeRequest.$Properties, caller?: Caller): Outcome<RangeResponse> {
-    const rejected = this.auth.enabled
-      ? this.#refusedRead(caller, (access) => rejectedRange(access, request))
-      : undefined;
-    return rejected ? storeRejection(rejected) : readRange(this.#readView(), request);
+  range(request: RangeRequest, caller?: Caller): Outcome<RangeResponse> {
+    const opened = this.#openRange(request, caller);
+    if (!opened.ok) return opened;
+    const kvs = [];
+    const versions = readVersions(opened.response, endlessSlice());
+    for (let step = versions.next(); ; step = versions.next()) {
+      if (step.done === true) return this.#answer({ ...step.value, kvs });
+      if (step.value) kvs.push(toMessage(step.value));
+    }
   }
 
-  encodedRange(
-    request: etcdserverpb.RangeRequest.$Properties,
-    headerOf: EncodedHeader,
-    caller?: Caller,
-  ): Outcome<Uint8Array> {
-    const rejected = this.auth.enabled
-      ? this.#refusedRead(caller, (access) => rejectedRange(access, request))
-      : undefined;
-    return rejected ? storeRejection(rejected) : encodedRange(this.#readView(), request, headerOf);
+  encodedPoint(request: RangeRequest, header: Uint8Array, caller?: Caller): Outcome<Uint8Array> {
+    const opened = this.#openRange(request, caller);
+    if (!opened.ok) return opened;
+    const { view } = opened.response;
+    const id = view.find(request.key ?? noBytes);
+    return this.#answer(encodePoint(header, id === undefined ? undefined : view.bytes(id, endlessSlice())));
   }
 
-  *slicedRange(
-    request: etcdserverpb.RangeRequest.$Properties,
-    headerOf: EncodedHeader,
-    { caller, limits }: { readonly caller?: Caller | undefined; readonly limits?: SliceLimits } = {},
-  ): SlicedRange {
+  readRange(request: RangeRequest, caller?: Caller): Outcome<Reading> {
+    const opened = this.#openRange(request, caller);
+    if (!opened.ok) return opened;
+    const read = opened.response;
+    return this.#answer(this.#reading('range', { read }, read.view.oldestRevision));
+  }
+
+  streamRange(request: RangeRequest, caller?: Caller): Outcome<StreamedRange> {
+    const opened = this.#openRange(request, caller);
+    if (!opened.ok) return opened;
+    const slice = endlessSlice();
+    const pin = this.keyspace.pins.add(opened.response.view.oldestRevision);
+    return this.#answer({ slice, pin, versions: readVersions(opened.response, slice) });
+  }
+
+  readOnlyTxn(request: etcdserverpb.TxnRequest.$Properties, caller?: Caller): Outcome<Reading> {
+    const rejected = this.auth.enabled
+      ? this.#refusedRead(caller, (access) => rejectedTxn(access, request))
+      : undefined;
+    if (rejected) return storeRejection(rejected);
+    const state = this.#state();
+    const pin = this.keyspace.pins.add(oldestRevisionOf(state, request));
+    return this.#answer(
+      new Reading(pin, function* (slice) {
+        const planned = yield* planReadOnlyTxn(state, request, slice);
+        return planned.ok ? { ...planned, response: yield* describeAnswer('txn', planned.response, slice) } : planned;
+      }),
+    );
+  }
+
+  readLeaseKeys(id: bigint, fields: etcdserverpb.LeaseTimeToLiveResponse.$Properties, caller?: Caller): Reading {
+    return this.#readLeases(caller, (read) => planLeaseKeys(read, id, fields));
+  }
+
+  readLeaseList(expiryMsOf: (id: bigint) => number, caller?: Caller): Reading {
+    return this.#readLeases(caller, (read) => planLeaseList(read, expiryMsOf));
+  }
+
+  #readLeases(caller: Caller | undefined, plan: (read: LeaseRead) => ReturnType<typeof planLeaseList>): Reading {
+    const { keyspace, auth, leases, revision } = this;
+    return new Reading(keyspace.pins.add(revision), function* (slice) {
+      const planned = yield* plan({ keyspace, access: { auth, leases, caller }, slice });
+      return typeof planned === 'string' ? storeRejection(planned) : { ok: true, response: planned, revision };
+    });
+  }
+
+  countComparedKeys(request: etcdserverpb.TxnRequest.$Properties, max: number): number {
+    return countComparedKeys(this.keyspace, request, max);
+  }
+
+  /** Checks and counts a range request outside a txn. */
+  #openRange(request: RangeRequest, caller: Caller | undefined): Outcome<RangeRead> {
     const rejected = this.auth.enabled
       ? this.#refusedRead(caller, (access) => rejectedRange(access, request))
       : undefined;
     if (rejected) return storeRejection(rejected);
     this.#countRange();
-    return yield* slicedRange(() => this.#view(), request, headerOf, limits);
+    const revision = resolveReadRevision(this, request);
+    return typeof revision === 'number' ? this.#answer({ view: new View(this.keyspace, revision), request }) : revision;
   }
 
-  readOnlyTxn(request: etcdserverpb.TxnRequest.$Properties, caller?: Caller): Outcome<TxnResponse> {
-    const rejected = this.auth.enabled
-      ? this.#refusedRead(caller, (access) => rejectedTxn(access, request))
-      : undefined;
-    return rejected ? storeRejection(rejected) : applyReadOnlyTxn(this.#view(), request);
+  #reading(type: AnsweredType | 'range', response: object, oldestRevision: number): Reading {
+    const { revision } = this;
+    return new Reading(this.keyspace.pins.add(oldestRevision), function* (slice) {
+      return { ok: true, response: yield* describeAnswer(type, response, slice), revision };
+    });
   }
 
   /**
@@ -214,14 +283,8 @@ export class StateMachine implements Store {
     return rejected ?? (caller && caller.authRevision !== this.auth.revision ? 'authRevisionOld' : undefined);
   }
 
-  #view(): ReadView {
+  #state(): ReadState {
     return { keyspace: this.keyspace, revision: this.revision, compactRevision: this.compactRevision };
-  }
-
-  /** Returns the read view for a range request outside a txn, and counts that request. */
-  #readView(): ReadView {
-    this.#countRange();
-    return this.#view();
   }
 
   #countRange(): void {
@@ -229,7 +292,7 @@ export class StateMachine implements Store {
     this.counts.endRun();
   }
 
-  #applyEntry(entry: CommittedEntry): Applied {
+  #applyEntry(entry: CommittedEntry, hasCaller: (data: Uint8Array) => boolean): Applied {
     const { index, term, data } = entry;
     this.#checkNext(index, term);
     if (data.length === 0) {
@@ -241,10 +304,12 @@ export class StateMachine implements Store {
     const rejected = auth.enabled ? rejectedEntry({ auth, leases, caller }, type, body) : undefined;
     const outcome = rejected ? storeRejection(rejected) : this.#applyBody(type, body, entry);
     this.#appliedTo(index, term);
-    return { type, requestId, outcome };
+    if (!('oldestRead' in outcome) || !hasCaller(data)) return { type, requestId, outcome };
+    const reading = this.#reading(type as AnsweredType, outcome.response, outcome.oldestRead);
+    return { type, requestId, outcome: { ...outcome, reading } };
   }
 
-  #applyBody(type: EntryType, body: Uint8Array, { index, term }: CommittedEntry): Outcome<EntryResponse> {
+  #applyBody(type: EntryType, body: Uint8Array, { index, term }: CommittedEntry): Written {
     const forbidden = forbiddenBy(this.alarms, type, body);
     if (forbidden) return storeRejection(forbidden);
     switch (type) {
@@ -253,7 +318,7 @@ export class StateMachine implements Store {
       case 'deleteRange':
         return this.#write((txn) => txn.deleteRange(etcdserverpb.DeleteRangeRequest.decode(body)));
       case 'txn':
-        return this.#txn(decodeTxn(body));
+        return this.#write((txn) => applyTxn(txn, decodeTxn(body)));
       case 'compact':
         return this.#compact(clampInteger(etcdserverpb.CompactionRequest.decode(body).revision));
       case 'leaseGrant':
@@ -279,43 +344,39 @@ export class StateMachine implements Store {
     }
   }
 
-  #put(request: etcdserverpb.PutRequest.$Properties): Outcome<EntryResponse> {
-    const view = this.#view();
-    const rejected = rejectedSinglePut(view, request);
-    if (rejected) {
-      this.counts.endRun();
-      return storeRejection(rejected);
-    }
-    const txn = new WriteTxn(view);
-    const response = txn.put(request);
-    this.#revision = txn.revision;
-    this.counts.endRun();
-    return this.#answer(response);
+  #put(request: etcdserverpb.PutRequest.$Properties): Written {
+    return this.#write((txn) => rejectedSinglePut(txn.before, request) ?? txn.put(request));
   }
 
-  #txn(request: etcdserverpb.TxnRequest.$Properties): Outcome<EntryResponse> {
-    const outcome = applyTxn(this.#view(), request);
-    if (outcome.ok) this.#revision = outcome.revision;
-    return outcome;
-  }
-
-  #write(change: (txn: WriteTxn) => EntryResponse): Outcome<EntryResponse> {
-    const txn = new WriteTxn(this.#view());
+  #write(change: (txn: WriteTxn) => EntryResponse | StoreErrorCode): Written {
+    const txn = new WriteTxn(this.#state());
     const response = change(txn);
     this.#revision = txn.revision;
     this.counts.endRun();
-    return this.#answer(response);
+    if (typeof response === 'string') return storeRejection(response);
+    const { oldestRead } = txn;
+    return oldestRead === Infinity
+      ? this.#answer(response)
+      : { ok: true, response, revision: txn.revision, oldestRead };
   }
 
   #compact(revision: number): Outcome<EntryResponse> {
     if (revision <= this.compactRevision) return storeRejection('compacted');
     if (revision > this.revision) return storeRejection('futureRevision');
-    const from = this.compactRevision;
     this.#compactRevision = revision;
-    if (this.#compactsAtOnce) startCompaction(this.keyspace, { from, to: revision }).step(() => true);
     // A compaction counts as one range operation, because etcd reads a key to get the revision for its response.
     this.#countRange();
     return this.#answer({});
+  }
+
+  /** Discards the compacted versions that no reader needs. A store with an archive leaves this to its state writer. */
+  #compactNow(): void {
+    const from = this.#compactedTo;
+    if (from >= this.compactRevision) return;
+    const to = this.keyspace.pins.limit(this.compactRevision);
+    if (to <= from) return;
+    this.#compactedTo = to;
+    startCompaction(this.keyspace, { from, to }).step(() => true);
   }
 
   #grant(request: etcdserverpb.LeaseGrantRequest): Outcome<EntryResponse> {

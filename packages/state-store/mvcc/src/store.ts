@@ -9,9 +9,9 @@ import type { MembershipView } from './membership.ts';
 import type { CompactionObserver } from './mvcc/keyspace.ts';
 import type { LeaseView } from './mvcc/lease-table.ts';
 import type { OperationCounts } from './mvcc/operation-counts.ts';
-import type { SliceLimits, SlicedRange } from './mvcc/sliced-range.ts';
+import type { Reading, StreamedRange } from './reads/reading.ts';
 import type { Caller, EntryType } from './requests/entry.ts';
-import type { Outcome } from './requests/errors.ts';
+import type { Answer, Outcome, Rejection } from './requests/errors.ts';
 
 /** A committed Raft log entry. An entry with empty data is Raft's no-op. */
 export interface CommittedEntry {
@@ -20,6 +20,7 @@ export interface CommittedEntry {
   readonly data: Uint8Array;
 }
 
+type RangeRequest = etcdserverpb.RangeRequest.$Properties;
 export type RangeResponse = etcdserverpb.RangeResponse.$Properties;
 export type TxnResponse = etcdserverpb.TxnResponse.$Properties;
 
@@ -35,13 +36,19 @@ export type EntryResponse =
   | etcdserverpb.AuthenticateResponse.$Properties;
 
 /**
+ * The outcome of an entry. Its `response` never has key-value pairs. If the caller asked for some, `reading` produces
+ * the complete response, and its receiver must release its pin.
+ */
+export type EntryOutcome = (Answer<EntryResponse> & { readonly reading?: Reading }) | Rejection;
+
+/**
  * The result of applying one entry. Use `isFrom` on the entry's data to identify its proposer. A no-op has the type
  * `noop` and request ID 0.
  */
 export interface Applied {
   readonly type: EntryType | 'noop';
   readonly requestId: number;
-  readonly outcome: Outcome<EntryResponse>;
+  readonly outcome: EntryOutcome;
 }
 
 /** A read-only view of the active alarms. */
@@ -69,11 +76,11 @@ export interface Store {
   /** Registers the observer that is notified of compactions. It replaces any previous observer. */
   observeCompactions(observer: CompactionObserver): void;
   /**
-   * Applies committed entries in order. The first entry must directly follow the last applied entry. All resulting
-   * watch events are sent before the method returns.
+   * Applies committed entries in order. The first entry must directly follow the last applied entry.
+   * @param hasCaller returns true for the data of an entry whose answer this member must send. Default: none
    * @throws OperatingError `UNKNOWN_ENTRY` if a newer version wrote an entry. The member must then stop.
    */
-  apply(entries: readonly CommittedEntry[]): readonly Applied[];
+  apply(entries: readonly CommittedEntry[], hasCaller?: (data: Uint8Array) => boolean): readonly Applied[];
   /**
    * Issues the tokens of the latest logins again after a restart. As in etcd, these are the logins that no write to
    * keys, users or roles has followed. Going back further would revive more tokens that have expired, or were revoked.
@@ -90,31 +97,29 @@ export interface Store {
    */
   applyConfChange(entry: CommittedEntry, settle: (isAccepted: boolean) => Uint8Array): Applied;
   /**
-   * Serves a Range request from the local state. For a linearizable read, the caller must first wait until the read
-   * index has been applied.
+   * Serves a Range request from the local state in one step, so clients' requests must not come here. For a
+   * linearizable read, the caller must first wait until the read index has been applied.
    * @param caller the requesting user. It is ignored while authentication is disabled.
    */
-  range(request: etcdserverpb.RangeRequest.$Properties, caller?: Caller): Outcome<RangeResponse>;
+  range(request: RangeRequest, caller?: Caller): Outcome<RangeResponse>;
   /**
-   * Like {@link range}, but returns the encoded `RangeResponse`.
-   * @param headerOf encodes the response header for a revision. It is called at most once.
+   * Like {@link range}, for a request that satisfies `isPlainPoint`. Returns the encoded `RangeResponse`.
+   * @param header the encoded response header for the store's revision
    */
-  encodedRange(
-    request: etcdserverpb.RangeRequest.$Properties,
-    headerOf: (revision: number) => Uint8Array,
-    caller?: Caller,
-  ): Outcome<Uint8Array>;
+  encodedPoint(request: RangeRequest, header: Uint8Array, caller?: Caller): Outcome<Uint8Array>;
   /**
-   * Like {@link encodedRange}, but returns a generator that reads one slice per step. Entries may be applied between
-   * steps. The response reflects a single revision: the one in the request, or else the latest at the first step. In
-   * the second case, a compaction past that revision restarts the read at a later one.
-   * @param limits the maximum that one step reads. Default: about two milliseconds of work.
+   * Like {@link range}, but only pins the revision. The response is then read in slices, between which entries may be
+   * applied.
    */
-  slicedRange(
-    request: etcdserverpb.RangeRequest.$Properties,
-    headerOf: (revision: number) => Uint8Array,
-    options?: { readonly caller?: Caller | undefined; readonly limits?: SliceLimits },
-  ): SlicedRange;
-  /** Like {@link range}, for a txn that satisfies `isReadOnlyTxn`. */
-  readOnlyTxn(request: etcdserverpb.TxnRequest.$Properties, caller?: Caller): Outcome<TxnResponse>;
+  readRange(request: RangeRequest, caller?: Caller): Outcome<Reading>;
+  /** Like {@link readRange}, but produces the key-value pairs one by one. */
+  streamRange(request: RangeRequest, caller?: Caller): Outcome<StreamedRange>;
+  /** Like {@link readRange}, for a txn that satisfies `isReadOnlyTxn`. */
+  readOnlyTxn(request: etcdserverpb.TxnRequest.$Properties, caller?: Caller): Outcome<Reading>;
+  /** Reads a `LeaseTimeToLiveResponse` with the given fields and the lease's keys. */
+  readLeaseKeys(id: bigint, fields: etcdserverpb.LeaseTimeToLiveResponse.$Properties, caller?: Caller): Reading;
+  /** Reads a `LeaseLeasesResponse`. */
+  readLeaseList(expiryMsOf: (id: bigint) => number, caller?: Caller): Reading;
+  /** Returns the work of a txn's compares on key ranges, as a number of keys. It stops counting beyond `max`. */
+  countComparedKeys(request: etcdserverpb.TxnRequest.$Properties, max: number): number;
 }

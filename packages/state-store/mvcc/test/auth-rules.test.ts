@@ -225,6 +225,25 @@ t.test('a txn needs permission for every compare and operation in both branches,
   t.end();
 });
 
+t.test("a put checks its lease's keys in one step, and still notices a key beyond the user's range", (t) => {
+  const auth = authStore();
+  const { apply, as, store } = auth;
+  addUsers(auth, 'alice');
+  auth.allow('alice', WRITE, 'a', 'b');
+  auth.enable();
+  apply('leaseGrant', { ID: 7, TTL: 60 }, as('alice'));
+  let checks = 0;
+  const rejectedKeys = store.auth.rejectedKeys.bind(store.auth);
+  store.auth.rejectedKeys = (...given) => (checks++, rejectedKeys(...given));
+  for (let i = 0; i < 1000; i++) apply('put', { key: bytes(`a${i}`), lease: 7 }, as('alice'));
+  t.ok(checks < 3000, `${checks} checks for 1000 puts`);
+  t.equal(apply('put', { key: bytes('b'), lease: 7 }, as('root')), 'ok');
+  t.equal(apply('put', { key: bytes('a'), lease: 7 }, as('alice')), 'permissionDenied');
+  t.equal(apply('deleteRange', { key: bytes('b') }, as('root')), 'ok');
+  t.equal(apply('put', { key: bytes('a'), lease: 7 }, as('alice')), 'ok');
+  t.end();
+});
+
 t.test(
   "attaching a key to a lease or revoking the lease requires write permission for all of the lease's keys",
   (t) => {

@@ -4,7 +4,7 @@
  *     node packages/state-store/mvcc/dist-test/bench-apply.js [name…]
  */
 import { etcdserverpb } from '@flotilla/wire';
-import { type Store, createStore } from '@flotilla/mvcc';
+import { type Store, createStore, pieceBytes } from '@flotilla/mvcc';
 import { type RequestType, entryData } from './support/server.ts';
 
 const value = Buffer.alloc(256, 'v');
@@ -56,9 +56,15 @@ function ranges(store: Store, count: number, width: number): void {
   const headerOf = (revision: number): Uint8Array => etcdserverpb.ResponseHeader.encode({ revision }).finish();
   for (let i = 0; i < count; i++) {
     const from = (i * 7919) % (keyCount - width);
-    const request = width === 1 ? { key: keyOf(from) } : { key: keyOf(from), range_end: keyOf(from + width) };
-    const outcome = store.encodedRange(request, headerOf);
+    if (width === 1) {
+      store.encodedPoint({ key: keyOf(from) }, headerOf(store.revision));
+      continue;
+    }
+    const outcome = store.readRange({ key: keyOf(from), range_end: keyOf(from + width) });
     if (!outcome.ok) throw new Error(outcome.error.code);
+    Array.from(outcome.response.measure(headerOf, Infinity));
+    Array.from(outcome.response.pieces(pieceBytes));
+    outcome.response.pin.release();
   }
 }
 

@@ -1,7 +1,7 @@
 /** Tests the store's rules for leases, which follow etcd's documented behavior. */
 import t from 'tap';
 import { seededRandomness } from '@flotilla/base';
-import { fromId, toId } from '@flotilla/wire';
+import { etcdserverpb, fromId, toId } from '@flotilla/wire';
 import {
   type Store,
   checkLeaseGrant,
@@ -193,19 +193,25 @@ t.test('after a leader change, at most 750 leases expire per second', (t) => {
   t.end();
 });
 
-t.test('Lessor.listByExpiry sorts leases by expiry time on the leader, and by ID on other members', (t) => {
+t.test('the list of leases is sorted by expiry time on the leader, and by ID on other members', (t) => {
   const store = createStore();
   const { lessor, clock } = primary(store);
+  const list = (): bigint[] => {
+    const reading = store.readLeaseList(lessor.expiryMs);
+    Array.from(reading.measure(() => new Uint8Array(0), Infinity));
+    const bytes = Buffer.concat([...reading.pieces(1000)].filter((piece) => piece !== undefined));
+    return etcdserverpb.LeaseLeasesResponse.decode(bytes).leases.map(({ ID }) => toId(ID));
+  };
   grant(store, 7n, 30);
   grant(store, 8n, 10);
   grant(store, 9n, 20);
-  t.same(lessor.listByExpiry(), [8n, 9n, 7n]);
+  t.same(list(), [8n, 9n, 7n]);
   clock.advance(5000);
   lessor.renew(8n);
   lessor.renew(7n);
-  t.same(lessor.listByExpiry(), [8n, 9n, 7n]);
+  t.same(list(), [8n, 9n, 7n]);
   lessor.demote();
-  t.same(lessor.listByExpiry(), [7n, 8n, 9n]);
+  t.same(list(), [7n, 8n, 9n]);
   t.end();
 });
 

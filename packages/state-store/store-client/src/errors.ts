@@ -78,6 +78,7 @@ const rejectedBeforeProposal: ReadonlySet<string> = new Set([
 
 /** Whether a write that failed with this error may still have been carried out, or may be later. */
 export function mayHaveHappened(error: RpcError): boolean {
+  if (error.message.startsWith('etcdserver: the request has been committed')) return true;
   return undecided.has(error.status) && !rejectedBeforeProposal.has(error.message) && !error.wasNeverSent;
 }
 

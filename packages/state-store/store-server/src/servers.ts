@@ -1,5 +1,5 @@
 /** Creates a member's two gRPC servers, one for clients and one for peers, and registers the services on them. */
-import type { Logger } from '@flotilla/base';
+import { ClientBudget, type Clock } from '@flotilla/base';
 import {
   type Handlers,
   type RpcServer,
@@ -30,7 +30,6 @@ import {
 import { HandlerMap } from './gateway/handler-map.ts';
 import type { Member } from './member/member.ts';
 import type { MemberEnvironment } from './member/environment.ts';
-import type { StoreMetrics } from './metrics/metrics.ts';
 import type { StoreSettings } from './config/options.ts';
 import { authHandlers } from './services/auth.ts';
 import { countCalls } from './services/call-counts.ts';
@@ -52,15 +51,27 @@ export interface Servers {
   readonly peer: RpcServer;
 }
 
+const mebibyte = 1024 * 1024;
+
+/**
+ * Creates the bound on what all clients hold: a sixteenth of the process's memory limit, from 32 to 128 MiB, but room
+ * for a few of the largest requests.
+ */
+export function createClientBudget({ maxRequestBytes }: StoreSettings, clock: Clock): ClientBudget {
+  const shareBytes = Math.min((process.constrainedMemory() || Infinity) / 16, 128 * mebibyte);
+  return new ClientBudget({ maxBytes: Math.max(shareBytes, 32 * mebibyte, 4 * maxRequestBytes), clock });
+}
+
 export function createServers(
   { grpcServer, maxRequestBytes, clientConnections }: StoreSettings,
-  { metrics, logger }: { readonly metrics: StoreMetrics; readonly logger: Logger },
+  { metrics, logger, clientBudget }: Required<Pick<MemberEnvironment, 'metrics' | 'logger' | 'clientBudget'>>,
 ): Servers {
   const onBug: RpcServerOptions['onBug'] = (path, error) => logger.error('a handler failed', { path, err: error });
   return {
     client: createRpcServer(grpcServer, {
       maxReceiveBytes: maxRequestBytes + messageOverheadBytes,
       ...clientConnections,
+      budget: clientBudget,
       onBug,
       onReceived: (bytes) => metrics.clientReceivedBytes.add(bytes),
       onSent: (bytes) => metrics.clientSentBytes.add(bytes),

@@ -30,7 +30,7 @@ import { type Member, startMember } from './member/member.ts';
 import { createStoreMetrics } from './metrics/metrics.ts';
 import { openPorts } from './ports.ts';
 import { publishMemberAttributes } from './publishing.ts';
-import { createServers, serveClients } from './servers.ts';
+import { createClientBudget, createServers, serveClients } from './servers.ts';
 import { countCalls } from './services/call-counts.ts';
 import { messageOverheadBytes } from './services/watch.ts';
 import { type StoreStatus, readMemberGauges, readMemberStatus } from './status.ts';
@@ -84,7 +84,8 @@ export async function startStore(given: StoreOptions): Promise<Store> {
   const { extensiveMetrics, featureGates, slowRequests } = options.settings;
   const slow = { ...slowRequests, warn: limitedWarnings(logger, systemClock) };
   const metrics = createStoreMetrics({ extensive: extensiveMetrics, gatesOn: featureGates.on, slow });
-  const servers = createServers(options.settings, { metrics, logger });
+  const clientBudget = createClientBudget(options.settings, options.clock ?? systemClock);
+  const servers = createServers(options.settings, { metrics, logger, clientBudget });
   // These checks come first, because self-signed certificates are written to the data directory.
   await readStoredMembership(options.settings, options.files);
   await rejectLostData(options.settings, options.files);
@@ -100,7 +101,7 @@ export async function startStore(given: StoreOptions): Promise<Store> {
     const ending = createShutdown(logger);
     const environment = createSystemEnvironment(
       { ...options, settings },
-      { metrics, servers, callerTls: tls.caller, onFailure: (error) => ending.fail(error) },
+      { metrics, clientBudget, servers, callerTls: tls.caller, onFailure: (error) => ending.fail(error) },
     );
     const member = await startMember(settings, environment);
     const stopping = new AbortController();
@@ -119,6 +120,7 @@ export async function startStore(given: StoreOptions): Promise<Store> {
       handlers,
       maxMessageBytes,
       logger,
+      budget: clientBudget,
       observe: (method) => countCalls(method, metrics),
     });
     const access = new Access({ settings, hasUsers: () => member.authentication.state.enabled });

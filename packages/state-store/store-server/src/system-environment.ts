@@ -5,6 +5,7 @@
 import { randomUUID } from 'node:crypto';
 import type { Server } from 'node:net';
 import {
+  type ClientBudget,
   type Clock,
   type Logger,
   type Randomness,
@@ -56,6 +57,7 @@ export function createSystemEnvironment(
   options: StoreOptions & { readonly files: Files },
   given: {
     readonly metrics: StoreMetrics;
+    readonly clientBudget: ClientBudget;
     readonly servers: Servers;
     readonly callerTls: CallerTls | undefined;
     readonly onFailure: (error: Error) => void;
@@ -63,7 +65,7 @@ export function createSystemEnvironment(
 ): MemberEnvironment {
   const { settings, logger = silentLogger, openDatabase, openStateDirectory, segmentBytes, isCutOff } = options;
   const { clock = systemClock, randomness = systemRandomness, files } = options;
-  const { metrics, servers, callerTls, onFailure } = given;
+  const { metrics, clientBudget, servers, callerTls, onFailure } = given;
   const { clusterId, self } = settings.membership;
   const environment: MemberEnvironment = {
     clock,
@@ -71,6 +73,7 @@ export function createSystemEnvironment(
     logger,
     files,
     metrics,
+    clientBudget,
     onFailure,
     diskSpace: createDiskSpaceCheck(settings.dataDir),
     endOfTurn: atTurnEnd,

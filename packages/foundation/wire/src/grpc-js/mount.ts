@@ -16,6 +16,7 @@ import {
   Encoded,
   type Handlers,
   type Method,
+  Paced,
   type PushHandler,
   Pushed,
   type RequestStream,
@@ -115,6 +116,7 @@ function unaryImplementation(
   return (call, callback) => {
     const { message, bytes } = call.request as Received;
     const respond = (response: unknown): void => {
+      if (response instanceof Paced) return void response.whole().then(respond, refuse);
       observer?.ended(StatusCode.OK, started);
       callback(null, response);
     };

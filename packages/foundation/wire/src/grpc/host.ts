@@ -42,6 +42,12 @@ export function decodeRequest({ method }: MountedMethod, bytes: Uint8Array): unk
   }
 }
 
+/** Returns the error for a call whose unread responses were dropped to make room for other clients. */
+export function readTooSlowly(): RpcError {
+  const text = 'the request has been carried out, but its response is dropped because the client reads too slowly';
+  return new RpcError(StatusCode.UNAVAILABLE, text);
+}
+
 export function deadlineExceeded(): RpcError {
   return new RpcError(StatusCode.DEADLINE_EXCEEDED, 'context deadline exceeded');
 }

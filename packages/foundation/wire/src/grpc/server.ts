@@ -49,6 +49,7 @@ export class FlotillaServer implements RpcServer, Application<Asked> {
   readonly #slabs = new SlabPool();
   readonly #flusher = new Flusher(behindPromises);
   readonly #connections = new Set<Connection>();
+  readonly #budget: RpcServerOptions['budget'];
   readonly #admit: RpcServerOptions['admit'];
   readonly #onRequest: RpcServerOptions['onRequest'];
   readonly #looking: NodeJS.Timeout | undefined;
@@ -68,6 +69,7 @@ export class FlotillaServer implements RpcServer, Application<Asked> {
       keepaliveTimeoutMs: options.keepaliveTimeoutMs ?? defaultLimits.keepaliveTimeoutMs,
       minPingIntervalMs: options.minPingIntervalMs ?? defaultLimits.minPingIntervalMs,
     };
+    this.#budget = options.budget;
     this.#admit = options.admit;
     this.#onRequest = options.onRequest;
     const { staleMs } = options;
@@ -89,6 +91,7 @@ export class FlotillaServer implements RpcServer, Application<Asked> {
       limits: limits ? { ...this.#limits, ...limits } : this.#limits,
       slabs: this.#slabs,
       flusher: this.#flusher,
+      budget: this.#budget,
       onClosed: () => this.#closed(connection),
       onBug: this.#onBug,
     });

@@ -6,12 +6,12 @@ import { messagePrefixBytes } from '../http2/protocol.ts';
 import { runSize } from '../http2/message-run.ts';
 import type { Http2Stream, StreamReceiver } from '../http2/stream.ts';
 import { runPushed } from '../rpc/push-form.ts';
-import { Encoded, type EncodedRun, type ResponseSink } from '../rpc/service.ts';
+import { Encoded, type EncodedRun, type Paced, type ResponseSink } from '../rpc/service.ts';
 import { RpcError, StatusCode, cancelledError } from '../rpc/status.ts';
 import { failureBlock, okAlone, okTrailers, responseHead } from './answers.ts';
 import type { ServerCallContext } from './call-context.ts';
 import type { Expiring } from './deadlines.ts';
-import { type CallHost, deadlineExceeded, decodeRequest } from './host.ts';
+import { type CallHost, deadlineExceeded, decodeRequest, readTooSlowly } from './host.ts';
 import { MessageReader } from './message-reader.ts';
 import type { MountedMethod } from './methods.ts';
 import { MessageQueue, maxWaitingBytes, waitingCost } from './message-queue.ts';
@@ -122,6 +122,10 @@ export class StreamCall implements StreamReceiver, ResponseSink<unknown>, Expiri
     for (const resolve of waiters) resolve();
   }
 
+  onEvicted(): void {
+    this.#breakOff(readTooSlowly());
+  }
+
   expire(): void {
     this.#breakOff(deadlineExceeded());
   }
@@ -129,18 +133,38 @@ export class StreamCall implements StreamReceiver, ResponseSink<unknown>, Expiri
   write(response: unknown): boolean {
     const stream = this.#stream;
     if (this.#ended || !stream.open) return true;
-    let bytes: Uint8Array;
+    let encoded: Encoded;
     try {
-      bytes = response instanceof Encoded ? response.bytes : this.#mounted.method.response.encode(response);
+      encoded = response instanceof Encoded ? response : new Encoded(this.#mounted.method.response.encode(response));
     } catch (error) {
       this.end(error instanceof Error ? error : undefined);
       return true;
     }
-    if (!stream.headersSent) stream.sendHeaders(responseHead);
-    this.#host.onSent?.(bytes.length);
-    this.#mounted.observer?.sent(1);
-    stream.sendMessage(bytes);
+    const { parts, length } = encoded;
+    this.#beginResponse(length);
+    if (parts.length === 1) stream.sendMessage(encoded.bytes);
+    else stream.sendParts(parts, length);
     return stream.writable;
+  }
+
+  writePaced(response: Paced): Promise<void> {
+    const stream = this.#stream;
+    const isOpen = (): boolean => !this.#ended && !this.#cutBy && stream.open;
+    if (isOpen()) {
+      this.#beginResponse(response.length);
+      stream.beginMessage(response.length);
+    }
+    const write = (piece: Uint8Array): boolean => {
+      if (isOpen()) stream.sendBody([piece]);
+      return !isOpen() || stream.writable;
+    };
+    return response.send({ write, drained: () => this.drained() });
+  }
+
+  #beginResponse(length: number): void {
+    if (!this.#stream.headersSent) this.#stream.sendHeaders(responseHead);
+    this.#host.onSent?.(length);
+    this.#mounted.observer?.sent(1);
   }
 
   writeRun(run: EncodedRun): boolean {

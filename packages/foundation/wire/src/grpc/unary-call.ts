@@ -3,12 +3,12 @@
  * returns a promise.
  */
 import type { Http2Stream, StreamReceiver } from '../http2/stream.ts';
-import { Encoded } from '../rpc/service.ts';
+import { Encoded, Paced } from '../rpc/service.ts';
 import { RpcError, StatusCode, cancelledError } from '../rpc/status.ts';
 import { failureBlock, okTrailers, responseHead } from './answers.ts';
 import type { ServerCallContext } from './call-context.ts';
 import type { Expiring } from './deadlines.ts';
-import { type CallHost, deadlineExceeded, decodeRequest } from './host.ts';
+import { type CallHost, deadlineExceeded, decodeRequest, readTooSlowly } from './host.ts';
 import { MessageReader, wholeMessage } from './message-reader.ts';
 import type { MountedMethod } from './methods.ts';
 import type { Route } from './route.ts';
@@ -30,6 +30,8 @@ export class UnaryCall implements StreamReceiver, Expiring {
   #started: number | undefined;
   /** Reassembles the request. It is created only if the request does not arrive as one uncompressed chunk. */
   #reader: MessageReader | undefined;
+  /** Resumes a paced response. */
+  #resume: (() => void) | undefined;
 
   constructor(
     host: CallHost,
@@ -68,10 +70,16 @@ export class UnaryCall implements StreamReceiver, Expiring {
   onClosed(): void {
     this.#forgetDeadline();
     this.#context.abort();
+    this.#resume?.();
   }
 
   onWritable(): void {
-    // There is nothing to resume, because a unary call writes only one response.
+    this.#resume?.();
+  }
+
+  onEvicted(): void {
+    this.#fail(readTooSlowly());
+    this.#context.abort();
   }
 
   expire(): void {
@@ -125,6 +133,7 @@ export class UnaryCall implements StreamReceiver, Expiring {
   }
 
   #respond(response: unknown): void {
+    if (response instanceof Paced) return this.#pace(response);
     let encoded: Encoded;
     try {
       encoded = response instanceof Encoded ? response : new Encoded(this.#mounted.method.response.encode(response));
@@ -137,15 +146,33 @@ export class UnaryCall implements StreamReceiver, Expiring {
     this.#send(encoded);
   }
 
+  #pace(response: Paced): void {
+    const stream = this.#stream;
+    stream.sendHeaders(responseHead);
+    stream.beginMessage(response.length);
+    const write = (piece: Uint8Array): boolean => {
+      this.#host.onSent?.(piece.length);
+      stream.sendBody([piece]);
+      return !stream.open || stream.writable;
+    };
+    const drained = (): Promise<void> => new Promise((resolve) => (this.#resume = resolve));
+    response.send({ write, drained }).then(
+      () => {
+        this.#mounted.observer?.ended(StatusCode.OK, this.#started);
+        this.#forgetDeadline();
+        stream.sendTrailers(okTrailers);
+      },
+      (error: unknown) => this.#refuse(error),
+    );
+  }
+
   /**
    * Sends the response. A large response that consists of several parts is sent without copying the parts into one
    * buffer.
    */
   #send(encoded: Encoded): void {
     const stream = this.#stream;
-    const { parts } = encoded;
-    let size = 0;
-    for (const part of parts) size += part.length;
+    const { parts, length: size } = encoded;
     this.#host.onSent?.(size);
     if (parts.length === 1 || size <= gatheredBytes) {
       return stream.sendAnswer(responseHead, encoded.bytes, okTrailers);
@@ -164,7 +191,7 @@ export class UnaryCall implements StreamReceiver, Expiring {
 
   #fail(error: RpcError): void {
     this.#forgetDeadline();
-    if (this.#stream.open) this.#stream.sendTrailers(failureBlock(error, { alone: true }));
+    if (this.#stream.open) this.#stream.sendTrailers(failureBlock(error, { alone: !this.#stream.headersSent }));
   }
 
   #forgetDeadline(): void {

@@ -8,6 +8,7 @@
  * that a peer can make the server buffer or write is limited (see `limits.ts`).
  */
 import type { Duplex } from 'node:stream';
+import type { ClientBudget } from '@flotilla/base';
 import {
   answerPing,
   obeySettings,
@@ -41,6 +42,7 @@ export interface ConnectionOptions<Route> {
   readonly limits: ConnectionLimits;
   readonly slabs: SlabPool;
   readonly flusher: Flusher;
+  readonly budget: ClientBudget | undefined;
   readonly onClosed: () => void;
   /** Called with unexpected errors, which indicate a bug in the server rather than a misbehaving peer. */
   readonly onBug: (error: unknown) => void;
@@ -82,6 +84,7 @@ export class ServerConnection<Route> implements FrameTaker {
       socket,
       slabs,
       flusher,
+      budget: options.budget,
       // Stop reading while the output is congested, so that a client that does not read its responses cannot send more
       // requests.
       onCongested: () => socket.pause(),
@@ -187,6 +190,7 @@ export class ServerConnection<Route> implements FrameTaker {
     try {
       const at = this.#prefaceBytes < clientPreface.length ? this.#readPreface(chunk) : 0;
       this.#reader.read(at === 0 ? chunk : chunk.subarray(at));
+      this.#requests.account(chunk.length);
     } catch (error) {
       this.#fail(error);
     }

@@ -5,7 +5,7 @@
  * Invariant: a stream is in `#streams` from the arrival of its HEADERS until both sides have ended it, and at no other
  * time.
  */
-import { InFlightMap } from '@flotilla/base';
+import { type Account, InFlightMap } from '@flotilla/base';
 import type { Duplex } from 'node:stream';
 import { type WholeBlock, readWord } from './header-assembly.ts';
 import { type HeaderBlock, HeaderBlocks } from './header-blocks.ts';
@@ -52,6 +52,9 @@ interface Reading<Route> {
  */
 const freeHeaderListBytes = 4096;
 
+/** What a connection's requests may hold regardless of the budget. */
+const smallHeldBytes = 64 * 1024;
+
 export class Requests<Route> implements StreamOwner {
   readonly socket: Duplex;
   heldBytes = 0;
@@ -70,6 +73,9 @@ export class Requests<Route> implements StreamOwner {
    * check.
    */
   #standstills = new Map<Http2Stream, StallCounter>();
+  /** The account of the requests that are incomplete or unread. */
+  readonly #account: Account | undefined;
+  #receivedBytes = 0;
   /** The highest stream ID that is still served. Streams with higher IDs are ignored during shutdown. */
   #acceptedStreamId = maxStreamId;
 
@@ -81,6 +87,7 @@ export class Requests<Route> implements StreamOwner {
     this.#flood = flood;
     this.#onIdle = onIdle;
     this.#blocks = new HeaderBlocks(limits.maxHeaderListBytes);
+    this.#account = sender.budget?.open({ transferredBytes: () => this.#receivedBytes, evict: () => this.#dropHeld() });
   }
 
   get idle(): boolean {
@@ -90,10 +97,31 @@ export class Requests<Route> implements StreamOwner {
   forget(stream: Http2Stream): void {
     if (!this.#streams.delete(stream.id)) return;
     this.heldBytes -= stream.heldBytes;
+    if (stream.heldBytes > 0) this.#account?.set(this.heldBytes);
     stream.heldBytes = 0;
     if (this.#waiting.size > 0) this.#waiting.delete(stream);
     stream.close();
     if (this.#streams.size === 0) this.#onIdle();
+  }
+
+  /** Reports to the budget what the requests hold, after the connection has processed more bytes. */
+  account(receivedBytes: number): void {
+    this.#receivedBytes += receivedBytes;
+    this.#account?.set(this.heldBytes);
+    // Requests keep arriving while the budget is full, so they have a firm limit above it.
+    const { budget } = this.#sender;
+    if (budget && budget.heldBytes > 2 * budget.maxBytes && this.heldBytes > smallHeldBytes) this.#dropHeld();
+  }
+
+  /** Resets the streams that hold received bytes. Clients retry a request that was refused before it was complete. */
+  #dropHeld(): void {
+    for (const stream of this.heldBytes > 0 ? this.#streams.values() : []) {
+      if (stream.heldBytes === 0) continue;
+      const hasBegun = stream.remoteEnded || stream.receiver?.takesStream === true;
+      stream.reset(hasBegun ? ErrorCode.INTERNAL_ERROR : ErrorCode.REFUSED_STREAM);
+      this.#end(stream);
+    }
+    this.#account?.set(0);
   }
 
   endedEarly(stream: Http2Stream): void {
@@ -137,6 +165,7 @@ export class Requests<Route> implements StreamOwner {
 
   closeAll(): void {
     for (const stream of this.#streams.values()) this.#end(stream);
+    this.#account?.set(0);
   }
 
   /** Handles a complete header block, which either opens a new request or holds the trailers of an existing one. */

@@ -8,6 +8,7 @@
  * queued data is held back until the socket drains.
  */
 import type { Duplex } from 'node:stream';
+import type { Account, ClientBudget } from '@flotilla/base';
 import type { Flusher } from './flusher.ts';
 import { emptyTable } from './header-writer.ts';
 import {
@@ -27,6 +28,8 @@ import type { Http2Stream } from './stream.ts';
 
 /** The number of bytes buffered in the socket above which the connection is congested. */
 const congestedBytes = 1024 * 1024;
+/** The same while the clients' budget is tight. Smaller amounts are not counted toward the budget. */
+const tightBytes = 64 * 1024;
 /**
  * The amount of buffered output above which it is flushed early, so that the peer can read the first part while the
  * rest is being produced.
@@ -37,6 +40,7 @@ export interface SenderOptions {
   readonly socket: Duplex;
   readonly slabs: SlabPool;
   readonly flusher: Flusher;
+  readonly budget?: ClientBudget | undefined;
   /** Called when the socket has buffered too much. `onDrained` is called when it has drained again. */
   readonly onCongested: () => void;
   readonly onDrained: () => void;
@@ -54,6 +58,11 @@ export class Sender {
   congested = false;
   /** True if a HEADERS or DATA frame was written since this flag was last reset. The ping flood check uses it. */
   wroteAnswers = false;
+  readonly budget: ClientBudget | undefined;
+  /** The number of bytes that were passed to the socket so far. */
+  #writtenBytes = 0;
+  /** The account of what the socket buffers. */
+  #account: Account | undefined;
   readonly #socket: Duplex;
   readonly #flusher: Flusher;
   readonly #onCongested: () => void;
@@ -64,8 +73,9 @@ export class Sender {
   #emptyTableDue = false;
   #scheduled = false;
 
-  constructor({ socket, slabs, flusher, onCongested, onDrained }: SenderOptions) {
+  constructor({ socket, slabs, flusher, budget, onCongested, onDrained }: SenderOptions) {
     this.out = new Output(slabs);
+    this.budget = budget;
     this.#socket = socket;
     this.#flusher = flusher;
     this.#onCongested = onCongested;
@@ -199,12 +209,33 @@ export class Sender {
   flush(): void {
     this.#scheduled = false;
     const socket = this.#socket;
+    this.#writtenBytes += this.out.size;
     const parts = this.out.take();
     if (parts.length === 0 || socket.destroyed || socket.writableEnded) return;
     if (parts.length > 1) socket.cork();
     for (const part of parts) socket.write(part);
     if (parts.length > 1) socket.uncork();
-    if (socket.writableLength > congestedBytes && !this.congested) this.#awaitDrain();
+    const { writableLength } = socket;
+    if (writableLength <= tightBytes) return;
+    if (this.budget) (this.#account ??= this.#openAccount(this.budget)).set(writableLength);
+    if (!this.congested && (writableLength > congestedBytes || this.budget?.isTight === true)) this.#awaitDrain();
+  }
+
+  /** The number of bytes that have left the socket's buffer so far. */
+  get sentBytes(): number {
+    return this.#writtenBytes - this.#socket.writableLength;
+  }
+
+  #openAccount(budget: ClientBudget): Account {
+    const socket = this.#socket;
+    const evict = (): void => {
+      account.set(0);
+      socket.destroy();
+    };
+    const account = budget.open({ transferredBytes: () => this.sentBytes, evict });
+    socket.prependListener('drain', () => account.set(0));
+    socket.once('close', () => account.set(0));
+    return account;
   }
 
   /**

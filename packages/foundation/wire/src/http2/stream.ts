@@ -6,6 +6,7 @@
  * sent only after all queued DATA.
  */
 import type { Duplex } from 'node:stream';
+import type { Account } from '@flotilla/base';
 import {
   type ConnectionError,
   ErrorCode,
@@ -46,6 +47,8 @@ export interface StreamReceiver {
   onClosed(): void;
   /** Called when the stream can accept data again, after {@link Http2Stream.writable} was false. */
   onWritable(): void;
+  /** Called after the stream's queued data was dropped, because the client was too slow. It must end the response. */
+  onEvicted?(): void;
   /**
    * True if the request is a stream that may stay open indefinitely. Any other request is reset if it is not complete
    * in time.
@@ -114,6 +117,8 @@ export class Http2Stream<Receiver extends StreamReceiver = StreamReceiver> {
   #queue: Uint8Array[] | undefined;
   #queueOffset = 0;
   #queuedBytes = 0;
+  #account: Account | undefined;
+  #sentBytes = 0;
   /** The deferred action that ends the stream once all queued data has been sent. */
   #sendDueEnd: (() => void) | undefined;
   #paused = false;
@@ -198,7 +203,7 @@ export class Http2Stream<Receiver extends StreamReceiver = StreamReceiver> {
   }
 
   /** Returns true if a message can be sent immediately in a single frame. */
-  #takes({ length }: Uint8Array): boolean {
+  #takes({ length }: { readonly length: number }): boolean {
     const { windowBytes, maxFrameBytes } = this.#sender;
     return !this.#queue && messagePrefixBytes + length <= Math.min(this.windowBytes, windowBytes, maxFrameBytes);
   }
@@ -222,12 +227,19 @@ export class Http2Stream<Receiver extends StreamReceiver = StreamReceiver> {
     if (!this.localEnded) this.#enqueue(...pieces);
   }
 
+  /** Sends the prefix of a gRPC message, whose bytes follow by `sendBody`. */
+  beginMessage(length: number): void {
+    this.sendBody([prefixOf(length)]);
+  }
+
   /**
    * Sends one gRPC message that consists of several buffers.
    * @param length the total size of all parts
    */
   sendParts(parts: readonly Uint8Array[], length: number): void {
-    if (!this.localEnded) this.#enqueue(prefixOf(length), ...parts);
+    if (this.localEnded) return;
+    if (this.#takes({ length })) this.#writeMessage(Buffer.concat(parts, length), 0);
+    else this.#enqueue(prefixOf(length), ...parts);
   }
 
   /** Sends a run of gRPC messages that differ only in a few bytes, adding the prefix to each. */
@@ -315,7 +327,9 @@ export class Http2Stream<Receiver extends StreamReceiver = StreamReceiver> {
 
   /** False if the writer must pause. The receiver's `onWritable` is then called when it can continue. */
   get writable(): boolean {
-    if (this.#queuedBytes <= highWaterBytes && !this.#sender.congested) return true;
+    const { budget, congested } = this.#sender;
+    if (!congested && (this.#queuedBytes === 0 || (this.#queuedBytes <= highWaterBytes && budget?.isTight !== true)))
+      return true;
     if (!this.#paused) this.connection.waitForCapacity(this);
     this.#paused = true;
     return false;
@@ -323,7 +337,8 @@ export class Http2Stream<Receiver extends StreamReceiver = StreamReceiver> {
 
   /** Calls the receiver's `onWritable` if the stream can accept data again. Returns true if it did so. */
   resumeIfWritable(): boolean {
-    if (this.#queuedBytes > lowWaterBytes || this.#sender.congested) return false;
+    const { budget, congested } = this.#sender;
+    if (congested || this.#queuedBytes > (budget?.isTight === true ? 0 : lowWaterBytes)) return false;
     this.#paused = false;
     this.receiver?.onWritable();
     return true;
@@ -341,6 +356,7 @@ export class Http2Stream<Receiver extends StreamReceiver = StreamReceiver> {
     this.windowBytes -= length;
     sender.windowBytes -= length;
     this.sentFrames++;
+    this.#sentBytes += length;
     this.#queuedBytes -= length;
     sender.data(this.id, length);
     this.#appendQueued(length);
@@ -366,11 +382,29 @@ export class Http2Stream<Receiver extends StreamReceiver = StreamReceiver> {
   close(): void {
     this.localEnded = true;
     this.remoteEnded = true;
+    this.#dropQueue();
+    this.onOver?.();
+  }
+
+  #dropQueue(): void {
+    if (this.#account) for (const piece of this.#queue ?? []) this.#account.remove(piece);
     this.#queue = undefined;
+    this.#queueOffset = 0;
     this.#queuedBytes = 0;
     this.#sendDueEnd = undefined;
     this.#sender.unblock(this);
-    this.onOver?.();
+  }
+
+  #openAccount(): Account | undefined {
+    const sender = this.#sender;
+    return sender.budget?.open({
+      // A stream with an open window only waits for its turn on the connection.
+      transferredBytes: () => (this.windowBytes > 0 ? sender.sentBytes : this.#sentBytes),
+      evict: () => {
+        this.#dropQueue();
+        this.receiver?.onEvicted?.();
+      },
+    });
   }
 
   #sendEnd(block: Uint8Array): void {
@@ -391,9 +425,11 @@ export class Http2Stream<Receiver extends StreamReceiver = StreamReceiver> {
 
   #enqueue(...pieces: readonly Uint8Array[]): void {
     this.#queue ??= [];
+    this.#account ??= this.#openAccount();
     for (const piece of pieces) {
       if (piece.length === 0) continue;
       this.#queue.push(piece);
+      this.#account?.add(piece);
       this.#queuedBytes += piece.length;
     }
     this.#sender.block(this);
@@ -411,7 +447,9 @@ export class Http2Stream<Receiver extends StreamReceiver = StreamReceiver> {
       left -= to - from;
       this.#sender.out.append(from === 0 && to === piece.length ? piece : piece.subarray(from, to));
       this.#queueOffset = to === piece.length ? 0 : to;
-      if (to === piece.length) done++;
+      if (to < piece.length) break;
+      this.#account?.remove(piece);
+      done++;
     }
     queue.splice(0, done);
   }

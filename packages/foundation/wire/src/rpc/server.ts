@@ -1,5 +1,6 @@
 /** Defines the interface and options that both gRPC server implementations (built-in and grpc-js) share. */
 import type { Duplex } from 'node:stream';
+import type { ClientBudget } from '@flotilla/base';
 import type { HttpHandler } from './http-exchange.ts';
 import type { CallContext, Handlers, Method, ServiceTable } from './service.ts';
 import type { StatusCode } from './status.ts';
@@ -45,6 +46,8 @@ export interface RpcServerOptions {
     method: Method,
     headers: readonly { readonly name: string; readonly value: string }[],
   ) => () => void;
+  /** Counts what clients hold, and ends the calls of the slowest when it is full. Ignored by grpc-js. */
+  readonly budget?: ClientBudget;
   /** Handles non-gRPC requests, which are otherwise rejected. Ignored by grpc-js. */
   readonly onRequest?: HttpHandler;
   /** Called with the method's path and the error whenever a handler throws something other than an RpcError. */

@@ -51,10 +51,46 @@ export class Encoded {
     this.parts = parts;
   }
 
+  get length(): number {
+    let length = 0;
+    for (const part of this.parts) length += part.length;
+    return length;
+  }
+
   /** The whole encoded response as one buffer. This makes a copy if there are several parts. */
   get bytes(): Uint8Array {
     const [first] = this.parts;
     return first && this.parts.length === 1 ? first : Buffer.concat(this.parts);
+  }
+}
+
+/** Receives the bytes of one response. The methods do nothing after the call has ended. */
+export interface PieceSink {
+  /** Sends the next bytes, which must not be modified afterwards. If it returns false, wait for {@link drained}. */
+  write(piece: Uint8Array): boolean;
+  /** Resolves when the client has read enough, or when the call has ended. */
+  drained(): Promise<void>;
+}
+
+/**
+ * An encoded response that is too large to be held in memory, and is produced as fast as the client reads it. Whoever
+ * receives it must call `send` or `whole` exactly once.
+ */
+export class Paced {
+  readonly length: number;
+  /** Writes all bytes to the sink. If it rejects, the call must end with that error. */
+  readonly send: (sink: PieceSink) => Promise<void>;
+
+  constructor(length: number, send: (sink: PieceSink) => Promise<void>) {
+    this.length = length;
+    this.send = send;
+  }
+
+  /** Collects the response, for a receiver that cannot take it in pieces. */
+  async whole(): Promise<Encoded> {
+    const pieces: Uint8Array[] = [];
+    await this.send({ write: (piece) => pieces.push(piece) > 0, drained: () => Promise.resolve() });
+    return new Encoded(Buffer.concat(pieces));
   }
 }
 
@@ -108,7 +144,7 @@ export interface CallContext {
 export type UnaryHandler<Req, ResIn> = (
   request: Req,
   context: CallContext,
-) => Promise<ResIn | Encoded> | ResIn | Encoded;
+) => Promise<ResIn | Encoded | Paced> | ResIn | Encoded;
 export type ServerStreamHandler<Req, ResIn> = (request: Req, context: CallContext) => AsyncIterable<ResIn | Encoded>;
 export type BidiHandler<Req, ResIn> = (
   requests: AsyncIterable<Req>,
@@ -139,6 +175,11 @@ export interface ResponseSink<ResIn> {
    * calls. Pass at most a few tens of KiB.
    */
   writeRun?(run: EncodedRun): boolean;
+  /**
+   * Sends a paced response, if the sink can take one in pieces. Nothing else may be written until it has settled. If it
+   * rejects, the caller must end the call.
+   */
+  writePaced?(response: Paced): Promise<void>;
   /** Resolves when the write buffer has drained enough to write again, or when the call has ended. */
   drained(): Promise<void>;
   /**

@@ -14,8 +14,10 @@ type RequestOp = etcdserverpb.RequestOp.$Properties;
 /** The inputs of a permission check: the caller, the auth state and the leases. */
 export interface Access {
   readonly auth: AuthView;
-  readonly leases: Pick<LeaseView, 'keys'>;
+  readonly leases: Pick<LeaseView, 'allKeysAre'>;
   readonly caller: Caller | undefined;
+  /** The leases that the request has been found to have write access to, so that a txn checks each only once. */
+  readonly writableLeases?: Set<bigint>;
 }
 
 export function rejectedRange({ auth, caller }: Access, request: etcdserverpb.RangeRequest.$Properties): Rejected {
@@ -68,12 +70,17 @@ function rejectedOp(access: Access, op: RequestOp): Rejected {
  * Checks that the caller has the given access to every key attached to a lease. A lease that does not exist or has no
  * keys always passes.
  */
-export function rejectedLeaseKeys({ auth, leases, caller }: Access, id: bigint, access: 'read' | 'write'): Rejected {
+export function rejectedLeaseKeys(
+  { auth, leases, caller, writableLeases }: Access,
+  id: bigint,
+  access: 'read' | 'write',
+): Rejected {
   if (id === 0n || auth.rejectedAdmin(caller) === undefined) return undefined;
-  for (const key of leases.keys(id)) {
-    const rejected = auth.rejectedKeys(caller, { key }, access);
-    if (rejected) return rejected;
-  }
+  if (writableLeases?.has(id) === true) return undefined;
+  let rejected: Rejected;
+  if (!leases.allKeysAre(id, (keys) => (rejected = auth.rejectedKeys(caller, keys, access)) === undefined))
+    return rejected;
+  if (access === 'write') writableLeases?.add(id);
   return undefined;
 }
 
@@ -89,7 +96,7 @@ export function rejectedEntry(access: Access, type: EntryType, body: Uint8Array)
     case 'deleteRange':
       return rejectedDeleteRange(access, etcdserverpb.DeleteRangeRequest.decode(body));
     case 'txn':
-      return rejectedTxn(access, etcdserverpb.TxnRequest.decode(body));
+      return rejectedTxn({ ...access, writableLeases: new Set() }, etcdserverpb.TxnRequest.decode(body));
     case 'leaseRevoke':
       return rejectedLeaseKeys(access, toId(etcdserverpb.LeaseRevokeRequest.decode(body).ID), 'write');
     default:

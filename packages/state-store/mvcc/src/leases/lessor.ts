@@ -55,8 +55,8 @@ export interface Lessor {
    * lessor (lease manager) is not the primary one, which runs on the leader.
    */
   remainingSeconds(id: bigint): number | undefined;
-  /** Returns the IDs of all leases, sorted by expiry time, or by ID if this lessor is not primary. */
-  listByExpiry(): readonly bigint[];
+  /** Returns the monotonic time at which a lease expires, or 0 if this lessor is not primary. */
+  expiryMs(id: bigint): number;
   /** Returns the IDs of up to `limit` expired leases. A lease that has been returned is not returned again for 3 s. */
   expired(nowMs: number, limit: number): readonly bigint[];
   /**
@@ -197,10 +197,7 @@ export function createLessor(store: Store, { clock, onGranted, onRevoked }: Less
       const atMs = expiriesMs.get(id);
       return atMs === undefined ? undefined : Math.max(0, Math.floor((atMs - clock.monotonicMs()) / 1000));
     },
-    listByExpiry() {
-      const ids = leaseTable.list().map(({ id }) => id);
-      return ids.sort((a, b) => (expiriesMs.get(a) ?? 0) - (expiriesMs.get(b) ?? 0));
-    },
+    expiryMs: (id) => expiriesMs.get(id) ?? 0,
     expired(nowMs, limit) {
       const found: bigint[] = [];
       while (found.length < limit) {

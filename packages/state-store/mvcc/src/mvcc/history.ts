@@ -336,7 +336,8 @@ export class History {
     return page;
   }
 
-  #indexOf(revision: Revision): number {
+  /** Returns the index of the first page whose name comes after `revision`. */
+  pageIndexAfter(revision: Revision): number {
     let low = 0;
     let high = this.#pages.length;
     while (low < high) {
@@ -344,8 +345,13 @@ export class History {
       if (compareRevisions((this.#pages[middle] as PageState).name, revision) <= 0) low = middle + 1;
       else high = middle;
     }
-    assert(low > 0, 'a revision before all pages is looked for');
-    return low - 1;
+    return low;
+  }
+
+  #indexOf(revision: Revision): number {
+    const after = this.pageIndexAfter(revision);
+    assert(after > 0, 'a revision before all pages is looked for');
+    return after - 1;
   }
 
   #touch(page: PageState): void {

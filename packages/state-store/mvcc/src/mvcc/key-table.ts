@@ -24,7 +24,16 @@ const initialRows = 1024;
 const doublesPerRow = 7;
 const wordsPerRow = doublesPerRow * 2;
 const doubleAt = { modRevision: 0, createRevision: 1, version: 2 } as const;
-const wordAt = { handle: 6, length: 7, keyLength: 8, sub: 9, leaseSlot: 10, olderHandle: 11, olderCount: 12 } as const;
+const wordAt = {
+  handle: 6,
+  length: 7,
+  keyLength: 8,
+  sub: 9,
+  leaseSlot: 10,
+  olderHandle: 11,
+  olderCount: 12,
+  versionLength: 13,
+} as const;
 
 /**
  * The new version of a key after a put or delete: the location of its encoded bytes within a larger buffer, and the
@@ -156,6 +165,11 @@ export class KeyTable {
     return this.#words[id * wordsPerRow + wordAt.length] as number;
   }
 
+  /** Returns the length of the newest version's encoded bytes, even if its value has been evicted. */
+  versionLength(id: KeyId): number {
+    return this.#words[id * wordsPerRow + wordAt.versionLength] as number;
+  }
+
   /** Returns the newest version's encoded bytes, as a view that is valid until the table next changes. */
   newestBytes(id: KeyId): Uint8Array {
     const handle = this.#handle(id);
@@ -213,6 +227,18 @@ export class KeyTable {
     return length - other.length;
   }
 
+  /** Compares the keys of two rows. */
+  compareKeys(a: KeyId, b: KeyId): number {
+    const [left, right] = [this.memoryOf(a), this.memoryOf(b)];
+    const [leftStart, rightStart] = [this.keyStart(a), this.keyStart(b)];
+    const shorter = Math.min(this.keyLength(a), this.keyLength(b));
+    for (let i = 0; i < shorter; i++) {
+      const difference = (left[leftStart + i] as number) - (right[rightStart + i] as number);
+      if (difference !== 0) return difference;
+    }
+    return this.keyLength(a) - this.keyLength(b);
+  }
+
   #handle(id: KeyId): Handle {
     return this.#words[id * wordsPerRow + wordAt.handle] as Handle;
   }
@@ -227,6 +253,7 @@ export class KeyTable {
     const words = id * wordsPerRow;
     this.#words[words + wordAt.handle] = handle;
     this.#words[words + wordAt.length] = end - start;
+    this.#words[words + wordAt.versionLength] = end - start;
     this.#words[words + wordAt.keyLength] = newest.keyLength;
     this.#words[words + wordAt.sub] = newest.sub;
     this.#words[words + wordAt.leaseSlot] = newest.leaseSlot;

@@ -9,11 +9,12 @@ import { noBytes } from '../encoding/bytes.ts';
 import { History, type PageArchive } from './history.ts';
 import { KeyHash } from './key-hash.ts';
 import { type KeyId, KeyTable, type NewVersion } from './key-table.ts';
-import { type KeyVersion, decodeKeyVersion } from './key-value.ts';
+import type { KeyVersion } from './key-value.ts';
 import { OperationCounts } from './operation-counts.ts';
+import { Pins } from './pins.ts';
 import { sortByKey } from './sort-by-key.ts';
 import { SortedKeys } from './sorted-keys.ts';
-import { type Revision, countSupersededUpTo, pushSuperseded, supersededAt } from './superseded.ts';
+import { type Revision, pushSuperseded } from './superseded.ts';
 import { ValueEvictor } from './value-evictor.ts';
 
 export interface PutChange extends Revision {
@@ -55,6 +56,9 @@ export class Keyspace {
   readonly history: History;
   readonly leases: LeaseTable;
   readonly counts = new OperationCounts();
+  readonly pins = new Pins();
+  /** The revision of the newest change. */
+  readonly lastChange = { main: 0, sub: 0 };
   /** The observer of this keyspace's compactions. */
   compactionObserver: CompactionObserver | undefined;
 
@@ -105,6 +109,7 @@ export class Keyspace {
       pushSuperseded(this.table, id);
       this.table.replace(id, newest);
     }
+    this.#changed(newest);
     this.#evictor.makeRoom(newest.end - newest.start);
     return id;
   }
@@ -140,7 +145,8 @@ export class Keyspace {
       leases.detach(table.leaseSlot(id), id);
       this.#supersede(id, key, newest);
     }
-    leases.attach(leaseSlot, id ?? this.#add(key, newest));
+    leases.attach(leaseSlot, id ?? this.#add(key, newest), key);
+    this.#changed(newest);
     this.#evictor.makeRoom(end - start);
   }
 
@@ -154,51 +160,16 @@ export class Keyspace {
     const keyLength = key.length;
     const fields = { keyLength, createRevision: 0, modRevision: main, version: 0, sub, leaseSlot: 0 };
     this.#supersede(id, key, { ...place, ...fields });
+    this.#changed(fields);
+  }
+
+  #changed({ modRevision, sub }: Pick<NewVersion, 'modRevision' | 'sub'>): void {
+    this.lastChange.main = modRevision;
+    this.lastChange.sub = sub;
   }
 
   keyCopy(id: KeyId): Uint8Array {
     return Buffer.from(this.table.key(id));
-  }
-
-  /** Returns a copy of the key's newest version. */
-  newest(id: KeyId): KeyVersion {
-    return decodeKeyVersion(Buffer.from(this.#newestBytes(id)));
-  }
-
-  #newestBytes(id: KeyId): Uint8Array {
-    const { table } = this;
-    if (table.valueLength(id) > 0) return table.newestBytes(id);
-    return this.history.version({ main: table.modRevision(id), sub: table.sub(id) });
-  }
-
-  /** Returns a copy of the key's version as of a main revision, or undefined if the key did not exist then. */
-  at(id: KeyId, revision: number): KeyVersion | undefined {
-    const bytes = this.bytesAt(id, revision);
-    return bytes && decodeKeyVersion(Buffer.from(bytes));
-  }
-
-  /**
-   * Like {@link at}, but returns the encoded `mvccpb.KeyValue`, as a view that is valid until the keyspace next
-   * changes.
-   */
-  bytesAt(id: KeyId, revision: number): Uint8Array | undefined {
-    if (this.table.modRevision(id) <= revision) return this.table.isLive(id) ? this.#newestBytes(id) : undefined;
-    const found = this.revisionAt(id, revision);
-    return found && this.history.version(found);
-  }
-
-  /**
-   * Returns the revision that wrote the key's version as of the given main revision, or undefined if the key did not
-   * exist then.
-   */
-  revisionAt(id: KeyId, revision: number): Revision | undefined {
-    const { table } = this;
-    if (table.modRevision(id) <= revision) {
-      return table.isLive(id) ? { main: table.modRevision(id), sub: table.sub(id) } : undefined;
-    }
-    const count = countSupersededUpTo(table, id, revision);
-    const found = count > 0 ? supersededAt(table, id, count - 1) : undefined;
-    return found?.isTombstone === false ? found : undefined;
   }
 }
 

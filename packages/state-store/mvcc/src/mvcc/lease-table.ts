@@ -27,6 +27,11 @@ export interface LeaseView {
   get(id: bigint): Lease | undefined;
   /** Returns the keys attached to a lease, in sorted order. Returns an empty list if the lease is unknown. */
   keys(id: bigint): readonly Uint8Array[];
+  /**
+   * Returns true if `isAllowed` holds for every key of a lease. It is first asked about a range around all the keys,
+   * which usually settles the matter at once.
+   */
+  allKeysAre(id: bigint, isAllowed: (keys: { key: Uint8Array; range_end?: Uint8Array }) => boolean): boolean;
   /** Returns all leases, sorted by ID. */
   list(): readonly Lease[];
 }
@@ -36,6 +41,8 @@ export interface LeaseRecord extends Lease {
   remainingMs: number;
   readonly slot: number;
   readonly keyIds: Set<KeyId>;
+  /** No attached key lies outside these two. They are only tracked once somebody has asked for them. */
+  bounds: { first: Uint8Array; last: Uint8Array } | undefined;
 }
 
 /** Callbacks for every grant, checkpoint and revoke. They run while the entry is applied. */
@@ -61,8 +68,12 @@ export class LeaseTable {
     return this.#byId.get(id);
   }
 
+  all(): LeaseRecord[] {
+    return [...this.#byId.values()];
+  }
+
   list(): LeaseRecord[] {
-    return [...this.#byId.values()].sort((a, b) => (a.id < b.id ? -1 : 1));
+    return this.all().sort((a, b) => (a.id < b.id ? -1 : 1));
   }
 
   /** Returns the ID of the lease in a slot, or 0n for slot 0 (no lease). */
@@ -76,7 +87,7 @@ export class LeaseTable {
   grant({ id, ttlSeconds, remainingMs }: Lease): void {
     assert(!this.#byId.has(id), 'a lease is granted twice');
     const slot = this.#freeSlots.pop() ?? this.#bySlot.length;
-    const lease = { id, ttlSeconds, remainingMs, slot, keyIds: new Set<KeyId>() };
+    const lease = { id, ttlSeconds, remainingMs, slot, keyIds: new Set<KeyId>(), bounds: undefined };
     this.#byId.set(id, lease);
     this.#bySlot[slot] = lease;
     for (const observer of this.#observers) observer.granted(lease);
@@ -97,8 +108,10 @@ export class LeaseTable {
     for (const observer of this.#observers) observer.revoked(lease.id);
   }
 
-  attach(slot: number, key: KeyId): void {
-    if (slot !== 0) this.#bySlot[slot]?.keyIds.add(key);
+  attach(slot: number, id: KeyId, key: Uint8Array): void {
+    const lease = this.#bySlot[slot];
+    lease?.keyIds.add(id);
+    if (lease?.bounds) widen(lease, key);
   }
 
   detach(slot: number, key: KeyId): void {
@@ -111,6 +124,12 @@ export class LeaseTable {
   }
 }
 
+function widen(lease: LeaseRecord, key: Uint8Array): void {
+  const bounds = (lease.bounds ??= { first: Uint8Array.from(key), last: Uint8Array.from(key) });
+  if (compareBytes(key, bounds.first) < 0) bounds.first = Uint8Array.from(key);
+  else if (compareBytes(key, bounds.last) > 0) bounds.last = Uint8Array.from(key);
+}
+
 /** Returns a copy of a lease, which later changes do not affect. */
 export function plainLease({ id, ttlSeconds, remainingMs }: Lease): Lease {
   return { id, ttlSeconds, remainingMs };
@@ -118,7 +137,7 @@ export function plainLease({ id, ttlSeconds, remainingMs }: Lease): Lease {
 
 /**
  * Returns a read-only view of a lease table.
- * @param keyOf returns a copy of the key that has the given ID
+ * @param keyOf returns the key that has the given ID, as a view
  */
 export function viewLeases(table: LeaseTable, keyOf: (id: KeyId) => Uint8Array): LeaseView {
   return {
@@ -129,7 +148,22 @@ export function viewLeases(table: LeaseTable, keyOf: (id: KeyId) => Uint8Array):
       const lease = table.get(id);
       return lease && plainLease(lease);
     },
-    keys: (id) => [...(table.get(id)?.keyIds ?? [])].map(keyOf).sort(compareBytes),
+    keys: (id) => [...(table.get(id)?.keyIds ?? [])].map((key) => Buffer.from(keyOf(key))).sort(compareBytes),
+    allKeysAre(id, isAllowed) {
+      const lease = table.get(id);
+      if (!lease) return true;
+      const { bounds } = lease;
+      if (bounds && isAllowed({ key: bounds.first, range_end: Buffer.concat([bounds.last, Buffer.of(0)]) }))
+        return true;
+      lease.bounds = undefined;
+      let allAre = true;
+      for (const keyId of lease.keyIds) {
+        const key = keyOf(keyId);
+        widen(lease, key);
+        allAre &&= isAllowed({ key });
+      }
+      return allAre;
+    },
     list: () => table.list().map(plainLease),
   };
 }

@@ -7,6 +7,7 @@
  */
 import { assert } from '@flotilla/base';
 import { compareBytes, noBytes } from '../encoding/bytes.ts';
+import type { Interval } from '../requests/interval.ts';
 import type { KeyId, KeyTable } from './key-table.ts';
 import { type KeyList, KeyWords, readKeyWord } from './key-words.ts';
 
@@ -172,34 +173,42 @@ export class SortedKeys implements KeyList {
     this.#addLive(this.#blocks[this.#blockOf(key)] as Block, change);
   }
 
-  /**
-   * Calls `visit` with the ID of each key in [start, end), in key order. If `visit` returns false, the scan stops and
-   * returns that position.
-   */
-  scan(start: Uint8Array, end: Uint8Array | undefined, visit: (id: KeyId) => boolean): Place | undefined {
+  /** Calls `visit` with the ID of each key in [start, end), in key order, until it returns false. */
+  scan(start: Uint8Array, end: Uint8Array | undefined, visit: (id: KeyId) => boolean): void {
+    this.#scan({ start, end, skipsDeleted: false }, visit);
+  }
+
+  /** Like {@link scan}, but only for the keys that are not deleted. Blocks without such a key cost nothing. */
+  scanLive(start: Uint8Array, end: Uint8Array | undefined, visit: (id: KeyId) => boolean): void {
+    this.#scan({ start, end, skipsDeleted: true }, (id) => !this.#table.isLive(id) || visit(id));
+  }
+
+  #scan(
+    { start, end, skipsDeleted }: Omit<Interval, 'isPoint'> & { readonly skipsDeleted: boolean },
+    visit: (id: KeyId) => boolean,
+  ): void {
     let { block: index, position } = this.place(start);
     const last = end === undefined ? undefined : this.place(end);
     for (; index < this.#blocks.length; index++, position = 0) {
       const block = this.#blocks[index] as Block;
-      if (last !== undefined && index > last.block) return undefined;
+      if (last !== undefined && index > last.block) return;
+      if (skipsDeleted && block.live === 0) continue;
       const stop = last?.block === index ? last.position : block.count;
-      for (; position < stop; position++) {
-        if (!visit(block.ids[position] as number)) return { block: index, position };
-      }
+      for (; position < stop; position++) if (!visit(block.ids[position] as number)) return;
     }
-    return undefined;
   }
 
-  /** Returns the number of live keys from position `from` up to, but not including, the key `end`. */
-  countLive(from: Place, end: Uint8Array | undefined): number {
+  /** Returns the number of live keys in [start, end). */
+  countLive(start: Uint8Array, end: Uint8Array | undefined): number {
+    const from = this.place(start);
     const last = end === undefined ? { block: this.#blocks.length, position: 0 } : this.place(end);
     let live = 0;
     for (let index = from.block; index <= last.block && index < this.#blocks.length; index++) {
       const block = this.#blocks[index] as Block;
-      const start = index === from.block ? from.position : 0;
+      const first = index === from.block ? from.position : 0;
       const stop = index === last.block ? last.position : block.count;
-      if (start === 0 && stop === block.count) live += block.live;
-      else for (let i = start; i < stop; i++) if (this.#table.isLive(block.ids[i] as number)) live++;
+      if (first === 0 && stop === block.count) live += block.live;
+      else for (let i = first; i < stop; i++) if (this.#table.isLive(block.ids[i] as number)) live++;
     }
     return live;
   }

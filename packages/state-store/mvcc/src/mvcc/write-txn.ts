@@ -2,35 +2,37 @@
  * Applies the writes of one log entry to the keyspace. They share one main revision and get consecutive sub revisions.
  * Every method expects that the request has already been validated.
  */
-import { type etcdserverpb, toId } from '@flotilla/wire';
+import { clampInteger, type etcdserverpb, toId } from '@flotilla/wire';
 import { assert } from '@flotilla/base';
-import { compareBytes, noBytes } from '../encoding/bytes.ts';
+import { noBytes } from '../encoding/bytes.ts';
+import type { Unread } from '../reads/answer-encoding.ts';
+import type { RangeRead, RangeRequest } from '../reads/range.ts';
+import { endlessSlice } from '../reads/slice.ts';
+import { type ReadState, View } from '../reads/view.ts';
 import { toKeyInterval } from '../requests/interval.ts';
 import type { LeaseRecord } from './lease-table.ts';
 import type { KeyId } from './key-table.ts';
-import { toMessage } from './key-value.ts';
 import type { Keyspace } from './keyspace.ts';
-import type { ReadView } from './range.ts';
+import { sortByKey } from './sort-by-key.ts';
 
 type PutRequest = etcdserverpb.PutRequest.$Properties;
-type PutResponse = etcdserverpb.PutResponse.$Properties;
 type ResponseOp = etcdserverpb.ResponseOp.$Properties;
 type DeleteRangeRequest = etcdserverpb.DeleteRangeRequest.$Properties;
-type DeleteRangeResponse = etcdserverpb.DeleteRangeResponse.$Properties;
 
-const emptyResponse: PutResponse = {};
+const emptyResponse: Unread = {};
 
-export class WriteTxn implements ReadView {
+export class WriteTxn {
+  readonly before: ReadState;
   readonly keyspace: Keyspace;
-  readonly compactRevision: number;
+  /** The oldest revision from which the response is to be read, or Infinity if it has no key-value pairs. */
+  oldestRead = Infinity;
   readonly #main: number;
   #changes = 0;
   #plainPutResponse: ResponseOp | undefined;
 
-  /** @param before a view of the state before this transaction */
-  constructor(before: ReadView) {
+  constructor(before: ReadState) {
+    this.before = before;
     this.keyspace = before.keyspace;
-    this.compactRevision = before.compactRevision;
     this.#main = before.revision + 1;
   }
 
@@ -44,7 +46,13 @@ export class WriteTxn implements ReadView {
     return (this.#plainPutResponse ??= { response_put: { header: { revision: this.#main } } });
   }
 
-  put(request: PutRequest): PutResponse {
+  range(request: RangeRequest): Unread {
+    this.keyspace.counts.ranges++;
+    const revision = clampInteger(request.revision);
+    return { read: this.#read(request, revision > 0 ? new View(this.keyspace, revision) : this.#view()) };
+  }
+
+  put(request: PutRequest): Unread {
     const { keyspace } = this;
     const { table } = keyspace;
     const { counts } = keyspace;
@@ -59,38 +67,50 @@ export class WriteTxn implements ReadView {
     counts.ranges++;
     const id = keyspace.findLive(key);
     assert(id !== undefined || !keepsSomething, 'a put that keeps a value or lease finds no key');
-    const old = id !== undefined ? keyspace.newest(id) : undefined;
-    const value = request.ignore_value === true && old ? old.value : (request.value ?? noBytes);
+    const read = request.prev_kv === true && id !== undefined ? this.#read({ key }, this.#view()) : undefined;
+    const keepsValue = request.ignore_value === true && id !== undefined;
+    const value = keepsValue ? this.#view().version(id, endlessSlice()).value : (request.value ?? noBytes);
     counts.put(key.length + value.length);
     const keepsLease = request.ignore_lease === true && id !== undefined;
     const leaseSlot = keepsLease ? table.leaseSlot(id) : this.#leaseSlot(request);
     keyspace.put({ key, value, leaseSlot, main: this.#main, sub: this.#changes++ });
-    return request.prev_kv === true && old ? { prev_kv: toMessage(old) } : emptyResponse;
+    return read ? { read } : emptyResponse;
   }
 
-  deleteRange(request: DeleteRangeRequest): DeleteRangeResponse {
+  deleteRange({ key, range_end, prev_kv }: DeleteRangeRequest): Unread & { readonly deleted: number } {
     const { keyspace } = this;
     keyspace.counts.deletes++;
-    if (request.prev_kv === true) keyspace.counts.ranges++;
-    const { start, end } = toKeyInterval(request.key, request.range_end);
-    const ids: KeyId[] = [];
-    if (end === undefined || compareBytes(start, end) < 0) {
-      keyspace.order.scan(start, end, (id) => {
-        if (keyspace.table.isLive(id)) ids.push(id);
-        return true;
-      });
-    }
-    const prev_kvs = request.prev_kv === true ? ids.map((id) => toMessage(keyspace.newest(id))) : [];
-    for (const id of ids) this.#delete(id);
-    return { deleted: ids.length, prev_kvs };
+    if (prev_kv === true) keyspace.counts.ranges++;
+    const view = this.#view();
+    const { start, end } = toKeyInterval(key, range_end);
+    let deleted = 0;
+    // A deleted key stays in the sorted index, so the scan is not disturbed.
+    keyspace.order.scanLive(start, end, (id) => {
+      this.#delete(id);
+      deleted++;
+      return true;
+    });
+    if (prev_kv !== true || deleted === 0) return { deleted };
+    return { deleted, read: this.#read({ key: key ?? null, range_end: range_end ?? null }, view) };
   }
 
   /** Deletes all keys attached to a lease, in key order. */
   deleteAttached(lease: LeaseRecord): void {
     const { table, counts } = this.keyspace;
     counts.deletes += lease.keyIds.size;
-    const ids = [...lease.keyIds].sort((a, b) => table.compareKey(a, table.key(b)));
+    const ids = Uint32Array.from(lease.keyIds);
+    sortByKey(table, ids);
     for (const id of ids) this.#delete(id);
+  }
+
+  /** Returns a view with the changes so far. */
+  #view(): View {
+    return new View(this.keyspace, this.#main, this.#changes);
+  }
+
+  #read(request: RangeRequest, view: View): RangeRead {
+    this.oldestRead = Math.min(this.oldestRead, view.oldestRevision);
+    return { view, request };
   }
 
   #delete(id: KeyId): void {

@@ -301,6 +301,7 @@ function filesOf(dependencies: Dependencies, open: OpenGeneration): StateFiles {
       await flush();
     } finally {
       const ended = writer.close();
+      machine.keyspace.pins.close();
       database.giveUp();
       await ended;
       await meter.settled();

@@ -53,6 +53,9 @@ const sliceMs = 1;
  */
 const overtaken = { pagesPerNewPage: 4, sliceMs: 50 };
 
+/** How long readers may hold a compaction back, because the history grows meanwhile. */
+const readersMs = 60_000;
+
 export interface StateWriterOptions {
   readonly machine: StateMachine;
   readonly database: StateDatabase;
@@ -88,6 +91,8 @@ export class StateWriter {
   #head: Head;
   #durable: Head;
   #timer: Timer | undefined;
+  /** Set while readers below a compacted revision hold the compaction back. */
+  #readers: { readonly below: number; readonly timer: Timer } | undefined;
   #writing: Promise<void> | undefined;
   #compaction: Compaction | undefined;
   #compactedTo: number;
@@ -108,6 +113,10 @@ export class StateWriter {
     this.#durable = options.head;
     this.#logSyncedIndex = options.head.index;
     this.#compactedTo = options.head.compactRevision;
+    // A batch that is being written ends with a call of `#compact`.
+    options.machine.keyspace.pins.onReleased = () => {
+      if (this.#readers && !this.#writing) this.#compact();
+    };
     this.#unfollow = options.machine.follow((batch) => {
       this.#unsynced.push(batch);
       this.#admitSynced();
@@ -190,6 +199,7 @@ export class StateWriter {
   async close(): Promise<void> {
     this.#isClosed = true;
     this.#timer?.cancel();
+    this.#readers?.timer.cancel();
     this.#unfollow();
     this.#compactionEnded();
     this.#writeEnded();
@@ -301,8 +311,10 @@ export class StateWriter {
    * database.
    */
   #compact(): void {
-    const to = this.#head.compactRevision;
-    if (this.#compaction || to <= this.#compactedTo) return;
+    if (this.#isClosed || this.#compaction || this.#head.compactRevision <= this.#compactedTo) return;
+    const to = this.#options.machine.keyspace.pins.limit(this.#head.compactRevision);
+    this.#waitForReaders(to);
+    if (to <= this.#compactedTo) return;
     this.#compaction = startCompaction(this.#options.machine.keyspace, { from: this.#compactedTo, to });
     const { clock, defer, machine } = this.#options;
     const { history } = machine.keyspace;
@@ -333,6 +345,19 @@ export class StateWriter {
       this.#start();
     };
     defer(slice, 0);
+  }
+
+  /** Gives the readers that hold a compaction back at `revision` some time to finish. */
+  #waitForReaders(revision: number): void {
+    const { clock, machine } = this.#options;
+    if (this.#readers && revision < this.#readers.below) return;
+    this.#readers?.timer.cancel();
+    const below = this.#head.compactRevision;
+    const giveUp = (): void => {
+      machine.keyspace.pins.revokeBelow(below);
+      if (!this.#writing) this.#compact();
+    };
+    this.#readers = revision < below ? { below, timer: clock.after(readersMs, giveUp, { unref: true }) } : undefined;
   }
 
   #writeEnded(): void {

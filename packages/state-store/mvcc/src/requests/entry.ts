@@ -174,6 +174,10 @@ export function isFrom(data: Uint8Array, source: EntrySource): boolean {
   return true;
 }
 
+export function requestIdOf(data: Uint8Array): number {
+  return readUint64(data, requestIdAt);
+}
+
 /** Returns the source and request ID of an encoded entry, or undefined if the data is shorter than an entry header. */
 export function proposalName(data: Uint8Array): { readonly source: string; readonly requestId: number } | undefined {
   if (data.length < headerBytes) return undefined;

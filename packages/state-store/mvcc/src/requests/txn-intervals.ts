@@ -12,19 +12,13 @@
 import type { etcdserverpb } from '@flotilla/wire';
 import { bytesToText } from '../encoding/bytes.ts';
 import type { StoreError } from './errors.ts';
+import { IntervalTree, type TextInterval } from './interval-tree.ts';
 
 type RequestOp = etcdserverpb.RequestOp.$Properties;
 
-/** A deleted key range. Keys are Latin-1 strings with one character per byte, so string order equals byte order. */
-interface DeletedRange {
-  readonly start: string;
-  /** The exclusive end of the range, or undefined if only the key `start` is deleted. */
-  readonly end: string | undefined;
-}
-
 interface Writes {
   readonly puts: Set<string>;
-  readonly deletes: DeletedRange[];
+  readonly deletes: TextInterval[];
 }
 
 const duplicate: StoreError = { code: 'duplicateKey' };
@@ -36,11 +30,16 @@ export function findDuplicateKey({ success, failure }: etcdserverpb.TxnRequest.$
 /** Returns the puts and deletes of a branch, or undefined if the branch writes a key twice. */
 function collectWrites(ops: readonly RequestOp[]): Writes | undefined {
   const puts = new Set<string>();
-  const deletes: DeletedRange[] = [];
+  const deletes: TextInterval[] = [];
+  const deleted = new IntervalTree<true>();
+  const addDelete = (interval: TextInterval): void => {
+    deletes.push(interval);
+    if (!deleted.get(interval)) deleted.add(interval, true);
+  };
   for (const { request_delete_range: request } of ops) {
     if (!request) continue;
-    const end = request.range_end?.length ? bytesToText(request.range_end) : undefined;
-    deletes.push({ start: bytesToText(request.key ?? new Uint8Array(0)), end });
+    const start = bytesToText(request.key ?? new Uint8Array(0));
+    addDelete({ start, end: request.range_end?.length ? bytesToText(request.range_end) : `${start}\0` });
   }
 
   for (const { request_txn: nested } of ops) {
@@ -49,21 +48,17 @@ function collectWrites(ops: readonly RequestOp[]): Writes | undefined {
     const onFailure = collectWrites(nested.failure ?? []);
     if (!onSuccess || !onFailure) return undefined;
     for (const key of new Set([...onSuccess.puts, ...onFailure.puts])) {
-      if (puts.has(key) || isDeleted(deletes, key)) return undefined;
+      if (puts.has(key) || deleted.covers(key)) return undefined;
       puts.add(key);
     }
-    deletes.push(...onSuccess.deletes, ...onFailure.deletes);
+    for (const interval of [...onSuccess.deletes, ...onFailure.deletes]) addDelete(interval);
   }
 
   for (const { request_put: put } of ops) {
     if (!put) continue;
     const key = bytesToText(put.key ?? new Uint8Array(0));
-    if (puts.has(key) || isDeleted(deletes, key)) return undefined;
+    if (puts.has(key) || deleted.covers(key)) return undefined;
     puts.add(key);
   }
   return { puts, deletes };
-}
-
-function isDeleted(deletes: readonly DeletedRange[], key: string): boolean {
-  return deletes.some(({ start, end }) => (end === undefined ? key === start : key >= start && key < end));
 }

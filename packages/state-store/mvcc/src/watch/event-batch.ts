@@ -14,21 +14,35 @@ export interface WatchHeader {
 /** One event, encoded as an `events` field of a WatchResponse, and its revision. */
 export interface FramedEvent {
   readonly revision: number;
+  readonly sub: number;
   readonly bytes: Uint8Array;
 }
+
+/** Events up to this total size are copied into each response. */
+const copiedBytes = 512;
+/** Events of this average size are not even joined, so that all classes of watchers share their bytes. */
+const sharedEventBytes = 4096;
 
 export class EventBatch {
   /** The events, in ascending revision order. There is at least one, and no revision is split across batches. */
   readonly events: readonly FramedEvent[];
   /** The revision in the header of the responses. */
   readonly headerRevision: number;
+  /** The total length of the encoded events. */
+  readonly bytes: number = 0;
   #head: { readonly raftTerm: number; readonly bytes: Uint8Array } | undefined;
   #tail: Uint8Array | undefined;
   #whole: Encoded | undefined;
 
-  constructor(events: readonly FramedEvent[], headerRevision: number) {
+  /** @param headerRevision Default: the revision of the last event */
+  constructor(events: readonly FramedEvent[], headerRevision?: number) {
     this.events = events;
-    this.headerRevision = headerRevision;
+    this.headerRevision = headerRevision ?? this.lastRevision;
+    for (const { bytes } of events) this.bytes += bytes.length;
+  }
+
+  get lastRevision(): number {
+    return this.events.at(-1)?.revision ?? 0;
   }
 
   get firstRevision(): number {
@@ -38,8 +52,11 @@ export class EventBatch {
   /** Returns the part of the batch from `revision` onward, or undefined if no events remain. */
   from(revision: number): EventBatch | undefined {
     if (revision <= this.firstRevision) return this;
-    const rest = this.events.filter((event) => event.revision >= revision);
-    return rest.length > 0 ? new EventBatch(rest, this.headerRevision) : undefined;
+    if (revision > this.lastRevision) return undefined;
+    return new EventBatch(
+      this.events.filter((event) => event.revision >= revision),
+      this.headerRevision,
+    );
   }
 
   /**
@@ -48,9 +65,13 @@ export class EventBatch {
    * @param fields the encoded fields that go between the header and the events, such as the watch ID
    */
   response(header: WatchHeader, fields: Uint8Array): Encoded {
-    const { head, tail } = this.#frameOf(header);
-    if (fields.length > 0) return withFields(head, fields, tail);
-    return (this.#whole ??= new Encoded(Buffer.concat([head, tail])));
+    const head = this.#headOf(header);
+    if (this.bytes >= sharedEventBytes * this.events.length) {
+      return new Encoded(head, fields, ...this.events.map(({ bytes }) => bytes));
+    }
+    const tail = (this.#tail ??= concatenated(this.events));
+    if (fields.length === 0) return (this.#whole ??= new Encoded(Buffer.concat([head, tail])));
+    return this.bytes > copiedBytes ? new Encoded(head, fields, tail) : withFields(head, fields, tail);
   }
 
   /**
@@ -58,17 +79,15 @@ export class EventBatch {
    * @param fields for each response, the encoded fields that go between the header and the events, such as the watch ID
    */
   responses(header: WatchHeader, fields: readonly Uint8Array[]): EncodedRun {
-    return { ...this.#frameOf(header), middles: fields };
+    return { head: this.#headOf(header), middles: fields, tail: (this.#tail ??= concatenated(this.events)) };
   }
 
-  /** Returns the bytes that all responses share: the encoded header (`head`) and the encoded events (`tail`). */
-  #frameOf(header: WatchHeader): { readonly head: Uint8Array; readonly tail: Uint8Array } {
+  #headOf(header: WatchHeader): Uint8Array {
     if (this.#head?.raftTerm !== header.raftTerm) {
       this.#head = { raftTerm: header.raftTerm, bytes: encodeHead(header, this.headerRevision) };
       this.#whole = undefined;
     }
-    this.#tail ??= concatenated(this.events);
-    return { head: this.#head.bytes, tail: this.#tail };
+    return this.#head.bytes;
   }
 }
 

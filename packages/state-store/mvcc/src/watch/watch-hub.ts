@@ -1,32 +1,42 @@
 /**
  * The watch hub listens to the store and sends each change to the matching watchers on all streams.
  *
- * A watcher is either synced or behind. Synced watchers get their events synchronously at the end of each `apply`. A
- * watcher whose stream is full falls behind. Watchers that are behind are fed from the history in slices, as their
- * streams have space, until they reach the store's revision. So a slow stream uses only a bounded queue and does not
- * block other streams.
+ * A watcher is either synced or behind. Synced watchers get their events at the end of each `apply`, or in further
+ * slices if that is too much work. A watcher whose stream is full falls behind. Watchers that are behind are fed from
+ * the history as their streams have space, until they reach the synced ones. So a slow stream uses only a bounded queue
+ * and does not block other streams.
  *
  * A watcher receives every change in its interval from its start revision onward, exactly once, in order of main and
  * sub revision. Each revision arrives in one response, unless the watcher requested fragments. If the watcher's next
  * revision has been compacted, it gets one cancellation response instead.
  */
 import { type Clock, type Randomness, assert } from '@flotilla/base';
-import { type AppliedBatch, StateMachine } from '../state-machine.ts';
+import type { Pin } from '../mvcc/pins.ts';
+import type { ReadScheduler } from '../reads/read-scheduler.ts';
+import { type Slice, endlessSlice, sliceWork } from '../reads/slice.ts';
+import { StateMachine } from '../state-machine.ts';
 import type { Store } from '../store.ts';
-import { feedWatchers } from './event-feed.ts';
+import { oldestRevisionFor } from './event.ts';
+import { type FeedOptions, feedWatchers } from './event-feed.ts';
 import { QueuedStream, type WatchStream, type WatchStreamOptions } from './watch-stream.ts';
 import type { Watcher } from './watcher.ts';
 import { WatcherIndex } from './watcher-index.ts';
 
 export interface WatchHubOptions {
   readonly clock: Clock;
+  /** Runs the reads of large revisions, and has the budget toward which the streams' queues count. */
+  readonly scheduler: ReadScheduler;
   /** The random source for the jitter of periodic progress notifications. */
   readonly randomness: Randomness;
   /** Interval of the periodic progress notifications. Default: 10 minutes. */
   readonly progressIntervalMs?: number;
   /** Maximum size of the events queued in one stream. Default: 8 MiB, plus 4 KiB per watcher. */
   readonly maxQueuedBytes?: number;
-  /** Schedules the next slice of catch-up work to run after pending I/O. Default: `setImmediate`. */
+  /** Maximum memory for the events that are collected before they are sent. Default: 16 MiB. */
+  readonly maxGatheredBytes?: number;
+  /** The work of one slice. Default: about 15 ms. */
+  readonly sliceWork?: number;
+  /** Schedules the next slice of work to run after pending I/O. Default: `setImmediate`. */
   readonly defer?: (slice: () => void) => void;
   /** Called if the history could not be read. The state is then damaged, and the member must stop. */
   readonly onFailure: (error: unknown) => void;
@@ -54,8 +64,15 @@ export interface WatchHub {
 }
 
 const defaultProgressIntervalMs = 10 * 60 * 1000;
-const watchersPerSlice = 512;
-const pagesPerSlice = 32;
+const watchersPerPass = 2048;
+const pagesPerPass = 32;
+
+/** Feeding one range of revisions to one index of watchers. */
+interface Pass extends Pick<FeedOptions, 'index' | 'from' | 'to'> {
+  readonly steps: Generator<void, void>;
+  readonly slice: Slice;
+  readonly pin: Pin;
+}
 
 export function createWatchHub(store: Store, options: WatchHubOptions): WatchHub {
   return new Hub(machineOf(store), options);
@@ -71,30 +88,48 @@ class Hub implements WatchHub {
   readonly randomness: Randomness;
   readonly progressIntervalMs: number;
   readonly maxQueuedBytes: number | undefined;
+  readonly scheduler: ReadScheduler;
   readonly #defer: (slice: () => void) => void;
   readonly #onFailure: (error: unknown) => void;
+  readonly #maxGatheredBytes: number;
+  readonly #sliceWork: number;
   readonly #streams = new Set<QueuedStream>();
   readonly #synced = new WatcherIndex();
   readonly #behind = new Set<Watcher>();
+  /** The watchers that are behind and take part in `#catchUpPass`. */
+  readonly #catchingUp = new Set<Watcher>();
+  #livePass: Pass | undefined;
+  #catchUpPass: Pass | undefined;
+  /** The last revision of the passes for synced watchers that have begun. */
+  #fedTo: number;
   #machine: StateMachine;
   #unfollow: () => void;
   #takenEvents = 0;
   #isSliceDue = false;
+  #waitsForBudget = false;
   #isClosed = false;
 
   constructor(machine: StateMachine, options: WatchHubOptions) {
     this.clock = options.clock;
     this.randomness = options.randomness;
+    this.scheduler = options.scheduler;
     this.progressIntervalMs = options.progressIntervalMs ?? defaultProgressIntervalMs;
     this.maxQueuedBytes = options.maxQueuedBytes;
+    this.#maxGatheredBytes = options.maxGatheredBytes ?? 16 * 1024 * 1024;
+    this.#sliceWork = options.sliceWork ?? 8 * sliceWork;
     this.#defer = options.defer ?? ((slice) => void setImmediate(slice));
     this.#onFailure = options.onFailure;
     this.#machine = machine;
-    this.#unfollow = machine.follow((batch) => this.#feedSynced(batch));
+    this.#fedTo = machine.revision;
+    this.#unfollow = machine.follow(() => this.#applied());
   }
 
   get revision(): number {
     return this.#machine.revision;
+  }
+
+  get isFeeding(): boolean {
+    return this.#livePass !== undefined;
   }
 
   get streamCount(): number {
@@ -129,36 +164,37 @@ class Hub implements WatchHub {
   }
 
   replaceStore(store: Store): void {
-    const sentTo = this.revision;
+    this.#abandonPasses();
     this.#unfollow();
     this.#machine = machineOf(store);
-    this.#unfollow = this.#machine.follow((batch) => this.#feedSynced(batch));
-    for (const { watchers } of this.#streams) {
-      for (const watcher of watchers.values()) {
-        if (watcher.isSynced) this.#fallBehind(watcher, Math.max(watcher.options.startRevision, sentTo + 1));
-      }
-    }
-    this.#scheduleSlice();
+    this.#fedTo = this.revision;
+    this.#unfollow = this.#machine.follow(() => this.#applied());
   }
 
   close(error?: Error): void {
     this.#isClosed = true;
     this.#unfollow();
     for (const stream of this.#streams) stream.close(error);
+    this.#abandonPasses();
   }
 
   add(watcher: Watcher): void {
-    if (watcher.options.startRevision > this.revision) {
-      this.#sync(watcher);
-    } else {
-      this.#behind.add(watcher);
-      this.#scheduleSlice();
-    }
+    if (watcher.nextRevision > this.#fedTo) this.#sync(watcher);
+    else this.fallBehind(watcher, watcher.nextRevision);
   }
 
   remove(watcher: Watcher): void {
     this.#behind.delete(watcher);
     if (watcher.isSynced) this.#synced.remove(watcher);
+    else if (this.#catchingUp.delete(watcher)) this.#catchUpPass?.index.remove(watcher);
+    watcher.isSynced = false;
+  }
+
+  fallBehind(watcher: Watcher, nextRevision: number): void {
+    this.remove(watcher);
+    watcher.nextRevision = nextRevision;
+    this.#behind.add(watcher);
+    this.#scheduleSlice();
   }
 
   spaceMade(): void {
@@ -179,51 +215,112 @@ class Hub implements WatchHub {
     this.#synced.add(watcher);
   }
 
-  #fallBehind(watcher: Watcher, nextRevision: number): void {
-    if (watcher.isSynced) this.#synced.remove(watcher);
-    watcher.isSynced = false;
-    watcher.nextRevision = nextRevision;
-    this.#behind.add(watcher);
+  #applied(): void {
+    if (this.#livePass || this.revision === this.#fedTo) return;
+    this.#startLivePass();
+    this.#feedSynced();
+    if (this.#livePass) this.#scheduleSlice();
   }
 
-  #feedSynced({ revisionBefore, revision }: AppliedBatch): void {
-    if (revision === revisionBefore || this.#synced.isEmpty) return;
-    const late = feedWatchers(this.#synced, this.#machine, { from: revisionBefore + 1, to: revision });
-    for (const [watcher, nextRevision] of late) this.#fallBehind(watcher, nextRevision);
+  #startLivePass(): void {
+    const from = this.#fedTo + 1;
+    const to = (this.#fedTo = this.revision);
+    // A compaction in these revisions has discarded nothing yet: it was just applied, or the last pass held it back.
+    const source = { keyspace: this.#machine.keyspace, compactRevision: -1 };
+    const isNeeded = from <= to && !this.#synced.isEmpty;
+    this.#livePass = isNeeded ? this.#startPass({ index: this.#synced, source, from, to }) : undefined;
+  }
+
+  #startPass(options: Pick<FeedOptions, 'index' | 'source' | 'from' | 'to' | 'headerRevision'>): Pass {
+    const { index, source, from, to } = options;
+    const slice = endlessSlice();
+    const pin = source.keyspace.pins.add(oldestRevisionFor(source, from));
+    pin.onRevoked = () => this.#abandonPasses();
+    const onBehind = (watcher: Watcher, revision: number): void => this.fallBehind(watcher, revision);
+    const steps = feedWatchers({ ...options, slice, onBehind, maxGatheredBytes: this.#maxGatheredBytes });
+    return { index, from, to, steps, slice, pin };
+  }
+
+  /** Runs one slice of a pass, and returns true if the pass has ended. */
+  #step({ slice, steps }: Pass): boolean {
+    slice.left = this.#sliceWork;
+    return steps.next().done === true;
+  }
+
+  #feedSynced(): void {
+    const pass = this.#livePass;
+    if (!pass || !this.#step(pass)) return;
+    this.#startLivePass();
+    pass.pin.release();
+  }
+
+  /** Ends both passes where they are, and lets all watchers catch up from there. */
+  #abandonPasses(): void {
+    const from = this.#livePass?.from ?? this.#fedTo + 1;
+    for (const { watchers } of this.#streams) {
+      for (const watcher of watchers.values()) {
+        this.fallBehind(watcher, watcher.isSynced ? Math.max(watcher.nextRevision, from) : watcher.nextRevision);
+      }
+    }
+    this.#livePass?.pin.release();
+    this.#catchUpPass?.pin.release();
+    this.#livePass = this.#catchUpPass = undefined;
+    this.#fedTo = this.revision;
   }
 
   #scheduleSlice(): void {
-    if (this.#isSliceDue || this.#isClosed || this.#behind.size === 0) return;
+    if (this.#isSliceDue || this.#isClosed || (this.#behind.size === 0 && !this.#livePass && !this.#catchUpPass))
+      return;
     this.#isSliceDue = true;
     this.#defer(() => {
       this.#isSliceDue = false;
       try {
-        if (!this.#isClosed && this.#catchUp()) this.#scheduleSlice();
+        this.#feedSynced();
+        if (this.#catchUp() || this.#livePass) this.#scheduleSlice();
       } catch (error) {
         this.#onFailure(error);
       }
     });
   }
 
-  /**
-   * Sends one slice of the history to the watchers that are behind. Returns true if another slice should be scheduled.
-   */
+  /** Sends one slice of the history to the watchers that are behind. Returns true if another slice should follow. */
   #catchUp(): boolean {
-    const chosen = this.#chooseBehind();
-    if (chosen.length === 0) return false;
-    const { history } = this.#machine.keyspace;
-    const from = Math.min(...chosen.map((watcher) => watcher.nextRevision));
-    const lastPage = history.page(history.pageIndexFrom(from) + pagesPerSlice);
-    const to = Math.min(this.revision, lastPage?.lastMain ?? Infinity);
-
-    const index = new WatcherIndex();
-    for (const watcher of chosen) index.add(watcher);
-    const late = feedWatchers(index, this.#machine, { from, to, headerRevision: this.revision });
-    for (const watcher of chosen) {
-      watcher.nextRevision = late.get(watcher) ?? Math.max(watcher.nextRevision, to + 1);
-      if (watcher.nextRevision > this.revision) this.#sync(watcher);
+    if (this.#behind.size > 0 && this.scheduler.budget.isFull) return this.#waitForBudget();
+    const pass = (this.#catchUpPass ??= this.#startCatchUpPass());
+    if (!pass || !this.#step(pass)) return pass !== undefined;
+    for (const watcher of this.#catchingUp) {
+      watcher.nextRevision = Math.max(watcher.nextRevision, pass.to + 1);
+      if (watcher.nextRevision > this.#fedTo) this.#sync(watcher);
     }
+    this.#catchingUp.clear();
+    this.#catchUpPass = undefined;
+    pass.pin.release();
     return true;
+  }
+
+  #waitForBudget(): false {
+    if (this.#waitsForBudget) return false;
+    this.#waitsForBudget = true;
+    void this.scheduler.budget.space().then(() => {
+      this.#waitsForBudget = false;
+      this.#scheduleSlice();
+    });
+    return false;
+  }
+
+  #startCatchUpPass(): Pass | undefined {
+    const chosen = this.#chooseBehind();
+    if (chosen.length === 0) return undefined;
+    const { keyspace, compactRevision, revision } = this.#machine;
+    const { history } = keyspace;
+    const from = Math.min(...chosen.map((watcher) => watcher.nextRevision));
+    const to = Math.min(revision, history.page(history.pageIndexFrom(from) + pagesPerPass)?.lastMain ?? Infinity);
+    const index = new WatcherIndex();
+    for (const watcher of chosen) {
+      index.add(watcher);
+      this.#catchingUp.add(watcher);
+    }
+    return this.#startPass({ index, source: { keyspace, compactRevision }, from, to, headerRevision: revision });
   }
 
   /**
@@ -238,7 +335,7 @@ class Hub implements WatchHub {
       if (watcher.nextRevision < compactRevision) {
         this.#behind.delete(watcher);
         sink.sendCompacted(watcher, compactRevision);
-      } else if (sink.hasSpace && chosen.push(watcher) === watchersPerSlice) {
+      } else if (sink.hasSpaceFor(0) && chosen.push(watcher) === watchersPerPass) {
         break;
       }
     }

@@ -1,17 +1,18 @@
 /**
- * Implements one Watch call: its watchers, and the queue of responses for the client.
- *
- * Responses are written directly to the call's sink until it applies backpressure. They then wait in a queue that is
- * bounded in bytes. A stream with a full queue gets no more events, so its watchers fall behind, and they catch up from
- * the history once the client has read. Responses to the client's own requests are queued even then, and a client that
- * keeps sending requests without reading is disconnected.
+ * Implements one Watch call: its watchers, and their responses. A stream whose queue is full gets no more events, so its
+ * watchers fall behind, and they catch up from the history once the client has read.
  */
-import { type Clock, type Randomness, type Timer, assert } from '@flotilla/base';
-import { type Encoded, type ResponseSink, clampInteger, etcdserverpb } from '@flotilla/wire';
+import type { Clock, Randomness, Timer } from '@flotilla/base';
+import { type EncodedRun, type ResponseSink, clampInteger, etcdserverpb, largestMessageBytes } from '@flotilla/wire';
 import { compareBytes, noBytes } from '../encoding/bytes.ts';
-import { formatCancelReason, toRpcError } from '../requests/errors.ts';
+import type { ReadScheduler } from '../reads/read-scheduler.ts';
+import { endlessSlice } from '../reads/slice.ts';
+import { formatCancelReason } from '../requests/errors.ts';
 import { type Interval, toKeyInterval } from '../requests/interval.ts';
+import { oldestRevisionFor } from './event.ts';
 import { EventBatch, type FramedEvent, type WatchHeader, headerMessage } from './event-batch.ts';
+import { type LargeRevision, sendLargeRevision } from './large-revision.ts';
+import { ResponseQueue } from './response-queue.ts';
 import { Watcher, type WatcherSink } from './watcher.ts';
 
 type WatchResponse = etcdserverpb.WatchResponse.$Properties;
@@ -42,12 +43,17 @@ export interface WatchStream {
 /** The part of the watch hub that a stream uses. */
 export interface StreamHub {
   readonly revision: number;
+  /** True while the synced watchers have not been sent all revisions. */
+  readonly isFeeding: boolean;
+  readonly scheduler: ReadScheduler;
   readonly clock: Clock;
   readonly randomness: Randomness;
   readonly progressIntervalMs: number;
   readonly maxQueuedBytes: number | undefined;
   add(watcher: Watcher): void;
   remove(watcher: Watcher): void;
+  /** Lets a watcher catch up from a revision whose events were dropped. */
+  fallBehind(watcher: Watcher, nextRevision: number): void;
   /** Called when the client has read enough that the stream has space again, so its watchers can catch up. */
   spaceMade(): void;
   /** Called when a stream has accepted events, with their number counted once per watcher. */
@@ -61,30 +67,19 @@ export interface StreamHub {
  */
 const queueBytesMax = 8 * 1024 * 1024;
 const queueBytesPerWatcher = 4096;
-/** The estimated memory overhead of a queued response in bytes, in addition to its encoded size. */
-const responseOverheadBytes = 128;
-const queuedAnswersMax = 10_000;
+/** A client that reads gets events of up to this size even while the budget is full. */
+const smallEventBytes = 8 * 1024;
 const noWatchId = -1;
 const progressJitter = 0.1;
-
-interface Queued {
-  readonly response: WatchResponse | Encoded;
-  readonly bytes: number;
-  /** The number of events in the response. It is 0 for a response to a client's request. */
-  readonly events: number;
-}
+const tooLarge = 'etcdserver: the events of one revision exceed the limit of 2 GiB: watch with fragments';
 
 export class QueuedStream implements WatchStream, WatcherSink {
   readonly watchers = new Map<number, Watcher>();
   readonly #hub: StreamHub;
   readonly #options: WatchStreamOptions;
-  /** The queued responses. The slots before `#next` are cleared, because a slow client may never empty the queue. */
-  #queue: (Queued | undefined)[] = [];
-  #next = 0;
-  #isBlocked = false;
-  #queuedBytes = 0;
-  #queuedEvents = 0;
-  #queuedAnswers = 0;
+  readonly #queue: ResponseQueue;
+  /** Aborted when the stream closes. Only large revisions need it. */
+  #closing: AbortController | undefined;
   #nextId = 0;
   #isClosed = false;
   #progressTimer: Timer | undefined;
@@ -92,17 +87,29 @@ export class QueuedStream implements WatchStream, WatcherSink {
   constructor(hub: StreamHub, options: WatchStreamOptions) {
     this.#hub = hub;
     this.#options = options;
+    this.#queue = new ResponseQueue({
+      sink: options.sink,
+      budget: hub.scheduler.budget,
+      onDrained: () => {
+        if (this.hasSpaceFor(0)) hub.spaceMade();
+      },
+      onDropped: (watcher, revision) => {
+        if (this.watchers.get(watcher.options.id) === watcher) hub.fallBehind(watcher, revision);
+      },
+      onFailure: (error) => this.close(error),
+    });
   }
 
-  get hasSpace(): boolean {
-    if (!this.#isBlocked) return true;
-    const { maxQueuedBytes = queueBytesMax + this.watchers.size * queueBytesPerWatcher } = this.#hub;
-    return this.#queuedBytes < maxQueuedBytes;
+  hasSpaceFor(bytes: number): boolean {
+    const queue = this.#queue;
+    const { scheduler, maxQueuedBytes = queueBytesMax + this.watchers.size * queueBytesPerWatcher } = this.#hub;
+    if (!queue.isBlocked) return bytes <= smallEventBytes || !scheduler.budget.isFull;
+    return queue.bytes < maxQueuedBytes && !queue.isEvicted && !scheduler.budget.isTight;
   }
 
   /** The number of queued events that have not been sent to the client yet. */
   get pendingEvents(): number {
-    return this.#queuedEvents;
+    return this.#queue.eventCount;
   }
 
   receive(request: etcdserverpb.WatchRequest.$Properties, rejection?: string): void {
@@ -118,8 +125,8 @@ export class QueuedStream implements WatchStream, WatcherSink {
     this.#progressTimer?.cancel();
     for (const watcher of this.watchers.values()) this.#hub.remove(watcher);
     this.watchers.clear();
-    this.#queue = [];
-    this.#queuedEvents = 0;
+    this.#queue.close();
+    this.#closing?.abort();
     this.#hub.closed(this);
     this.#options.sink.end(error);
     this.#options.onClose?.();
@@ -128,45 +135,58 @@ export class QueuedStream implements WatchStream, WatcherSink {
   sendEvents(watchers: readonly Watcher[], batch: EventBatch): void {
     for (const watcher of watchers) watcher.isQuiet = false;
     this.#hub.eventsTaken(watchers.length * batch.events.length);
-    const needsFragments =
-      watchers.some(({ options }) => options.wantsFragments) &&
-      isOversized(batch.events, this.#options.maxFragmentBytes);
-    if (!needsFragments && this.#sentAsRun(watchers, batch)) return;
-    for (const watcher of watchers) {
-      if (needsFragments && watcher.options.wantsFragments) this.#sendFragments(watcher, batch);
-      else this.#sendEncoded(batch.response(this.#options.header(), watcher.options.idField), batch.events.length);
-    }
-  }
-
-  /** Tries to send the responses for several watchers in one write. Returns false if they must be sent individually. */
-  #sentAsRun(watchers: readonly Watcher[], batch: EventBatch): boolean {
-    const { sink, header } = this.#options;
-    if (watchers.length === 1 || !sink.writeRun || this.#isBlocked || this.#isClosed) return false;
-    const idFields = watchers.map(({ options }) => options.idField);
-    if (!sink.writeRun(batch.responses(header(), idFields))) this.#block();
-    return true;
-  }
-
-  #sendFragments({ options: { id, idField } }: Watcher, batch: EventBatch): void {
-    const parts = fragmentsOf(batch.events, this.#options.maxFragmentBytes);
-    for (const [i, part] of parts.entries()) {
-      const isLast = i === parts.length - 1;
-      const fields = isLast ? idField : encodeFields({ watch_id: id, fragment: true });
-      this.#sendEncoded(
-        new EventBatch(part, batch.headerRevision).response(this.#options.header(), fields),
-        part.length,
+    const { header, maxFragmentBytes } = this.#options;
+    const isOversized = batch.events.length > 1 && batch.bytes >= maxFragmentBytes;
+    const asRun = (): EncodedRun =>
+      batch.responses(
+        header(),
+        watchers.map(({ options }) => options.idField),
       );
+    if (watchers.length > 1 && !isOversized && this.#queue.tryRun(asRun)) return;
+    for (const watcher of watchers) {
+      const { id, idField, wantsFragments } = watcher.options;
+      const parts = isOversized && wantsFragments ? fragmentsOf(batch, maxFragmentBytes) : [batch];
+      for (const part of parts) {
+        const fields = part === parts.at(-1) ? idField : encodeFields({ watch_id: id, fragment: true });
+        const revision = part === parts[0] ? part.firstRevision : undefined;
+        this.#queue.push({
+          response: part.response(header(), fields),
+          watcher,
+          eventCount: part.events.length,
+          revision,
+        });
+      }
     }
   }
 
-  #sendEncoded(response: Encoded, events: number): void {
-    this.#push({ response, bytes: response.bytes.length + responseOverheadBytes, events });
+  sendLarge(watcher: Watcher, large: LargeRevision): void {
+    const { id, wantsFragments } = watcher.options;
+    const { source, revision, eventCount } = large;
+    const fields = { header: this.#header(large.headerRevision), ...(id !== 0 && { watch_id: id }) };
+    const start = encodeFields(fields);
+    if (!wantsFragments && start.length + large.bytes > largestMessageBytes) return this.#cancel(id, tooLarge);
+    watcher.isQuiet = false;
+    this.#hub.eventsTaken(eventCount);
+    const { sink, maxFragmentBytes: maxBytes } = this.#options;
+    const fragments = wantsFragments ? { maxBytes, start: encodeFields({ ...fields, fragment: true }) } : undefined;
+    const pin = source.keyspace.pins.add(oldestRevisionFor(source, revision));
+    const send = async (): Promise<void> => {
+      const context = { signal: (this.#closing ??= new AbortController()).signal, requestBytes: noBytes };
+      const job = this.#hub.scheduler.start({ pin, slice: endlessSlice() }, { context, purpose: 'watch' });
+      try {
+        await job.pause();
+        await sendLargeRevision(large, { job, sink, start, fragments });
+      } finally {
+        job.close();
+      }
+    };
+    this.#queue.push({ response: { send, drop: () => pin.release() }, watcher, eventCount, revision });
   }
 
   sendCompacted(watcher: Watcher, compactRevision: number): void {
     const watch_id = watcher.options.id;
     this.watchers.delete(watch_id);
-    this.#answer({ header: this.#header(0), watch_id, canceled: true, compact_revision: compactRevision });
+    this.#queue.answer({ header: this.#header(0), watch_id, canceled: true, compact_revision: compactRevision });
   }
 
   #create(request: CreateRequest, rejection: string | undefined): void {
@@ -201,14 +221,14 @@ export class QueuedStream implements WatchStream, WatcherSink {
     this.watchers.set(id, watcher);
     // The `created` response is sent before the watcher is added to the hub, so that no event for this ID can precede
     // it.
-    this.#answer({ header: this.#header(this.#hub.revision), watch_id: id, created: true });
+    this.#queue.answer({ header: this.#header(this.#hub.revision), watch_id: id, created: true });
     this.#hub.add(watcher);
     if (wantsProgress) this.#startProgress();
   }
 
   #refuse(reason: string): void {
     const header = this.#header(this.#hub.revision);
-    this.#answer({ header, watch_id: noWatchId, created: true, canceled: true, cancel_reason: reason });
+    this.#queue.answer({ header, watch_id: noWatchId, created: true, canceled: true, cancel_reason: reason });
   }
 
   #freeId(): number {
@@ -216,12 +236,12 @@ export class QueuedStream implements WatchStream, WatcherSink {
     return this.#nextId++;
   }
 
-  #cancel(id: number): void {
+  #cancel(id: number, cancel_reason: string | null = null): void {
     const watcher = this.watchers.get(id);
     if (!watcher) return;
     this.watchers.delete(id);
     this.#hub.remove(watcher);
-    this.#answer({ header: this.#header(this.#hub.revision), watch_id: id, canceled: true });
+    this.#queue.answer({ header: this.#header(this.#hub.revision), watch_id: id, canceled: true, cancel_reason });
   }
 
   /**
@@ -230,9 +250,9 @@ export class QueuedStream implements WatchStream, WatcherSink {
    */
   #progressOfAll(): void {
     const { revision } = this.#hub;
-    const watchers = [...this.watchers.values()];
-    if (watchers.length === 0 || !watchers.every((watcher) => isAt(watcher, revision))) return;
-    this.#answer({ header: this.#header(revision), watch_id: noWatchId });
+    if (this.watchers.size === 0 || this.#hub.isFeeding) return;
+    for (const watcher of this.watchers.values()) if (!isAt(watcher, revision)) return;
+    this.#queue.answer({ header: this.#header(revision), watch_id: noWatchId }, { isProgress: true });
   }
 
   #startProgress(): void {
@@ -246,8 +266,8 @@ export class QueuedStream implements WatchStream, WatcherSink {
     for (const watcher of this.watchers.values()) {
       const { id, wantsProgress } = watcher.options;
       if (!wantsProgress) continue;
-      if (watcher.isQuiet && isAt(watcher, revision) && this.hasSpace) {
-        this.#answer({ header: this.#header(revision), watch_id: id });
+      if (watcher.isQuiet && isAt(watcher, revision) && !this.#hub.isFeeding && this.hasSpaceFor(0)) {
+        this.#queue.answer({ header: this.#header(revision), watch_id: id }, { isProgress: true });
       }
       watcher.isQuiet = true;
     }
@@ -255,51 +275,6 @@ export class QueuedStream implements WatchStream, WatcherSink {
 
   #header(revision: number): etcdserverpb.ResponseHeader.$Properties {
     return headerMessage(this.#options.header(), revision);
-  }
-
-  #answer(response: WatchResponse): void {
-    if (this.#queuedAnswers >= queuedAnswersMax) return this.close(toRpcError('tooManyRequests'));
-    this.#push({ response, bytes: 0, events: 0 });
-  }
-
-  #push(queued: Queued): void {
-    if (this.#isClosed) return;
-    if (!this.#isBlocked) return this.#write(queued.response);
-    this.#queue.push(queued);
-    this.#queuedBytes += queued.bytes;
-    this.#queuedEvents += queued.events;
-    if (queued.bytes === 0) this.#queuedAnswers++;
-  }
-
-  #write(response: WatchResponse | Encoded): void {
-    if (!this.#options.sink.write(response)) this.#block();
-  }
-
-  #block(): void {
-    this.#isBlocked = true;
-    void this.#options.sink.drained().then(() => this.#drained());
-  }
-
-  /**
-   * Writes queued responses until the sink applies backpressure again. If the queue has space afterwards, the hub is
-   * told to resume the watchers that fell behind.
-   */
-  #drained(): void {
-    this.#isBlocked = false;
-    while (!this.#isBlocked && !this.#isClosed && this.#next < this.#queue.length) {
-      const queued = this.#queue[this.#next];
-      assert(queued !== undefined, 'a queue without holes');
-      this.#queue[this.#next++] = undefined;
-      this.#queuedBytes -= queued.bytes;
-      this.#queuedEvents -= queued.events;
-      if (queued.bytes === 0) this.#queuedAnswers--;
-      this.#write(queued.response);
-    }
-    if (2 * this.#next >= this.#queue.length) {
-      this.#queue = this.#queue.slice(this.#next);
-      this.#next = 0;
-    }
-    if (this.hasSpace) this.#hub.spaceMade();
   }
 }
 
@@ -323,15 +298,11 @@ function watchInterval({ key, range_end }: CreateRequest): Interval {
   return toKeyInterval(key?.length ? key : Buffer.from([0]), range_end);
 }
 
-function isOversized(events: readonly FramedEvent[], maxBytes: number): boolean {
-  return events.length > 1 && events.reduce((sum, event) => sum + event.bytes.length, 0) >= maxBytes;
-}
-
 /**
  * Splits events into fragments of less than `maxBytes` each, keeping their order. Each fragment has at least one event,
  * even if that event is larger.
  */
-function fragmentsOf(events: readonly FramedEvent[], maxBytes: number): readonly (readonly FramedEvent[])[] {
+function fragmentsOf({ events, headerRevision }: EventBatch, maxBytes: number): readonly EventBatch[] {
   const fragments: FramedEvent[][] = [];
   let current: FramedEvent[] = [];
   let bytes = 0;
@@ -345,5 +316,5 @@ function fragmentsOf(events: readonly FramedEvent[], maxBytes: number): readonly
     bytes += event.bytes.length;
   }
   fragments.push(current);
-  return fragments;
+  return fragments.map((fragment) => new EventBatch(fragment, headerRevision));
 }

@@ -1,84 +1,68 @@
 /**
- * An index that finds the watchers of a key. Watchers of a single key are in a map. Watchers of key ranges are grouped
- * by range, so a thousand watchers of one prefix need only one comparison. Watchers with the same range and options
- * form a _class_, which is visited once.
+ * An index that finds the watchers of a key. Watchers of a single key are in a map, and watchers of key ranges are in an
+ * interval tree. Watchers with the same interval and options form a _class_, which is visited once.
  */
 import { bytesToText } from '../encoding/bytes.ts';
-import { type Interval, intervalContains } from '../requests/interval.ts';
+import type { Interval } from '../requests/interval.ts';
+import { IntervalTree, toTextInterval } from '../requests/interval-tree.ts';
 import type { Watcher } from './watcher.ts';
 
 /** A group of watchers with the same interval and options, which therefore receive identical events. */
 export interface WatcherClass {
+  readonly interval: Interval;
   readonly wantsPuts: boolean;
   readonly wantsDeletes: boolean;
   readonly wantsPrevious: boolean;
   readonly members: Set<Watcher>;
 }
 
-interface Group {
-  readonly interval: Interval;
-  readonly classes: WatcherClass[];
-}
-
 export class WatcherIndex {
-  readonly #points = new Map<string, Group>();
-  readonly #ranges = new Map<string, Group>();
+  readonly #points = new Map<string, WatcherClass[]>();
+  readonly #ranges = new IntervalTree<WatcherClass[]>();
 
   get isEmpty(): boolean {
-    return this.#points.size === 0 && this.#ranges.size === 0;
+    return this.#points.size === 0 && this.#ranges.isEmpty;
   }
 
   add(watcher: Watcher): void {
     const { interval } = watcher.options;
-    const { groups, name } = this.#placeOf(interval);
-    let group = groups.get(name);
-    if (!group) {
-      group = { interval, classes: [] };
-      groups.set(name, group);
+    const text = toTextInterval(interval);
+    let classes = interval.isPoint ? this.#points.get(text.start) : this.#ranges.get(text);
+    if (!classes) {
+      classes = [];
+      if (interval.isPoint) this.#points.set(text.start, classes);
+      else this.#ranges.add(text, classes);
     }
-    classFor(group, watcher).members.add(watcher);
+    classFor(classes, watcher).members.add(watcher);
   }
 
   remove(watcher: Watcher): void {
-    const { groups, name } = this.#placeOf(watcher.options.interval);
-    const group = groups.get(name);
-    if (!group) return;
-    for (const { members } of group.classes) members.delete(watcher);
-    if (group.classes.every(({ members }) => members.size === 0)) groups.delete(name);
+    const { interval } = watcher.options;
+    const text = toTextInterval(interval);
+    const classes = (interval.isPoint ? this.#points.get(text.start) : this.#ranges.get(text)) ?? [];
+    for (const { members } of classes) members.delete(watcher);
+    if (classes.some(({ members }) => members.size > 0)) return;
+    if (interval.isPoint) this.#points.delete(text.start);
+    else this.#ranges.delete(text);
   }
 
-  /**
-   * Calls `visit` for each group of identical watchers (a `WatcherClass`) whose interval contains `key`. Watchers may
-   * be removed during the visit.
-   */
-  match(key: Uint8Array, visit: (watchers: WatcherClass) => void): void {
-    if (this.#points.size > 0) this.#points.get(bytesToText(key))?.classes.forEach(visit);
-    for (const { interval, classes } of this.#ranges.values()) {
-      if (intervalContains(interval, key)) classes.forEach(visit);
-    }
-  }
-
-  #placeOf(interval: Interval): { readonly groups: Map<string, Group>; readonly name: string } {
-    return { groups: interval.isPoint ? this.#points : this.#ranges, name: nameOf(interval) };
+  /** Returns the classes whose interval contains `key`, grouped by interval. */
+  match(key: Uint8Array): readonly (readonly WatcherClass[])[] {
+    const text = bytesToText(key);
+    const found = this.#ranges.find(text);
+    const point = this.#points.size > 0 ? this.#points.get(text) : undefined;
+    if (point) found.push(point);
+    return found;
   }
 }
 
-function classFor({ classes }: Group, { options }: Watcher): WatcherClass {
-  const { wantsPuts, wantsDeletes, wantsPrevious } = options;
+function classFor(classes: WatcherClass[], { options }: Watcher): WatcherClass {
+  const { interval, wantsPuts, wantsDeletes, wantsPrevious } = options;
   const found = classes.find(
     (one) => one.wantsPuts === wantsPuts && one.wantsDeletes === wantsDeletes && one.wantsPrevious === wantsPrevious,
   );
   if (found) return found;
-  const made = { wantsPuts, wantsDeletes, wantsPrevious, members: new Set<Watcher>() };
+  const made = { interval, wantsPuts, wantsDeletes, wantsPrevious, members: new Set<Watcher>() };
   classes.push(made);
   return made;
-}
-
-/**
- * Returns a unique map key for an interval. It includes the length of the start key, because keys may contain any byte,
- * including the separator.
- */
-function nameOf({ start, end, isPoint }: Interval): string {
-  if (isPoint) return bytesToText(start);
-  return `${start.length}:${bytesToText(start)}${end ? `-${bytesToText(end)}` : ''}`;
 }

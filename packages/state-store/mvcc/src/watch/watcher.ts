@@ -4,16 +4,18 @@
  */
 import type { Interval } from '../requests/interval.ts';
 import type { EventBatch } from './event-batch.ts';
+import type { LargeRevision } from './large-revision.ts';
 
 /** The stream to which a watcher's responses are sent. */
 export interface WatcherSink {
-  /** True if the stream has space to queue another response. */
-  readonly hasSpace: boolean;
+  /** Returns true if the stream takes another response with events of this size. */
+  hasSpaceFor(bytes: number): boolean;
   /**
    * Sends a batch of events to each of the given watchers.
    * @param watchers either a single watcher, or so few that their responses total only some tens of KiB
    */
   sendEvents(watchers: readonly Watcher[], batch: EventBatch): void;
+  sendLarge(watcher: Watcher, large: LargeRevision): void;
   /** Cancels a watcher because the next revision that it needs has been compacted. */
   sendCompacted(watcher: Watcher, compactRevision: number): void;
 }
@@ -41,8 +43,7 @@ export interface WatcherOptions {
 export class Watcher {
   readonly options: WatcherOptions;
   /**
-   * True if the watcher has been sent every event up to the store's revision, and now gets events as entries are
-   * applied.
+   * True if the watcher has caught up, and now gets events as entries are applied.
    */
   isSynced = false;
   /**

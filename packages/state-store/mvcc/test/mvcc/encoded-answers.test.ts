@@ -6,35 +6,47 @@ import fc from 'fast-check';
 import t from 'tap';
 import { etcdserverpb } from '@flotilla/wire';
 import { plain } from '@flotilla/wire/test/support/plain';
-import { type EntryResponse, type Outcome, type RangeResponse, createStore, encodeAnswer } from '@flotilla/mvcc';
+import {
+  type EntryResponse,
+  type Outcome,
+  type RangeResponse,
+  createStore,
+  encodeAnswer,
+  isPlainPoint,
+} from '@flotilla/mvcc';
 import { operation } from '../support/operations.ts';
-import { execute, responseTypes } from '../support/server.ts';
+import { checkOperation, encodeOperation, execute, nextEntry, responseTypes } from '../support/server.ts';
 
 const header = { cluster_id: 5, member_id: 6, raft_term: 7 };
 const headerOf = (revision: number) => etcdserverpb.ResponseHeader.encode({ ...header, revision }).finish();
 
-t.test('encodedRange and encodeAnswer produce the same responses as the generated protobuf encoder', (t) => {
+t.test('encodedPoint and encodeAnswer produce the same responses as the generated protobuf encoder', (t) => {
   let compared = 0;
   const property = fc.property(fc.array(operation, { minLength: 1, maxLength: 40 }), (operations) => {
     const store = createStore();
     for (const operationAt of operations) {
       const asked = operationAt(store.revision);
-      const outcome = execute(store, asked);
+      if (checkOperation(asked)) continue;
       if (asked.type === 'range') {
-        if (!outcome.ok && outcome.error.code !== 'futureRevision' && outcome.error.code !== 'compacted') continue;
-        const encoded = store.encodedRange(asked.request, headerOf);
-        if (!isSame('range', outcome, encoded)) return false;
+        if (!isPlainPoint(asked.request)) continue;
+        const encoded = store.encodedPoint(asked.request, headerOf(store.revision));
+        if (!isSame('range', store.range(asked.request), encoded)) return false;
         compared++;
-      } else if (outcome.ok && (asked.type === 'put' || asked.type === 'deleteRange' || asked.type === 'txn')) {
+        continue;
+      }
+      const data = encodeOperation(asked);
+      const outcome = data && store.apply([nextEntry(store, data)], () => true)[0]?.outcome;
+      if (outcome?.ok !== true || outcome.reading) continue;
+      if (asked.type === 'put' || asked.type === 'deleteRange' || asked.type === 'txn') {
         const { revision } = outcome;
-        const response = encodeAnswer(asked.type, outcome.response as EntryResponse, headerOf(revision));
+        const response = encodeAnswer(asked.type, outcome.response, headerOf(revision));
         if (!isSame(asked.type, outcome, { ok: true, response, revision })) return false;
         compared++;
       }
     }
     return true;
   });
-  t.doesNotThrow(() => fc.assert(property, { numRuns: 600 }));
+  t.doesNotThrow(() => fc.assert(property, { numRuns: 1200 }));
   t.ok(compared > 1000, `${compared} answers`);
   t.end();
 });

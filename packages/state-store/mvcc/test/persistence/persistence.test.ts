@@ -4,6 +4,7 @@ import { mkdir, readFile, readdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import fc from 'fast-check';
 import t from 'tap';
+import { etcdserverpb } from '@flotilla/wire';
 import {
   type StateDatabase,
   type OpenedState,
@@ -25,7 +26,7 @@ import {
   put,
   applyAndFlush,
 } from '../support/persistence-harness.ts';
-import { applyData } from '../support/server.ts';
+import { applyData, readWhole } from '../support/server.ts';
 import { createTestClock } from '../support/test-clock.ts';
 
 t.test('a state stored in LevelDB is the same after a restart', async (t) => {
@@ -59,8 +60,9 @@ t.test(
     await applyAndFlush(evicting, large);
     const everything = { key: Uint8Array.of(0), range_end: Uint8Array.of(0) };
     const digestOf = (store: Store): string => {
-      const answer = store.encodedRange(everything, () => new Uint8Array(0));
-      return answer.ok ? createHash('sha256').update(answer.response).digest('hex') : 'rejected';
+      const answer = readWhole('range', store.readRange(everything));
+      if (!answer.ok) return 'rejected';
+      return createHash('sha256').update(etcdserverpb.RangeResponse.encode(answer.response).finish()).digest('hex');
     };
     t.equal(digestOf(evicting.store), digestOf(reference));
     await evicting.state.close();

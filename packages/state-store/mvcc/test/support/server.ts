@@ -11,6 +11,7 @@ import {
   type EntryType,
   type Outcome,
   type RangeResponse,
+  type Reading,
   type Store,
   type StoreError,
   checkDeleteRange,
@@ -114,16 +115,66 @@ export function execute(store: Store, operation: Operation): AnyOutcome {
   const rejected = checkOperation(operation);
   if (rejected) return { ok: false, error: rejected };
   const { type, request } = operation;
-  if (type === 'range') return store.range(request);
+  if (type === 'range') return readWhole('range', store.readRange(request));
   const data = encodeOperation(operation);
-  if (!data) return store.readOnlyTxn(request as etcdserverpb.TxnRequest.$Properties);
+  if (!data) return readWhole('txn', store.readOnlyTxn(request as etcdserverpb.TxnRequest.$Properties));
   return applyData(store, data);
 }
 
 export function applyData(store: Store, data: Uint8Array): Outcome<EntryResponse> {
-  const applied = store.apply([nextEntry(store, data)])[0];
+  const applied = store.apply([nextEntry(store, data)], () => true)[0];
   if (!applied) throw new Error('apply() returned no result for the entry');
-  return applied.outcome;
+  const { type, outcome } = applied;
+  if (!outcome.ok || !outcome.reading) return outcome;
+  return readWhole(type as 'txn', { ...outcome, response: outcome.reading });
+}
+
+/** The fields that protobuf leaves out when they have these values. */
+const defaults: Record<string, object> = { range: { count: 0, more: false }, txn: { succeeded: false } };
+
+export interface ReadOptions {
+  /** The work of each slice. Default: so little that nearly every step is a slice. */
+  readonly work?: number;
+  readonly maxBytes?: number;
+  /** Called after each slice. */
+  readonly between?: () => void;
+}
+
+/** Reads an answer slice by slice, releases its pin, and returns the response with numbers for its small integers. */
+export function readWhole(
+  type: keyof typeof responseTypes,
+  opened: Outcome<Reading>,
+  { work = 3, maxBytes = Infinity, between }: ReadOptions = {},
+): Outcome<RangeResponse & EntryResponse> {
+  if (!opened.ok) return opened;
+  const reading = opened.response;
+  const nextSlice = (): void => {
+    between?.();
+    reading.slice.left = work;
+  };
+  try {
+    reading.slice.left = work;
+    const measuring = reading.measure(() => new Uint8Array(0), maxBytes);
+    let step = measuring.next();
+    for (; step.done !== true; step = measuring.next()) nextSlice();
+    if (!step.value.ok) return step.value;
+    const pieces = [];
+    for (const piece of reading.pieces(64)) {
+      if (piece) pieces.push(piece);
+      else nextSlice();
+    }
+    const { header: _, ...response } = withNumbers(responseTypes[type].decode(Buffer.concat(pieces))) as RangeResponse;
+    return { ...step.value, response: { ...defaults[type], ...response } };
+  } finally {
+    reading.pin.release();
+  }
+}
+
+function withNumbers(value: unknown, name = ''): unknown {
+  if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return value;
+  if (Array.isArray(value)) return value.map((item) => withNumbers(item));
+  if ('low' in value) return name === 'lease' ? value : Number(value);
+  return Object.fromEntries(Object.entries(value).map(([key, item]) => [key, withNumbers(item, key)]));
 }
 
 /**

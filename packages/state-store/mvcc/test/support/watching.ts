@@ -2,9 +2,17 @@
  * Helpers for watch tests. They let a test decide when lagging watchers catch up, one slice of work at a time, and read
  * a watch stream one response at a time.
  */
-import { seededRandomness } from '@flotilla/base';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { ClientBudget, seededRandomness } from '@flotilla/base';
 import { Encoded, type EncodedRun, etcdserverpb } from '@flotilla/wire';
-import { type Store, type WatchHub, type WatchHubOptions, type WatchStream, createWatchHub } from '@flotilla/mvcc';
+import {
+  ReadScheduler,
+  type Store,
+  type WatchHub,
+  type WatchHubOptions,
+  type WatchStream,
+  createWatchHub,
+} from '@flotilla/mvcc';
 import { createTestClock } from './test-clock.ts';
 
 export type WatchResponse = etcdserverpb.WatchResponse;
@@ -22,11 +30,16 @@ export interface TestStream {
   all(): Promise<WatchResponse[]>;
 }
 
-export function createTestHub(store: Store, options: Partial<WatchHubOptions> = {}) {
+export function createTestHub(
+  store: Store,
+  { budgetBytes = Infinity, ...options }: Partial<WatchHubOptions> & { budgetBytes?: number } = {},
+) {
   const clock = createTestClock();
+  const budget = new ClientBudget({ maxBytes: budgetBytes, clock });
   const slices: (() => void)[] = [];
   const hub: WatchHub = createWatchHub(store, {
     clock,
+    scheduler: new ReadScheduler({ budget, nextSlice: () => nextTurn() }),
     randomness: seededRandomness(1),
     defer: (slice) => slices.push(slice),
     onFailure: (error) => {
@@ -37,6 +50,7 @@ export function createTestHub(store: Store, options: Partial<WatchHubOptions> = 
   return {
     hub,
     clock,
+    budget,
     /**
      * Runs the next pending slice of the work that sends past events to lagging watchers. Returns false if there was
      * none.

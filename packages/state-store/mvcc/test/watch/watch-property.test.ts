@@ -7,6 +7,7 @@ import fc from 'fast-check';
 import t from 'tap';
 import { clampInteger } from '@flotilla/wire';
 import { createStore } from '@flotilla/mvcc';
+import type { StateMachine } from '../../dist/state-machine.js';
 import { Model, type ModelChange } from '../support/model.ts';
 import { type OperationAt, write } from '../support/operations.ts';
 import { checkOperation, execute } from '../support/server.ts';
@@ -31,7 +32,8 @@ type Step =
   | { readonly type: 'compact'; readonly back: number }
   | { readonly type: 'watch'; readonly plan: WatcherPlan }
   | { readonly type: 'read'; readonly stream: number; readonly count: number }
-  | { readonly type: 'slice' };
+  | { readonly type: 'slice' }
+  | { readonly type: 'stall' };
 
 const streamCount = 3;
 const stream = fc.integer({ min: 0, max: streamCount - 1 });
@@ -50,6 +52,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   { weight: 3, arbitrary: plan.map((drawn) => ({ type: 'watch' as const, plan: drawn })) },
   { weight: 4, arbitrary: fc.record({ type: fc.constant('read' as const), stream, count: fc.nat({ max: 4 }) }) },
   { weight: 3, arbitrary: fc.constant({ type: 'slice' as const }) },
+  { weight: 1, arbitrary: fc.constant({ type: 'stall' as const }) },
 );
 
 interface Watched {
@@ -59,11 +62,10 @@ interface Watched {
 }
 
 /** Runs the steps and checks what every watcher received. Throws at the first violated guarantee. */
-async function run(steps: readonly Step[]): Promise<void> {
+async function run(steps: readonly Step[], limits: Parameters<typeof createTestHub>[1]): Promise<void> {
   const store = createStore();
   const model = new Model();
-  // The queue holds only a few hundred bytes, so every stream behaves like a slow consumer.
-  const test = createTestHub(store, { maxQueuedBytes: 300 });
+  const test = createTestHub(store, limits);
   const streams: TestStream[] = Array.from({ length: streamCount }, () => test.open(200));
   const watched: Watched[][] = streams.map(() => []);
   const take = async (index: number): Promise<boolean> => {
@@ -72,6 +74,7 @@ async function run(steps: readonly Step[]): Promise<void> {
     return response !== undefined;
   };
 
+  let stalls = 0;
   for (const each of steps) {
     if (each.type === 'write') {
       const asked = each.at(model.revision);
@@ -98,6 +101,9 @@ async function run(steps: readonly Step[]): Promise<void> {
       }
     } else if (each.type === 'read') {
       for (let i = 0; i < each.count; i++) if (!(await take(each.stream))) break;
+    } else if (each.type === 'stall') {
+      // This is long enough for the budget to drop queued events, but not to end a stream.
+      if (stalls++ < 2) test.clock.advance(750);
     } else {
       test.runSlice();
     }
@@ -105,7 +111,9 @@ async function run(steps: readonly Step[]): Promise<void> {
   for (let busy = true; busy;) {
     busy = test.runSlice();
     for (let index = 0; index < streamCount; index++) while (await take(index)) busy = true;
+    busy ||= test.runSlice() || (store as StateMachine).keyspace.pins.size > 0;
   }
+  expect(test.budget.heldBytes === 0, 'the budget is given back');
   for (const each of watched.flat()) check(each, model);
   test.hub.close();
 }
@@ -177,7 +185,14 @@ function expect(condition: boolean, promise: string): asserts condition {
 t.test(
   'every watcher receives each change once, in order and in whole revisions, or is canceled as compacted',
   async (t) => {
-    const check = fc.asyncProperty(fc.array(step, { maxLength: 80, size: 'max' }), run);
-    await t.resolves(fc.assert(check, { numRuns: 300 }));
+    // The small limits make every stream a slow consumer, and every revision a large one that takes several slices.
+    const limits = fc.record({
+      maxQueuedBytes: fc.constantFrom(300, 3000),
+      budgetBytes: fc.constantFrom(Infinity, 4000),
+      maxGatheredBytes: fc.constantFrom(Infinity, 400, 1),
+      sliceWork: fc.constantFrom(Infinity, 100, 10),
+    });
+    const check = fc.asyncProperty(fc.array(step, { maxLength: 80, size: 'max' }), limits, run);
+    await t.resolves(fc.assert(check, { numRuns: 600 }));
   },
 );

@@ -101,7 +101,7 @@ export class Applier {
   #applyNormal(entries: readonly Entry[]): void {
     const { machine, proposals, clock, slowApplies } = this.#options;
     const beganMs = clock.monotonicMs();
-    const outcomes = machine.store.apply(entries);
+    const outcomes = machine.store.apply(entries, proposals.hasCaller);
     const tookMs = clock.monotonicMs() - beganMs;
     if (tookMs > slowApplyMs) slowApplies.add(1);
     for (const [i, entry] of entries.entries()) {

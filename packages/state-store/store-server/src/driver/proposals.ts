@@ -11,14 +11,14 @@ import type { Raft } from '@flotilla/raft';
 import {
   type Applied,
   type Caller,
-  type EntryResponse,
+  type EntryOutcome,
   type EntrySource,
   type EntryType,
-  type Outcome,
   type StoreErrorCode,
   encodeEntry,
   isFrom,
   maxCallerNameBytes,
+  requestIdOf,
   buildEntrySource,
   toRpcError,
 } from '@flotilla/mvcc';
@@ -58,7 +58,7 @@ interface Pending {
   readonly startedMs: number;
   /** The term in which the proposal was passed to Raft, or 0 while it is still queued. */
   term: number;
-  resolve(outcome: Outcome<EntryResponse>): void;
+  resolve(outcome: EntryOutcome): void;
   reject(error: Error): void;
 }
 
@@ -97,7 +97,7 @@ export class Proposals {
    * @throws RpcError (as a rejection) if the proposal is rejected, is lost or times out. The entry may or may not have
    *   been applied.
    */
-  submit(type: EntryType, body: Uint8Array, caller?: Caller): Promise<Outcome<EntryResponse>> {
+  submit(type: EntryType, body: Uint8Array, caller?: Caller): Promise<EntryOutcome> {
     return this.#options.quota.hasSpaceFor(type, body) ? this.#submit(type, body, caller) : this.#refuseWithoutSpace();
   }
 
@@ -110,7 +110,7 @@ export class Proposals {
     throw toRpcError('noSpace');
   }
 
-  #submit(type: EntryType, body: Uint8Array, caller?: Caller): Promise<Outcome<EntryResponse>> {
+  #submit(type: EntryType, body: Uint8Array, caller?: Caller): Promise<EntryOutcome> {
     return new Promise((resolve, reject) => {
       const rejection = this.#rejection(body, caller);
       if (rejection) return reject(toRpcError(rejection));
@@ -158,6 +158,10 @@ export class Proposals {
     }
     return this.#queue.slice(0, count);
   }
+
+  /** Returns true if a call on this member waits for the entry. */
+  readonly hasCaller = (data: Uint8Array): boolean =>
+    isFrom(data, this.#source) && this.#sent.get(requestIdOf(data)) !== undefined;
 
   /** Handles an applied entry: if this member proposed the entry, completes the waiting call. */
   applied(data: Uint8Array, { requestId, outcome }: Applied): void {

@@ -3,12 +3,13 @@
  * lease manager). Installing a snapshot replaces the store, so callers must read `store` again after each await.
  * Watches are moved to the new store.
  */
-import type { Clock, Logger, Randomness } from '@flotilla/base';
+import { ClientBudget, type Clock, type Logger, type Randomness } from '@flotilla/base';
 import {
   type CompactionObserver,
   type Lessor,
   type OpenedState,
   OperationCounts,
+  ReadScheduler,
   type WatchHub,
   createLessor,
   createWatchHub,
@@ -21,6 +22,7 @@ export interface StateMachineOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly randomness: Randomness;
+  readonly clientBudget: ClientBudget | undefined;
   readonly watchProgressIntervalMs: number;
   /** Milliseconds after which an unused simple auth token expires. */
   readonly authTokenTtlMs: number;
@@ -33,6 +35,7 @@ export interface StateMachineOptions {
 export class StateMachine {
   /** The simple auth tokens issued by applied entries. */
   readonly sessions: Sessions;
+  readonly scheduler: ReadScheduler;
   readonly #options: StateMachineOptions;
   #opened: OpenedState;
   /** The accumulated operation counts of earlier stores that were replaced by snapshots. */
@@ -45,9 +48,12 @@ export class StateMachine {
     this.#options = options;
     this.#opened = opened;
     const { clock, randomness, watchProgressIntervalMs, endOfTurn, onFailure } = options;
+    const budget = options.clientBudget ?? new ClientBudget({ maxBytes: Infinity, clock });
+    this.scheduler = new ReadScheduler({ budget, nextSlice: () => this.nextSlice() });
     const hubOptions = {
       clock,
       randomness,
+      scheduler: this.scheduler,
       progressIntervalMs: watchProgressIntervalMs,
       defer: endOfTurn,
       onFailure,

@@ -26,6 +26,10 @@ export interface Reply {
   begin(status: number): void;
   /** Writes one JSON value of a stream. If it returns false, wait for {@link drained}. */
   line(text: string): boolean;
+  /** Like {@link line}, for a part of a JSON value. The last part goes to `line` or `end`. */
+  part(text: string): boolean;
+  /** The number of bytes that were written but have not left yet. */
+  readonly bufferedBytes: number;
   /** Resolves when the write buffer has room again, or the client has disconnected. */
   drained(): Promise<void>;
   /** Ends the response, after writing `text` if it is given. */
@@ -97,9 +101,17 @@ class HttpReply implements Reply {
     return this.#response.write(`${text}\n`);
   }
 
+  part(text: string): boolean {
+    return this.#response.write(text);
+  }
+
+  get bufferedBytes(): number {
+    return this.#response.writableLength;
+  }
+
   drained(): Promise<void> {
     const response = this.#response;
-    if (!response.writableNeedDrain) return Promise.resolve();
+    if (!response.writableNeedDrain || response.destroyed) return Promise.resolve();
     return new Promise((resolve) => {
       const done = (): void => {
         response.off('drain', done);

@@ -6,12 +6,12 @@
  * A streamed response has one `{"result": …}` object per line, and is written no faster than the client reads it. A
  * call ends when its connection closes.
  */
-import type { Logger } from '@flotilla/base';
+import type { ClientBudget, Logger } from '@flotilla/base';
 import {
   type CallContext,
   type CallObserver,
-  Encoded,
   type Method,
+  Paced,
   RpcError,
   StatusCode,
   type UnaryHandler,
@@ -23,6 +23,7 @@ import { type Exchange, GatewayContext, type Reply } from './exchange.ts';
 import type { HandlerMap } from './handler-map.ts';
 import { toErrorBody, errorToHttpStatus, errorToStatusCode } from './http-status.ts';
 import { GatewayRequests, type ReceivedRequest, readJsonValues } from './json-requests.ts';
+import { JsonWriter } from './json-writer.ts';
 import { LineSink } from './line-sink.ts';
 import { gatewayRoutes } from './routes.ts';
 
@@ -31,6 +32,7 @@ export interface GatewayOptions {
   /** Maximum size of a request message in bytes, measured in its protobuf encoding. */
   readonly maxMessageBytes: number;
   readonly logger: Logger;
+  readonly budget: ClientBudget;
   /** Returns the observer that records a method's calls in the same metrics as gRPC calls. */
   readonly observe: (method: Method) => CallObserver;
 }
@@ -98,9 +100,11 @@ async function answer(options: GatewayOptions, target: Target | undefined, excha
   const started = observer.started(context);
   try {
     const result = await (handler as UnaryHandler<unknown, object>)(message, context);
-    observer.ended(StatusCode.OK, started);
+    const writer = new JsonWriter(exchange, { ...target, budget: options.budget });
     exchange.reply.begin(200);
-    exchange.reply.end(JSON.stringify(toJson(target, result)));
+    if (result instanceof Paced) await writer.writePaced(result);
+    writer.end(result instanceof Paced ? '' : writer.toJson(result));
+    observer.ended(StatusCode.OK, started);
   } catch (error) {
     observer.ended(errorToStatusCode(error), started);
     throw error;
@@ -135,20 +139,11 @@ function requestOf(json: JsonCodec, value: unknown): object {
 }
 
 /**
- * Converts a response to JSON. The response is first encoded and decoded as protobuf, so that unset fields get their
- * zero values as they would over gRPC.
- */
-function toJson({ method, json }: Target, response: object): object {
-  const bytes: Uint8Array = response instanceof Encoded ? response.bytes : method.response.encode(response);
-  return json.responseToJson(method.response.decode(bytes) as object);
-}
-
-/**
  * Runs the handler of a streaming method, and resolves when the call ends.
  * @param call.input the request, or the stream of requests for a bidirectional method
  */
 function stream(
-  { observe, logger }: GatewayOptions,
+  { observe, logger, budget }: GatewayOptions,
   target: Target,
   call: { readonly exchange: Exchange; readonly input: unknown; readonly context: CallContext },
 ): Promise<void> {
@@ -157,10 +152,8 @@ function stream(
   const started = observer.started(context);
   return new Promise((resolve) => {
     const sink = new LineSink(exchange, {
-      toJson(message) {
-        observer.sent(1);
-        return toJson(target, message);
-      },
+      writer: new JsonWriter(exchange, { ...target, budget }),
+      onSent: () => observer.sent(1),
       onEnd: (error) => {
         if (error && !(error instanceof RpcError))
           logger.error('a handler failed', { path: target.method.path, err: error });

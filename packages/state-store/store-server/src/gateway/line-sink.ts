@@ -2,12 +2,14 @@
  * Writes the responses of a streaming call as lines of JSON: `{"result": …}` for each message, and a final
  * `{"error": …}` if the call fails.
  */
-import type { ResponseSink } from '@flotilla/wire';
+import type { Paced, ResponseSink } from '@flotilla/wire';
 import type { Exchange } from './exchange.ts';
 import { toErrorBody, errorToHttpStatus } from './http-status.ts';
+import type { JsonWriter } from './json-writer.ts';
 
 export interface LineSinkOptions {
-  readonly toJson: (message: object) => object;
+  readonly writer: JsonWriter;
+  readonly onSent: () => void;
   /** Called once when the call ends, either because the handler finished or because the client disconnected. */
   readonly onEnd: (error: Error | undefined) => void;
 }
@@ -28,11 +30,27 @@ export class LineSink implements ResponseSink<unknown> {
   write(message: unknown): boolean {
     if (this.#isOver) return true;
     this.#begin(200);
-    return this.#exchange.reply.line(JSON.stringify({ result: this.#options.toJson(message as object) }));
+    const { writer, onSent } = this.#options;
+    onSent();
+    return writer.line(`{"result":${writer.toJson(message as object)}}`);
+  }
+
+  async writePaced(response: Paced): Promise<void> {
+    const { writer, onSent } = this.#options;
+    this.#begin(200);
+    onSent();
+    try {
+      await writer.writePaced(response, '{"result":');
+    } catch (error) {
+      // No error can follow half a line.
+      this.#exchange.reply.destroy();
+      throw error;
+    }
+    writer.line('}');
   }
 
   drained(): Promise<void> {
-    return this.#isOver ? Promise.resolve() : this.#exchange.reply.drained();
+    return this.#isOver ? Promise.resolve() : this.#options.writer.drained();
   }
 
   end(error?: Error): void {

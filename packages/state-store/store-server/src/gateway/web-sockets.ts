@@ -130,9 +130,21 @@ class WebSocketReply implements Reply {
     this.begun = true;
   }
 
+  get bufferedBytes(): number {
+    return this.#webSocket.bufferedAmount;
+  }
+
   line(text: string): boolean {
+    return this.#send(text, { fin: true });
+  }
+
+  part(text: string): boolean {
+    return this.#send(text, { fin: false });
+  }
+
+  #send(text: string, options: { readonly fin: boolean }): boolean {
     this.begun = true;
-    this.#webSocket.send(text, () => {
+    this.#webSocket.send(text, options, () => {
       if (this.#hasSpace) this.#wake();
     });
     return this.#hasSpace;

@@ -183,7 +183,7 @@ export async function recoverMember(
   const { base, entries } = recovered;
   state.logSyncedTo(log.synced.index);
   const given = { clock, randomness, endOfTurn, metrics, logger: environment.logger, onFailure: fail };
-  const options = { ...given, watchProgressIntervalMs, authTokenTtlMs };
+  const options = { ...given, clientBudget: environment.clientBudget, watchProgressIntervalMs, authTokenTtlMs };
   const machine = new StateMachine(opened, options);
   // If a closure used `store`, Raft's `random` callback would retain it after a snapshot has replaced it.
   const { appliedIndex } = store;

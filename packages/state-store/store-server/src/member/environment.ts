@@ -2,7 +2,7 @@
  * Declares a member's external dependencies, such as clock, randomness, disk and network. The simulator replaces each
  * of them.
  */
-import type { Clock, Logger, Randomness } from '@flotilla/base';
+import type { ClientBudget, Clock, Logger, Randomness } from '@flotilla/base';
 import type { Raft, RaftOptions } from '@flotilla/raft';
 import type { OpenDatabase, StateDirectory } from '@flotilla/mvcc';
 import type { Lag } from '../driver/driver.ts';
@@ -37,6 +37,8 @@ export interface MemberEnvironment {
   /** Runs `callback` as soon as the current callback has returned. */
   readonly soon: (callback: () => void) => void;
   readonly startTransport: (receiver: PeerReceiver) => PeerTransport;
+  /** The bound on the memory that all clients hold, which the member shares with its servers. Default: none. */
+  readonly clientBudget?: ClientBudget;
   readonly metrics: StoreMetrics;
   /** Called once if the member can't continue. */
   readonly onFailure: (error: Error) => void;

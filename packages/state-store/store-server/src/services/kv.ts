@@ -4,57 +4,74 @@
  */
 import {
   type AnsweredType,
-  type Caller,
-  type Outcome,
   type StoreError,
   checkDeleteRange,
   checkPut,
   checkRange,
   checkTxn,
   encodeAnswer,
+  isPlainPoint,
   isReadOnlyTxn,
   isSerializableTxn,
   toRpcError,
+  workOf,
 } from '@flotilla/mvcc';
 import {
   type CallContext,
   Encoded,
   type Handlers,
+  type Paced,
   RpcError,
   StatusCode,
   clampInteger,
   type etcdserverpb,
   type kvService,
+  pushStreamHandler,
 } from '@flotilla/wire';
 import type { Member } from '../member/member.ts';
+import { createAnswerer } from './answers.ts';
 import { rangeStream } from './range-stream.ts';
 import { requireLeader } from './require-leader.ts';
 import { createHeaderEncoder, createHeaderMaker, requireAnswer } from './response-header.ts';
+
+/**
+ * The number of keys that the compares of a txn that writes may cover. They decide its effects, so every member
+ * evaluates them in one step.
+ */
+const maxComparedKeys = 20_000_000;
 
 export function kvHandlers(member: Member): Handlers<typeof kvService> {
   const header = createHeaderMaker(member);
   const { maxTxnOps } = member.settings;
   const { requests: durations } = member.metrics;
-
   const encodedHeader = createHeaderEncoder(member);
+  const answer = createAnswerer(member);
 
   /** Proposes the request's raw bytes as a log entry, and returns the encoded response once the entry is applied. */
-  async function write(type: AnsweredType, context: CallContext): Promise<Encoded> {
+  async function write(type: AnsweredType, context: CallContext): Promise<Encoded | Paced> {
     const asking = member.authentication.callerOf(context);
     const outcome = await member.proposals.submit(type, context.requestBytes, asking && (await asking));
-    const { response, revision } = requireAnswer(outcome);
+    const { response, revision, reading } = requireAnswer(outcome);
+    if (reading) return await answer(reading, { context, purpose: 'write' });
     return new Encoded(encodeAnswer(type, response, encodedHeader(revision)));
   }
 
-  async function read(request: etcdserverpb.RangeRequest, context: CallContext): Promise<Encoded> {
+  async function read(request: etcdserverpb.RangeRequest, context: CallContext): Promise<Encoded | Paced> {
     const asking = member.authentication.callerOf(context);
     const caller = asking && (await asking);
-    // A read of a single key is short, so it need not be split into time slices.
-    if (request.range_end.length === 0) {
-      return new Encoded(requireAnswer(member.machine.store.encodedRange(request, encodedHeader, caller)).response);
+    const { store, scheduler } = member.machine;
+    if (!isPlainPoint(request) || !scheduler.hasTime) {
+      return await answer(requireAnswer(store.readRange(request, caller)).response, { context, purpose: 'read' });
     }
-    const outcome = await answerRange(member, encodedHeader, { request, context, caller });
-    return new Encoded(...requireAnswer(outcome).response);
+    const { response } = requireAnswer(store.encodedPoint(request, encodedHeader(store.revision), caller));
+    scheduler.spend(workOf.copy(response.length));
+    return new Encoded(response);
+  }
+
+  function rejectCostlyCompares(request: etcdserverpb.TxnRequest): void {
+    if (member.machine.store.countComparedKeys(request, maxComparedKeys) <= maxComparedKeys) return;
+    const text = `etcdserver: the compares of a txn that writes may cover ${maxComparedKeys} keys, or a tenth as many values`;
+    throw new RpcError(StatusCode.INVALID_ARGUMENT, text);
   }
 
   return {
@@ -76,7 +93,7 @@ export function kvHandlers(member: Member): Handlers<typeof kvService> {
         if (confirmedMs !== undefined) durations.ranges.add({ success, ms: endedMs - confirmedMs });
       }
     },
-    RangeStream: (request, context) => rangeStream(member, request, context),
+    RangeStream: pushStreamHandler((request, sink, context) => rangeStream(member, request, { sink, context })),
     // Put and DeleteRange are the hottest calls. They are not `async`, which avoids allocating a second promise besides
     // the one from `write`.
     Put(request, context) {
@@ -92,14 +109,23 @@ export function kvHandlers(member: Member): Handlers<typeof kvService> {
     async Txn(request, context) {
       requireLeader(member, context);
       reject(checkTxn(request, maxTxnOps));
-      if (!isReadOnlyTxn(request)) return await write('txn', context);
+      if (!isReadOnlyTxn(request)) {
+        rejectCostlyCompares(request);
+        return await write('txn', context);
+      }
       if (!isSerializableTxn(request)) await member.reads.confirm();
       const beganMs = performance.now();
       const asking = member.authentication.callerOf(context);
-      const outcome = member.machine.store.readOnlyTxn(request, asking && (await asking));
-      durations.answered.add('readOnlyTxn', { success: outcome.ok, ms: performance.now() - beganMs });
-      const { response, revision } = requireAnswer(outcome);
-      return { ...response, header: header(revision) };
+      const caller = asking && (await asking);
+      let success = false;
+      try {
+        const reading = requireAnswer(member.machine.store.readOnlyTxn(request, caller)).response;
+        const response = await answer(reading, { context, purpose: 'read' });
+        success = true;
+        return response;
+      } finally {
+        durations.answered.add('readOnlyTxn', { success, ms: performance.now() - beganMs });
+      }
     },
     async Compact({ revision, physical }, context) {
       requireLeader(member, context);
@@ -112,34 +138,4 @@ export function kvHandlers(member: Member): Handlers<typeof kvService> {
 
 function reject(error: StoreError | undefined): void {
   if (error) throw toRpcError(error.code);
-}
-
-interface RangeCall {
-  readonly request: etcdserverpb.RangeRequest.$Properties;
-  readonly context: CallContext;
-  readonly caller: Caller | undefined;
-}
-
-/**
- * Answers a Range from local state in slices, so that a large one does not block the event loop. Returns the chunks of
- * the encoded response. Starts over if a snapshot is installed meanwhile.
- * @throws RpcError CANCELLED if the client has gone away.
- */
-async function answerRange(
-  { machine }: Member,
-  headerOf: ReturnType<typeof createHeaderEncoder>,
-  { request, context, caller }: RangeCall,
-): Promise<Outcome<readonly Uint8Array[]>> {
-  for (;;) {
-    const { store } = machine;
-    const slices = store.slicedRange(request, headerOf, { caller });
-    let step = slices.next();
-    while (step.done !== true) {
-      await machine.nextSlice();
-      if (context.signal.aborted) throw new RpcError(StatusCode.CANCELLED, 'context canceled');
-      if (machine.store !== store) break;
-      step = slices.next();
-    }
-    if (step.done === true) return step.value;
-  }
 }

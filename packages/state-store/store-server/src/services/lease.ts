@@ -22,6 +22,7 @@ import {
   toId,
 } from '@flotilla/wire';
 import type { Member } from '../member/member.ts';
+import { createAnswerer } from './answers.ts';
 import { endWithoutLeader, requireLeader } from './require-leader.ts';
 import { createHeaderEncoder, createHeaderMaker, requireAnswer } from './response-header.ts';
 
@@ -31,28 +32,23 @@ export function leaseHandlers(
 ): Handlers<typeof leaseService> {
   const header = createHeaderMaker(member);
   const encodedHeader = createHeaderEncoder(member);
+  const answer = createAnswerer(member);
   const { electionTicks, heartbeatMs } = member.settings;
   const minTtlSeconds = minLeaseTtlSeconds({ electionTicks, heartbeatMs });
 
-  /**
-   * Checks that the caller has the given access to all keys attached to the leases. A renewal needs write access, like
-   * a revocation, and listing a lease's keys needs read access.
-   */
-  async function checkKeys(ids: readonly bigint[], access: 'read' | 'write', context: CallContext): Promise<void> {
+  /** A renewal needs write access to all keys of the lease, like a revocation. */
+  async function checkRenewal(id: bigint, context: CallContext): Promise<void> {
     const caller = await member.authentication.callerOf(context);
     const { auth, leases } = member.machine.store;
     if (!auth.enabled) return;
-    if (!caller) throw toRpcError('userNameEmpty');
-    for (const id of ids) {
-      const rejected = rejectedLeaseKeys({ auth, leases, caller }, id, access);
-      if (rejected) throw toRpcError(rejected);
-    }
+    const rejected = caller ? rejectedLeaseKeys({ auth, leases, caller }, id, 'write') : 'userNameEmpty';
+    if (rejected) throw toRpcError(rejected);
   }
 
   async function keepAlive(id: bigint, context: CallContext): Promise<Encoded> {
     // Build the response header before renewing the lease, so that its revision is never later than the renewal.
     const before = encodedHeader(member.machine.store.revision);
-    if (member.authentication.state.enabled) await checkKeys([id], 'write', context);
+    if (member.authentication.state.enabled) await checkRenewal(id, context);
     const { ttlSeconds } = await member.leases.renew(id, context);
     const rest = etcdserverpb.LeaseKeepAliveResponse.encode({ ID: fromId(id), TTL: ttlSeconds }).finish();
     return new Encoded(withHeader(before, rest));
@@ -93,23 +89,17 @@ export function leaseHandlers(
       requireLeader(member, context);
       const id = toId(request.ID);
       const { ttlSeconds, grantedTtlSeconds } = await member.leases.timeToLive(id, context);
-      if (request.keys) await member.reads.confirm();
-      if (request.keys && member.authentication.state.enabled) await checkKeys([id], 'read', context);
-      const { store } = member.machine;
-      return {
-        header: header(store.revision),
-        ID: request.ID,
-        TTL: ttlSeconds,
-        grantedTTL: grantedTtlSeconds,
-        keys: request.keys && ttlSeconds >= 0 ? [...store.leases.keys(id)] : [],
-      };
+      const fields = { ID: request.ID, TTL: ttlSeconds, grantedTTL: grantedTtlSeconds };
+      if (!request.keys || ttlSeconds < 0) return { header: header(member.machine.store.revision), ...fields };
+      await member.reads.confirm();
+      const caller = await member.authentication.callerOf(context);
+      return await answer(member.machine.store.readLeaseKeys(id, fields, caller), { context, purpose: 'read' });
     },
     async LeaseLeases(_request, context) {
       requireLeader(member, context);
-      if (member.authentication.state.enabled) await checkKeys(member.machine.lessor.listByExpiry(), 'read', context);
+      const caller = await member.authentication.callerOf(context);
       const { store, lessor } = member.machine;
-      const leases = lessor.listByExpiry().map((id) => ({ ID: fromId(id) }));
-      return { header: header(store.revision), leases };
+      return await answer(store.readLeaseList(lessor.expiryMs, caller), { context, purpose: 'read' });
     },
   };
 }

@@ -3,10 +3,18 @@
  * uses no network, its reads are linearizable, and it has the permissions of the original caller.
  */
 import { type Randomness, createAsyncQueue } from '@flotilla/base';
-import { checkTxn, completeLeaseGrant, minLeaseTtlSeconds, toRpcError } from '@flotilla/mvcc';
+import {
+  type JobCall,
+  type Reading,
+  checkTxn,
+  completeLeaseGrant,
+  minLeaseTtlSeconds,
+  toRpcError,
+} from '@flotilla/mvcc';
 import {
   type CallContext,
   Encoded,
+  Paced,
   type ResponseSink,
   clampInteger,
   etcdserverpb,
@@ -14,6 +22,7 @@ import {
   toId,
 } from '@flotilla/wire';
 import type { Member } from '../member/member.ts';
+import { type Answerer, createAnswerer } from './answers.ts';
 import { type ResponseHeader, createHeaderMaker, requireAnswer } from './response-header.ts';
 import { messageOverheadBytes } from './watch.ts';
 
@@ -53,18 +62,25 @@ export interface WatchAnswer {
 export type LocalClientOf = (context: CallContext) => LocalClient;
 
 export function localClient(member: Member, environment: { readonly randomness: Randomness }): LocalClientOf {
-  return (context) => clientOf(member, environment, context);
+  const shared = { randomness: environment.randomness, answer: createAnswerer(member) };
+  return (context) => clientOf(member, shared, context);
 }
 
 function clientOf(
   member: Member,
-  { randomness }: { readonly randomness: Randomness },
+  { randomness, answer }: { readonly randomness: Randomness; readonly answer: Answerer },
   context: CallContext,
 ): LocalClient {
   const { authentication } = member;
   const header = createHeaderMaker(member);
   const { membership, maxRequestBytes, maxTxnOps, electionTicks, heartbeatMs } = member.settings;
   const minTtlSeconds = minLeaseTtlSeconds({ electionTicks, heartbeatMs });
+  const read = async (reading: Reading, purpose: JobCall['purpose']): Promise<Uint8Array> => {
+    // The read goes on after the call has ended, because a contender that leaves must learn what it has to delete.
+    const lasting = { requestBytes: context.requestBytes, signal: new AbortController().signal };
+    const response = await answer(reading, { context: lasting, purpose });
+    return (response instanceof Paced ? await response.whole() : response).bytes;
+  };
   return {
     async grantLease(ttlSeconds) {
       const caller = await authentication.callerOf(context);
@@ -81,8 +97,9 @@ function clientOf(
       if (rejected) throw toRpcError(rejected.code);
       const caller = await authentication.callerOf(context);
       const outcome = await member.proposals.submit('txn', etcdserverpb.TxnRequest.encode(request).finish(), caller);
-      const { response, revision } = requireAnswer(outcome);
-      return { header: header(revision), response };
+      const { response, revision, reading } = requireAnswer(outcome);
+      if (!reading) return { header: header(revision), response };
+      return { header: header(revision), response: etcdserverpb.TxnResponse.decode(await read(reading, 'write')) };
     },
     async delete(key) {
       if (key.length === 0) throw toRpcError('keyNotProvided');
@@ -93,8 +110,8 @@ function clientOf(
     async range(request) {
       await member.reads.confirm();
       const caller = await authentication.callerOf(context);
-      const { response, revision } = requireAnswer(member.machine.store.range(request, caller));
-      return { header: header(revision), response };
+      const { response, revision } = requireAnswer(member.machine.store.readRange(request, caller));
+      return { header: header(revision), response: etcdserverpb.RangeResponse.decode(await read(response, 'read')) };
     },
     async *watch(request, signal) {
       const caller = await authentication.callerOf(context);

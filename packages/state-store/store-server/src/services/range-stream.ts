@@ -3,24 +3,25 @@
  * must hold the whole result. The number of keys per chunk doubles or halves to keep chunks near the maximum request
  * size. As in etcd 3.7, only the last chunk has `header`, `more` and `count`.
  */
-import { checkRange, toRpcError } from '@flotilla/mvcc';
-import { type CallContext, clampInteger, etcdserverpb } from '@flotilla/wire';
+import { checkRange, toMessage, toRpcError } from '@flotilla/mvcc';
+import { type CallContext, type ResponseSink, clampInteger, etcdserverpb, type mvccpb } from '@flotilla/wire';
 import type { Member } from '../member/member.ts';
 import { requireLeader } from './require-leader.ts';
 import { createHeaderMaker, requireAnswer } from './response-header.ts';
 
 type RangeRequest = etcdserverpb.RangeRequest.$Properties;
-type KeyValues = NonNullable<etcdserverpb.RangeResponse.$Properties['kvs']>;
 type Chunk = etcdserverpb.RangeStreamResponse.$Properties;
 
 const firstChunkKeys = 10;
+/** A chunk is encoded in one step, so it never has more keys than this, or more than twice the bytes that are aimed at. */
+const maxChunkKeys = 10_240;
 const { SortOrder, SortTarget } = etcdserverpb.RangeRequest;
 
-export async function* rangeStream(
+export async function rangeStream(
   member: Member,
   request: RangeRequest,
-  context: CallContext,
-): AsyncGenerator<Chunk, void> {
+  { sink, context }: { readonly sink: ResponseSink<Chunk>; readonly context: CallContext },
+): Promise<void> {
   requireLeader(member, context);
   const error = checkRange(request);
   if (error) throw toRpcError(error.code);
@@ -28,57 +29,34 @@ export async function* rangeStream(
   if (request.serializable !== true) await member.reads.confirm();
   const caller = await member.authentication.callerOf(context);
 
-  const header = createHeaderMaker(member)(member.machine.store.revision);
-  const asked = clampInteger(request.revision);
-  const revision = asked > 0 ? asked : member.machine.store.revision;
-  const limit = Math.max(0, clampInteger(request.limit));
-  const read: Read = (range) => requireAnswer(member.machine.store.range({ ...range, revision }, caller)).response;
-  const nextPage =
-    (request.sort_target ?? SortTarget.KEY) === SortTarget.KEY ? byKey(read, request) : sorted(read, request);
-  let sent = 0;
-  let total: number | undefined;
-  let chunkKeys = firstChunkKeys;
-  for (;;) {
-    const wanted = limit > 0 ? Math.min(chunkKeys, limit - sent) : chunkKeys;
-    const response = nextPage(wanted);
-    const kvs = response.kvs ?? [];
-    total ??= clampInteger(response.count);
-    sent += kvs.length;
-    const done = response.more !== true || sent === limit;
-    if (done) {
-      yield { range_response: { header, kvs, count: total, more: request.count_only !== true && sent < total } };
-      return;
+  const { maxRequestBytes } = member.settings;
+  const { response: range, revision } = requireAnswer(member.machine.store.streamRange(request, caller));
+  const job = member.machine.scheduler.start(range, { context, purpose: 'read' });
+  try {
+    let kvs: mvccpb.KeyValue.$Properties[] = [];
+    let bytes = 0;
+    let chunkKeys = firstChunkKeys;
+    let step = range.versions.next();
+    for (; step.done !== true; step = range.versions.next()) {
+      if (!step.value) {
+        await job.pause({ isFirst: kvs.length > 0 });
+        continue;
+      }
+      // A chunk leaves only when another key follows, because the last chunk has further fields.
+      if (kvs.length === chunkKeys || bytes > 2 * maxRequestBytes) {
+        const hasSpace = sink.write({ range_response: { kvs } });
+        chunkKeys = nextChunk(kvs.length, bytes, maxRequestBytes);
+        [kvs, bytes] = [[], 0];
+        await (hasSpace ? job.pause() : job.waitForClient(sink.drained()));
+      }
+      kvs.push(toMessage(step.value));
+      bytes += step.value.key.length + step.value.value.length;
     }
-    yield { range_response: { kvs } };
-    chunkKeys = nextChunk(chunkKeys, bytesOf(kvs), member.settings.maxRequestBytes);
+    sink.write({ range_response: { header: createHeaderMaker(member)(revision), kvs, ...step.value } });
+    sink.end();
+  } finally {
+    job.close();
   }
-}
-
-type Response = etcdserverpb.RangeResponse.$Properties;
-type Read = (request: RangeRequest) => Response;
-/** Returns the next page of at most `keys` key-value pairs. The response's `more` says whether further pages follow. */
-type NextPage = (keys: number) => Response;
-
-function byKey(read: Read, request: RangeRequest): NextPage {
-  let { key } = request;
-  return (limit) => {
-    const response = read({ ...request, sort_order: SortOrder.NONE, key: key ?? null, limit });
-    key = Buffer.concat([response.kvs?.at(-1)?.key ?? new Uint8Array(), Buffer.of(0)]);
-    return response;
-  };
-}
-
-/**
- * Pages through a range that is sorted by something other than the key. Sorting needs all results, so the whole range
- * is read at once. As in Range, a sort target without an order means ascending.
- */
-function sorted(read: Read, request: RangeRequest): NextPage {
-  const { kvs = [], count } = read(request);
-  let at = 0;
-  return (limit) => {
-    const page = kvs?.slice(at, (at += limit)) ?? [];
-    return { kvs: page, count: count ?? 0, more: at < (kvs?.length ?? 0) };
-  };
 }
 
 /**
@@ -98,11 +76,7 @@ function rejectUnstreamable(request: RangeRequest): void {
   if (filters.some((filter) => clampInteger(filter) !== 0)) throw toRpcError('rangeStreamFilters');
 }
 
-function bytesOf(kvs: KeyValues): number {
-  return kvs.reduce((sum, { key, value }) => sum + (key?.length ?? 0) + (value?.length ?? 0), 0);
-}
-
 function nextChunk(keys: number, bytes: number, wantedBytes: number): number {
   if (bytes > wantedBytes) return Math.max(1, keys >> 1);
-  return 2 * bytes <= wantedBytes ? 2 * keys : keys;
+  return 2 * bytes <= wantedBytes ? Math.min(2 * keys, maxChunkKeys) : keys;
 }

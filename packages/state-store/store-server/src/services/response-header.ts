@@ -1,5 +1,5 @@
 /** Builds the header of every response: cluster id, member id, Raft term and revision. */
-import { type Answer, type Outcome, toRpcError } from '@flotilla/mvcc';
+import { type Answer, type Rejection, toRpcError } from '@flotilla/mvcc';
 import { etcdserverpb, fromUnsignedId } from '@flotilla/wire';
 import type { Member } from '../member/member.ts';
 
@@ -40,7 +40,7 @@ export function createHeaderEncoder(member: Member): (revision: number) => Uint8
  * Returns a successful outcome with its response.
  * @throws RpcError if the store rejected the request.
  */
-export function requireAnswer<R>(outcome: Outcome<R>): Answer<R> {
+export function requireAnswer<A extends Answer<unknown>>(outcome: A | Rejection): A {
   if (!outcome.ok) throw toRpcError(outcome.error.code);
   return outcome;
 }

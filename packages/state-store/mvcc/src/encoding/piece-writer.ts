@@ -1,0 +1,81 @@
+/** Writes a protobuf message of a known length as a series of buffers, so that it can be sent while it is written. */
+import { assert } from '@flotilla/base';
+import { noBytes } from './bytes.ts';
+import { varintLength, writeVarint } from './varint.ts';
+
+export class PieceWriter {
+  readonly #pieceBytes: number;
+  #unwrittenBytes: number;
+  #buffer = noBytes;
+  #at = 0;
+  #pieces: Uint8Array[] = [];
+
+  /** @param pieceBytes the size of a piece. A field is never split, so a piece can be smaller or larger. */
+  constructor(length: number, pieceBytes: number) {
+    this.#unwrittenBytes = length;
+    this.#pieceBytes = pieceBytes;
+  }
+
+  /** True if there are finished pieces to take. */
+  get hasPieces(): boolean {
+    return this.#pieces.length > 0;
+  }
+
+  take(): readonly Uint8Array[] {
+    return this.#pieces.splice(0);
+  }
+
+  /** Returns the remaining pieces, after the whole message has been written. */
+  end(): readonly Uint8Array[] {
+    assert(this.#unwrittenBytes === 0, 'a response is shorter than it was measured');
+    this.#finishPiece();
+    return this.take();
+  }
+
+  bytes(bytes: Uint8Array): void {
+    this.#reserve(bytes.length);
+    this.#copy(bytes);
+  }
+
+  /** Writes the tag and the length of a field, whose content follows. */
+  fieldStart(tag: number, length: number): void {
+    this.#reserve(1 + varintLength(length));
+    this.#start(tag, length);
+  }
+
+  field(tag: number, content: Uint8Array): void {
+    this.#reserve(1 + varintLength(content.length) + content.length);
+    this.#start(tag, content.length);
+    this.#copy(content);
+  }
+
+  #start(tag: number, length: number): void {
+    this.#buffer[this.#at] = tag;
+    this.#at = writeVarint(this.#buffer, this.#at + 1, length);
+  }
+
+  #copy(bytes: Uint8Array): void {
+    this.#buffer.set(bytes, this.#at);
+    this.#at += bytes.length;
+    if (this.#at === this.#buffer.length) this.#finishPiece();
+  }
+
+  #reserve(length: number): void {
+    assert(length <= this.#unwrittenBytes, 'a response is longer than it was measured');
+    if (this.#at + length > this.#buffer.length) {
+      // A large field becomes a piece of its own, so that little stays here while the finished pieces are being sent.
+      const isAlone = this.#at > 0 && 16 * length > this.#pieceBytes;
+      this.#finishPiece();
+      this.#buffer = Buffer.allocUnsafe(
+        Math.min(this.#unwrittenBytes, Math.max(length, isAlone ? 0 : this.#pieceBytes)),
+      );
+    }
+    this.#unwrittenBytes -= length;
+  }
+
+  #finishPiece(): void {
+    if (this.#at > 0) this.#pieces.push(this.#buffer.subarray(0, this.#at));
+    this.#buffer = noBytes;
+    this.#at = 0;
+  }
+}

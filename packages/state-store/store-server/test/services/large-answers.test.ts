@@ -1,0 +1,142 @@
+/** Tests large answers and clients that don't read them, against a real member over gRPC and the JSON gateway. */
+import { once } from 'node:events';
+import http2 from 'node:http2';
+import { until } from '@flotilla/base/test/support/until';
+import t, { type Test } from 'tap';
+import { etcdserverpb, rpcServerKinds, toSafeInteger } from '@flotilla/wire';
+import type { StoreOptionValues } from '@flotilla/store-server';
+import { connect, planCluster, startAll } from '../support/cluster.ts';
+
+const b = (text: string): Uint8Array => Buffer.from(text);
+const prefix = { key: b('/k/'), range_end: b('/k0') };
+const mebibyte = 1024 * 1024;
+
+/** Starts a member with `count` keys that have values of `valueBytes`. */
+async function filled(
+  t: Test,
+  [count, valueBytes]: readonly [number, number],
+  options: Partial<StoreOptionValues> = {},
+) {
+  const plan = await planCluster(1, options);
+  const [store] = await startAll(plan);
+  const [endpoint] = plan.endpoints;
+  if (!store || !endpoint) throw new Error('no member');
+  const client = connect(endpoint);
+  const url = store.clientUrls[0] as string;
+  const session = http2.connect(url, { settings: { initialWindowSize: 1000 } });
+  t.teardown(async () => {
+    session.destroy();
+    client.close();
+    await store.close();
+    await plan.clean();
+  });
+  const value = Buffer.alloc(valueBytes, 'v');
+  const perTxn = Math.min(100, Math.floor(mebibyte / valueBytes));
+  for (let first = 0; first < count; first += perTxn) {
+    const keys = Array.from({ length: perTxn }, (_, i) => b(`/k/${String(first + i).padStart(6, '0')}`));
+    await client.kv.Txn({ success: keys.map((key) => ({ request_put: { key, value } })) });
+  }
+  /** Sends a request, and reads nothing until `read` is called. */
+  const stall = (path: string, message: Uint8Array) => {
+    const stream = session.request({
+      ':method': 'POST',
+      ':path': `/etcdserverpb.${path}`,
+      'content-type': 'application/grpc',
+    });
+    const head = Buffer.alloc(5);
+    head.writeUInt32BE(message.length, 1);
+    stream.end(Buffer.concat([head, message]));
+    stream.on('error', () => undefined);
+    const trailers = new Promise<http2.IncomingHttpHeaders>((resolve) => stream.once('trailers', resolve));
+    const read = async () => {
+      const body = Buffer.concat((await stream.toArray()) as Buffer[]);
+      return { body: body.subarray(5), trailers: await trailers };
+    };
+    return { stream, begun: once(stream, 'response'), read };
+  };
+  const { machine } = store.member;
+  const pinCount = (): number =>
+    (machine.store as unknown as { keyspace: { pins: { size: number } } }).keyspace.pins.size;
+  return { client, url, stall, pinCount, budget: machine.scheduler.budget };
+}
+
+for (const kind of rpcServerKinds) {
+  t.test(`${kind}: the ranges of a large txn show the state at their places in it`, async (t) => {
+    const { client, pinCount } = await filled(t, [1000, 1000], { 'grpc-server': kind });
+    const range = { request_range: prefix };
+    const remove = { request_delete_range: { key: b('/k/000500'), range_end: prefix.range_end, prev_kv: true } };
+    const { responses } = await client.kv.Txn({
+      success: [range, remove, range, { request_put: { key: b('/k/0') } }, range],
+    });
+    const counts = responses.map((each) => (each.response_range?.kvs ?? each.response_delete_range?.prev_kvs)?.length);
+    t.same(counts, [1000, 500, 500, undefined, 501]);
+    t.equal(pinCount(), 0);
+  });
+}
+
+t.test('a response above 2 GiB is refused, and the error says whether the txn has been committed', async (t) => {
+  const { client, pinCount } = await filled(t, [20, mebibyte]);
+  const ranges = Array.from({ length: 120 }, () => ({ request_range: prefix }));
+  await t.rejects(client.kv.Txn({ success: ranges }), {
+    message: /^etcdserver: the response exceeds the limit of 2 GiB/,
+  });
+  await t.rejects(client.kv.Txn({ success: [...ranges, { request_put: { key: b('done') } }] }), {
+    message: /^etcdserver: the request has been committed, but the response exceeds the limit of 2 GiB/,
+  });
+  t.equal(toSafeInteger((await client.kv.Range({ key: b('done') })).count), 1);
+  t.equal(pinCount(), 0);
+});
+
+t.test('a txn that writes is refused before it is proposed if its compares cover too many values', async (t) => {
+  const { client } = await filled(t, [16_000, 1]);
+  const compare = Array.from({ length: 128 }, () => ({ ...prefix, target: 3, value: b('v') }));
+  await t.rejects(client.kv.Txn({ compare, success: [{ request_put: { key: b('done') } }] }), {
+    message: /may cover 20000000 keys/,
+  });
+  t.equal((await client.kv.Txn({ compare })).succeeded, true, 'a txn that only reads has no such limit');
+});
+
+t.test(
+  'an unread response holds little memory, outlasts a compaction, and its view ends with its caller',
+  async (t) => {
+    const { client, stall, pinCount, budget } = await filled(t, [2000, 10_000]);
+    const request = etcdserverpb.RangeRequest.encode(prefix).finish();
+    const [patient, leaving] = [stall('KV/Range', request), stall('KV/Range', request)];
+    await Promise.all([patient.begun, leaving.begun]);
+    const { header } = await client.kv.DeleteRange(prefix);
+    const compacted = client.kv.Compact({ revision: header?.revision ?? 0, physical: true });
+    t.ok(budget.heldBytes > 0 && budget.heldBytes < 2 * mebibyte, `${budget.heldBytes} bytes of 40 MB`);
+    leaving.stream.close(http2.constants.NGHTTP2_CANCEL);
+    await until(pinCount, { equals: 1 });
+    t.equal(etcdserverpb.RangeResponse.decode((await patient.read()).body).kvs.length, 2000);
+    await compacted;
+    t.equal(pinCount(), 0);
+    t.equal(budget.heldBytes, 0);
+  },
+);
+
+t.test('many unread responses stay within the budget, and their calls end so that others get theirs', async (t) => {
+  const { client, stall, budget } = await filled(t, [1, mebibyte]);
+  const key = b('/k/000000');
+  const calls = Array.from({ length: 600 }, () =>
+    stall('KV/Range', etcdserverpb.RangeRequest.encode({ key }).finish()),
+  );
+  await until(() => budget.isFull);
+  t.equal(toSafeInteger((await client.kv.Range({ key, keys_only: true })).count), 1, 'a small read is answered');
+  t.ok(budget.heldBytes < budget.maxBytes + 8 * mebibyte, `${budget.heldBytes} bytes`);
+  t.equal((await client.kv.Range({ key })).kvs[0]?.value?.length, mebibyte);
+  const { trailers } = await (calls[0] as (typeof calls)[number]).read();
+  t.match(trailers, { 'grpc-status': '14', 'grpc-message': /reads too slowly/ });
+});
+
+t.test('the JSON gateway sends a large response as the client reads it', async (t) => {
+  const { url, pinCount } = await filled(t, [4000, 10_000]);
+  const body = JSON.stringify({ success: [{ request_range: { key: btoa('/k/'), range_end: btoa('/k0') } }] });
+  const response = await fetch(`${url}/v3/kv/txn`, { method: 'POST', body });
+  t.equal(pinCount(), 1, 'the response has begun before it is complete');
+  const { responses } = (await response.json()) as {
+    responses: { response_range: { kvs: { value: string }[]; count: string } }[];
+  };
+  t.equal(responses[0]?.response_range.count, '4000');
+  t.same(new Set(responses[0]?.response_range.kvs.map(({ value }) => atob(value).length)), new Set([10_000]));
+});
