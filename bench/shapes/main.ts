@@ -9,11 +9,12 @@ import { enterOwnNetwork } from '../kubernetes/control-planes.ts';
 import { roundNumber } from '../results-file.ts';
 import { apiTarget } from './api/index.ts';
 import { diceFor } from './dice.ts';
+import { storeTarget } from './store/index.ts';
 import type { Side, Target } from './target.ts';
 import { type OnOutcome, type Trial, runTrials } from './trials.ts';
 import { type Miss, type Outcome, findMisses } from './verdicts.ts';
 
-const targets: Readonly<Record<string, Target>> = { api: apiTarget };
+const targets: Readonly<Record<string, Target>> = { store: storeTarget, api: apiTarget };
 
 /** A miss counts if this many runs in a row show it. */
 const runsToConfirm = 3;
