@@ -24,7 +24,9 @@ if (process.argv.includes('--record')) {
   const [changes = ''] = read('CHANGELOG.md').split(`\n## ${version}`);
   const missing = findUnannounced(recorded, { current, changes });
   if (missing.length > 0) {
-    console.error(`These public names of ${version} are gone or have changed. Keep them, or name them in CHANGELOG.md:`);
+    console.error(
+      `These public names of ${version} are gone or have changed. Keep them, or name them in CHANGELOG.md:`,
+    );
     console.error(missing.map((line) => `  ${line.slice(0, 200)}`).join('\n'));
     process.exitCode = 1;
   }

@@ -4,7 +4,8 @@ import { exportedNames, findUnannounced, namesOnPages } from './public-names.ts'
 
 void t.test('namesOnPages finds commands, flags, variables, config keys and annotations', async (t) => {
   const pages = {
-    'commands.md': '# Commands\n\n## flotilla up\n\n- `-n, --name <name>`: A. Environment variable: `UP_NAME`.\n- `file`: B.',
+    'commands.md':
+      '# Commands\n\n## flotilla up\n\n- `-n, --name <name>`: A. Environment variable: `UP_NAME`.\n- `file`: B.',
     'config.md': '# Config\n\n## Keys\n\n- `store.tls`: C.',
     'labels.md': '# Labels\n\n## `example.com/a`\n\n- Value: text',
   };
@@ -45,12 +46,23 @@ const [command, flag] = ['flotilla > flotilla up', 'flotilla up > --name'];
 const [type, member] = ['flotilla/store > Options = interface Options {}', 'Options > ttl = ttl?: number;'];
 const cases: Record<string, readonly [current: string[], changes: string, missing: string[]]> = {
   'a new name needs no entry': [[command, flag, type, member, 'flotilla up > --new'], '', []],
-  'a removed flag needs an entry': [[command, type, member], '- `flotilla up` is faster.\n- `down --name` is gone.', [flag]],
+  'a removed flag needs an entry': [
+    [command, type, member],
+    '- `flotilla up` is faster.\n- `down --name` is gone.',
+    [flag],
+  ],
   'a longer flag is not that entry': [[command, type, member], '- `up --name-prefix` is new.', [flag]],
   'an entry names the flag and its command': [[command, type, member], '- `up --name` is now `--cluster`.', []],
   'a removed command is reported without its flags': [[type, member], '', [command]],
-  'a changed type needs an entry': [[command, flag, type, 'Options > ttl = ttl: number;'], '- `ttl` is nice.', [member]],
+  'a changed type needs an entry': [
+    [command, flag, type, 'Options > ttl = ttl: number;'],
+    '- `ttl` is nice.',
+    [member],
+  ],
   'an entry names the member and its type': [[command, flag, type], '- `Options.ttl` is gone.', []],
 };
 for (const [title, [current, changes, missing]] of Object.entries(cases))
-  void t.test(title, async (t) => void t.strictSame(findUnannounced([command, flag, type, member], { current, changes }), missing));
+  void t.test(
+    title,
+    async (t) => void t.strictSame(findUnannounced([command, flag, type, member], { current, changes }), missing),
+  );

@@ -37,7 +37,9 @@ export function exportedNames(typesDirectory: string, modules: readonly string[]
         const [, head, body] = /^((?:interface|(?:abstract )?class) .*\{)\n([^]*)\}$/.exec(text) ?? [];
         if (head === undefined || body === undefined) return `${owner} > ${name} = ${oneLine(text)}`;
         // The generated types of Kubernetes' kinds are indented less. Kubernetes decides on their fields.
-        const members = (body.startsWith('    ') ? body : '').split(/^ {4}(?=[^\s}\])>|])/m).flatMap((member) => oneLine(member) || []);
+        const members = (body.startsWith('    ') ? body : '')
+          .split(/^ {4}(?=[^\s}\])>|])/m)
+          .flatMap((member) => oneLine(member) || []);
         const nameOf = (member: string): string => /^(?:(?:readonly|get|static) )*([^?:(<]*)/.exec(member)?.[1] ?? '';
         return [`${owner} > ${name} = ${head}}`, ...members.map((one) => `${name} > ${nameOf(one)} = ${one}`)];
       }),
@@ -62,7 +64,9 @@ function readExports(file: string): ReadonlyMap<string, readonly string[]> {
   cache.set(file, found);
   const text = readFileSync(file, 'utf8').replace(/^ *\/\*\*[^]*?\*\/\n/gm, '');
   const exportsAt = (path: string) =>
-    path.endsWith('.cjs') ? readExports(join(dirname(file), path.replace(/\.cjs$/, '.d.cts'))) : new Map<string, string[]>();
+    path.endsWith('.cjs')
+      ? readExports(join(dirname(file), path.replace(/\.cjs$/, '.d.cts')))
+      : new Map<string, string[]>();
   for (const statement of text.split(/^(?=[a-z])/m).map((one) => one.trim())) {
     const [, declaration, name] =
       /^export (?:declare )?((?:abstract )?(?:function|const|class|interface|type) (\w+)[^]*)/.exec(statement) ?? [];
