@@ -2,7 +2,14 @@
  * Starts a store member on a data directory while no other member is reachable, and reports the term, vote, log and
  * state that it recovered.
  */
-import { errorCodeOf, createManualClock, errorMessageOf, seededRandomness, silentLogger } from '@flotilla/base';
+import {
+  ClientBudget,
+  errorCodeOf,
+  createManualClock,
+  errorMessageOf,
+  seededRandomness,
+  silentLogger,
+} from '@flotilla/base';
 import {
   type MemberEnvironment,
   storeSettings,
@@ -40,6 +47,7 @@ export async function startAlone(plan: MemberPlan, directory: string): Promise<L
     logger: silentLogger,
     files: createSystemFiles(),
     metrics: createStoreMetrics(),
+    clientBudget: new ClientBudget({ maxBytes: 32 * 1024 * 1024, clock: createManualClock() }),
     endOfTurn: (callback) => void setImmediate(callback),
     soon: (callback) => void setImmediate(callback),
     createRaft(options) {

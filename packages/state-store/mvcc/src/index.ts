@@ -9,7 +9,7 @@ export { type AnsweredType, encodeAnswer } from './reads/answer-encoding.ts';
 export { isPlainPoint } from './reads/range.ts';
 export { type JobCall, ReadScheduler, pieceBytes } from './reads/read-scheduler.ts';
 export type { Reading } from './reads/reading.ts';
-export { workOf } from './reads/slice.ts';
+export { workOf } from './mvcc/slice.ts';
 export { toMessage } from './mvcc/key-value.ts';
 export { withHeader } from './encoding/framing.ts';
 export { toWirePermissions } from './auth/apply-auth.ts';

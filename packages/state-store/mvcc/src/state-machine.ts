@@ -20,17 +20,11 @@ import type { OperationCounts } from './mvcc/operation-counts.ts';
 import { applyTxn, oldestRevisionOf, planReadOnlyTxn, rejectedSinglePut } from './mvcc/txn.ts';
 import { WriteTxn } from './mvcc/write-txn.ts';
 import { type AnsweredType, describeAnswer, encodePoint } from './reads/answer-encoding.ts';
-import {
-  type RangeRead,
-  type RangeRequest,
-  type RangeResponse,
-  readVersions,
-  resolveReadRevision,
-} from './reads/range.ts';
+import { type RangeResponse, readVersions, resolveReadRevision } from './reads/range.ts';
 import { type LeaseRead, planLeaseKeys, planLeaseList } from './reads/lease-lists.ts';
 import { Reading, type StreamedRange } from './reads/reading.ts';
-import { endlessSlice } from './reads/slice.ts';
-import { type ReadState, View } from './reads/view.ts';
+import { endlessSlice } from './mvcc/slice.ts';
+import { type RangeRead, type RangeRequest, type ReadState, View } from './mvcc/view.ts';
 import { type AuthEntryType, type Caller, type EntryType, decodeEntry, isAuthEntry } from './requests/entry.ts';
 import { type Answer, type Outcome, type StoreErrorCode, storeRejection } from './requests/errors.ts';
 import { decodeLeaseCheckpoint } from './requests/lease-checkpoint.ts';

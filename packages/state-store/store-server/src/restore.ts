@@ -40,6 +40,7 @@ import { openData, recoverMember } from './member/data.ts';
 import type { MemberEnvironment } from './member/environment.ts';
 import { checkSnapshotFile, snapshotBlobs, snapshotContent } from './member/snapshot-file.ts';
 import { createStoreMetrics } from './metrics/metrics.ts';
+import { createClientBudget } from './servers.ts';
 
 const systemFiles = createSystemFiles();
 
@@ -171,6 +172,7 @@ export async function openSurvivor(given: StoreSettings, logger: Logger) {
     randomness: systemRandomness,
     endOfTurn: atTurnEnd,
     metrics: createStoreMetrics(),
+    clientBudget: createClientBudget(settings, systemClock),
     logger,
   };
   const { data, opened, identityFile } = await openData(settings, environment, fail);

@@ -64,7 +64,7 @@ export function createClientBudget({ maxRequestBytes }: StoreSettings, clock: Cl
 
 export function createServers(
   { grpcServer, maxRequestBytes, clientConnections }: StoreSettings,
-  { metrics, logger, clientBudget }: Required<Pick<MemberEnvironment, 'metrics' | 'logger' | 'clientBudget'>>,
+  { metrics, logger, clientBudget }: Pick<MemberEnvironment, 'metrics' | 'logger' | 'clientBudget'>,
 ): Servers {
   const onBug: RpcServerOptions['onBug'] = (path, error) => logger.error('a handler failed', { path, err: error });
   return {

@@ -15,7 +15,7 @@ import type { Commands } from '../../../support/hosts/commands.ts';
 import type { Host, HostOptions } from '../../../support/hosts/host.ts';
 import type { Hosts } from '../../../support/hosts/hosts.ts';
 
-/** What a cluster contains: the output of each of `localProbes` or `machineProbes`. */
+/** A cluster's contents: the output of each of `localProbes` or `machineProbes`. */
 export type Contents = Readonly<Record<string, string>>;
 
 export interface Fixture {

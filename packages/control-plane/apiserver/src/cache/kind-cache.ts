@@ -26,7 +26,7 @@ import {
 import type { Resource } from '@flotilla/api';
 import { type EtcdClient, type KeyValue, prefixRange } from '@flotilla/store-client';
 import type { DecryptedKeyValue } from '../store/decrypted.ts';
-import type { ClientMemory } from '../flow-control/client-memory.ts';
+import type { ClientMemory } from '../request/client-memory.ts';
 import { groupsOf, nextStep, stepObjects } from '../request/slices.ts';
 import { CacheEvent, type Selects } from './cache-event.ts';
 import type { WindowLimits } from './event-window.ts';

@@ -7,13 +7,7 @@
  * watcher later takes the same events from the cache's history.
  */
 import type { Clock } from '@flotilla/base';
-import {
-  type ClientMemory,
-  type Holding,
-  smallBytes,
-  stalledMs,
-  streamBufferBytes,
-} from '../flow-control/client-memory.ts';
+import { type ClientMemory, type Holding, smallBytes, stalledMs, streamBufferBytes } from '../request/client-memory.ts';
 import { stepBytes, stepObjects } from '../request/slices.ts';
 import type { CacheEvent, Selects, WatchItem } from './cache-event.ts';
 import { sizeOfVersion } from './packed-version.ts';

@@ -1,6 +1,6 @@
 /** Counts the memory that one request holds against its user, its priority level and the server. */
 import type { Flow } from './classify.ts';
-import { type ClientMemory, smallBytes } from './client-memory.ts';
+import { type ClientMemory, smallBytes } from '../request/client-memory.ts';
 import type { PriorityLevel } from './priority-level.ts';
 
 /** Maximum memory that one user's requests hold in a priority level. A single response may exceed this limit. */

@@ -14,7 +14,7 @@ import type { Attributes } from '../request/attributes.ts';
 import { type User, limitedName } from '../request/user.ts';
 import { Account } from './account.ts';
 import type { Flow } from './classify.ts';
-import { ClientMemory } from './client-memory.ts';
+import { ClientMemory } from '../request/client-memory.ts';
 import { HeartbeatBatcher } from './heartbeats.ts';
 import { type LevelSet, createLevelSet } from './level-set.ts';
 import { type RejectionReason, flowMetrics } from './metrics.ts';

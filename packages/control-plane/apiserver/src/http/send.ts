@@ -6,7 +6,7 @@ import { once } from 'node:events';
 import { createGzip } from 'node:zlib';
 import { type Clock, markHandled } from '@flotilla/base';
 import type { HttpRequest, HttpResponse } from '@flotilla/wire';
-import { type ClientMemory, streamBufferBytes } from '../flow-control/client-memory.ts';
+import { type ClientMemory, streamBufferBytes } from '../request/client-memory.ts';
 import { stepBytes } from '../request/slices.ts';
 import type { Answer, Body, Headers, StreamAnswer } from './exchange.ts';
 

@@ -41,7 +41,7 @@ import { type ClusterDial, dialDirect } from '../egress/dial.ts';
 import { type WebhookClient, createWebhookClient } from '../egress/post-json.ts';
 import { encryptingClient } from '../encryption/encrypting-client.ts';
 import { ElectionMonitor } from '../elections/election-monitor.ts';
-import { ClientMemory } from '../flow-control/client-memory.ts';
+import { ClientMemory } from '../request/client-memory.ts';
 import { type FlowControl, createFlowControl } from '../flow-control/flow-control.ts';
 import { type Behavior, plainBehavior } from '../registry/behavior.ts';
 import { sharedLeases } from '../registry/event-leases.ts';

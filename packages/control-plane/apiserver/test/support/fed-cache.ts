@@ -4,7 +4,7 @@ import { createManualClock, seededRandomness, silentLogger } from '@flotilla/bas
 import type { EtcdClient, KeyValue } from '@flotilla/store-client';
 import type { Test } from 'tap';
 import { KindCache } from '../../dist/cache/kind-cache.js';
-import { ClientMemory } from '../../dist/flow-control/client-memory.js';
+import { ClientMemory } from '../../dist/request/client-memory.js';
 
 export interface Put {
   readonly name: string;

@@ -6,7 +6,7 @@ import type { EtcdClient, KeyValue } from '@flotilla/store-client';
 import t, { type Test } from 'tap';
 import { KindCache } from '../../dist/cache/kind-cache.js';
 import type { StoreChange } from '../../dist/cache/store-watch.js';
-import { ClientMemory } from '../../dist/flow-control/client-memory.js';
+import { ClientMemory } from '../../dist/request/client-memory.js';
 
 const { resource } = configMaps;
 const keyOf = (name: string): string => `${resource.storagePrefix}default/${name}`;

@@ -6,7 +6,7 @@
  * of the bound on, it evicts those that lose nothing by it, and at the bound also the others. Progress is judged by
  * sweeps and not by the clock, so that a stall of the server itself makes no client look slow.
  */
-import type { Clock, Timer } from '../time/clock.ts';
+import type { Clock } from '../time/clock.ts';
 
 const sweepMs = 250;
 /** The number of sweeps without progress after which an account may be evicted. */
@@ -71,7 +71,7 @@ export class ClientBudget {
   readonly #stalls = new Map<Account, Stall>();
   readonly #references = new Map<Uint8Array, number>();
   #heldBytes = 0;
-  #timer: Timer | undefined;
+  #isSweepDue = false;
   #space: { readonly promise: Promise<void>; resolve(): void } | undefined;
 
   constructor({ maxBytes, clock }: { readonly maxBytes: number; readonly clock: Clock }) {
@@ -122,7 +122,7 @@ export class ClientBudget {
     this.#heldBytes += bytes;
     if (account.isEmpty) this.#stalls.delete(account);
     else if (!this.#stalls.has(account)) this.#stalls.set(account, { sweeps: 0, transferredBytes: NaN });
-    if (this.isTight) this.#timer ??= this.#clock.after(sweepMs, () => this.#sweep(), { unref: true });
+    if (!this.#isSweepDue) this.#scheduleSweep();
     if (!this.#space || this.isFull) return;
     this.#space.resolve();
     this.#space = undefined;
@@ -146,6 +146,11 @@ export class ClientBudget {
     for (const [account, { sweeps }] of stalled) {
       if (this.#heldBytes > goalBytes && sweeps >= stalledSweeps.lossy && !account.isEmpty) account.holder.evict();
     }
-    this.#timer = this.isTight ? this.#clock.after(sweepMs, () => this.#sweep(), { unref: true }) : undefined;
+    this.#scheduleSweep();
+  }
+
+  #scheduleSweep(): void {
+    this.#isSweepDue = this.isTight;
+    if (this.#isSweepDue) this.#clock.after(sweepMs, () => this.#sweep(), { unref: true });
   }
 }

@@ -7,7 +7,7 @@ import { buffer } from 'node:stream/consumers';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { countSpentBytes, joinSockets } from '@flotilla/base';
 import t, { type Test } from 'tap';
-import { hideReadInternals } from './support/socket-internals.ts';
+import { hideReadInternals } from '../support/socket-internals.ts';
 
 async function portOf(test: Test, server: Server): Promise<number> {
   server.listen(0, '127.0.0.1');
@@ -150,7 +150,7 @@ t.test(
 t.test('countSpentBytes does not fail if V8 ignores the flag that exposes its collector', async (t) => {
   const program = `require('node:v8').setFlagsFromString = () => {};
     import(process.argv[1]).then(({ countSpentBytes }) => countSpentBytes(8 << 20));`;
-  const { href } = new URL('../dist/net/spent-buffers.js', import.meta.url);
+  const { href } = new URL('../../dist/net/spent-buffers.js', import.meta.url);
   const { status, stderr } = spawnSync(process.execPath, ['-e', program, href], { encoding: 'utf8' });
   t.equal(status, 0, stderr);
 });

@@ -52,7 +52,7 @@ interface Reading<Route> {
  */
 const freeHeaderListBytes = 4096;
 
-/** What a connection's requests may hold regardless of the budget. */
+/** The bytes that a connection's requests may hold regardless of the budget. */
 const smallHeldBytes = 64 * 1024;
 
 export class Requests<Route> implements StreamOwner {

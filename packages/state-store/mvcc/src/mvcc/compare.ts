@@ -4,8 +4,8 @@
  */
 import { clampInteger, etcdserverpb, toId } from '@flotilla/wire';
 import { noBytes } from '../encoding/bytes.ts';
-import { type Slice, endlessSlice, workOf } from '../reads/slice.ts';
-import type { View } from '../reads/view.ts';
+import { type Slice, endlessSlice, workOf } from './slice.ts';
+import type { View } from './view.ts';
 import { toKeyInterval } from '../requests/interval.ts';
 import type { KeyId } from './key-table.ts';
 import type { Keyspace } from './keyspace.ts';

@@ -6,9 +6,8 @@
 import { assert } from '@flotilla/base';
 import { clampInteger, type etcdserverpb, toId } from '@flotilla/wire';
 import { bytesToText, noBytes } from '../encoding/bytes.ts';
-import type { RangeRequest } from '../reads/range.ts';
-import type { Slice } from '../reads/slice.ts';
-import { type ReadState, View } from '../reads/view.ts';
+import type { Slice } from './slice.ts';
+import { type RangeRequest, type ReadState, View } from './view.ts';
 import { type Outcome, type StoreErrorCode, storeRejection } from '../requests/errors.ts';
 import { toKeyInterval } from '../requests/interval.ts';
 import { IntervalTree, toTextInterval } from '../requests/interval-tree.ts';

@@ -5,13 +5,28 @@
  * Example: a txn puts a, reads a and b, and puts b. Its changes are 9.0 and 9.1, so the range reads the view with
  * `main` 9 and `subs` 1. That view has the new a and the old b.
  */
+import type { etcdserverpb } from '@flotilla/wire';
 import { noBytes } from '../encoding/bytes.ts';
-import type { KeyId } from '../mvcc/key-table.ts';
-import { type KeyVersion, decodeKeyVersion } from '../mvcc/key-value.ts';
-import type { Keyspace } from '../mvcc/keyspace.ts';
-import { type Revision, countSupersededUpTo, supersededAt } from '../mvcc/superseded.ts';
+import type { KeyId } from './key-table.ts';
+import { type KeyVersion, decodeKeyVersion } from './key-value.ts';
+import type { Keyspace } from './keyspace.ts';
+import { type Revision, countSupersededUpTo, supersededAt } from './superseded.ts';
 import type { Interval } from '../requests/interval.ts';
 import { type Slice, workOf } from './slice.ts';
+
+export type RangeRequest = etcdserverpb.RangeRequest.$Properties;
+
+/** A range that has been checked, but not read yet. */
+export interface RangeRead {
+  readonly view: View;
+  readonly request: RangeRequest;
+}
+
+/** The response to a range, put or delete. Its key-value pairs are left out, and `read` says where they are. */
+export interface Unread {
+  readonly header?: etcdserverpb.ResponseHeader.$Properties | null;
+  readonly read?: RangeRead | undefined;
+}
 
 /** The fields of a version that the index has. */
 export type NumberField = 'version' | 'createRevision' | 'modRevision';

@@ -5,10 +5,8 @@
 import { clampInteger, type etcdserverpb, toId } from '@flotilla/wire';
 import { assert } from '@flotilla/base';
 import { noBytes } from '../encoding/bytes.ts';
-import type { Unread } from '../reads/answer-encoding.ts';
-import type { RangeRead, RangeRequest } from '../reads/range.ts';
-import { endlessSlice } from '../reads/slice.ts';
-import { type ReadState, View } from '../reads/view.ts';
+import { endlessSlice } from './slice.ts';
+import { type RangeRead, type RangeRequest, type ReadState, type Unread, View } from './view.ts';
 import { toKeyInterval } from '../requests/interval.ts';
 import type { LeaseRecord } from './lease-table.ts';
 import type { KeyId } from './key-table.ts';

@@ -6,17 +6,12 @@ import { etcdserverpb } from '@flotilla/wire';
 import { framedLength, headerTag, withHeader, writeFramed } from '../encoding/framing.ts';
 import { varintLength, writeVarint } from '../encoding/varint.ts';
 import type { KeyId } from '../mvcc/key-table.ts';
-import type { RangeRead, Totals } from './range.ts';
-import { type Slice, workOf } from './slice.ts';
+import type { RangeRead, Unread } from '../mvcc/view.ts';
+import type { Totals } from './range.ts';
+import { type Slice, workOf } from '../mvcc/slice.ts';
 
 type ResponseOp = etcdserverpb.ResponseOp.$Properties;
 type TxnResponse = etcdserverpb.TxnResponse.$Properties;
-
-/** The response to a range, put or delete. Its key-value pairs are left out, and `read` says where they are. */
-export interface Unread {
-  readonly header?: etcdserverpb.ResponseHeader.$Properties | null;
-  readonly read?: RangeRead | undefined;
-}
 
 /** The key-value pairs of a range. The mutable fields hold what the first pass of a `Reading` has found. */
 export interface VersionsPart {

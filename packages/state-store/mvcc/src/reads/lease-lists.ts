@@ -7,7 +7,7 @@ import type { Keyspace } from '../mvcc/keyspace.ts';
 import type { StoreErrorCode } from '../requests/errors.ts';
 import type { Part } from './answer-encoding.ts';
 import { beginsLargeSort, sortPositions } from './merge-sort.ts';
-import { type Slice, workOf } from './slice.ts';
+import { type Slice, workOf } from '../mvcc/slice.ts';
 
 export interface LeaseRead {
   readonly keyspace: Keyspace;

@@ -1,5 +1,5 @@
 /** A stable sort that runs in slices. */
-import { type Slice, workOf } from './slice.ts';
+import { type Slice, workOf } from '../mvcc/slice.ts';
 
 /** The number of items from which a sort counts as large. */
 const manyItems = 1024;

@@ -9,17 +9,10 @@ import type { KeyVersion } from '../mvcc/key-value.ts';
 import { type Rejection, storeRejection } from '../requests/errors.ts';
 import { toKeyInterval } from '../requests/interval.ts';
 import { Ranking } from './ranking.ts';
-import { type Slice, workOf } from './slice.ts';
-import type { ReadState, View } from './view.ts';
+import { type Slice, workOf } from '../mvcc/slice.ts';
+import type { RangeRead, RangeRequest, ReadState } from '../mvcc/view.ts';
 
-export type RangeRequest = etcdserverpb.RangeRequest.$Properties;
 export type RangeResponse = etcdserverpb.RangeResponse.$Properties;
-
-/** A range that has been checked, but not read yet. */
-export interface RangeRead {
-  readonly view: View;
-  readonly request: RangeRequest;
-}
 
 export interface Totals {
   /** The number of keys in the interval, regardless of the filters and the limit. */

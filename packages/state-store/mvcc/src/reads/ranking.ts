@@ -5,8 +5,8 @@
 import { etcdserverpb } from '@flotilla/wire';
 import type { KeyId } from '../mvcc/key-table.ts';
 import { beginsLargeSort, sortPositions } from './merge-sort.ts';
-import { type Slice, workOf } from './slice.ts';
-import type { View } from './view.ts';
+import { type Slice, workOf } from '../mvcc/slice.ts';
+import type { View } from '../mvcc/view.ts';
 
 type RangeRequest = etcdserverpb.RangeRequest.$Properties;
 

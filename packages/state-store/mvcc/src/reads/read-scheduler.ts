@@ -6,7 +6,7 @@
 import type { ClientBudget } from '@flotilla/base';
 import { type PieceSink, RpcError, StatusCode } from '@flotilla/wire';
 import type { PinnedRead } from './reading.ts';
-import { sliceWork } from './slice.ts';
+import { sliceWork } from '../mvcc/slice.ts';
 
 /** The work that a new read may always do at once. It suffices for a few keys with 8 KB in all. */
 const smallWork = 256;
@@ -109,7 +109,7 @@ export class ReadScheduler {
 export interface JobCall {
   /** The signal is only read if the job has to wait, because most calls create theirs on first use. */
   readonly context: { readonly signal: AbortSignal; readonly requestBytes: Uint8Array };
-  /** What the read is for. Only a `read` can be refused, and the errors of a `write` say that it has taken effect. */
+  /** The purpose of the read. Only a `read` can be refused, and the errors of a `write` say that it has taken effect. */
   readonly purpose: 'read' | 'write' | 'watch';
 }
 

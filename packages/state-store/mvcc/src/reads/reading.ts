@@ -10,8 +10,9 @@ import { type KeyVersion, encodeInto, encodedLength } from '../mvcc/key-value.ts
 import type { Pin } from '../mvcc/pins.ts';
 import type { Outcome } from '../requests/errors.ts';
 import { type Part, type VersionsPart, encodeTotals } from './answer-encoding.ts';
-import { type RangeRequest, type Totals, isSorted, limitOf, selectKeys, withoutValue } from './range.ts';
-import { type Slice, endlessSlice, workOf } from './slice.ts';
+import type { RangeRequest } from '../mvcc/view.ts';
+import { type Totals, isSorted, limitOf, selectKeys, withoutValue } from './range.ts';
+import { type Slice, endlessSlice, workOf } from '../mvcc/slice.ts';
 
 /** Returns the parts of a response that follow its header, or the reason why the request is rejected. */
 export type Plan = (slice: Slice) => Generator<void, Outcome<readonly Part[]>>;
@@ -19,7 +20,7 @@ export type Plan = (slice: Slice) => Generator<void, Outcome<readonly Part[]>>;
 /** How many sorted keys the first pass keeps for the second. Further ranges are sorted again. */
 const keptKeysMax = 16_384;
 
-/** What a sliced read holds. Its owner must release the pin. */
+/** The resources that a sliced read holds. Its owner must release the pin. */
 export interface PinnedRead {
   readonly slice: Slice;
   readonly pin: Pin;

@@ -6,7 +6,7 @@
  * The collected events have a bound. If a single revision exceeds it, its events are only measured, and each stream
  * reads them from the history as fast as its client takes them.
  */
-import { type Slice, workOf } from '../reads/slice.ts';
+import { type Slice, workOf } from '../mvcc/slice.ts';
 import { type EventSource, WatchEvent, readChanges } from './event.ts';
 import { EventBatch, type FramedEvent } from './event-batch.ts';
 import type { LargeRevision } from './large-revision.ts';

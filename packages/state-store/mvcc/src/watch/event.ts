@@ -10,8 +10,8 @@ import type { Keyspace } from '../mvcc/keyspace.ts';
 import { RecordCursor, compareRevisions } from '../mvcc/page.ts';
 import { decodeKeyVersion } from '../mvcc/key-value.ts';
 import type { Revision } from '../mvcc/superseded.ts';
-import { type Slice, workOf } from '../reads/slice.ts';
-import { View } from '../reads/view.ts';
+import { type Slice, workOf } from '../mvcc/slice.ts';
+import { View } from '../mvcc/view.ts';
 import type { FramedEvent } from './event-batch.ts';
 import type { WatcherClass } from './watcher-index.ts';
 
@@ -57,7 +57,7 @@ export class WatchEvent {
   readonly #slice: Slice;
   #plain: FramedEvent | undefined;
   #withPrevious: FramedEvent | undefined;
-  /** Where the key's previous version is. It is null if there is none, and undefined until it has been looked up. */
+  /** The place of the key's previous version. It is null if there is none, and undefined until it has been looked up. */
   #previous: { readonly view: View; readonly id: KeyId } | null | undefined;
 
   constructor(record: RecordCursor, source: EventSource, slice: Slice) {

@@ -5,7 +5,7 @@
 import { Encoded, Paced, type PieceSink, type ResponseSink } from '@flotilla/wire';
 import { PieceWriter } from '../encoding/piece-writer.ts';
 import { type Job, pieceBytes } from '../reads/read-scheduler.ts';
-import { type Slice, workOf } from '../reads/slice.ts';
+import { type Slice, workOf } from '../mvcc/slice.ts';
 import { intervalContains } from '../requests/interval.ts';
 import { type EventSource, WatchEvent, readChanges } from './event.ts';
 import type { WatcherClass } from './watcher-index.ts';

@@ -13,7 +13,7 @@
 import { type Clock, type Randomness, assert } from '@flotilla/base';
 import type { Pin } from '../mvcc/pins.ts';
 import type { ReadScheduler } from '../reads/read-scheduler.ts';
-import { type Slice, endlessSlice, sliceWork } from '../reads/slice.ts';
+import { type Slice, endlessSlice, sliceWork } from '../mvcc/slice.ts';
 import { StateMachine } from '../state-machine.ts';
 import type { Store } from '../store.ts';
 import { oldestRevisionFor } from './event.ts';

@@ -6,7 +6,7 @@ import type { Clock, Randomness, Timer } from '@flotilla/base';
 import { type EncodedRun, type ResponseSink, clampInteger, etcdserverpb, largestMessageBytes } from '@flotilla/wire';
 import { compareBytes, noBytes } from '../encoding/bytes.ts';
 import type { ReadScheduler } from '../reads/read-scheduler.ts';
-import { endlessSlice } from '../reads/slice.ts';
+import { endlessSlice } from '../mvcc/slice.ts';
 import { formatCancelReason } from '../requests/errors.ts';
 import { type Interval, toKeyInterval } from '../requests/interval.ts';
 import { oldestRevisionFor } from './event.ts';

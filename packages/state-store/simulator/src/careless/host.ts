@@ -3,7 +3,7 @@
  * directory the operator has left there.
  */
 import { Readable } from 'node:stream';
-import { type LogFields, type Logger, errorCodeOf, errorMessageOf } from '@flotilla/base';
+import { ClientBudget, type LogFields, type Logger, errorCodeOf, errorMessageOf } from '@flotilla/base';
 import {
   type StoreMetrics,
   type StoreOptionValues,
@@ -168,6 +168,7 @@ export class Host {
       onFailure,
       endOfTurn: process.endOfTurn,
       soon: process.endOfTurn,
+      clientBudget: new ClientBudget({ maxBytes: 32 * 1024 * 1024, clock: process.clock }),
       startTransport: (receiver) => this.#listen({ process, receiver, id: self.id, clusterId }, participant),
       createRaft(options) {
         recovered = options.initial?.entries ?? [];

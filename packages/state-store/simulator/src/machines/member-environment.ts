@@ -2,7 +2,7 @@
  * Builds the environment for one simulated member process: a virtual clock, files, database and transport, and a Raft
  * instance that reports to the simulator's invariant checks.
  */
-import { type LogFields, type Logger, errorMessageOf } from '@flotilla/base';
+import { ClientBudget, type LogFields, type Logger, errorMessageOf } from '@flotilla/base';
 import type { MemberEnvironment, Membership } from '@flotilla/store-server';
 import { ObservedRaft } from '../checks/observed-raft.ts';
 import type { Drive } from '../disk/drive.ts';
@@ -57,6 +57,7 @@ export function createMemberEnvironment(run: MemberRun, host: MachineContext): M
     openStateDirectory: (path) => createStateDirectory(state, path),
     endOfTurn: process.endOfTurn,
     soon: process.endOfTurn,
+    clientBudget: new ClientBudget({ maxBytes: 32 * 1024 * 1024, clock: process.clock }),
     segmentBytes,
     lag: prompt,
     createRaft: (options) => (run.raft = observedRaft(options, run, host)),

@@ -3,7 +3,7 @@
  * lease manager). Installing a snapshot replaces the store, so callers must read `store` again after each await.
  * Watches are moved to the new store.
  */
-import { ClientBudget, type Clock, type Logger, type Randomness } from '@flotilla/base';
+import type { ClientBudget, Clock, Logger, Randomness } from '@flotilla/base';
 import {
   type CompactionObserver,
   type Lessor,
@@ -22,7 +22,7 @@ export interface StateMachineOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly randomness: Randomness;
-  readonly clientBudget: ClientBudget | undefined;
+  readonly clientBudget: ClientBudget;
   readonly watchProgressIntervalMs: number;
   /** Milliseconds after which an unused simple auth token expires. */
   readonly authTokenTtlMs: number;
@@ -48,8 +48,7 @@ export class StateMachine {
     this.#options = options;
     this.#opened = opened;
     const { clock, randomness, watchProgressIntervalMs, endOfTurn, onFailure } = options;
-    const budget = options.clientBudget ?? new ClientBudget({ maxBytes: Infinity, clock });
-    this.scheduler = new ReadScheduler({ budget, nextSlice: () => this.nextSlice() });
+    this.scheduler = new ReadScheduler({ budget: options.clientBudget, nextSlice: () => this.nextSlice() });
     const hubOptions = {
       clock,
       randomness,

@@ -37,8 +37,8 @@ export interface MemberEnvironment {
   /** Runs `callback` as soon as the current callback has returned. */
   readonly soon: (callback: () => void) => void;
   readonly startTransport: (receiver: PeerReceiver) => PeerTransport;
-  /** The bound on the memory that all clients hold, which the member shares with its servers. Default: none. */
-  readonly clientBudget?: ClientBudget;
+  /** The bound on the memory that all clients hold, which the member shares with its servers. */
+  readonly clientBudget: ClientBudget;
   readonly metrics: StoreMetrics;
   /** Called once if the member can't continue. */
   readonly onFailure: (error: Error) => void;
