@@ -107,8 +107,15 @@ export const statusPath = '/flotilla/status';
 
 /**
  * The header that makes an `OPTIONS` request a probe, which the ingress controller never forwards. With the value
- * `ping` the controller answers at once, and otherwise it first connects to the route's backend. The same header of the
+ * `ping` the controller answers at once, and otherwise it first asks the route's backend for any answer. The same header of the
  * response holds an {@link IngressProbeResult}.
  */
 export const ingressProbeHeader = 'flotilla-probe';
-export type IngressProbeResult = 'pong' | 'connected' | 'no-route' | 'blocked' | 'no-endpoints' | 'unreachable';
+export type IngressProbeResult =
+  | 'pong'
+  | 'connected'
+  | 'no-route'
+  | 'blocked'
+  | 'no-endpoints'
+  | 'unreachable'
+  | 'hung';

@@ -57,13 +57,18 @@ t.test('a response whose chunks all arrive at once is relayed whole, and its con
   t.equal(sockets.size, 1);
 });
 
-t.test("a probe connects through the route's checked dial, and sends the application no request", async (t) => {
-  const port = await listen(t, (_, response) => response.end(String(t.fail('the application got a request'))));
+t.test("a probe connects through the route's checked dial, and needs an answer from the application", async (t) => {
+  const port = await listen(t, ({ method, url }, response) => {
+    t.equal(`${method} ${url}`, 'OPTIONS *');
+    response.writeHead(405).end();
+  });
   const open: ProxyTarget = { host: '127.0.0.1', port, pool: 'shop', dial: ownNetwork.dial };
+  const hung = { ...open, port: await listen(t, () => undefined) };
   const forbidden = { ...open, dial: () => Promise.reject(new Error('forbidden')) };
   const cases = [
     ['connect', () => [forbidden, open], 'connected'],
     ['connect', () => [forbidden], 'unreachable'],
+    ['connect', () => [hung, forbidden], 'hung'],
     ['connect', () => [], 'no-endpoints'],
     ['connect', 'blocked', 'blocked'],
     ['connect', undefined, 'no-route'],

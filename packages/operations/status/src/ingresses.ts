@@ -228,9 +228,11 @@ async function tryRoute(
 async function explainProbe(reason: string, service: Service, visit: Visit): Promise<string> {
   const { name } = service.metadata;
   if (reason === 'no-endpoints') return `its Service ${name} has no endpoints`;
+  if (reason === 'hung') return `the endpoints of its Service ${name} accept connections, but do not answer`;
   if (reason !== 'unreachable' && reason !== noAnswer) return `the ingress controller does not serve it (${reason})`;
   const policies = findIsolatingPolicies(service, (await readNeighborhoods(visit))(service));
-  return `the ingress controller can't connect to ${service.spec.externalName ?? 'any endpoint'} of the Service ${name}${describePolicies(policies)}`;
+  const failure = reason === noAnswer ? 'gets no answer from' : "can't connect to";
+  return `the ingress controller ${failure} ${service.spec.externalName ?? 'any endpoint'} of the Service ${name}${describePolicies(policies)}`;
 }
 
 async function tryCertificate(

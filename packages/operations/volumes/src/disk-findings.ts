@@ -1,7 +1,9 @@
 /** Derives the findings of `flotilla status` about claims that take too much space, and about detached directories. */
 import {
   type Finding,
+  type PersistentVolume,
   type PersistentVolumeClaim,
+  type StatefulSet,
   claimNamesOf,
   directoryOnNode,
   isTerminating,
@@ -9,12 +11,14 @@ import {
   persistentVolumes,
   pods,
   quantityUnits,
+  statefulSets,
   suspendedClaimRemedy,
   timestamp,
   volumePerNodeAnnotation,
 } from '@flotilla/api';
 import { keyOf, nameKey } from '@flotilla/api-client';
 import { sizeText, shellWord } from '@flotilla/base';
+import { readOrigin } from './backup-record.ts';
 import { type Survey, nodesWithDisks, surveyNodes } from './claim-state.ts';
 import type { QuietContext } from './context.ts';
 import { type DetachedDirectory, listTrash, listUnreferenced } from './detached-directories.ts';
@@ -43,15 +47,32 @@ export async function diskFindings(context: QuietContext): Promise<readonly Find
   return [
     ...(await Promise.all((await nodesWithDisks(survey)).map(onNode))).flat(),
     ...unreferenced.flatMap(unreferencedFindings),
-    ...(await trashFindings(context, survey, claims)),
+    ...(await trashFindings(context, survey, { claims, volumes })),
   ];
 }
 
-/** Finds the claims for which pods wait, and whose files are in the trash. */
+interface Claims {
+  readonly claims: readonly PersistentVolumeClaim[];
+  /** Keyed by the UID of the claim. */
+  readonly volumes: ReadonlyMap<string | undefined, PersistentVolume>;
+}
+
+/** Returns the StatefulSet that replaces a deleted claim with an empty one, unless its policy deletes claims itself. */
+function findCreator({ metadata }: PersistentVolumeClaim, sets: readonly StatefulSet[]): StatefulSet | undefined {
+  const stem = metadata.name.replace(/\d+$/, '');
+  return sets.find(
+    ({ metadata: { namespace, name }, spec }) =>
+      namespace === metadata.namespace &&
+      spec.persistentVolumeClaimRetentionPolicy?.whenScaled !== 'Delete' &&
+      spec.volumeClaimTemplates?.some((template) => stem === `${template.metadata?.name}-${name}-`),
+  );
+}
+
+/** Finds the claims whose files are in the trash, while pods wait for them or run on an empty replacement. */
 async function trashFindings(
   context: QuietContext,
   survey: Survey,
-  claims: readonly PersistentVolumeClaim[],
+  { claims, volumes }: Claims,
 ): Promise<readonly Finding[]> {
   const { api, signal } = context;
   const { items } = await api.resource(pods).list({ fieldSelector: 'status.phase=Pending', signal });
@@ -61,14 +82,33 @@ async function trashFindings(
       .flatMap((pod) => claimNamesOf(pod).map((name) => nameKey({ ...pod.metadata, name }))),
   );
   for (const claim of claims) if (claim.status?.phase !== 'Lost') missing.delete(keyOf(claim));
-  if (missing.size === 0) return [];
+  const { items: sets } = await api.resource(statefulSets).list({ signal });
+  const creators = new Map(
+    claims.flatMap((claim) => {
+      const [set, volume] = [findCreator(claim, sets), volumes.get(claim.metadata.uid)];
+      const isRestored = volume !== undefined && readOrigin(volume) !== undefined;
+      return set && !isRestored ? [[keyOf(claim), set] as const] : [];
+    }),
+  );
+  if (missing.size + creators.size === 0) return [];
   const quiet = { ...context, report: () => undefined };
   const trash = await Promise.all((await nodesWithDisks(survey)).map((node) => listTrash(quiet, survey, node)));
-  return trash.flat().flatMap(({ id, state, claim, expiresAtMs = 0 }): Finding | [] => {
-    if (!claim || state !== 'deleted' || !missing.has(nameKey(claim))) return [];
+  return trash.flat().flatMap(({ id, state, claim, trashedAtMs = 0, expiresAtMs = 0 }): Finding | [] => {
+    if (!claim || state !== 'deleted') return [];
+    const about = { code: 'claim-missing', subject: `claim/${nameKey(claim)}` } as const;
+    if (!missing.has(nameKey(claim))) {
+      const set = creators.get(nameKey(claim))?.metadata;
+      // A StatefulSet that was created after the deletion is meant to start afresh.
+      if (!set || Date.parse(set.creationTimestamp ?? '') > trashedAtMs) return [];
+      return {
+        ...about,
+        cause: `StatefulSet ${set.name} has replaced the deleted claim ${nameKey(claim)} with an empty one, and the former files are in the trash until ${timestamp(expiresAtMs)}`,
+        remedy: `bring them back with \`flotilla volume undelete ${shellWord(id)} --replace\`, or give them up with \`flotilla volume purge ${shellWord(id)}\``,
+      };
+    }
     const cause = `pods wait for claim ${nameKey(claim)}, whose files were deleted and are in the trash until ${timestamp(expiresAtMs)}`;
     const remedy = `bring the claim back with \`flotilla volume undelete ${shellWord(id)}\``;
-    return { code: 'claim-missing', subject: `claim/${nameKey(claim)}`, cause, remedy };
+    return { ...about, cause, remedy };
   });
 }
 

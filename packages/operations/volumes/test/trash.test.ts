@@ -1,6 +1,6 @@
 /** Tests the commands for the trash and for unreferenced directories, and the findings about disks. */
-import { claimMetadataAnnotation, persistentVolumeClaims } from '@flotilla/api';
-import { mergePatch, patchStatus } from '@flotilla/api-client/test/support/objects';
+import { claimMetadataAnnotation, persistentVolumeClaims, statefulSets } from '@flotilla/api';
+import { create, mergePatch, patchStatus } from '@flotilla/api-client/test/support/objects';
 import { describeFailure } from '@flotilla/linux/test/support/bench';
 import t from 'tap';
 import {
@@ -127,4 +127,29 @@ void t.test('after a restore, the pods of an NFS claim wait unless it was exclud
     (await listClaims(c.context)).flatMap(({ name, awaitsData }) => (awaitsData ? name : [])),
     ['nfs'],
   );
+});
+
+void t.test("status reports a StatefulSet's new claim while the trash has the files of its predecessor", async (t) => {
+  const c = await createVolumeCluster('a');
+  await c.addVolume('data-db-0', 'a');
+  const claimRef = { ...data, name: 'data-db-0', uid: 'first' };
+  c.kubelets.trash.set('a/.trash_pv', { content: 'old', record: { reason: 'deleted', spec: { claimRef } } });
+  t.strictSame(await volumeFindings(c.context), [], 'a claim that a person created again is no fault');
+  const labels = { app: 'db' };
+  const { metadata } = await create(c.api, statefulSets, {
+    metadata: { ...data, name: 'db' },
+    spec: {
+      selector: { matchLabels: labels },
+      template: { metadata: { labels }, spec: { containers: [{ name: 'db', image: 'db' }] } },
+      volumeClaimTemplates: [{ metadata: { name: 'data' }, spec: (await c.claims.get(data)).spec }],
+    },
+  });
+  const findAfter = (ms: number) => {
+    const trashedAtMs = Date.parse(metadata.creationTimestamp ?? '') + ms;
+    const entry = { directory: '.trash_pv', trashedAtMs, record: { reason: 'deleted', spec: { claimRef } } };
+    c.kubelets.before['trash'] = () => ({ entries: [entry] });
+    return volumeFindings(c.context);
+  };
+  t.match(await findAfter(1_000), [{ cause: /^StatefulSet db has replaced/, remedy: /undelete \w{8} --replace/ }]);
+  t.strictSame(await findAfter(-1_000), [], 'nor is a StatefulSet that was installed afresh');
 });
