@@ -63,6 +63,16 @@ export const rangeChoices: Choices<etcdserverpb.RangeRequest.$Properties> = {
 
 export const deleteChoices: Choices<etcdserverpb.DeleteRangeRequest.$Properties> = { ...keys, prev_kv: yes };
 
+/** RangeStream refuses sort orders and filters. */
+export const streamChoices: typeof rangeChoices = {
+  ...rangeChoices,
+  sort_order: {},
+  min_mod_revision: {},
+  max_mod_revision: {},
+  min_create_revision: {},
+  max_create_revision: {},
+};
+
 /** The shapes give each put its key, and the shapes of leases give it a lease. */
 export const putChoices: Choices<Omit<etcdserverpb.PutRequest.$Properties, 'key' | 'lease'>> = {
   value: { '1 KB': () => Buffer.alloc(1000) },

@@ -4,7 +4,7 @@ import { etcdserverpb, kvService, maintenanceService } from '@flotilla/wire';
 import type { Dice } from '../dice.ts';
 import type { Factor, Shape } from '../target.ts';
 import { Client, describeBytes, inParallel } from './client.ts';
-import { type Filled, compares, deleteChoices, draw, putChoices, rangeChoices } from './fields.ts';
+import { type Filled, compares, deleteChoices, draw, putChoices, rangeChoices, streamChoices } from './fields.ts';
 import type { StoreSite } from './site.ts';
 import { type KeysState, emptyState, keyAt, memoryLimitMiB, prefix, readRevision, states } from './states.ts';
 
@@ -47,18 +47,8 @@ const ways: Readonly<Record<string, (site: StoreSite, request: RangeRequest, tim
     sum(await Promise.all(repeat(times, request).map((each) => client.count(kvService.Range, each)))),
   'gateway calls': async (site, request, times) =>
     sum(await Promise.all(repeat(times, request).map((each) => readThroughGateway(site, each)))),
-  'range streams': async (
-    { client },
-    { key = null, range_end = null, limit = null, revision = null, keys_only = null },
-    times,
-  ) =>
-    sum(
-      await Promise.all(
-        repeat(times, { key, range_end, limit, revision, keys_only }).map((each) =>
-          client.count(kvService.RangeStream, each),
-        ),
-      ),
-    ),
+  'range streams': async ({ client }, request, times) =>
+    sum(await Promise.all(repeat(times, request).map((each) => client.count(kvService.RangeStream, each)))),
   'ranges of a read-only txn': ({ client }, request_range, times) =>
     client.count(kvService.Txn, { success: repeat(times, { request_range }) }),
   'ranges of a txn that writes': ({ client }, request_range, times) =>
@@ -71,8 +61,8 @@ const ways: Readonly<Record<string, (site: StoreSite, request: RangeRequest, tim
 
 export function rangeShape(dice: Dice): Shape<StoreSite> {
   const state = dice.pick(states);
-  const range = draw(dice, rangeChoices);
   const [way, read] = dice.pick(Object.entries(ways));
+  const range = draw<RangeRequest>(dice, way === 'range streams' ? streamChoices : rangeChoices);
   const times = Math.min(dice.pick([1, 10, 100]), Math.floor(readBytesMax / state.count / (state.valueBytes + 50)));
   return {
     ...onState(state),

@@ -63,12 +63,16 @@ export class PieceWriter {
   #reserve(length: number): void {
     assert(length <= this.#unwrittenBytes, 'a response is longer than it was measured');
     if (this.#at + length > this.#buffer.length) {
-      // A large field becomes a piece of its own, so that little stays here while the finished pieces are being sent.
-      const isAlone = this.#at > 0 && 16 * length > this.#pieceBytes;
-      this.#finishPiece();
-      this.#buffer = Buffer.allocUnsafe(
-        Math.min(this.#unwrittenBytes, Math.max(length, isAlone ? 0 : this.#pieceBytes)),
-      );
+      if (16 * length > this.#pieceBytes) {
+        // A large field ends the current piece. Only a piece that has been sent counts toward the clients' budget, so
+        // the field must not wait here behind an earlier piece.
+        const before = this.#buffer.subarray(0, this.#at);
+        this.#buffer = Buffer.allocUnsafe(before.length + length);
+        this.#buffer.set(before);
+      } else {
+        this.#finishPiece();
+        this.#buffer = Buffer.allocUnsafe(Math.min(this.#unwrittenBytes, this.#pieceBytes));
+      }
     }
     this.#unwrittenBytes -= length;
   }

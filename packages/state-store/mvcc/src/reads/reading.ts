@@ -122,23 +122,29 @@ export class Reading implements PinnedRead {
 
   *#writeVersions(part: VersionsPart, out: PieceWriter): Generator<Uint8Array | undefined, void> {
     const { slice } = this;
-    const { read, tag } = part;
+    const { read } = part;
     let left = part.keyCount;
     // The loop ends at the last key, so the keys beyond a limit are not counted again.
     for (const batch of left === 0 ? [] : part.kept ? [part.kept] : selectKeys(read, slice)) {
       const ids = batch ?? [];
       for (let i = 0; i < ids.length; i++) {
-        const id = ids[i] as KeyId;
-        const content =
-          read.request.keys_only === true ? encode(withoutValue(read, id, slice)) : read.view.bytes(id, slice);
-        out.field(tag, content);
+        this.#writeVersion(part, ids[i] as KeyId, out);
         if (out.hasPieces) yield* out.take();
-        if ((slice.left -= workOf.copy(content.length)) <= 0) yield;
+        if (slice.left <= 0) yield;
       }
       if ((left -= ids.length) === 0) break;
       if (slice.left <= 0) yield;
     }
     if (part.totals) out.bytes(part.totals);
+  }
+
+  /** This is no part of the generator, which would retain the version's page while it waits for the client. */
+  #writeVersion({ read, tag }: VersionsPart, id: KeyId, out: PieceWriter): void {
+    const { slice } = this;
+    const content =
+      read.request.keys_only === true ? encode(withoutValue(read, id, slice)) : read.view.bytes(id, slice);
+    out.field(tag, content);
+    slice.left -= workOf.copy(content.length);
   }
 }
 

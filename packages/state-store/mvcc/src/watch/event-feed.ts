@@ -24,7 +24,8 @@ const runBytes = 64 * 1024;
 /** The memory that an event takes besides its bytes, and that each further class takes to refer to it. */
 const eventOverheadBytes = 150;
 const referenceBytes = 8;
-/** The work of one write to a stream, and of each watcher that it serves. */
+/** The work of building a response, of one write to a stream, and of each watcher that the write serves. */
+const responseWork = 512;
 const writeWork = 64;
 const watcherWork = 8;
 
@@ -68,6 +69,7 @@ export function* feedWatchers(options: FeedOptions): Generator<void, void> {
         if ((slice.left -= workOf.key) <= 0) yield;
       }
     }
+    if (index.isEmpty) return;
     if ((slice.left -= 2 * workOf.copy(event.key.length)) <= 0) yield;
   }
   yield* feed.sendAll();
@@ -162,7 +164,7 @@ class Feed {
     const { slice, headerRevision } = this.#options;
     const whole = new EventBatch(events, headerRevision);
     const runWatchers = Math.floor(runBytes / whole.bytes);
-    slice.left -= workOf.copy(whole.bytes) + events.length;
+    slice.left -= responseWork + workOf.copy(whole.bytes) + events.length;
     let run: Watcher[] = [];
     for (const watcher of members) {
       const batch = whole.from(watcher.nextRevision);

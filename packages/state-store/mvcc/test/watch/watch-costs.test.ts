@@ -95,6 +95,17 @@ t.test('a revision that is too large for memory is read at the pace of the clien
   t.equal(events.filter(({ prev_kv }) => prev_kv?.value?.length === 2000).length, 2000);
 });
 
+t.test('the history is not read on for watchers whose streams are full', async (t) => {
+  const store = createStore();
+  for (let i = 0; i < 30; i++) put(store, numbered(i), 'x'.repeat(1_000_000));
+  const { open, runSlice } = createTestHub(store, { maxQueuedBytes: 1 });
+  const { history } = (store as unknown as { keyspace: { history: { records(index: number): Uint8Array } } }).keyspace;
+  const reads = t.capture(history, 'records', history.records);
+  open().create({ ...all, start_revision: 1 });
+  while (runSlice());
+  t.ok(reads.calls.length < 15, `${reads.calls.length} pages were read`);
+});
+
 t.test('stalled streams together hold no more than the budget, and lose no event', async (t) => {
   const store = createStore();
   const budgetBytes = 400_000;

@@ -38,7 +38,7 @@ import { createHeaderEncoder, createHeaderMaker, requireAnswer } from './respons
  * The number of keys that the compares of a txn that writes may cover. They decide its effects, so every member
  * evaluates them in one step.
  */
-const maxComparedKeys = 20_000_000;
+const maxComparedKeys = 5_000_000;
 
 export function kvHandlers(member: Member): Handlers<typeof kvService> {
   const header = createHeaderMaker(member);

@@ -88,10 +88,10 @@ t.test('a response above 2 GiB is refused, and the error says whether the txn ha
 });
 
 t.test('a txn that writes is refused before it is proposed if its compares cover too many values', async (t) => {
-  const { client } = await filled(t, [16_000, 1]);
+  const { client } = await filled(t, [4000, 1]);
   const compare = Array.from({ length: 128 }, () => ({ ...prefix, target: 3, value: b('v') }));
   await t.rejects(client.kv.Txn({ compare, success: [{ request_put: { key: b('done') } }] }), {
-    message: /may cover 20000000 keys/,
+    message: /may cover 5000000 keys/,
   });
   t.equal((await client.kv.Txn({ compare })).succeeded, true, 'a txn that only reads has no such limit');
 });
@@ -127,6 +127,17 @@ t.test('many unread responses stay within the budget, and their calls end so tha
   t.equal((await client.kv.Range({ key })).kvs[0]?.value?.length, mebibyte);
   const { trailers } = await (calls[0] as (typeof calls)[number]).read();
   t.match(trailers, { 'grpc-status': '14', 'grpc-message': /reads too slowly/ });
+});
+
+t.test('a large value is not copied before the budget counts it', async (t) => {
+  const { stall, budget } = await filled(t, [2, mebibyte]);
+  const request = etcdserverpb.RangeRequest.encode(prefix).finish();
+  const calls = Array.from({ length: 250 }, () => stall('KV/Range', request));
+  let begun = 0;
+  for (const { stream } of calls) stream.once('response', () => begun++);
+  await until(() => budget.isFull && begun > 0);
+  await calls[budget.maxBytes / mebibyte / 2]?.begun;
+  t.ok(begun < budget.maxBytes / mebibyte + 8, `${begun} responses have begun`);
 });
 
 t.test('the JSON gateway sends a large response as the client reads it', async (t) => {
