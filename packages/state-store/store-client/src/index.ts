@@ -35,5 +35,6 @@ export type {
   LeaseRenewal,
   LeaseTimeToLive,
 } from './lease-shapes.ts';
+export { type HeldLock, tryLock } from './lock.ts';
 export { type Cluster, type Maintenance, type Member, type MemberStatus } from './maintenance-shapes.ts';
 export type { Watch, WatchBatch, WatchEvent, WatchOptions } from './watch-shapes.ts';

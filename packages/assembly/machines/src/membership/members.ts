@@ -3,9 +3,9 @@
  * for promotion only after its join is complete, so a failed join can never break the quorum. A single lock in the
  * store serializes all membership changes.
  */
-import { type Clock, OperatingError, errorCodeOf, sleep, shellWord } from '@flotilla/base';
+import { type Clock, OperatingError, errorCodeOf, sleep, shellWord, withAnySignal } from '@flotilla/base';
 import type { StoreTlsFiles } from '@flotilla/cluster';
-import { type EtcdClient, type Member, prefixRange } from '@flotilla/store-client';
+import { type EtcdClient, type Member, prefixRange, tryLock } from '@flotilla/store-client';
 import { openMemberStatuses } from './member-statuses.ts';
 import { promotionsDue, removalProblem, votingMembers } from './voters.ts';
 
@@ -15,6 +15,15 @@ export interface StoreAdmin {
   readonly tls: StoreTlsFiles | undefined;
   readonly clock: Clock;
   readonly signal: AbortSignal;
+}
+
+/** The store, for the holder of the membership lock. Its `signal` is aborted when the lock is lost. */
+export interface LockedStore extends StoreAdmin {
+  /**
+   * Raft's membership calls can't be fenced, so each one is preceded by this check.
+   * @throws OperatingError `MEMBERS_LOCK_LOST` if the lock is no longer held
+   */
+  checkLock(): Promise<void>;
 }
 
 export interface OwnMember {
@@ -27,7 +36,6 @@ const lockTtlSeconds = 15;
 const lockPollMs = 100;
 const candidatePrefix = '/flotilla/members/candidates/';
 const candidateKey = ({ id }: Member): string => candidatePrefix + id.toString(16);
-const answerTimeoutMs = 3_000;
 
 export function listMembers({ etcd, signal }: StoreAdmin): Promise<readonly Member[]> {
   return etcd.cluster.memberList({ linearizable: true, signal });
@@ -36,22 +44,28 @@ export function listMembers({ etcd, signal }: StoreAdmin): Promise<readonly Memb
 /**
  * Acquires the membership lock, and holds it while `work` runs. If the holder is killed, the lock expires with its
  * lease.
+ * @throws OperatingError `MEMBERS_LOCK_LOST` if the lock is lost before `work` has made its changes
  */
-export async function withMembersLock<T>({ etcd, clock, signal }: StoreAdmin, work: () => Promise<T>): Promise<T> {
-  const { id: lease, ttlSeconds } = await etcd.lease.grant({ ttlSeconds: lockTtlSeconds }, { signal });
-  const keeper = etcd.lease.keepAlive(lease, { ttlSeconds });
-  const take = {
-    compare: [{ key: lockKey, target: 'createRevision', result: 'equal', operand: 0 }],
-    success: [{ type: 'put', key: lockKey, lease }],
-  } as const;
+export async function withMembersLock<T>(store: StoreAdmin, work: (locked: LockedStore) => Promise<T>): Promise<T> {
+  const take = () => tryLock(store.etcd, { key: lockKey, ttlSeconds: lockTtlSeconds, signal: store.signal });
+  let lock = await take();
+  for (; !lock; lock = await take()) await sleep(store.clock, lockPollMs, store.signal);
+  const { lost, isHeld, release } = lock;
+  const checkLock = async (): Promise<void> => {
+    if (!(await isHeld())) throw lockLostError();
+  };
   try {
-    while (!(await etcd.kv.txn(take, { signal })).succeeded) await sleep(clock, lockPollMs, signal);
-    return await work();
+    return await withAnySignal([store.signal, lost], (signal) => work({ ...store, signal, checkLock }));
+  } catch (cause) {
+    throw lost.aborted && !store.signal.aborted ? lockLostError(cause) : cause;
   } finally {
-    // Cleanup errors are ignored so that they do not hide the result of `work`. A lease that cannot be revoked simply
-    // expires.
-    await Promise.allSettled([keeper.close(), etcd.lease.revoke(lease, { timeoutMs: answerTimeoutMs })]);
+    await release();
   }
+}
+
+function lockLostError(cause?: unknown): OperatingError {
+  const text = "stopped changing the store's members, because the membership lock has expired: try again";
+  return new OperatingError('MEMBERS_LOCK_LOST', text, { cause });
 }
 
 /**
@@ -61,7 +75,7 @@ export async function withMembersLock<T>({ etcd, clock, signal }: StoreAdmin, wo
  * @returns the `--initial-cluster` value for the new learner
  * @throws OperatingError `MEMBER_EXISTS` if another member has the same name or peer URL
  */
-export async function addLearner(store: StoreAdmin, { name, peerUrl }: OwnMember): Promise<string> {
+export async function addLearner(store: LockedStore, { name, peerUrl }: OwnMember): Promise<string> {
   const members = await listMembers(store);
   const leftovers = members.filter((member) => member.isLearner && (member.name === '' || member.name === name));
   const others = members.filter((member) => !leftovers.includes(member));
@@ -71,6 +85,7 @@ export async function addLearner(store: StoreAdmin, { name, peerUrl }: OwnMember
     throw new OperatingError('MEMBER_EXISTS', text);
   }
   for (const leftover of leftovers) await dropMember(store, leftover);
+  await store.checkLock();
   await store.etcd.cluster.memberAdd({ peerUrls: [peerUrl], isLearner: true }, { signal: store.signal });
   const peers = others.flatMap((member) => member.peerUrls.map((url) => `${member.name}=${url}`));
   return [...peers, `${name}=${peerUrl}`].join(',');
@@ -80,7 +95,10 @@ export async function addLearner(store: StoreAdmin, { name, peerUrl }: OwnMember
 export async function removeLearner(store: StoreAdmin, { name, peerUrl }: OwnMember): Promise<void> {
   const isOwn = (member: Member): boolean =>
     member.isLearner && [name, ''].includes(member.name) && member.peerUrls.includes(peerUrl);
-  for (const member of (await listMembers(store)).filter(isOwn)) await dropMember(store, member);
+  if (!(await listMembers(store)).some(isOwn)) return;
+  await withMembersLock(store, async (locked) => {
+    for (const member of (await listMembers(locked)).filter(isOwn)) await dropMember(locked, member);
+  });
 }
 
 export async function markCandidate({ etcd, signal }: StoreAdmin, learner: Member): Promise<void> {
@@ -96,8 +114,8 @@ export async function learnersDue(store: StoreAdmin, members: readonly Member[])
 }
 
 export function promoteLearners(store: StoreAdmin): Promise<void> {
-  return withMembersLock(store, async () => {
-    for (const learner of await learnersDue(store, await listMembers(store))) await promote(store, learner);
+  return withMembersLock(store, async (locked) => {
+    for (const learner of await learnersDue(locked, await listMembers(locked))) await promote(locked, learner);
   });
 }
 
@@ -115,10 +133,10 @@ export async function checkRemoval(store: StoreAdmin, name: string): Promise<voi
  * @throws OperatingError `REMOVAL_UNSAFE` if the removal would endanger the quorum
  */
 export function removeMember(store: StoreAdmin, name: string): Promise<boolean> {
-  return withMembersLock(store, async () => {
-    const { member, heir } = await planRemoval(store, name);
-    if (heir) await promote(store, heir);
-    if (member) await dropMember(store, member);
+  return withMembersLock(store, async (locked) => {
+    const { member, heir } = await planRemoval(locked, name);
+    if (heir) await promote(locked, heir);
+    if (member) await dropMember(locked, member);
     return member !== undefined;
   });
 }
@@ -136,13 +154,15 @@ async function planRemoval(store: StoreAdmin, name: string): Promise<{ member?: 
   return { member };
 }
 
-async function promote({ etcd, signal }: StoreAdmin, learner: Member): Promise<void> {
+async function promote({ etcd, signal, checkLock }: LockedStore, learner: Member): Promise<void> {
+  await checkLock();
   await etcd.cluster.memberPromote(learner.id, { signal });
   await etcd.kv.deleteRange({ key: candidateKey(learner) }, { signal });
 }
 
-async function dropMember({ etcd, signal }: StoreAdmin, member: Member): Promise<void> {
+async function dropMember({ etcd, signal, checkLock }: LockedStore, member: Member): Promise<void> {
   await etcd.kv.deleteRange({ key: candidateKey(member) }, { signal });
+  await checkLock();
   try {
     await etcd.cluster.memberRemove(member.id, { signal });
   } catch (error) {

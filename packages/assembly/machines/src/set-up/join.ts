@@ -39,7 +39,7 @@ import { httpsCall } from '../trust/https-call.ts';
 import { apiServers } from '../trust/tokens.ts';
 import { checkBesideVirtualAddress } from './addresses.ts';
 import { adviseOpeningHere, adviseOpeningServer, readFirewallSite, withAdvice } from './firewall-advice.ts';
-import { serverLabel } from './leave.ts';
+import { serverLabel } from '../membership/server-label.ts';
 import {
   clockProblems,
   memberPorts,
@@ -226,8 +226,8 @@ export function withLearner(record: MachineRecord, context: MachineContext, star
   const { state, signal, report } = context;
   const addAndStart = async ({ store }: ClusterClients): Promise<void> => {
     assert(store !== undefined, 'the server has a member');
-    await withMembersLock(store, async () => {
-      const initialCluster = await addLearner(store, ownMember(record));
+    await withMembersLock(store, async (locked) => {
+      const initialCluster = await addLearner(locked, ownMember(record));
       const isDialed = async ({ measure }: Round): Promise<string | undefined> => {
         const [problem] = await peerReachProblems(record.address, signal);
         // The other store members may just be slow to connect. Time a request to the store, so that a slow store
@@ -237,6 +237,7 @@ export function withLearner(record: MachineRecord, context: MachineContext, star
       };
       const problem = await findLastingProblem(context, isDialed, { stallMs: 5_000, retries: isTransient });
       if (problem !== undefined) throwOnProblems([problem, ...adviseOpeningHere(await readFirewallSite(record))]);
+      await locked.checkLock();
       await removeTree(state.founded(''));
       await removeTree(dirname(state.store(record.nodeName)));
       writeMachineRecord(state, { ...record, initialCluster });

@@ -1,6 +1,7 @@
 /**
  * Tests changes to the store's membership. Keys and leases are kept in a real store, while the member list is faked.
  */
+import { once } from 'node:events';
 import { configMaps } from '@flotilla/api';
 import { createMemoryServer } from '@flotilla/api-client';
 import { create } from '@flotilla/api-client/test/support/objects';
@@ -13,6 +14,8 @@ import { describeFailure } from '@flotilla/linux/test/support/bench';
 import t from 'tap';
 import { observeMembers } from '../../dist/components/store-report.js';
 import {
+  type OwnMember,
+  type StoreAdmin,
   addLearner,
   checkRemoval,
   markCandidate,
@@ -70,18 +73,45 @@ async function storeWith(description: string) {
   return { store, cluster, show };
 }
 
+const add = (store: StoreAdmin, member: OwnMember) => withMembersLock(store, (locked) => addLearner(locked, member));
+const loseLock = async () =>
+  real.lease.revoke((await real.kv.range({ key: '/flotilla/members/lock' })).kvs[0]?.lease ?? 0n);
+
+t.test('no member is added, promoted or removed after the membership lock is lost', async (t) => {
+  const changes = [
+    (store: StoreAdmin) => add(store, own('d')),
+    promoteLearners,
+    (store: StoreAdmin) => removeMember(store, 'b'),
+  ];
+  for (const change of changes) {
+    const { store, cluster, show } = await storeWith('a b! c!');
+    const { memberList } = cluster;
+    cluster.memberList = () => loseLock().then(memberList);
+    t.match([await describeFailure(change(store)), show()], [/^MEMBERS_LOCK_LOST/, /^a b\? c\?$/]);
+  }
+});
+
+t.test('work under the membership lock is aborted when its lease ends', async (t) => {
+  const { store } = await storeWith('a');
+  const work = withMembersLock(store, async (locked) => {
+    await Promise.all([once(locked.signal, 'abort'), loseLock()]);
+    locked.signal.throwIfAborted();
+  });
+  await t.rejects(work, { code: 'MEMBERS_LOCK_LOST' });
+});
+
 t.test(
   'addLearner replaces learners left by earlier joins, and rejects a name or peer URL that a voter already has',
   async (t) => {
     const { store, show } = await storeWith('a b? -x? c!');
-    t.equal(await addLearner(store, own('c')), `a=${urlOf('a')},b=${urlOf('b')},c=${urlOf('c')}`);
+    t.equal(await add(store, own('c')), `a=${urlOf('a')},b=${urlOf('b')},c=${urlOf('c')}`);
     t.strictSame([show(), await listKeys(real)], ['a b? -c?', []]);
     const exists = `MEMBER_EXISTS: the store still has the member a at ${urlOf('a')}: if that machine is gone, run \`flotilla node remove a\` on a server`;
     for (const clash of [
       { ...own('z'), name: 'a' },
       { ...own('a'), name: 'z' },
     ])
-      t.equal(await describeFailure(addLearner(store, clash)), exists);
+      t.equal(await describeFailure(add(store, clash)), exists);
   },
 );
 

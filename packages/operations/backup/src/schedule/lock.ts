@@ -3,7 +3,7 @@
  * lease attached.
  */
 import { OperatingError } from '@flotilla/base';
-import type { EtcdClient } from '@flotilla/store-client';
+import { type EtcdClient, tryLock as tryStoreLock } from '@flotilla/store-client';
 import type { PodHook } from './hooks.ts';
 import { type BackupHistory, recordKeys } from './records.ts';
 
@@ -35,20 +35,11 @@ const cancellationPollMs = 1_000;
  * @returns the lock, or undefined if another process holds it
  */
 export async function tryLock(etcd: EtcdClient, server: string, signal: AbortSignal): Promise<BackupLock | undefined> {
-  const { id: lease } = await etcd.lease.grant({ ttlSeconds }, { signal });
-  const key = recordKeys.lock;
-  const { succeeded } = await etcd.kv.txn({
-    compare: [{ key, target: 'createRevision', result: 'equal', operand: 0 }],
-    success: [{ type: 'put', key, value: server, lease }],
-  });
-  if (!succeeded) {
-    await etcd.lease.revoke(lease);
-    return undefined;
-  }
-  const keeper = etcd.lease.keepAlive(lease, { ttlSeconds });
+  const held = await tryStoreLock(etcd, { key: recordKeys.lock, value: server, ttlSeconds, signal });
+  if (!held) return undefined;
   const write = async (record: string, value?: object): Promise<void> => {
     const written = await etcd.kv.txn({
-      compare: [{ key, target: 'lease', result: 'equal', operand: lease }],
+      compare: [held.fence],
       success: [
         value ? { type: 'put', key: record, value: JSON.stringify(value) } : { type: 'deleteRange', key: record },
       ],
@@ -60,20 +51,19 @@ export async function tryLock(etcd: EtcdClient, server: string, signal: AbortSig
   const noticeCancellation = async (): Promise<void> => {
     // A failed read needs no handling: the next one repeats it, and a lasting failure loses the lock.
     const [read] = await Promise.allSettled([etcd.kv.range({ key: recordKeys.cancel })]);
-    if (read.status === 'fulfilled' && read.value.kvs[0]?.lease === lease)
+    if (read.status === 'fulfilled' && read.value.kvs[0]?.lease === held.lease)
       cancellation.abort(new OperatingError('BACKUP_CANCELLED', 'the backup was cancelled'));
   };
   const poll = setInterval(() => void noticeCancellation(), cancellationPollMs);
   return {
-    lost: keeper.lost,
+    lost: held.lost,
     cancelled: cancellation.signal,
     writeHistory: (history) => write(recordKeys.history, history),
     oweHook: (hook) => write(hookKey(hook), hook),
     settleHook: (hook) => write(hookKey(hook)),
     async release() {
       clearInterval(poll);
-      await keeper.close();
-      if (!keeper.lost.aborted) await etcd.lease.revoke(lease);
+      await held.release();
     },
   };
 }
