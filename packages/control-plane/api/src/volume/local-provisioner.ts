@@ -53,6 +53,16 @@ export const sharedVolumeLabel = 'flotilla.dev/shares-volume' satisfies Label<{
   isPublic: false;
 }>;
 /**
+ * The reclaim policy that a volume gets back when no other namespace shares it any more. Until then it has `Retain`, and
+ * it keeps that if its claim is deleted in the meantime.
+ */
+export const sharedReclaimPolicyAnnotation = 'flotilla.dev/unshared-reclaim-policy' satisfies Annotation<{
+  on: 'PersistentVolume';
+  value: 'text';
+  writer: 'administrator';
+  isPublic: false;
+}>;
+/**
  * The comma-separated PersistentVolumes whose directories the node has removed. Every node that stores volumes has this
  * annotation. The list is on the Node because nodes may not write PersistentVolumes.
  */
@@ -82,4 +92,10 @@ export function volumeDirectoryName({ metadata, spec }: PersistentVolume): strin
   if (metadata.annotations?.[provisionedByAnnotation] !== localProvisioner) return undefined;
   const name = (spec.hostPath ?? spec.local)?.path.split(/[/\\]/).at(-1) ?? '';
   return name.startsWith(`${metadata.name}_`) ? name : undefined;
+}
+
+/** Returns the name of the volume whose directory this one exposes to a second namespace, for as long as it does. */
+export function sharedVolumeOf({ metadata, status }: PersistentVolume): string | undefined {
+  const hasEnded = metadata.deletionTimestamp !== undefined || status?.phase === 'Released';
+  return hasEnded ? undefined : metadata.labels?.[sharedVolumeLabel];
 }

@@ -23,6 +23,7 @@ import {
   provisionedByAnnotation,
   provisionerFinalizer as finalizer,
   selectedNodeAnnotation,
+  sharedVolumeLabel,
   storageClassNameOf,
   storageClasses,
   volumeNodeLabel,
@@ -34,6 +35,7 @@ import { readLive } from '../caches/live-read.ts';
 import { type ControllerContext, type ControllerDefinition, nothingToDo } from '../framework/controller.ts';
 import { removeFinalizer } from '../ownership/finalizer.ts';
 import { type VolumeLocation, type VolumePlace, hostnameOf, selectedNode, sharedMachine } from './places.ts';
+import { withSharingPolicy } from './sharing.ts';
 import { registerUpkeep } from './upkeep.ts';
 
 const reclaimableByNode: Index<PersistentVolume> = {
@@ -57,7 +59,9 @@ export const localVolumeProvisioner: ControllerDefinition = {
         .map((volume) => `volume ${keyOf(volume)}`),
     );
     enqueueOn(persistentVolumeClaims, (claim) => [`claim ${keyOf(claim)}`]);
-    enqueueOn(persistentVolumes, (volume) => [`volume ${keyOf(volume)}`]);
+    enqueueOn(persistentVolumes, ({ metadata: { name, labels } }) =>
+      [name, labels?.[sharedVolumeLabel] ?? []].flat().map((one) => `volume ${one}`),
+    );
     enqueueOn(storageClasses, ({ metadata }, change) =>
       change === 'added'
         ? caches
@@ -86,6 +90,8 @@ export const localVolumeProvisioner: ControllerDefinition = {
         }
       } else {
         const volume = caches.of(persistentVolumes).get(name);
+        const changed = volume && withSharingPolicy(context, volume);
+        if (changed) return void (await context.client.resource(persistentVolumes).update(changed, { signal }));
         await maintain(name, signal);
         if (volume) await reclaim(context, { place, volume }, signal);
       }

@@ -20,6 +20,7 @@ import {
   removedVolumesAnnotation,
   sharedVolumeLabel,
 } from '@flotilla/api';
+import { patchStatus } from '@flotilla/api-client/test/support/objects';
 import t, { type Test } from 'tap';
 import { startCluster } from '../support/cluster.ts';
 
@@ -176,5 +177,33 @@ void t.test(
       await annotation(claimMetadataAnnotation),
       '{"labels":{"app":"db"},"annotations":{"meta.helm.sh/release-name":"shop"}}',
     );
+  },
+);
+
+void t.test(
+  'a volume is retained while another namespace shares it, and if it loses its claim meanwhile',
+  async (t) => {
+    const { client, run, volumes } = await environment(t, 'n1', {});
+    const change = async (body: object) => {
+      await volumes.patch({ name: 'pv' }, { type: 'application/merge-patch+json', body });
+      await run(1_000);
+    };
+    const policyWhen = async (isShared: boolean) => {
+      const metadata = { name: 'link', labels: { [sharedVolumeLabel]: 'pv' } };
+      const spec = { accessModes: ['ReadWriteOnce'], capacity: { storage: '1Gi' }, hostPath: { path: '/v/pv_data' } };
+      await (isShared
+        ? volumes.create({ apiVersion: 'v1', kind: 'PersistentVolume', metadata, spec })
+        : volumes.delete(metadata));
+      await run(1_000);
+      return (await volumes.get({ name: 'pv' })).spec.persistentVolumeReclaimPolicy;
+    };
+    await patchStatus(client, persistentVolumes, { name: 'pv' }, { phase: 'Bound' });
+    await change({ spec: { persistentVolumeReclaimPolicy: 'Delete' } });
+    t.strictSame(
+      [await policyWhen(true), await policyWhen(false), await policyWhen(true)],
+      ['Retain', 'Delete', 'Retain'],
+    );
+    await patchStatus(client, persistentVolumes, { name: 'pv' }, { phase: 'Released' });
+    t.equal(await policyWhen(false), 'Retain');
   },
 );

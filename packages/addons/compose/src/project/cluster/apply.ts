@@ -21,7 +21,7 @@ import { isAtRest, releaseFiles } from './file-access.ts';
 import { type ProjectState, type ServiceState, type Site, readState } from './project-state.ts';
 import { replacesReplicas, specAfterUp } from './recreation.ts';
 import { prepareSharedResources } from './shared-resources.ts';
-import { findOtherClaims } from './shared-volumes.ts';
+import { findOtherClaims, findRetainedVolume } from './shared-volumes.ts';
 import { withStopTimeout } from './stop-timeout.ts';
 import { projectRecord } from './stored-project.ts';
 import { checkClaimsAreFree, describeIgnoredLabels, markBorrowedClaims } from './volumes.ts';
@@ -132,7 +132,7 @@ export async function previewProject(site: Site, translation: Translation, optio
   const { items } = await site.api.resource(persistentVolumeClaims).list({ namespace: site.namespace });
   const existing = new Set(items.filter((claim) => !isTerminating(claim)).map(({ metadata }) => metadata.name));
   for (const { name, claim } of translation.sharedVolumes)
-    if ((await findOtherClaims(site, name))?.length) existing.add(claim);
+    if ((await findOtherClaims(site, name))?.length || (await findRetainedVolume(site, name))) existing.add(claim);
   for (const external of translation.externals)
     if (external.kind !== 'PersistentVolumeClaim' || !existing.has(external.name)) await checkExternal(site, external);
   const newClaims = translation.objects.flatMap(({ kind, metadata: { name } }) =>

@@ -1,7 +1,8 @@
 /**
  * Shares volumes between Compose projects that refer to them by `name` or as `external`. A PersistentVolumeClaim cannot
  * be used outside its namespace. So the data belongs to the claim that was created first, and every other project gets
- * a "link": a claim that is bound to a second PersistentVolume pointing to the same directory.
+ * a "link": a claim that is bound to a second PersistentVolume pointing to the same directory. If the first
+ * claim is deleted meanwhile, its PersistentVolume is retained, and goes to the next project that needs a claim for it.
  *
  * Only an administrator may create a PersistentVolume, and a claim in a tenant's namespace is never used as the source
  * of a link. So a tenant can neither read another project's volume nor trick that project into mounting the tenant's
@@ -11,6 +12,8 @@ import {
   type Namespace,
   type PersistentVolume,
   type PersistentVolumeClaim,
+  claimMetadataAnnotation,
+  encodeClaimMetadata,
   enforcedLevel,
   everyNode,
   isTerminating,
@@ -18,8 +21,11 @@ import {
   nodeOfVolume,
   persistentVolumeClaims,
   persistentVolumes,
+  sharedReclaimPolicyAnnotation,
   sharedVolumeLabel,
+  sharedVolumeOf,
   volumeDirectoryName,
+  withAnnotations,
 } from '@flotilla/api';
 import { type ApiClient, isAlreadyExists, isForbidden, unlessNotFound } from '@flotilla/api-client';
 import { OperatingError } from '@flotilla/base';
@@ -57,7 +63,7 @@ export interface Sharing extends Site {
 }
 
 /** Returns true if the PersistentVolumeClaim holds the data of the volume whose Docker name is `name`. */
-function isClaimOfVolume({ metadata }: PersistentVolumeClaim, name: string): boolean {
+function isClaimOfVolume({ metadata }: Pick<PersistentVolumeClaim, 'metadata'>, name: string): boolean {
   const { namespace, labels = {}, annotations = {} } = metadata;
   if (sharedVolumeLabel in labels || anonymousVolumeLabel in labels) return false;
   if (volumeNameAnnotation in annotations) return annotations[volumeNameAnnotation] === name;
@@ -95,7 +101,8 @@ export async function shareVolume(sharing: Sharing, volume: SharedVolume): Promi
         `volume ${volume.name} is not shared: namespace ${origin.metadata.namespace} has a different volume of that name`,
       );
   } else if (origin) await (origin.spec.volumeName ? link(sharing, volume, origin) : adopt(sharing, volume, origin));
-  else if (!others && !volume.isExternal)
+  else if (others) await inherit(sharing, volume);
+  else if (!volume.isExternal)
     warn(`volume ${volume.name} is not shared with other projects: you may not list the claims of all namespaces`);
 }
 
@@ -130,6 +137,38 @@ async function adopt({ api, namespace, create }: Sharing, volume: SharedVolume, 
     throw unshared(volume, origin, 'which no pod has used yet: first start a service that uses it in that namespace');
   await api.resource(persistentVolumeClaims).delete(origin.metadata, { preconditions: { uid, resourceVersion } });
   await create({ ...buildVolumeClaim(namespace, volume.name, volume.claim), spec: origin.spec });
+}
+
+/** Returns the PersistentVolume of the named volume, if its claim was deleted while other projects shared it. */
+export async function findRetainedVolume({ api }: Site, name: string): Promise<PersistentVolume | undefined> {
+  const items = (await unlessForbidden(api.resource(persistentVolumes).list()))?.items ?? [];
+  return items.find(({ metadata: { annotations = {}, deletionTimestamp }, spec: { claimRef }, status }) => {
+    if (!(sharedReclaimPolicyAnnotation in annotations) || deletionTimestamp !== undefined) return false;
+    const kept = JSON.parse(annotations[claimMetadataAnnotation] ?? '{}') as object;
+    const metadata = { ...kept, namespace: claimRef?.namespace ?? '', name: claimRef?.name ?? '' };
+    return status?.phase !== 'Bound' && isClaimOfVolume({ metadata }, name);
+  });
+}
+
+/** Makes this project the owner of a retained volume, if there is one. */
+async function inherit(sharing: Sharing, volume: SharedVolume): Promise<void> {
+  const { api, namespace, create } = sharing;
+  const retained = await findRetainedVolume(sharing, volume.name);
+  if (!retained) return;
+  const { accessModes, capacity, storageClassName = '' } = retained.spec;
+  const { metadata } = buildVolumeClaim(namespace, volume.name, volume.claim);
+  const claim: PersistentVolumeClaim = {
+    apiVersion: 'v1',
+    kind: 'PersistentVolumeClaim',
+    metadata: { ...metadata, labels: { [projectLabel]: namespace } },
+    spec: { accessModes, storageClassName, volumeName: retained.metadata.name, resources: { requests: capacity } },
+  };
+  // The volume keeps its name in the annotation, so that it is found again if this command dies before the next step.
+  await api.resource(persistentVolumes).update({
+    ...withAnnotations(retained, { [claimMetadataAnnotation]: encodeClaimMetadata(claim) }),
+    spec: { ...retained.spec, claimRef: { namespace, name: volume.claim } },
+  });
+  await create(claim);
 }
 
 const linkVolumeName = (namespace: string, claim: string): string => `shared-${shortHash(`${namespace}/${claim}`, 16)}`;
@@ -205,7 +244,7 @@ export async function listUnusedLinks(site: Site): Promise<readonly PersistentVo
 export async function listLinkedVolumes(api: ApiClient) {
   const listing = api.resource(persistentVolumes).list({ labelSelector: sharedVolumeLabel });
   const items = (await unlessForbidden(listing))?.items ?? [];
-  const links = items.filter((volume) => !isTerminating(volume) && volume.status?.phase !== 'Released');
+  const links = items.filter((volume) => sharedVolumeOf(volume) !== undefined);
   return links.map(({ metadata: { labels = {} } }) => ({
     volume: labels[sharedVolumeLabel],
     project: labels[projectLabel] ?? '',

@@ -4,6 +4,7 @@
  */
 import t from 'tap';
 import {
+  claimMetadataAnnotation,
   findNetworkMembers,
   forbidden,
   listDockerNetworks,
@@ -13,6 +14,7 @@ import {
   persistentVolumes,
   provisionedByAnnotation,
   serviceCidrs,
+  sharedReclaimPolicyAnnotation,
 } from '@flotilla/api';
 import { stackServices } from '@flotilla/compose';
 import {
@@ -233,3 +235,32 @@ await t.test(
     t.strictSame(await listSubnets(), ['172.22.0.0/16'], 'the subnet stays while a project has an address in it');
   },
 );
+
+await t.test('compose up takes over a shared volume whose owner was deleted, instead of starting empty', async (t) => {
+  const { api, up } = openCluster();
+  const claimMetadata = { annotations: { 'compose.flotilla.dev/volume-name': 'both' } };
+  const annotations = {
+    [sharedReclaimPolicyAnnotation]: 'Delete',
+    [claimMetadataAnnotation]: JSON.stringify(claimMetadata),
+  };
+  await api.resource(persistentVolumes).create({
+    apiVersion: 'v1',
+    kind: 'PersistentVolume',
+    metadata: { name: 'pv', annotations },
+    spec: {
+      accessModes: ['ReadWriteOnce'],
+      capacity: { storage: '1Gi' },
+      hostPath: { path: '/volumes/pv_a' },
+      claimRef: { namespace: 'one', name: 'both', uid: 'gone' },
+    },
+  });
+  const volumeOf = async (namespace: string, name: string) => {
+    await up(namespace, withVolume(`name: ${name}`));
+    return (await api.resource(persistentVolumeClaims).get({ namespace, name })).spec.volumeName;
+  };
+  t.strictSame([await volumeOf('three', 'other'), await volumeOf('two', 'both')], [undefined, 'pv']);
+  t.strictSame((await api.resource(persistentVolumes).get({ name: 'pv' })).spec.claimRef, {
+    namespace: 'two',
+    name: 'both',
+  });
+});
