@@ -23,7 +23,7 @@ const timings = {
   'nodes.monitorGraceSeconds': 'The time in seconds that a node may miss heartbeats before it is marked NotReady.',
   'nodes.podEvictionSeconds': 'The time in seconds that pods stay on an unreachable node before they are evicted.',
   'nodes.volumeTrashSeconds': [
-    'The time in seconds that the files of a deleted or replaced volume stay in the [trash](../guides/volumes.md#the-trash).',
+    'The running time in seconds that the files of a deleted or replaced volume stay in the [trash](../guides/volumes.md#the-trash).',
     'three days',
   ] as const,
 };

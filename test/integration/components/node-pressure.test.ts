@@ -187,6 +187,8 @@ async function openVolumeDisk(t: Test, trash: Readonly<Record<string, number>> =
   };
   for (const [claim, hours] of Object.entries(trash))
     await moveToTrash(write(`pv_${claim}`, 5), '{}', Date.now() - hours * 3_600_000);
+  const ages = listTrash(root).map(({ directory, trashedAtMs }) => [directory, Date.now() - trashedAtMs]);
+  if (ages.length > 0) writeFileSync(join(root, '.trash-ages'), JSON.stringify(Object.fromEntries(ages)));
   const paths = { db: write('db_default_db', 30), hog: write('hog_default_hog', 0) };
   const bench = await openKubelet(t, {
     dataDirectory,

@@ -400,6 +400,7 @@ export {
   isCleanupPod,
   resumeClaimAnnotation,
   suspendedClaimRemedy,
+  suspendedClaimsAnnotation,
 } from './volume/local-volume-disk.ts';
 export {
   type VolumeHold,
@@ -474,7 +475,7 @@ export {
   dockerServiceOptionsOf,
   encodeDockerServiceOptions,
 } from './docker/service-options.ts';
-export { sharedVolumeLabel } from './volume/local-provisioner.ts';
+export { sharedReclaimPolicyAnnotation, sharedVolumeLabel, sharedVolumeOf } from './volume/local-provisioner.ts';
 export { isExtended } from './validation/resource-names.ts';
 export {
   type Annotation,

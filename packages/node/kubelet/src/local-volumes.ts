@@ -1,7 +1,8 @@
 /** Assembles the kubelet's components for the volumes of the built-in provisioner. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import type { EventDraft } from '@flotilla/api-client';
+import { claimOfDirectory, nodes, suspendedClaimsAnnotation } from '@flotilla/api';
+import { type EventDraft, nameKey } from '@flotilla/api-client';
 import { type TaskGroup, type Logger, errorMessageOf } from '@flotilla/base';
 import { countTreeEntries, measureTree } from '@flotilla/linux';
 import type { EvictionSettings } from './eviction/thresholds.ts';
@@ -78,7 +79,26 @@ function openDisk(options: LocalVolumesOptions, root: string, podsUsing: LocalMo
     measure: async (path, resource, signal) =>
       resource === 'bytes' ? (await measureTree(path, signal)).bytes : countTreeEntries(path, signal),
     podsUsing,
+    onSuspended: createSuspensionReporter(options),
   });
   const files = createVolumeFiles({ ...shared, signal: group.signal, readSpare: () => diskGuard.readSpare() });
   return { suspensions: shared.suspensions, diskGuard, files };
+}
+
+/** Publishes the suspended claims on the Node. It does not wait for the API server, whose disk may be the full one. */
+function createSuspensionReporter({ client, nodeName, group, logger }: LocalVolumesOptions) {
+  let published: string | undefined = '';
+  return (directories: readonly string[]): void => {
+    const claims = directories.map((name) => nameKey(claimOfDirectory(name) ?? { name })).join(',');
+    if (claims === published) return;
+    published = claims;
+    const body = { metadata: { annotations: { [suspendedClaimsAnnotation]: claims || null } } };
+    client
+      .resource(nodes)
+      .patch({ name: nodeName }, { type: 'application/merge-patch+json', body }, { signal: group.signal })
+      .catch((error: unknown) => {
+        published = undefined;
+        if (!group.signal.aborted) logger.warn('failed to publish suspended claims', { reason: errorMessageOf(error) });
+      });
+  };
 }

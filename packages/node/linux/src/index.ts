@@ -105,7 +105,6 @@ export {
   purgeDirectory,
   readTrashRecord,
   recoverDirectory,
-  trashName,
 } from './container-files/volume-trash.ts';
 export { readProgramActivity } from './container-files/program-activity.ts';
 export { type SubordinateFiles, visitSubordinateFiles } from './container-files/subordinate-files.ts';

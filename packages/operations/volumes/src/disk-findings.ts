@@ -36,13 +36,16 @@ export async function diskFindings(context: QuietContext): Promise<readonly Find
   const unreferenced = await listUnreferenced(context, survey);
   const onNode = async (node: string): Promise<readonly Finding[]> => {
     const listing = await survey.listing(node);
-    if (typeof listing === 'string' || listing.directories.length === 0) return [];
+    if (typeof listing === 'string') return [];
     const { bytes, suspended } = await askKubelet(context, { node, operation: 'usage' });
-    return claims.flatMap((claim) => {
+    const ofClaims = claims.flatMap((claim) => {
       const volume = volumes.get(claim.metadata.uid);
       const { name = '' } = (volume && directoryOnNode(volume, node)) ?? {};
       return judgeUsage(claim, { usedBytes: bytes[name], isSuspended: suspended.includes(name) }) ?? [];
     });
+    if (suspended.every((name) => listing.directories.includes(name))) return ofClaims;
+    const trash = await listTrash({ ...context, report: () => undefined }, survey, node);
+    return [...ofClaims, ...trash.filter(({ directory }) => suspended.includes(directory)).map(fullTrashFinding)];
   };
   return [
     ...(await Promise.all((await nodesWithDisks(survey)).map(onNode))).flat(),
@@ -110,6 +113,13 @@ async function trashFindings(
     const remedy = `bring the claim back with \`flotilla volume undelete ${shellWord(id)}\``;
     return { ...about, cause, remedy };
   });
+}
+
+function fullTrashFinding({ id, claim, directory }: DetachedDirectory): Finding {
+  const key = nameKey(claim ?? { name: directory });
+  const cause = `the deleted claim ${key} still fills its disk, and stays in the trash until the store or a pod needs the space`;
+  const remedy = `free the disk with \`flotilla volume purge ${shellWord(id)}\`, or bring the claim back with \`flotilla volume undelete ${shellWord(id)}\``;
+  return { code: 'claim-suspended', subject: `claim/${key}`, cause, remedy };
 }
 
 function judgeUsage(

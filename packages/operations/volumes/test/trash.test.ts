@@ -153,3 +153,11 @@ void t.test("status reports a StatefulSet's new claim while the trash has the fi
   t.match(await findAfter(1_000), [{ cause: /^StatefulSet db has replaced/, remedy: /undelete \w{8} --replace/ }]);
   t.strictSame(await findAfter(-1_000), [], 'nor is a StatefulSet that was installed afresh');
 });
+
+void t.test('status says how to purge a deleted claim that still fills its disk', async (t) => {
+  const c = await createVolumeCluster('a');
+  const record = { reason: 'deleted', spec: { claimRef: { namespace: 'shop', name: 'hog' } } };
+  c.kubelets.trash.set('a/.trash_pv_shop_hog', { content: 'old', record });
+  c.kubelets.before['usage'] = () => ({ bytes: {}, suspended: ['.trash_pv_shop_hog'] });
+  t.match(await volumeFindings(c.context), [{ subject: 'claim/shop/hog', remedy: /volume purge \w{8}/ }]);
+});

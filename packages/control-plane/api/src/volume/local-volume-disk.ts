@@ -54,6 +54,14 @@ export function claimOfDirectory(directory: string): { readonly namespace: strin
   return namespace === undefined || name === undefined ? undefined : { namespace, name };
 }
 
+/** The comma-separated claims, as `NAMESPACE/NAME`, that the node has suspended because they filled its disk. */
+export const suspendedClaimsAnnotation = 'flotilla.dev/suspended-claims' satisfies Annotation<{
+  on: 'Node';
+  value: 'list';
+  writer: 'node';
+  isPublic: false;
+}>;
+
 /** Each new value lets the pods start again that a kubelet has stopped because this claim filled the disk. */
 export const resumeClaimAnnotation = 'flotilla.dev/resume' satisfies Annotation<{
   on: 'PersistentVolumeClaim';

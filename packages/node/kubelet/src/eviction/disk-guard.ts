@@ -3,7 +3,8 @@
  * unused images, then purges the trash, and then suspends the claim whose growth has caused the shortage.
  *
  * Suspending a claim frees nothing, so the disk stays below its threshold. To keep the node usable for everybody else,
- * only a fifth of the threshold applies until the shortage ends.
+ * only a fifth of the threshold applies until the shortage ends. That holds even if the claim is deleted: its files stay
+ * in the trash until other writers, such as the store or a pod, reach the lowered threshold.
  */
 import { randomBytes } from 'node:crypto';
 import { existsSync, rmSync, statSync } from 'node:fs';
@@ -18,7 +19,7 @@ import { isCritical } from '../pod/pod-source.ts';
 import type { DiskUsage } from '../stats/machine-usage.ts';
 import { type DirectorySize, GrowthHistory, type Level } from './growth.ts';
 import { type DiskResource, type Levels, diskResources, findLevels, isSameDisk, isShort } from './levels.ts';
-import type { Suspensions } from '../volume/suspensions.ts';
+import { type Suspensions, markName } from '../volume/suspensions.ts';
 import { type TrashPurge, type TrashPurgeOptions, createTrashPurge } from './trash-purge.ts';
 
 /** The services of node-pressure eviction that the guard uses. */
@@ -40,6 +41,8 @@ export interface DiskGuardOptions extends TrashPurgeOptions {
   listDirectories(): readonly string[];
   measure(path: string, resource: DiskResource, signal: AbortSignal): Promise<number>;
   podsUsing(directory: string, signal: AbortSignal): Promise<readonly Pod[]>;
+  /** Called after each check with the suspended directories outside the trash. */
+  onSuspended?(directories: readonly string[]): void;
 }
 
 interface Investigation {
@@ -61,10 +64,8 @@ export class DiskGuard {
   readonly #options: DiskGuardOptions;
   readonly #trash: TrashPurge;
   readonly #histories = { bytes: new GrowthHistory(), inodes: new GrowthHistory() };
-  /** The directories that are suspended or resumed. */
+  /** The directories that are suspended or resumed, including those in the trash. */
   #marked: readonly string[] = [];
-  /** The directories that were deleted while they were marked. The lowered threshold does not protect their trash. */
-  readonly #deletedCulprits: string[] = [];
   #investigation: Promise<Investigation> | undefined;
   #isShortageInvestigated = false;
   #overdueAtMs = Infinity;
@@ -133,10 +134,9 @@ export class DiskGuard {
     const investigation = await this.#investigate(relief, signal);
     const { levels, culprits } = investigation ?? { levels: this.#levels(), culprits: [] };
     const isStillShort = (): boolean => isShort(levels, this.#factor()) && isShort(this.#levels(), this.#factor());
-    const deleted = this.#deletedCulprits.splice(0);
-    const hasDataAtStake = deleted.length > 0 || (isStillShort() && (culprits.length > 0 || !this.#trash.isEmpty()));
+    const hasDataAtStake = isStillShort() && (culprits.length > 0 || !this.#trash.isEmpty());
     if (this.#hasImages && hasDataAtStake) await relief.removeUnusedImages();
-    if (deleted.length > 0) await this.#trash.purgeOnly(() => !signal.aborted && isShort(this.#levels()), deleted);
+    if (isStillShort()) await this.#trash.purgeOnly(() => !signal.aborted && isStillShort(), this.#marked);
     if (isStillShort()) await this.#trash.purgeWhile(() => !signal.aborted && isStillShort(), this.#fillingNamespace);
     signal.throwIfAborted();
     const blamed = isStillShort() ? culprits : [];
@@ -144,6 +144,7 @@ export class DiskGuard {
     await this.#stopSuspendedPods(blamed, relief, signal);
     if (blamed.length > 0) this.#forgetGrowth();
     this.#readMarks();
+    this.#options.onSuspended?.(this.#listSuspended());
     this.#outcome = isStillShort() ? 'short' : 'relieved';
     this.#isShortageInvestigated = investigation !== undefined && this.#outcome === 'short';
     if (hasRecovered && this.readSpare().bytes > 4 * reserveBytes && !existsSync(reserveFile) && !this.#isIdle())
@@ -159,14 +160,18 @@ export class DiskGuard {
   }
 
   #readMarks(): void {
-    const { suspensions, listDirectories } = this.#options;
-    const marked = listDirectories().filter((directory) => suspensions.get(directory));
-    for (const directory of this.#marked.filter((one) => !marked.includes(one))) {
-      suspensions.set(directory, undefined);
-      if (!listDirectories().includes(directory)) this.#deletedCulprits.push(directory);
-    }
-    if (marked.some((directory) => !this.#marked.includes(directory))) this.#forgetGrowth();
+    const { suspensions, listDirectories, root } = this.#options;
+    const present = [...listDirectories(), ...listTrash(root).map(({ directory }) => directory)];
+    const marked = present.filter((directory) => suspensions.get(directory));
+    const [before, after] = [this.#marked.map(markName), marked.map(markName)];
+    for (const name of before.filter((one) => !after.includes(one))) suspensions.set(name, undefined);
+    if (after.some((name) => !before.includes(name))) this.#forgetGrowth();
     this.#marked = marked;
+  }
+
+  #listSuspended(): readonly string[] {
+    const { suspensions, listDirectories } = this.#options;
+    return listDirectories().filter((directory) => suspensions.get(directory) === 'suspended');
   }
 
   /** Keeps a claim from being blamed twice for the same growth. */
@@ -252,9 +257,8 @@ export class DiskGuard {
 
   /** @param blamed the directories that have just grown, whose cleanup pods are stopped too */
   async #stopSuspendedPods(blamed: readonly string[], relief: DiskRelief, signal: AbortSignal): Promise<void> {
-    const { suspensions, podsUsing, record } = this.#options;
-    for (const directory of new Set([...blamed, ...this.#marked])) {
-      if (suspensions.get(directory) !== 'suspended') continue;
+    const { podsUsing, record } = this.#options;
+    for (const directory of this.#listSuspended()) {
       const claim = claimOfDirectory(directory) ?? { name: directory };
       const message = `Claim ${nameKey(claim)} has filled the disk. Its data is kept: ${suspendedClaimRemedy(claim)}`;
       const hasGrown = blamed.includes(directory);

@@ -4,14 +4,8 @@ import { join } from 'node:path';
 import { claimOfDirectory } from '@flotilla/api';
 import { type EventDraft, nameKey } from '@flotilla/api-client';
 import { type Clock, type Logger, errorMessageOf } from '@flotilla/base';
-import {
-  type TrashEntry,
-  trashName,
-  listTrash,
-  listUnfinishedPurges,
-  purgeDirectory,
-  removeTree,
-} from '@flotilla/linux';
+import { type TrashEntry, listTrash, listUnfinishedPurges, purgeDirectory, removeTree } from '@flotilla/linux';
+import { trackTrashAges } from '../volume/trash-ages.ts';
 
 export interface TrashPurgeOptions {
   readonly root: string;
@@ -27,7 +21,7 @@ export interface TrashPurge {
   purgeExpired(): Promise<void>;
   /** Purges one entry after another while `isNeeded` holds: first those of the namespace, and then the oldest. */
   purgeWhile(isNeeded: () => boolean, namespace: string | undefined): Promise<void>;
-  /** Purges only the entries that were the given volume directories, while `isNeeded` holds. */
+  /** Purges only the given entries, while `isNeeded` holds. */
   purgeOnly(isNeeded: () => boolean, directories: readonly string[]): Promise<void>;
 }
 
@@ -36,6 +30,7 @@ const retryMs = 300_000;
 
 export function createTrashPurge({ root, trashMs, clock, logger, record }: TrashPurgeOptions): TrashPurge {
   const retryAtMs = new Map<string, number>();
+  const updateAges = trackTrashAges(root, clock);
   const mayTry = (path: string): boolean => (retryAtMs.get(path) ?? -Infinity) <= clock.monotonicMs();
   const attempt = (remove: typeof removeTree, path: string): Promise<void> =>
     remove(path).catch((error: unknown) => {
@@ -68,15 +63,13 @@ export function createTrashPurge({ root, trashMs, clock, logger, record }: Trash
 
   return {
     isEmpty: () => listEntries().length === 0 && !listUnfinishedPurges(root).some(mayTry),
-    purgeExpired: () =>
-      purge(
-        () => listEntries().find(({ trashedAtMs }) => trashedAtMs + trashMs <= clock.wallMs()),
-        'Normal',
-        'they have expired',
-      ),
+    purgeExpired() {
+      const ages = updateAges();
+      const isExpired = ({ directory }: TrashEntry): boolean => (ages.get(directory) ?? 0) >= trashMs;
+      return purge(() => listEntries().find(isExpired), 'Normal', 'they have expired');
+    },
     purgeOnly(isNeeded, directories) {
-      const isChosen = ({ directory, trashedAtMs }: TrashEntry): boolean =>
-        directories.some((name) => trashName(name, trashedAtMs) === directory);
+      const isChosen = ({ directory }: TrashEntry): boolean => directories.includes(directory);
       return purge(() => (isNeeded() ? listEntries().find(isChosen) : undefined), 'Warning', 'they filled the disk');
     },
     purgeWhile(isNeeded, namespace) {

@@ -1,7 +1,7 @@
 /**
  * Remembers the volume directories that have filled the disk. A `suspended` directory may be mounted only to delete
  * files, until its owner makes it `resumed`. The marks are empty files beside the volumes, so that they fit on a full
- * disk, survive a restart, and are seen by all nodes of a local cluster.
+ * disk, survive a restart, and are seen by all nodes of a local cluster. A directory keeps its mark in the trash.
  */
 import { existsSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -15,19 +15,22 @@ export interface Suspensions {
   set(directory: string, mark: Mark | undefined): void;
 }
 
+/** Returns the part of a directory's name that stays the same in the trash, where long names are truncated. */
+export const markName = (directory: string): string => directory.replace(/^\.trash_\d+_/, '').slice(0, 170);
+
 export function openSuspensions(root: string): Suspensions {
-  const pathOf = (directory: string, mark: Mark): string => join(root, `.${mark}_${directory}`.slice(0, 255));
+  const pathOf = (directory: string, mark: Mark): string => join(root, `.${mark}_${markName(directory)}`);
   /** The marks for which the disk had no inode left. */
   const unwritten = new Map<string, Mark>();
   return {
-    get: (directory) => unwritten.get(directory) ?? marks.find((mark) => existsSync(pathOf(directory, mark))),
+    get: (directory) => unwritten.get(markName(directory)) ?? marks.find((mark) => existsSync(pathOf(directory, mark))),
     set(directory, mark) {
-      unwritten.delete(directory);
+      unwritten.delete(markName(directory));
       try {
         if (mark) writeFileSync(pathOf(directory, mark), '');
       } catch (error) {
         if (!mark || errorCodeOf(error) !== 'ENOSPC') throw error;
-        unwritten.set(directory, mark);
+        unwritten.set(markName(directory), mark);
       }
       for (const other of marks) if (other !== mark) rmSync(pathOf(directory, other), { force: true });
     },

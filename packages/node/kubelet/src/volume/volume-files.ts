@@ -38,6 +38,7 @@ import {
   syncTree,
   unpackTree,
 } from '@flotilla/linux';
+import { readTrashAges } from './trash-ages.ts';
 import type { Suspensions } from './suspensions.ts';
 
 export interface VolumeFiles {
@@ -74,7 +75,7 @@ export interface VolumeFilesOptions {
   readonly root: string;
   readonly nodeName: string;
   readonly trashMs: number;
-  readonly suspensions: Pick<Suspensions, 'get'>;
+  readonly suspensions: Suspensions;
   /** Returns how much the disk can take before it reaches an eviction threshold. */
   readonly readSpare: () => { readonly bytes: number; readonly inodes: number };
   /** Aborting this signal stops all uploads. */
@@ -182,7 +183,10 @@ export function createVolumeFiles(options: VolumeFilesOptions): VolumeFiles {
     trash: () => describeTrash(options),
     async recover({ source, directory }) {
       if (existsSync(pathOf(directory))) throw failure(`the directory ${directory} exists already`);
-      await recoverDirectory(existingPath(source), pathOf(directory));
+      const path = existingPath(source);
+      // Files that have filled the disk still fill it under their new name.
+      options.suspensions.set(directory, options.suspensions.get(source));
+      await recoverDirectory(path, pathOf(directory));
     },
     async remove(directory) {
       await discard(directory);
@@ -212,12 +216,13 @@ function listDisk({ root, readSpare }: VolumeFilesOptions): VolumeAnswers['list'
   };
 }
 
-function describeTrash({ root, trashMs }: VolumeFilesOptions): VolumeAnswers['trash'] {
+function describeTrash({ root, trashMs, clock }: VolumeFilesOptions): VolumeAnswers['trash'] {
+  const ages = readTrashAges(root);
   const entries = listTrash(root).map((entry) => {
     const text = readTrashRecord(join(root, entry.directory));
     return {
       ...entry,
-      expiresAtMs: entry.trashedAtMs + trashMs,
+      expiresAtMs: clock.wallMs() + trashMs - (ages.get(entry.directory) ?? 0),
       record: text ? (JSON.parse(text) as TrashRecord) : undefined,
     };
   });
@@ -244,7 +249,9 @@ function usageReporter({ root, suspensions, signal, clock, logger }: VolumeFiles
     waited.abort();
     return {
       bytes: Object.fromEntries(sizes),
-      suspended: directories.filter((name) => suspensions.get(name) === 'suspended'),
+      suspended: [...directories, ...listTrash(root).map(({ directory }) => directory)].filter(
+        (name) => suspensions.get(name) === 'suspended',
+      ),
     };
   };
 }

@@ -254,7 +254,10 @@ function openGuard(s: Scene, largest?: PodUse) {
   const state = () => ({
     handles: guard.handles(readDisk()),
     spare: guard.readSpare().bytes / 1e6,
-    files: readdirSync(root).sort().join(' '),
+    files: readdirSync(root)
+      .filter((name) => name !== '.trash-ages')
+      .sort()
+      .join(' '),
   });
   const resize = (sizes: Record<string, number>) =>
     Object.entries(sizes).forEach(([name, size]) => s.write(`${name}/size`, String(size)));
@@ -286,6 +289,7 @@ test('the claim that fills the disk is suspended until the disk has recovered', 
 for (const used of [1, 900e6]) {
   test(`the trash is purged by age, or first for the namespace of a pod that fills the disk (${used} bytes)`, async (s) => {
     const { check, trashed } = openGuard(s, { pod: podWith(), used });
+    s.write('.trash-ages', JSON.stringify({ [trashed('pv_a_expired', 60_000)]: 60_000 }));
     await s.table(check, [
       { [trashed('pv_a_expired', 60_000)]: 1, [trashed('pv_a_old', 2)]: 50, [trashed('pv_shop_new', 1)]: 50 },
       { layers: 820 },

@@ -7,6 +7,7 @@ import { listTrash, moveToTrash } from '@flotilla/linux';
 import { temporaryDirectory } from '@flotilla/oci/test/support/image-bench';
 import t, { type Test } from 'tap';
 import { DiskGuard } from '../../dist/eviction/disk-guard.js';
+import { createTrashPurge } from '../../dist/eviction/trash-purge.js';
 import { openSuspensions } from '../../dist/volume/suspensions.js';
 import { listVolumeDirectories } from '../../dist/volume/volume-files.js';
 
@@ -15,8 +16,8 @@ const hang = () => new Promise<never>(() => undefined);
 const nothing = async () => undefined;
 const readSize = (path: string): number => statSync(join(path, 'file')).size;
 
-function openGuard(t: Test) {
-  const [root, clock] = [temporaryDirectory(t), createManualClock()];
+function openGuard(t: Test, root = temporaryDirectory(t)) {
+  const clock = createManualClock();
   const suspensions = openSuspensions(root);
   const readDisk = () => {
     const directories = readdirSync(root, { withFileTypes: true }).filter((one) => one.isDirectory());
@@ -44,6 +45,7 @@ function openGuard(t: Test) {
     evict: nothing,
   };
   return {
+    root,
     clock,
     suspensions,
     relief,
@@ -75,15 +77,23 @@ void t.test('while a claim is suspended, the trash is purged only below the lowe
 });
 
 for (const suspended of [['pv_b_hog'], ['pv_b_hog', 'pv_c_log']]) {
-  void t.test(`deleting one of ${suspended.length} suspended claims purges only its files`, async (t) => {
-    const { write, suspensions, discard, check, trash } = openGuard(t);
-    write({ pv_a_db: 5, pv_b_hog: 900, pv_c_log: 40 });
-    for (const name of suspended) suspensions.set(name, 'suspended');
-    await check();
-    for (const name of ['pv_a_db', 'pv_b_hog']) await discard(name);
-    await check();
-    t.strictSame(trash(), ['db']);
-  });
+  void t.test(
+    `one of ${suspended.length} suspended claims stays in the trash until others need its space`,
+    async (t) => {
+      const before = openGuard(t);
+      before.write({ pv_a_db: 5, pv_b_hog: 900, pv_c_log: 40 });
+      for (const name of suspended) before.suspensions.set(name, 'suspended');
+      await before.check();
+      for (const name of ['pv_a_db', 'pv_b_hog']) await before.discard(name);
+      await before.check();
+      const { write, check, trash, handles, suspensions } = openGuard(t, before.root);
+      await check();
+      t.strictSame([trash().sort(), handles()], [['db', 'hog'], true], 'even after a restart');
+      write({ store: 40 });
+      await check();
+      t.strictSame([trash(), suspensions.get('pv_b_hog')], [['db'], undefined]);
+    },
+  );
 }
 
 void t.test('a hung measurement prevents neither purging, eviction nor the suspension of another claim', async (t) => {
@@ -108,4 +118,22 @@ void t.test('an overdue check does not suppress eviction', async (t) => {
   t.ok(handles());
   await clock.advance(60_000);
   t.notOk(handles());
+});
+
+void t.test('the trash expires by running time, across restarts and whatever the date is', async (t) => {
+  const { root, clock, write, discard, trash } = openGuard(t);
+  const hourMs = 3_600_000;
+  write({ pv_a_db: 5 });
+  await discard('pv_a_db');
+  const runNodes = async (daysAhead: number, hours: number) => {
+    const wrong = { ...clock, wallMs: () => clock.wallMs() + daysAhead * 24 * hourMs };
+    const options = { root, clock: wrong, trashMs: 3 * hourMs, logger: silentLogger, record: () => undefined };
+    const nodes = [createTrashPurge(options), createTrashPurge(options)];
+    for (let hour = 0; hour <= hours; hour++) {
+      if (hour > 0) await clock.advance(hourMs);
+      for (const node of nodes) await node.purgeExpired();
+    }
+    return trash();
+  };
+  t.strictSame([await runNodes(400, 2), await runNodes(-400, 1)], [['db'], []]);
 });

@@ -193,7 +193,7 @@ function openFiles(s: Scene, spare = { bytes: Infinity, inodes: Infinity }) {
     root: s.path(),
     trashMs: 1000,
     readSpare: () => spare,
-    suspensions: { get: (name) => (name === 'pv_a' ? 'suspended' : 'resumed') },
+    suspensions: { set: () => undefined, get: (name) => (name === 'pv_a' ? 'suspended' : 'resumed') },
   });
 }
 

@@ -13,7 +13,11 @@ import { createVolumeFiles } from '../../dist/volume/volume-files.js';
 void t.test('a volume operation fails only when its program stops working', needs('Linux', 'GNU tar'), async (t) => {
   const [root, clock, closed] = [temporaryDirectory(t), createManualClock(), new AbortController()];
   t.teardown(() => closed.abort());
-  const disk = { trashMs: 0, suspensions: { get: () => undefined }, readSpare: () => ({ bytes: 1e6, inodes: 100 }) };
+  const disk = {
+    trashMs: 0,
+    suspensions: { get: () => undefined, set: () => undefined },
+    readSpare: () => ({ bytes: 1e6, inodes: 100 }),
+  };
   const files = createVolumeFiles({ ...disk, root, nodeName: 'a', signal: closed.signal, clock, logger: silentLogger });
   const response = Object.assign(new PassThrough(), { writeHead: () => undefined });
   const frames = text(response);

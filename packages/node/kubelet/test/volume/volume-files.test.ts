@@ -11,7 +11,11 @@ import { createVolumeFiles } from '../../dist/volume/volume-files.js';
 const { signal } = new AbortController();
 
 function openFiles(root: string) {
-  const disk = { trashMs: 0, suspensions: { get: () => undefined }, readSpare: () => ({ bytes: 100, inodes: 100 }) };
+  const disk = {
+    trashMs: 0,
+    suspensions: { get: () => undefined, set: () => undefined },
+    readSpare: () => ({ bytes: 100, inodes: 100 }),
+  };
   return createVolumeFiles({ ...disk, root, nodeName: 'a', signal, clock: systemClock, logger: silentLogger });
 }
 

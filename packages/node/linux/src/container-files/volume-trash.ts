@@ -25,7 +25,7 @@ const listNames = (root: string): readonly string[] => (existsSync(root) ? readd
 const isDiskFull = (error: unknown): boolean => ['ENOSPC', 'EDQUOT'].includes(errorCodeOf(error) ?? '');
 
 /** Returns the name that a directory has in the trash. */
-export function trashName(directory: string, trashedAtMs: number): string {
+function trashName(directory: string, trashedAtMs: number): string {
   return `.trash_${Math.floor(trashedAtMs)}_${directory}`.slice(0, maxNameLength);
 }
 

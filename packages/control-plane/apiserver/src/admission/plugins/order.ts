@@ -36,6 +36,7 @@ import { runtimeClass } from './runtime-class.ts';
 import { type AccountDependencies, serviceAccount } from './service-account.ts';
 import { serviceIsolation } from './service-isolation.ts';
 import { storageObjectInUseProtection } from './storage-object-in-use-protection.ts';
+import { suspendedClaims } from './suspended-claims.ts';
 import { taintNodesByCondition } from './taint-nodes-by-condition.ts';
 import { mutatingPolicies } from '../policy/mutating.ts';
 import { validatingPolicies } from '../policy/validating.ts';
@@ -139,6 +140,7 @@ export function chosenPlugins(
     ...all.filter(isChosen),
     disabledAddons,
     blockedIngresses,
+    suspendedClaims,
     certificateRequester,
   ];
 }
