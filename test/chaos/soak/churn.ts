@@ -74,6 +74,8 @@ async function removeImage({ machines }: SoakCluster, { image }: Round): Promise
   const remove = 'flotilla image rm "$1" || { images=$(flotilla image ls) && ! echo "$images" | grep "$1"; }';
   await persist(`${image} is removed`, () => runOn(machines[0], remove, image));
   for (const machine of machines) {
-    await persist(`the images of ${machine.host.name} are pruned`, () => runOn(machine, 'flotilla image prune --all'));
+    await persist(`the images of ${machine.host.name} are pruned`, () =>
+      runOn(machine, 'flotilla image prune --all --yes'),
+    );
   }
 }

@@ -191,7 +191,7 @@ async function describeMachine(host: BootedHost): Promise<readonly string[]> {
 
 async function leave({ machines: [a, b] }: Bench): Promise<void> {
   await b.sh('flotilla leave');
-  await a.sh('flotilla leave --force');
+  await a.sh('flotilla leave --force --yes; rm -r /var/lib/flotilla/last-snapshots; rmdir /var/lib/flotilla || true');
 }
 
 function listChanges(before: readonly string[], after: readonly string[]): readonly string[] {

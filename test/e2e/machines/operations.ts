@@ -74,7 +74,8 @@ export async function testOperations(t: Test, { servers, worker, api }: MachineC
       t.equal(await tracesOn(b.host), '');
       t.same(await describeMembers(a), ['a voter']);
       t.match(await a.host.flotilla('leave'), { code: 1, stderr: /a is the last server/ });
-      t.match(await a.host.flotilla('leave', '--force'), { code: 0 });
+      t.match(await a.host.flotilla('leave', '--force'), { code: 1, stderr: /only copy[^]*confirm with --yes/ });
+      t.match(await a.host.flotilla('leave', '--force', '--yes'), { code: 0, stdout: /kept a last snapshot/ });
       t.notOk(existsSync(a.host.path(`${stateDirectory}/pki`)));
     },
   );

@@ -86,8 +86,8 @@ export async function testRecovery(t: Test, { hosts, servers, worker, api }: Mac
         `cd ${stateDirectory}/snapshots; for year in 2001 2999; do echo old >$year-01-01T00-00-00Z.db; done`,
       );
       t.match(await a.host.sh('flotilla snapshot schedule --retention 1'), /every 6h, and keeps 1/);
-      await eventually('the old ones are removed', async () => (await list()).split('\n').length === 2);
-      t.notMatch(await list(), /2001|2999/);
+      await eventually('the one from the future is removed', async () => !(await list()).includes('2999-'));
+      t.match(await list(), '2001-', 'one more is kept, because the clock seems to have jumped');
     },
   );
 

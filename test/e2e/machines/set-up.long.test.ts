@@ -239,9 +239,9 @@ scenario(
     );
 
     await t.test(
-      'flotilla leave on the only server removes everything except the image that the user loaded',
+      'flotilla leave on the only server removes everything except a last snapshot and the image that the user loaded',
       async (t) => {
-        await host.sh('flotilla leave --force');
+        await host.sh(`flotilla leave --force --yes; rm -r ${stateDirectory}/last-snapshots`);
         t.match(await host.sh('flotilla image ls'), 'busybox');
         await host.sh('flotilla image rm "$1"', busyboxImage);
         t.equal(await tracesOn(host), '');
@@ -319,7 +319,7 @@ scenario(
       );
     }
     t.equal(sleeperPid({ host }), pod);
-    await sh('flotilla leave --force');
+    await sh('flotilla leave --force --yes');
     t.equal(await sh('ls /etc/systemd/system/*.wants /etc/systemd/system 2>&1 | grep flotilla || true'), '');
     t.equal(sleeperPid({ host }), undefined);
   },

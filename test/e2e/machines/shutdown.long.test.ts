@@ -174,7 +174,7 @@ void t.test(
     await t.test(
       'flotilla leave waits for a pod to exit gracefully, removes both systemd units, and keeps the loaded image',
       async (t) => {
-        await sh('flotilla leave --force');
+        await sh('flotilla leave --force --yes');
         t.same(slow.marks(), graceful);
         t.equal(await sh('(ls -R /etc/systemd/system; systemctl list-units --all) | grep flotilla || true'), '');
         t.match(await sh('flotilla image ls'), /^localhost\/own:1 /m);

@@ -65,8 +65,13 @@ t.test('snapshot files are named by their timestamp, and listSnapshots ignores o
   };
   const directory = createDirectory(t, files);
   t.strictSame(listSnapshots(directory), [
-    { file: `${directory}/2026-01-01T00-00-00Z.db`, takenMs: Date.parse('2026-01-01T00:00:00Z'), sizeBytes: 0 },
-    { file: `${directory}/2026-06-01T12-00-00Z.db`, takenMs: noon, sizeBytes: 3 },
+    {
+      file: `${directory}/2026-01-01T00-00-00Z.db`,
+      takenMs: Date.parse('2026-01-01T00:00:00Z'),
+      sizeBytes: 0,
+      isSaved: false,
+    },
+    { file: `${directory}/2026-06-01T12-00-00Z.db`, takenMs: noon, sizeBytes: 3, isSaved: false },
   ]);
   t.strictSame(listSnapshots(`${directory}/absent`), []);
   t.equal(snapshotFile(directory, noon + 61_234), `${directory}/2026-06-01T12-01-01Z.db`);
@@ -74,7 +79,10 @@ t.test('snapshot files are named by their timestamp, and listSnapshots ignores o
   const second = snapshotFile(directory, noon + 250);
   t.equal(second, `${directory}/2026-06-01T12-00-00.250Z.db`, 'a snapshot never replaces one of the same second');
   writeFileSync(second, '');
-  t.strictSame(listSnapshots(directory).at(-1), { file: second, takenMs: noon + 250, sizeBytes: 0 });
+  t.strictSame(listSnapshots(directory).at(-1), { file: second, takenMs: noon + 250, sizeBytes: 0, isSaved: false });
+  const saved = snapshotFile(directory, noon + 1000, { isSaved: true });
+  writeFileSync(saved, '');
+  t.match(listSnapshots(directory).at(-1), { file: /T12-00-01Z\.saved\.db$/, takenMs: noon + 1000, isSaved: true });
   snapshotFile(`${directory}/new/snapshots`, noon);
   t.equal(statSync(`${directory}/new/snapshots`).mode & 0o777, 0o700);
 });
@@ -92,11 +100,16 @@ t.test(
       ['6h', [5], true, []],
       ['6h', [-8, -2, 5], false, [5]],
       ['6h', [-2, 0], false, []],
+      // The clock has jumped 400 days ahead, or back, and one snapshot has been taken since.
+      ['6h', [-9606, -9600, 0], false, []],
+      ['6h', [0, 9600, 9606], false, []],
+      ['6h', [-9606, -9600, -6, 0], false, [-9606]],
+      ['6h', [-400, -300, -200, -100, 0], false, [-400]],
       ['0', [-20, -14, -8], false, []],
     ] as const;
     for (const [interval, hours, isDue, expired] of cases) {
       const snapshots = (list: readonly number[]) =>
-        list.map((one) => ({ file: '', sizeBytes: 0, takenMs: noon + one * hour }));
+        list.map((one) => ({ file: '', sizeBytes: 0, isSaved: false, takenMs: noon + one * hour }));
       t.strictSame(
         planSnapshots(snapshots(hours), { interval, retention: 2 }, noon),
         { isDue, expired: snapshots(expired) },
@@ -105,6 +118,16 @@ t.test(
     }
   },
 );
+
+t.test('a saved snapshot never expires, and displaces no scheduled one', async (t) => {
+  const all = [-9, -8, -7, -2, -1].map((at) => ({
+    file: '',
+    sizeBytes: 0,
+    isSaved: at % 2 !== 0,
+    takenMs: noon + at * hour,
+  }));
+  t.strictSame(planSnapshots(all, { interval: '6h', retention: 1 }, noon).expired, [all[1]]);
+});
 
 t.test(
   'changeSchedule changes the snapshot interval and the retention independently, and changes nothing if a value is invalid',

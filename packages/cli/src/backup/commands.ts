@@ -153,11 +153,11 @@ export function addBackupCommands(program: Command, context: ProgramContext): vo
     .description('list the snapshots on this server')
     .action(async (flags: StateFlags) => (await load()).listSnapshots(flags, context));
   withMachineState(snapshot.command('save'))
-    .description("take a snapshot of the store now, or of a stopped server's last state")
+    .description("take a snapshot of the store now, or of a stopped server's last state; it never expires")
     .action(async (flags: StateFlags) => (await load()).saveSnapshot(flags, context));
   withMachineState(snapshot.command('schedule'))
     .description('show or change the snapshot schedule of all servers')
     .option('--interval <duration>', 'time between snapshots, such as 1h; 0 turns them off')
-    .option('--retention <count>', 'number of snapshots that each server keeps')
+    .option('--retention <count>', 'number of scheduled snapshots that each server keeps')
     .action(async (flags: ScheduleFlags) => (await load()).schedule(flags, context));
 }

@@ -52,7 +52,7 @@ export function addMachineCommands(program: Command, context: ProgramContext): v
     )
     .option(
       '-y, --yes',
-      "do not ask for confirmation if PersistentVolumeClaims would lose access to their data on this machine, or if --force endangers the store's quorum",
+      'do not ask for confirmation if this machine has the data of PersistentVolumeClaims, saved snapshots, or possibly the only copy of the store',
     )
     .option(
       '--timeout <duration>',

@@ -8,7 +8,7 @@ import { OperatingError, systemClock, shellWord } from '@flotilla/base';
 import { defaultMachineState, readRunning, stateDirectoryAt, checkStateFormat } from '@flotilla/cluster';
 import type { MachineContext, MachineFlags, MachineRequest, SetUpOptions, SetUpResult } from '@flotilla/machines';
 import { runMachine } from '@flotilla/machines/supervisor';
-import { askYesOrNo } from '../terminal/ask.ts';
+import { confirmLoss } from '../terminal/ask.ts';
 import { ownCommand, pathWord } from '../cluster-choice/hints.ts';
 import { type TimeoutFlag, createPodWait } from '../terminal/pod-wait.ts';
 import {
@@ -212,12 +212,10 @@ export async function stopPods(flags: StateFlags & TimeoutFlag, program: Program
  * Returns a function that prints a warning and asks the user to confirm. With `--yes` it skips the question but still
  * prints the warning.
  */
-export function createConfirmation({ yes = false }: LeaveFlags, question: string): (warning: string) => Promise<void> {
-  return async (warning) => {
+export function createConfirmation({ yes }: LeaveFlags, action: string): (warning: string) => Promise<void> {
+  return (warning) => {
     writeReport(warning);
-    if (yes) return;
-    if (!process.stdin.isTTY) throw new OperatingError('NOT_CONFIRMED', 'nothing was changed: confirm with --yes');
-    if (!(await askYesOrNo(question))) throw new OperatingError('NOT_CONFIRMED', 'nothing was changed');
+    return confirmLoss({ action, yes });
   };
 }
 
@@ -228,7 +226,7 @@ export async function leave(flags: LeaveFlags & TimeoutFlag, program: ProgramCon
   if (flags.timeout && flags.force !== true) program.waits?.startTimeout(flags.timeout);
   await leaveCluster(machineContext(flags, program), {
     force: flags.force ?? false,
-    confirm: createConfirmation(flags, 'Leave the cluster anyway?'),
+    confirm: createConfirmation(flags, 'take this machine out of its cluster'),
     createPodWait() {
       program.waits?.cancelTimeout();
       return createPodWait(flags, program);
@@ -246,7 +244,7 @@ export async function removeNode(name: string, flags: RemoveFlags, program: Prog
   const removal = {
     name,
     force: flags.force ?? false,
-    confirm: createConfirmation(flags, `Remove node ${name} anyway?`),
+    confirm: createConfirmation(flags, `remove node ${name}`),
   };
   const machine = flags.kubeconfig === undefined ? chooseMachine(flags) : undefined;
   const context = machineContext({ stateDir: machine?.root ?? flags.stateDir }, program);

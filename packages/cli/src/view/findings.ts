@@ -1,6 +1,6 @@
 /** Formats the findings of `flotilla status` as text: each problem's cause, with its remedy on the next line. */
 import { type Finding, type StatusReport, describeCoverage, isWorkloadFinding } from '@flotilla/api/findings';
-import { blankControlCharacters } from '../terminal/text-table.ts';
+import { blankControlCharacters, jsonText } from '../terminal/text-table.ts';
 
 export interface ShownStatus extends StatusReport {
   /** The findings and the tables as human-readable text. */
@@ -33,9 +33,5 @@ export function renderStatus(status: ShownStatus, format: 'text' | 'json'): stri
   const lastLines = [...notes.map((note) => `Note: ${note}.`), describeCoverage(status)];
   if (format === 'text') return `${text.trimEnd()}\n\n${lastLines.map(blankControlCharacters).join('\n')}`;
   const findings = status.findings.map((one) => ({ ...one, scope: isWorkloadFinding(one) ? 'workload' : 'cluster' }));
-  return JSON.stringify(
-    { healthy: findings.length === 0, findings, notes, checked, skipped, ...details },
-    undefined,
-    2,
-  );
+  return jsonText({ healthy: findings.length === 0, findings, notes, checked, skipped, ...details }, 2);
 }

@@ -216,14 +216,14 @@ void t.test(
   async (t) => {
     const confirm = async (flags: object, options: Options): Promise<string> => {
       const said = { stderr: '' };
-      const ask = createConfirmation({ stateDir: '', ...flags }, 'Go on?');
+      const ask = createConfirmation({ stateDir: '', ...flags }, 'go on');
       await withStreams(said, options, () => ask('warning')).catch(
         ({ code, message }: OperatingError) => (said.stderr += `${code}: ${message}`),
       );
       return said.stderr;
     };
     t.equal(await confirm({ yes: true }, {}), 'warning\n');
-    t.equal(await confirm({}, { piped: 'y\n' }), 'warning\nNOT_CONFIRMED: nothing was changed: confirm with --yes');
+    t.equal(await confirm({}, { piped: 'y\n' }), 'warning\nNOT_CONFIRMED: this would go on: confirm with --yes');
     t.equal(await confirm({}, { typed: 'y\n' }), 'warning\nGo on?\n[y/N] ');
     t.equal(await confirm({}, { typed: '\n' }), 'warning\nGo on?\n[y/N] NOT_CONFIRMED: nothing was changed');
   },

@@ -23,6 +23,7 @@ const workloadCodes = [
 export const findingCodes = [
   'restore-unfinished',
   'server-replaced',
+  'node-revoked',
   'not-running',
   'disk-full',
   'disk-read-only',

@@ -111,13 +111,13 @@ export function judgeVolume(volume: PersistentVolume, { nodeName, node, listing 
   const { name: directory = '', wasCreated = true } = directoryOnNode(volume, nodeName) ?? {};
   const found = (state: Finding['state'], problem?: string): Finding => ({ node: nodeName, directory, state, problem });
   const home = nodeOfVolume(volume);
-  const remedy = missingVolumeRemedy(volume, nodeName);
   if (home !== undefined && isDeclaredOff(node)) {
     const where = `is stranded on node ${nodeName}, which ${node ? 'is out of service' : 'has been removed'}`;
-    return found(
-      'stranded',
-      `${where}. If the machine comes back with its disk, so does the data. Otherwise ${remedy}`,
-    );
+    const comeback = node
+      ? 'start it, and remove the taint node.kubernetes.io/out-of-service'
+      : 'run `flotilla init` or `flotilla join` on it again, under the same node name';
+    const otherwise = missingVolumeRemedy(volume, nodeName, { mayReturn: true });
+    return found('stranded', `${where}. If the machine still has its disk, ${comeback}. Otherwise ${otherwise}`);
   }
   if (typeof listing === 'string') {
     const declare = `. If the machine is gone for good, say so with \`flotilla node remove ${shellWord(nodeName)}\``;
@@ -128,6 +128,7 @@ export function judgeVolume(volume: PersistentVolume, { nodeName, node, listing 
   if (listing.directories.includes(directory)) return found('present');
   if (!wasCreated) return found('unused');
   const where = `${listing.path}/${directory} is missing${home === undefined ? '' : ` on node ${nodeName}`}`;
+  const remedy = missingVolumeRemedy(volume, nodeName);
   return found('missing', `has lost its data: ${where}. If its disk is not mounted, mount it. Otherwise ${remedy}`);
 }
 

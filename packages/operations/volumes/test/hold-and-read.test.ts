@@ -306,8 +306,13 @@ void t.test(
       [
         'claim-missing: claim default/data has lost its data: /run/flotilla/volumes/pv-data_1 is missing on node a | if its disk is not mounted, mount it.',
         "claim-unreachable: claim default/on-b can't be reached: node b is not Ready | if the machine is gone for good, say so with `flotilla node remove b`",
-        'claim-stranded: claim default/on-c is stranded on node c, which has been removed | if the machine comes back with its disk, so does the data.',
+        'claim-stranded: claim default/on-c is stranded on node c, which has been removed | if the machine still has its disk, run `flotilla init` or `flotilla join` on it again, under the same node name.',
       ],
+    );
+    t.notMatch(
+      (await volumeProblems(c.context)).at(-1),
+      'volume reset',
+      'no empty volume while the real one can return',
     );
     t.strictSame(await claimsOnNode(c.context, 'c'), ['default/on-c']);
   },

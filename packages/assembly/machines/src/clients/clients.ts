@@ -3,7 +3,8 @@
  * because the machine's own Flotilla processes may not be running.
  */
 import { readFileSync } from 'node:fs';
-import { type ApiClient, createApiClient } from '@flotilla/api-client';
+import { isReason, nodes } from '@flotilla/api';
+import { type ApiClient, createApiClient, unlessNotFound } from '@flotilla/api-client';
 import { OperatingError, endAll, sleep, systemClock, unlessAborted } from '@flotilla/base';
 import {
   type AdminClients,
@@ -75,6 +76,22 @@ export async function withNodeClient<T>(
   const access = accessTo(context.state, await findServer(context, record), { cert: pair, key: pair });
   const api = createApiClient({ ...access, transport: 'rest' });
   return await use(api, access).finally(() => api.close());
+}
+
+/**
+ * Returns true if the cluster still accepts this node's credential. If not, the node was removed, and its name may now
+ * belong to another machine.
+ */
+export function hasIdentity(record: MachineRecord, context: MachineContext): Promise<boolean> {
+  return withNodeClient(context, record, async (api) => {
+    try {
+      await unlessNotFound(api.resource(nodes).get({ name: record.nodeName }, { signal: context.signal }));
+      return true;
+    } catch (error) {
+      if (isReason(error, 'Unauthorized')) return false;
+      throw error;
+    }
+  });
 }
 
 function accessTo(

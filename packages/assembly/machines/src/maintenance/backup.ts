@@ -134,7 +134,7 @@ export function restoreClaim(request: ClaimRestore, context: MachineContext): Pr
 export async function takeSnapshot(context: MachineContext): Promise<string> {
   const { state, clock, signal } = context;
   const { nodeName } = requireMember(state);
-  const file = snapshotFile(state.snapshots, clock.wallMs());
+  const file = snapshotFile(state.snapshots, clock.wallMs(), { isSaved: true });
   if (readRunning(state.running)) await withServerStore(context, ({ etcd }) => saveSnapshot(etcd, file, signal));
   else await snapshotOfStopped(state.store(nodeName), file);
   return file;

@@ -24,10 +24,10 @@ import {
   runChecks,
   sortFindings,
 } from '@flotilla/status';
-import { withClients } from '../clients/clients.ts';
+import { hasIdentity, withClients } from '../clients/clients.ts';
 import type { MemberReport } from '../components/reports.ts';
 import { type MachineContext, requireRecord } from '../context.ts';
-import { serverLabel } from '../set-up/leave.ts';
+import { serverLabel } from '../membership/server-label.ts';
 import { askMembers, checkMachines, memberFindings, readPublished, reportedTimeMs } from '../status/cluster-checks.ts';
 import { addFirewallCommands } from '../status/firewall-remedies.ts';
 import { describeLostData, describeUpgradeWait } from '../supervisor/read-spec.ts';
@@ -57,6 +57,7 @@ export interface ClusterStatus extends StatusReport {
 
 type StatusContext = Omit<CheckContext, 'clusterType' | 'triesKubeletPorts'>;
 
+const identityTimeoutMs = 5_000;
 const nothingRead = { findings: [], members: [], elections: [], nodes: [], lastBackupMs: undefined, processes: [] };
 
 /**
@@ -143,11 +144,31 @@ export async function machineStatus(context: MachineContext, timeoutMs: number):
   const processes = readRunning(state.running)?.processes;
   const findings = [
     ...ownFindings(record, context, { isReplaced, processes }),
+    ...(isReplaced ? [] : await identityFindings(record, status, context)),
     ...(hasKubeletReported ? [] : ofDisks.findings),
     ...(await addFirewallCommands(status.findings, { nodeName: record.nodeName, nodes: status.nodes })),
   ];
   const checked = ['this machine', ...(status.checked ?? [])];
   return { ...status, findings: sortFindings(findings), checked, processes: processes ?? [] };
+}
+
+/** Says how to rejoin, if the cluster serves but has revoked this machine's node. */
+async function identityFindings(
+  record: MachineRecord,
+  status: ClusterStatus,
+  context: MachineContext,
+): Promise<readonly Finding[]> {
+  const { nodeName, role } = record;
+  const isDown = status.findings.some(({ code, cause }) => code === 'quorum-lost' || cause.startsWith('no API server'));
+  if (isDown || status.nodes.some(({ name, isReady: isUp }) => name === nodeName && isUp)) return [];
+  const signal = AbortSignal.any([context.signal, timeoutSignal(identityTimeoutMs)]);
+  // The other checks report a cluster that does not answer.
+  const [asked] = await Promise.allSettled([hasIdentity(record, { ...context, signal })]);
+  if (valueOf(asked) !== false) return [];
+  const cause = `the cluster no longer accepts the key of ${nodeName}, because its Node was deleted or its certificate has expired`;
+  const command = role === 'server' ? '`flotilla init`' : '`flotilla join` with a string from `flotilla token create`';
+  const remedy = `run ${command} on this machine: it rejoins under its name, with the data of its volumes`;
+  return [{ code: 'node-revoked', subject: `node/${nodeName}`, cause, remedy }];
 }
 
 function ownFindings(

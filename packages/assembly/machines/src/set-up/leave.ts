@@ -15,14 +15,17 @@ import {
   withoutInterruption,
   waitFor,
 } from '@flotilla/cluster';
-import { drainNode, findNode, revokeNode } from '@flotilla/cluster/node-lifecycle';
+import { drainNode, revokeNode } from '@flotilla/cluster/node-lifecycle';
 import type { Member } from '@flotilla/store-client';
 import { type Confirm, claimsOnNode, confirmStranding } from '@flotilla/volumes';
-import { type ClusterClients, withClients, withNodeClient } from '../clients/clients.ts';
+import { type ClusterClients, hasIdentity, withClients, withNodeClient } from '../clients/clients.ts';
 import { type MachineContext, requireRecord } from '../context.ts';
 import { readDatastore } from '../datastore.ts';
 import { checkRemoval, listMembers, removeLearner, removeMember } from '../membership/members.ts';
-import { ownMember } from '../supervisor/read-spec.ts';
+import { serverLabel } from '../membership/server-label.ts';
+import { keepLastSnapshot, lastSnapshotsOf } from '../snapshots/last-snapshot.ts';
+import { listSnapshots } from '../snapshots/snapshot-files.ts';
+import { isMemberRemoved, ownMember } from '../supervisor/read-spec.ts';
 import { stopMachine, stopMachinePods } from '../supervisor/service.ts';
 import { pendingKeyFile, revokeOwnNode } from '../trust/enrollment.ts';
 import { releaseLease } from '../virtual-address/lease.ts';
@@ -30,16 +33,11 @@ import { cleanMachine } from './clean.ts';
 import { emptyDatastore } from './init.ts';
 import { privilegeProblems, throwOnProblems } from './preflight.ts';
 
-export const serverLabel = 'node-role.kubernetes.io/control-plane';
-
 /**
  * How long the rollback of an incomplete `init` or `join` waits for the cluster to confirm that the command's changes
- * are undone. After that, the machine is cleaned up anyway.
+ * are undone. After that, the machine is cleaned up anyway. The membership lock of a killed `join` expires within this time.
  */
-const undoStallMs = 20_000;
-
-const unsafeRemovalText =
-  "Leaving anyway erases this server's store data and snapshots, and can leave the cluster without a quorum.";
+const undoStallMs = 30_000;
 
 export interface LeaveOptions {
   /**
@@ -48,7 +46,7 @@ export interface LeaveOptions {
   readonly force: boolean;
   /**
    * Asks the user for confirmation before anything changes, if this machine holds the data of any
-   * PersistentVolumeClaims, or if `force` would erase a member that the store needs.
+   * PersistentVolumeClaims or saved snapshots, or if `force` would erase what may be the only copy of the store.
    */
   readonly confirm: Confirm;
   /** Creates the options for waiting on the pods that the drain did not evict. Called when that wait begins. */
@@ -57,7 +55,8 @@ export interface LeaveOptions {
 
 /**
  * Drains the node, stops the remaining pods within their grace periods, removes the machine from its cluster, and
- * cleans up the machine. The files of its volumes are kept.
+ * cleans up the machine. The files of its volumes are kept. So is a last snapshot with the keys, unless another
+ * server is known to have the data.
  * @throws OperatingError `NOT_CONFIRMED`, `CLUSTER_UNREACHABLE`, `LAST_SERVER`, `REMOVAL_UNSAFE` or `NOT_READY`. The
  *   machine then remains in the cluster.
  */
@@ -82,22 +81,40 @@ export async function leaveCluster(
     ));
   let hasAsked = false;
   const askAbout = async (claims: readonly string[]): Promise<void> => {
-    if (!hasAsked) await confirmStranding(confirm, record.nodeName, claims);
+    if (hasAsked) return;
+    await confirmStranding(confirm, record.nodeName, claims);
+    const saved = listSnapshots(state.snapshots).flatMap(({ file, isSaved }) => (isSaved ? `  ${file}` : []));
+    if (saved.length > 0) await confirm(['Leaving deletes these saved snapshots:', ...saved].join('\n'));
     hasAsked = true;
+  };
+  let mayBeOnlyCopy = false;
+  const askAboutStore = async (why: string): Promise<void> => {
+    await confirm(describeStoreLoss(why, record, context));
+    mayBeOnlyCopy = true;
   };
   try {
     const leave = (await hasIdentity(record, context)) ? withdraw : withdrawMember;
-    await withClients(context, record, (clients) => leave(clients, { record, force, askAbout, stopPods }, context));
+    const leaving = { record, force, askAbout, askAboutStore, stopPods };
+    await withClients(context, record, (clients) => leave(clients, leaving, context));
   } catch (error) {
     context.signal.throwIfAborted();
     if (!force || errorCodeOf(error) === 'NOT_CONFIRMED') throw withForceHint(error, record);
-    if (errorCodeOf(error) === 'REMOVAL_UNSAFE') await confirm(`${errorMessageOf(error)}.\n${unsafeRemovalText}`);
+    if (record.role === 'server' && !isMemberRemoved(state, record)) await askAboutStore(errorMessageOf(error));
     await askAbout(claimsOnDisk(state.volumes));
     report(notToldText(record, error));
   }
   await stopPods();
   await stopMachine(context);
+  if (mayBeOnlyCopy) await keepLastSnapshot(record, context);
   await cleanMachine(context, record);
+}
+
+function describeStoreLoss(why: string, { nodeName, address }: MachineRecord, context: MachineContext): string {
+  return [
+    `Server ${nodeName} (${address}) may have the only copy of its cluster: ${why}.`,
+    "Leaving erases the server's store data, snapshots and shared images, and can end the cluster or cost it its quorum.",
+    `A last snapshot with the cluster's keys is kept in ${lastSnapshotsOf(context)}.`,
+  ].join('\n');
 }
 
 /**
@@ -107,22 +124,6 @@ export async function leaveCluster(
 function claimsOnDisk(volumes: string): readonly string[] {
   const names = existsSync(volumes) ? readdirSync(volumes).filter((name) => name.startsWith('pvc-')) : [];
   return [...new Set(names.map((name) => name.split('_').slice(-2).join('/')))].sort();
-}
-
-/**
- * Returns true if the cluster still accepts this node's credential. If not, the node was removed, and its name may now
- * belong to another machine.
- */
-function hasIdentity(record: MachineRecord, context: MachineContext): Promise<boolean> {
-  return withNodeClient(context, record, async (api) => {
-    try {
-      await findNode(api, record.nodeName, context.signal);
-      return true;
-    } catch (error) {
-      if (isReason(error, 'Unauthorized')) return false;
-      throw error;
-    }
-  });
 }
 
 function withForceHint(error: unknown, { role }: MachineRecord): unknown {
@@ -144,23 +145,33 @@ interface Leaving {
   readonly force: boolean;
   /** Asks the user to confirm that the given claims will lose access to their data on this machine. */
   askAbout(claims: readonly string[]): Promise<void>;
+  /** Asks the user to confirm erasing store data that no other server is known to have. */
+  askAboutStore(why: string): Promise<void>;
   /** Stops the pods that the drain did not evict, such as DaemonSet pods. Idempotent. */
   readonly stopPods: () => Promise<void>;
 }
 
+/** Counts the store's members, because a Node can be deleted or lose its label. An external etcd leaves only the labels. */
+async function isLastServer({ api, store }: ClusterClients, nodeName: string, signal: AbortSignal): Promise<boolean> {
+  // A member without a name has never started.
+  if (store) return (await listMembers(store)).every(({ name }) => name === nodeName || name === '');
+  const servers = await api.resource(nodes).list({ labelSelector: serverLabel, signal });
+  return servers.items.every(({ metadata }) => metadata.name === nodeName);
+}
+
 async function withdraw(
-  { api, store }: ClusterClients,
-  { record, force, askAbout, stopPods }: Leaving,
+  clients: ClusterClients,
+  { record, force, askAbout, askAboutStore, stopPods }: Leaving,
   context: MachineContext,
 ): Promise<void> {
+  const { api, store } = clients;
   const { state, signal, report } = context;
   const { nodeName, role } = record;
-  if (role === 'server') {
-    const servers = await api.resource(nodes).list({ labelSelector: serverLabel, signal });
-    const isLast = servers.items.every(({ metadata }) => metadata.name === nodeName);
-    if (isLast && force) return askAbout(await claimsOnNode({ api, signal }, nodeName));
+  if (role === 'server' && (await isLastServer(clients, nodeName, signal))) {
     const text = `${nodeName} is the last server, and the cluster ends with it: --force deletes the cluster`;
-    if (isLast) throw new OperatingError('LAST_SERVER', text);
+    if (!force) throw new OperatingError('LAST_SERVER', text);
+    await askAboutStore('it is the last server');
+    return await askAbout(await claimsOnNode({ api, signal }, nodeName));
   }
   if (store) await checkRemoval(store, nodeName);
   await askAbout(await claimsOnNode({ api, signal }, nodeName));
@@ -185,15 +196,19 @@ async function withdraw(
  * credential. This is needed because `kubectl delete node` leaves a server's member in the store.
  */
 async function withdrawMember(
-  { store }: ClusterClients,
-  { record }: Leaving,
-  { report }: MachineContext,
+  clients: ClusterClients,
+  { record, askAbout }: Leaving,
+  { state, signal, report }: MachineContext,
 ): Promise<void> {
+  const { store } = clients;
   const { name, peerUrl } = ownMember(record);
   report(
     `the cluster no longer accepts the key of ${name}; if it still lists this machine, \`flotilla node remove ${shellWord(name)}\` removes it`,
   );
   const isOwn = (member: Member): boolean => member.name === name && member.peerUrls.includes(peerUrl);
+  if (!store && record.role === 'server' && (await isLastServer(clients, name, signal)))
+    throw new OperatingError('LAST_SERVER', `${name} may be the last server with the cluster's keys: give --force`);
+  if (listSnapshots(state.snapshots).some(({ isSaved }) => isSaved)) await askAbout([]);
   if (store && (await listMembers(store)).some(isOwn)) await removeMember(store, name);
 }
 

@@ -21,6 +21,7 @@ import { type CheckedConfig, acceptConfig } from '../config/accepted-config.ts';
 import { type MachineContext, requireRecord } from '../context.ts';
 import { readDatastore } from '../datastore.ts';
 import { listMembers } from '../membership/members.ts';
+import { labelServer } from '../membership/server-label.ts';
 import { describeLostData, isMemberRemoved } from '../supervisor/read-spec.ts';
 import { awaitProcesses } from '../supervisor/readiness.ts';
 import type { MachineService } from '../supervisor/service.ts';
@@ -65,6 +66,8 @@ export async function resumeMachine(record: MachineRecord, request: MachineReque
   });
   try {
     await Promise.all([renewIdentity(request, authority, context), awaitProcesses(context)]);
+    // A Node that was deleted has registered again without its labels.
+    await labelServer(requireRecord(state), context);
     // After a move to etcd, `flotilla status` would keep showing the last report of the old store's members.
     if (datastore)
       await withClients(context, record, ({ api }) => publishStatusReport(api, 'members', '[]', context.signal));

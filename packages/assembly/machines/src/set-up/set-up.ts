@@ -7,7 +7,6 @@
  * rolled back with `flotilla leave`.
  */
 import { chmodSync, existsSync, rmSync } from 'node:fs';
-import { nodes } from '@flotilla/api';
 import { OperatingError, errorCodeOf, errorMessageOf, syncDirectory, shellWord } from '@flotilla/base';
 import { runProgram } from '@flotilla/base/child-process';
 import {
@@ -21,7 +20,7 @@ import {
 } from '@flotilla/cluster';
 import { toolEnvironment } from '@flotilla/linux';
 import { checkRunc } from '@flotilla/runtime';
-import { type ClusterClients, withClients } from '../clients/clients.ts';
+import { withClients } from '../clients/clients.ts';
 import { type CheckedConfig, acceptConfig } from '../config/accepted-config.ts';
 import { checkMachineConfig } from '../config/check-config.ts';
 import { unusedFolderWarnings } from '../config/machine-config.ts';
@@ -46,7 +45,8 @@ import {
 } from './firewall-advice.ts';
 import { checkInit } from './init.ts';
 import { checkJoin, checkSharedSettings, claimFile, obtainCredentials, withLearner } from './join.ts';
-import { serverLabel, undoSetUp } from './leave.ts';
+import { labelServer } from '../membership/server-label.ts';
+import { undoSetUp } from './leave.ts';
 import * as preflight from './preflight.ts';
 import {
   type InitRequest,
@@ -243,12 +243,7 @@ async function complete(options: SetUpOptions): Promise<void> {
   if (record.origin === 'join') options.report(await checkPodNetwork(node).catch(blameFirewall(record)));
   // This check is skipped for a restore, which must not be rolled back just because restored objects block pod traffic.
   if (record.backupId === undefined) await checkPodServices(record, options);
-  if (record.role === 'server') {
-    const body = { metadata: { labels: { [serverLabel]: '' } } };
-    const label = { type: 'application/merge-patch+json', body } as const;
-    const patch = ({ api }: ClusterClients) => api.resource(nodes).patch({ name: record.nodeName }, label, { signal });
-    await waitUntil(options, async () => void (await withClients(options, record, patch)));
-  }
+  await labelServer(record, options);
   await showWhile(options, "the disk has not written the machine's files", syncFileSystems(state.root, '/etc'));
   signal.throwIfAborted();
   writeMachineRecord(state, { ...record, isComplete: true, initialCluster: resumedCluster(record) });

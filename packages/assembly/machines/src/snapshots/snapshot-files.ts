@@ -1,5 +1,6 @@
 /**
  * Lists and names a server's snapshots of the store, which are the files `snapshots/TIME.db` in its state directory.
+ * One that a person has saved is named `TIME.saved.db`, and never expires.
  */
 import { existsSync, mkdirSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
@@ -8,14 +9,15 @@ export interface Snapshot {
   readonly file: string;
   readonly takenMs: number;
   readonly sizeBytes: number;
+  readonly isSaved: boolean;
 }
 
 /** Returns the snapshots in a directory, oldest first. */
 export function listSnapshots(directory: string): readonly Snapshot[] {
   const snapshots = (existsSync(directory) ? readdirSync(directory) : []).flatMap((name) => {
-    const takenMs = Date.parse(name.replace(/^(.{13})-(..)-([\d.]+Z)\.db$/, '$1:$2:$3'));
-    const file = join(directory, name);
-    return name.endsWith('Z.db') && takenMs >= 0 ? { file, takenMs, sizeBytes: statSync(file).size } : [];
+    const [, hour, minute, second, saved] = /^(.{13})-(..)-([\d.]+Z)(\.saved)?\.db$/.exec(name) ?? [];
+    const [file, takenMs] = [join(directory, name), Date.parse(`${hour}:${minute}:${second}`)];
+    return takenMs >= 0 ? { file, takenMs, sizeBytes: statSync(file).size, isSaved: saved !== undefined } : [];
   });
   return snapshots.sort((a, b) => a.takenMs - b.takenMs);
 }
@@ -25,10 +27,11 @@ export function listSnapshots(directory: string): readonly Snapshot[] {
  * same second exists, which must not be overwritten. Also creates the directory, and removes partial files of
  * interrupted snapshots.
  */
-export function snapshotFile(directory: string, nowMs: number): string {
+export function snapshotFile(directory: string, nowMs: number, { isSaved = false } = {}): string {
   mkdirSync(directory, { recursive: true, mode: 0o700 });
   for (const name of readdirSync(directory).filter((one) => one.endsWith('.db.part'))) rmSync(join(directory, name));
   const time = new Date(nowMs).toISOString().replaceAll(':', '-');
-  const file = join(directory, `${time.replace(/\.\d+/, '')}.db`);
-  return existsSync(file) ? join(directory, `${time}.db`) : file;
+  const suffix = isSaved ? '.saved.db' : '.db';
+  const file = join(directory, time.replace(/\.\d+/, '') + suffix);
+  return existsSync(file) ? join(directory, time + suffix) : file;
 }

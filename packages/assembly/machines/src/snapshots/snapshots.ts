@@ -12,7 +12,7 @@ import type { Snapshot } from './snapshot-files.ts';
 export interface Schedule {
   /** The time between scheduled snapshots, as a Go duration. `0` disables scheduled snapshots. */
   readonly interval: string;
-  /** Number of snapshots that each server keeps. */
+  /** Number of scheduled snapshots that each server keeps. */
   readonly retention: number;
 }
 
@@ -96,18 +96,24 @@ export async function saveSnapshot(etcd: EtcdClient, file: string, signal: Abort
 }
 
 /**
- * Decides whether a snapshot is due, and which snapshots have expired. Snapshots dated in the future, which come from a
- * wrong clock, do not count as recent and expire first.
+ * Decides whether a snapshot is due, and which snapshots have expired. Saved snapshots play no part. Snapshots dated in
+ * the future, which come from a wrong clock, do not count as recent and expire first.
+ *
+ * A jump of the clock makes a snapshot due early, and leaves a gap between two dates. One more snapshot is kept for each
+ * gap, so that the jump expires nothing.
  */
 export function planSnapshots(
-  snapshots: readonly Snapshot[],
+  all: readonly Snapshot[],
   { interval, retention }: Schedule,
   nowMs: number,
 ): { readonly isDue: boolean; readonly expired: readonly Snapshot[] } {
   const intervalMs = durationMs(interval) ?? 0;
+  if (intervalMs === 0) return { isDue: false, expired: [] };
+  const snapshots = all.filter(({ isSaved }) => !isSaved);
   const past = snapshots.filter(({ takenMs }) => takenMs <= nowMs);
   const future = snapshots.filter(({ takenMs }) => takenMs > nowMs);
-  if (intervalMs === 0) return { isDue: false, expired: [] };
   const isDue = past.every(({ takenMs }) => nowMs - takenMs >= intervalMs);
-  return { isDue, expired: isDue ? [] : [...future, ...past].slice(0, -retention) };
+  const gaps = snapshots.filter(({ takenMs }, i) => takenMs - (snapshots[i - 1]?.takenMs ?? takenMs) > 2 * intervalMs);
+  const kept = retention + Math.min(gaps.length, retention);
+  return { isDue, expired: isDue ? [] : [...future, ...past].slice(0, -kept) };
 }

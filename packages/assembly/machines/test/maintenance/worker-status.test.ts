@@ -35,3 +35,13 @@ t.test('a worker reports an API server that fails to check the cluster, but not 
   });
   await t.rejects(machineStatus({ ...context, signal: interrupt.signal }, 600_000), { message: 'interrupted' });
 });
+
+t.test('a worker whose Node was deleted says how to join again', async (t) => {
+  const { context, answers } = await serveScriptedApi(t);
+  for (const path of [statusPath, '/api/v1/nodes', '/api/v1/nodes/one']) answers.set(path, 401);
+  const { findings } = await machineStatus(context, 600_000);
+  t.match(
+    findings.find(({ code }) => code === 'node-revoked'),
+    { subject: 'node/one', remedy: /^run `flotilla join`/ },
+  );
+});

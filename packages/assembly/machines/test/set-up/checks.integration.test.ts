@@ -361,6 +361,25 @@ t.test('leave on a server that reaches no API server warns that --force erases i
 });
 
 t.test(
+  'leave --force asks before it erases a store, and keeps the files of one that is damaged',
+  onOwnSystem,
+  async (t) => {
+    const files = { 'store/one/damaged': '', 'snapshots/2026-01-01T00-00-00Z.saved.db': '' };
+    const context = machineWith(t, serverRecord, { ...files, 'nodes/one/pki/kubelet-client-current.pem': '' });
+    await createPki(context.state.pki);
+    const warnings: string[] = [];
+    const confirm = async (text: string) => void warnings.push(text);
+    await leaveCluster(context, { force: true, createPodWait, confirm });
+    t.match(warnings, [
+      /^Server one .* may have the only copy of its cluster: no API server/,
+      /saved snapshots:\n.*saved\.db$/,
+    ]);
+    const kept = readdirSync(`${context.state.root}/last-snapshots`, { recursive: true }).join();
+    for (const name of ['store/damaged', 'Z.saved.db', 'pki/ca.key']) t.match(kept, name);
+  },
+);
+
+t.test(
   'leave rolls back a killed init or join, and reports what it could not remove from the cluster',
   onOwnSystem,
   async (t) => {
@@ -504,7 +523,7 @@ t.test(
 );
 
 t.test(
-  "a development build's machine is refused unchanged, and leave removes all but its volumes",
+  "a development build's machine is refused unchanged, and leave removes all but its volumes and its store",
   onOwnSystem,
   async (t) => {
     const files = { 'brain/one/witness': '', 'volumes/pvc-1_shop_db/rows': '42' };
@@ -523,7 +542,8 @@ t.test(
     t.strictSame(listFiles(), before);
     await leaveCluster(machine, { force: true, confirm: () => Promise.resolve(), createPodWait });
     t.notMatch(machine.said().join(), 'gracefully');
-    t.strictSame(listFiles(), ['volumes', 'volumes/pvc-1_shop_db', 'volumes/pvc-1_shop_db/rows']);
+    t.strictSame(readdirSync(root), ['last-snapshots', 'volumes']);
+    t.match(listFiles().join(), /^(?=.*last-snapshots\/[^,]+\/brain\/one\/witness).*volumes\/pvc-1_shop_db\/rows/);
     t.match(await describeFailure(() => requireRecord(machine.state)), /^NOT_A_MACHINE/);
   },
 );

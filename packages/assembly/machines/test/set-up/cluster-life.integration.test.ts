@@ -31,6 +31,7 @@ import { createFiles, describeFailure } from '@flotilla/linux/test/support/bench
 import { sh } from '@flotilla/linux/test/support/own-machine';
 import t from 'tap';
 import { withNodeClient } from '../../dist/clients/clients.js';
+import { openBackupFile } from '../../dist/snapshots/backup-file.js';
 import { requireRecord } from '../../dist/context.js';
 import {
   checkWholeCluster,
@@ -403,6 +404,9 @@ await t.test(
         const withVirtual = { ...settings, virtualAddress: '192.0.2.100' };
         writeMachineRecord(two.state, { ...(readMachineRecord(two.state) ?? record), settings: withVirtual });
         await create(founder().api, leases, { metadata: virtualAddressLease, spec: { holderIdentity: 'two' } });
+        // A server that has lost its label is still a member, so `two` is not the last one.
+        const unlabel = merge({ metadata: { labels: { 'node-role.kubernetes.io/control-plane': null } } });
+        await founder().api.resource(nodes).patch({ name: 'one' }, unlabel);
         await leave(two, { force: true });
         t.notOk((await founder().api.resource(leases).get(virtualAddressLease)).spec?.holderIdentity);
         t.strictSame(two.said(), ['left the store', 'node two is removed from the cluster']);
@@ -492,8 +496,11 @@ await t.test(
       t.ok(readMachineRecord(one.state));
       await addClaim(founder().api, 'last', { node: 'one' });
       await leave(one, { force: true });
-      t.match(warnings.splice(0), [/default\/last/]);
-      t.strictSame([one.said(), existsSync(one.state.root)], [[], false]);
+      t.match(warnings.splice(0), [/only copy of its cluster: it is the last server/, /default\/last/]);
+      const [, file = '', passphraseFile = ''] = /restore (\S+) --passphrase-file (\S+)`/.exec(one.said().join()) ?? [];
+      const passphrase = readFileSync(passphraseFile, 'utf8').trim();
+      t.ok((await openBackupFile({ file, passphrase }, t.testdir())).revision > 1, 'the last snapshot can be restored');
+      t.strictSame(readdirSync(one.state.root), ['last-snapshots']);
     });
   },
 );

@@ -159,8 +159,9 @@ export function withAnnotations(
  * Returns advice for the user on how to recover a volume whose directory is missing. A local cluster has no backups, so
  * there the advice is to import a file to which the volume was exported earlier.
  * @param node the node on which the directory is missing.
+ * @param options.mayReturn true if the directory may still exist, so that an empty volume must not be suggested
  */
-export function missingVolumeRemedy(volume: PersistentVolume, node: string): string {
+export function missingVolumeRemedy(volume: PersistentVolume, node: string, { mayReturn = false } = {}): string {
   const home = nodeOfVolume(volume);
   const { namespace = 'default', name = '' } = volume.spec.claimRef ?? {};
   const flags = `-n ${shellWord(namespace)}${home === everyNode ? ` --node ${shellWord(node)}` : ''}`;
@@ -168,6 +169,7 @@ export function missingVolumeRemedy(volume: PersistentVolume, node: string): str
     home === undefined
       ? `restore it from an export with \`flotilla volume import ${shellWord(name)} FILE ${flags}\``
       : `restore it from a backup with \`flotilla volume restore ${shellWord(name)} ${flags}\``;
+  if (mayReturn) return restoring;
   return `${restoring}, or start empty on purpose with \`flotilla volume reset ${shellWord(name)} ${flags}\``;
 }
 
